@@ -23,7 +23,7 @@ import {
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { GROUP, type Gateway } from '#src/network/ingress/gateway/objects.ts';
+import { GATEWAY_API_GROUP, type Gateway } from '#src/network/ingress/gateway/objects.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
@@ -218,7 +218,7 @@ const only = {
   index: (event: KubeObject): string[] => (READ_EVENTS.has((event as Event).reason ?? '') ? ['read'] : []),
   key: 'read',
 };
-const GATEWAYS = { group: GROUP, version: 'v1', resource: 'gateways' };
+const GATEWAYS = { group: GATEWAY_API_GROUP, version: 'v1', resource: 'gateways' };
 const TROUBLES_MAX = 100;
 const CHANGES_MAX = 60;
 const UNUSED_MS = 60_000;
@@ -304,7 +304,9 @@ export function createOverviewSource(of: {
    * Lists Gateways directly. They have no cached view, because they are custom resources that a cluster need not have.
    */
   async function gatewaysFor(identity: Identity): Promise<Gateway[]> {
-    const kind = registry.kinds.all().find(({ group, resource }) => group === GROUP && resource === GATEWAYS.resource);
+    const kind = registry.kinds
+      .all()
+      .find(({ group, resource }) => group === GATEWAY_API_GROUP && resource === GATEWAYS.resource);
     if (kind === undefined) return [];
     const may = await listCheckerWithWebhook(registry, identity, kind);
     return (await createPrivilegedLister(registry).read<Gateway>(GATEWAYS)).filter(({ metadata }) =>

@@ -6,16 +6,16 @@
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { EndpointSlice } from '#src/api/objects/service.ts';
 import type { NodeCache } from '#src/client/cache.ts';
-import { directionsOf, selects } from './policy-rules.ts';
+import { policyDirectionsOf, policySelectsPod } from './policy-rules.ts';
 
 /** Returns the reason for rejecting a connection; undefined if it is allowed. */
-export type RefusalOfDial = (place: { namespace: string; pod: string; port: number }) => string | undefined;
+export type AgentDialCheck = (place: { namespace: string; pod: string; port: number }) => string | undefined;
 
 /**
  * Creates the check, which reads the caches that the proxy and the Pod network keep current. `hasPolicies` is true if
  * this node enforces NetworkPolicies.
  */
-export function createAgentDials(cache: NodeCache, { hasPolicies }: { hasPolicies: boolean }): RefusalOfDial {
+export function createAgentDialCheck(cache: NodeCache, { hasPolicies }: { hasPolicies: boolean }): AgentDialCheck {
   const slices = cache.shared<EndpointSlice>('endpointSlices');
   const policies = cache.shared<NetworkPolicy>('networkPolicies');
   const pods = cache.networkPods();
@@ -27,7 +27,8 @@ export function createAgentDials(cache: NodeCache, { hasPolicies }: { hasPolicie
     const pod = pods.get(namespace, name);
     if (pod === undefined || !slices.list().some(leadsThere)) return 'no Service leads to this port';
     const isIsolated =
-      hasPolicies && policies.list().some((one) => selects(one, pod) && directionsOf(one).has('ingress'));
+      hasPolicies &&
+      policies.list().some((one) => policySelectsPod(one, pod) && policyDirectionsOf(one).has('ingress'));
     return isIsolated
       ? 'a NetworkPolicy selects the Pod, and only routed connections can be checked against it'
       : undefined;

@@ -7,7 +7,7 @@ import { nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
-import { ableToAnnounce, isAnswering, isOwnAddress, machineOf } from './node-facts.ts';
+import { isAddressOfNode, isNodeReadyAndReachable, machineAddressOf, nodesAbleToAnnounce } from './node-facts.ts';
 
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
 
@@ -19,10 +19,10 @@ interface AnnouncementFacts {
 }
 
 /** Returns the addresses that the machine with the address `own` announces. */
-export function announcedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
+export function addressesAnnouncedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
   if (own === undefined || facts.pool.length === 0) return [];
   const healthy = nodesForExternalTraffic(
-    facts.nodes.filter((node) => isAnswering(node) && node.metadata.labels?.[EXCLUDED] === undefined),
+    facts.nodes.filter((node) => isNodeReadyAndReachable(node) && node.metadata.labels?.[EXCLUDED] === undefined),
   );
   return facts.services.flatMap((service) => {
     const ips = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip = '' }) =>
@@ -33,10 +33,10 @@ export function announcedBy(own: string | undefined, facts: AnnouncementFacts): 
     return ips.filter((ip) => {
       // A node's own address is announced only by its machine. Another machine would otherwise take it over, along with
       // the traffic for everything that runs there.
-      const owners = facts.nodes.filter((node) => isOwnAddress(ip, node));
-      if (owners.length > 0) return owners.some((node) => machineOf(node) === own);
-      const machines = new Set(ableToAnnounce(ip, nodes).flatMap((node) => machineOf(node) ?? []));
-      return chosen(ip, [...machines]) === own;
+      const owners = facts.nodes.filter((node) => isAddressOfNode(ip, node));
+      if (owners.length > 0) return owners.some((node) => machineAddressOf(node) === own);
+      const machines = new Set(nodesAbleToAnnounce(ip, nodes).flatMap((node) => machineAddressOf(node) ?? []));
+      return chooseAnnouncingMachine(ip, [...machines]) === own;
     });
   });
 }
@@ -62,7 +62,7 @@ function able(service: Service, nodes: readonly Node[], { slicesOf }: Announceme
  * Chooses a machine by rendezvous (highest random weight) hashing, so that when a machine leaves, only its own
  * addresses move.
  */
-export function chosen(ip: string, machines: readonly string[]): string | undefined {
+export function chooseAnnouncingMachine(ip: string, machines: readonly string[]): string | undefined {
   let best: { machine: string; weight: number } | undefined;
   for (const machine of machines.toSorted()) {
     const weight = weigh(`${ip} ${machine}`);

@@ -16,7 +16,7 @@ const BUSY_RESTS = 8;
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 10_000;
 
-export interface Applier {
+export interface DebouncedApplier {
   /** Schedules an apply, because an input has changed. */
   changed(): void;
   /** Like `changed`, but resolves when the change has been applied. Rejects with the apply's error. */
@@ -24,7 +24,7 @@ export interface Applier {
   stop(): void;
 }
 
-export function createApplier(options: {
+export function createDebouncedApplier(options: {
   clock: Clock;
   log: Log;
   /** The name of what is applied, for messages, such as `the service rules`. */
@@ -41,7 +41,7 @@ export function createApplier(options: {
   restMsMax?: number;
   /** The minimum time between two applies caused by changes; absent means no minimum. */
   restMsMin?: () => number;
-}): Applier {
+}): DebouncedApplier {
   const { clock, log, problem, apply, repairMs, restMsMax = 0, restMsMin } = options;
   let isStopped = false;
   let restMs = 0;

@@ -13,11 +13,18 @@ import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/ap
 import { cidrBaseAddress } from '#src/api/second-family.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
-import { machineOf } from './node-facts.ts';
-import { waysFrom, WHY_TUNNELLED } from './pod-paths.ts';
-import { connectedPods, type Direction, directionsOf, nameOf, podPolicies, selects } from './policy-rules.ts';
+import { machineAddressOf } from './node-facts.ts';
+import { podPathsFrom, TUNNEL_REASON_MESSAGE } from './pod-paths.ts';
+import {
+  connectedPods,
+  networkPolicyKeyOf,
+  podPolicies,
+  type PolicyDirection,
+  policyDirectionsOf,
+  policySelectsPod,
+} from './policy-rules.ts';
 
-export interface FlowFacts {
+export interface FlowInputs {
   pods: readonly Pod[];
   nodes: readonly Node[];
   services: readonly Service[];
@@ -26,19 +33,19 @@ export interface FlowFacts {
   namespaces: readonly Namespace[];
 }
 
-export interface Place {
+export interface FlowObjectRef {
   namespace: string;
   name: string;
 }
 
-export interface Flow {
-  from: Place;
-  to: Place;
+export interface NetworkFlow {
+  from: FlowObjectRef;
+  to: FlowObjectRef;
   /** The port's number or name. If absent, the only port is used. */
   port?: string | undefined;
 }
 
-export interface Verdict {
+export interface FlowVerdict {
   passes: boolean;
   /** The steps from the sender to the receiver, one sentence each. */
   steps: string[];
@@ -63,7 +70,7 @@ interface Endpoint extends Receiver {
 }
 
 /** Explains whether a flow passes. If an object does not exist, the verdict says so. */
-export function explainFlow(facts: FlowFacts, { from, to, port }: Flow): Verdict {
+export function explainFlow(facts: FlowInputs, { from, to, port }: NetworkFlow): FlowVerdict {
   const sender = find(facts.pods, from);
   if (!sender) return refused([], `there is no Pod ${from.namespace}/${from.name}`);
   const service = find(facts.services, to);
@@ -76,10 +83,10 @@ export function explainFlow(facts: FlowFacts, { from, to, port }: Flow): Verdict
   return toReceiver(facts, sender, receiver);
 }
 
-const find = <T extends Pod | Service>(all: readonly T[], { namespace, name }: Place): T | undefined =>
+const find = <T extends Pod | Service>(all: readonly T[], { namespace, name }: FlowObjectRef): T | undefined =>
   all.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
 
-const refused = (steps: string[], decides: string): Verdict => ({ passes: false, steps, decides });
+const refused = (steps: string[], decides: string): FlowVerdict => ({ passes: false, steps, decides });
 
 function portNamed(pod: Pod, name: string | undefined): number | undefined {
   const ports = (pod.spec?.containers ?? []).flatMap((container) => container.ports ?? []);
@@ -87,7 +94,7 @@ function portNamed(pod: Pod, name: string | undefined): number | undefined {
     ?.containerPort;
 }
 
-function toService(facts: FlowFacts, sender: Pod, service: Service, asked: string | undefined): Verdict {
+function toService(facts: FlowInputs, sender: Pod, service: Service, asked: string | undefined): FlowVerdict {
   const { spec, metadata } = service;
   const title = `Service ${metadata.namespace}/${metadata.name}`;
   if (spec?.type === 'ExternalName')
@@ -134,7 +141,7 @@ function toService(facts: FlowFacts, sender: Pod, service: Service, asked: strin
 const isAsked = ({ port, name }: ServicePort, asked: string | undefined): boolean =>
   asked !== undefined && (String(port) === asked || name === asked);
 
-function whyNone({ pods }: FlowFacts, { spec, metadata }: Service, found: number): string {
+function whyNone({ pods }: FlowInputs, { spec, metadata }: Service, found: number): string {
   if (found > 0) return ': none of its Pods is ready';
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0) return ': it has no selector, and no EndpointSlices';
@@ -151,7 +158,7 @@ function whyNone({ pods }: FlowFacts, { spec, metadata }: Service, found: number
  * Returns the slices of the IP family that clients try first. In a dual-stack Service each Pod is in slices of both
  * families.
  */
-function slicesOf({ slices }: FlowFacts, { metadata, spec }: Service): EndpointSlice[] {
+function slicesOf({ slices }: FlowInputs, { metadata, spec }: Service): EndpointSlice[] {
   const family = spec?.ipFamilies?.[0] ?? 'IPv4';
   return slices.filter(
     (slice) =>
@@ -161,7 +168,7 @@ function slicesOf({ slices }: FlowFacts, { metadata, spec }: Service): EndpointS
   );
 }
 
-function receiversOf(facts: FlowFacts, slices: readonly EndpointSlice[], port: ServicePort): Endpoint[] {
+function receiversOf(facts: FlowInputs, slices: readonly EndpointSlice[], port: ServicePort): Endpoint[] {
   const protocol = port.protocol ?? 'TCP';
   return slices.flatMap((slice) => {
     const number = slice.ports?.find(
@@ -186,7 +193,7 @@ function receiversOf(facts: FlowFacts, slices: readonly EndpointSlice[], port: S
   });
 }
 
-function toReceiver(facts: FlowFacts, sender: Pod, receiver: Receiver): Verdict {
+function toReceiver(facts: FlowInputs, sender: Pod, receiver: Receiver): FlowVerdict {
   const { pod, ip, port } = receiver;
   const title = pod ? `Pod ${pod.metadata.namespace}/${pod.metadata.name}` : 'endpoint';
   if (ip === '') return refused([], `${title} has no address yet`);
@@ -215,14 +222,14 @@ function toReceiver(facts: FlowFacts, sender: Pod, receiver: Receiver): Verdict 
  * Returns the source address that the receiver sees. For a host-network Pod, this is the node's address in the Pod
  * network.
  */
-function sourceOf({ nodes }: FlowFacts, { spec, status }: Pod): string {
+function sourceOf({ nodes }: FlowInputs, { spec, status }: Pod): string {
   const node = spec?.hostNetwork ? nodes.find(({ metadata }) => metadata.name === spec.nodeName) : undefined;
   const range = parseCidr(node?.spec?.podCIDR ?? '');
   return range ? formatIpv4Number(Number(cidrBaseAddress(range)) + 1) : (status?.podIP ?? '');
 }
 
 function routeOf(
-  { nodes }: FlowFacts,
+  { nodes }: FlowInputs,
   from: string | undefined,
   to: string | undefined,
 ): { text: string; fails?: true; isHere?: true } {
@@ -231,13 +238,13 @@ function routeOf(
   const [here, there] = [from, to].map((name) => nodes.find(({ metadata }) => metadata.name === name));
   if (!there) return { text: `node ${to} has left the cluster`, fails: true };
   if (!isConditionTrue(there.status?.conditions, 'Ready')) return { text: `node ${to} is not ready`, fails: true };
-  const via = machineOf(there);
-  if (via === machineOf(here)) return { text: `on the same machine, node ${to}`, isHere: true };
-  const { isTunnelled, triesOtherWay } = waysFrom(machineOf(here) ?? '', nodes)(via ?? '');
+  const via = machineAddressOf(there);
+  if (via === machineAddressOf(here)) return { text: `on the same machine, node ${to}`, isHere: true };
+  const { isTunnelled, triesOtherWay } = podPathsFrom(machineAddressOf(here) ?? '', nodes)(via ?? '');
   // The two nodes try another route exactly while both find that this one does not work.
   if (triesOtherWay)
     return { text: `the self-test's packets do not pass between nodes ${from} and ${to}`, fails: true };
-  const how = isTunnelled ? `, through the tunnel, since ${WHY_TUNNELLED}` : '';
+  const how = isTunnelled ? `, through the tunnel, since ${TUNNEL_REASON_MESSAGE}` : '';
   return { text: `route ${there.spec?.podCIDR} via ${via}, node ${to}${how}` };
 }
 
@@ -249,7 +256,7 @@ interface Judgement {
 }
 
 /** Evaluates the policies of `subject` against the other side, whose address is `other.ip`. */
-function judge(facts: FlowFacts, direction: Direction, subject: Pod, other: Receiver): Judgement {
+function judge(facts: FlowInputs, direction: PolicyDirection, subject: Pod, other: Receiver): Judgement {
   const connected = connectedPods(facts.pods);
   const own = connected.filter(({ pod }) => pod.metadata.uid === subject.metadata.uid);
   const [policy] = podPolicies({ ...facts, pods: connected }, own);
@@ -258,8 +265,10 @@ function judge(facts: FlowFacts, direction: Direction, subject: Pod, other: Rece
   if (rules === undefined) return { passes: true, text: `no NetworkPolicy limits the ${side}`, isRuled: false };
   const open = rules.find((rule) => letsThrough(rule, other));
   if (open) return { passes: true, text: `NetworkPolicy ${open.policy} lets it through (${side})`, isRuled: true };
-  const closing = facts.policies.filter((one) => directionsOf(one).has(direction) && selects(one, subject));
-  const names = closing.map(nameOf).join(', ');
+  const closing = facts.policies.filter(
+    (one) => policyDirectionsOf(one).has(direction) && policySelectsPod(one, subject),
+  );
+  const names = closing.map(networkPolicyKeyOf).join(', ');
   return { passes: false, text: `NetworkPolicy ${names} has no rule for it (${side})`, isRuled: true };
 }
 

@@ -10,17 +10,17 @@ import type { HostNode } from './service-rules.ts';
  * The annotation that lists a machine's subnets. It is '' on nodes where Pods have no network of their own and
  * NetworkPolicies are not enforced.
  */
-export const SUBNETS = 'kontiki/subnets';
+export const SUBNETS_ANNOTATION = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
 const ANSWERS_SELF_TEST = 'kontiki/answers-self-test';
 const NEEDS_POD_SOURCE = 'kontiki/needs-pod-source';
 const MACHINE = 'kontiki/machine-address';
 /** The Node condition that marks an unreachable node. It is set long before the node is marked NotReady. */
-export const UNANSWERED = 'KontikiUnanswered';
+export const UNANSWERED_CONDITION = 'KontikiUnanswered';
 
 /** Whether the node is Ready and reachable, so that other nodes may rely on it. */
-export const isAnswering = ({ status }: Node): boolean =>
-  isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, UNANSWERED);
+export const isNodeReadyAndReachable = ({ status }: Node): boolean =>
+  isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, UNANSWERED_CONDITION);
 const WIREGUARD_PORT = 'kontiki/wireguard-port';
 
 export function networkAnnotations({
@@ -35,7 +35,7 @@ export function networkAnnotations({
     // This annotation remains when the firewall stops, so that clients keep the same source address while firewalld
     // restarts.
     ...(needsPodSource && { [NEEDS_POD_SOURCE]: 'true' }),
-    ...(subnets === undefined ? {} : { [SUBNETS]: subnets.join() }),
+    ...(subnets === undefined ? {} : { [SUBNETS_ANNOTATION]: subnets.join() }),
     ...(publicKey === undefined ? {} : { [PUBLIC_KEY]: publicKey }),
     ...(wireguardPort === undefined ? {} : { [WIREGUARD_PORT]: String(wireguardPort) }),
   };
@@ -58,12 +58,12 @@ export const addressAnnotations = (
  * Returns the address at which other machines reach the node's machine. Nodes on the same machine have the same
  * address.
  */
-export function machineOf(node: Node | undefined): string | undefined {
-  return node?.metadata.annotations?.[MACHINE] ?? addressOf(node);
+export function machineAddressOf(node: Node | undefined): string | undefined {
+  return node?.metadata.annotations?.[MACHINE] ?? nodeInternalIpOf(node);
 }
 
 /** Returns the node's own InternalIP address. */
-export function addressOf(node: Node | undefined): string | undefined {
+export function nodeInternalIpOf(node: Node | undefined): string | undefined {
   return node?.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
 }
 
@@ -71,7 +71,7 @@ export function addressOf(node: Node | undefined): string | undefined {
  * Returns the address at which Pods reach the node's API server; undefined for an agent or a node of an earlier
  * release.
  */
-export function apiOf({ metadata }: Node): { ip: string; port: number } | undefined {
+export function nodeApiAddressOf({ metadata }: Node): { ip: string; port: number } | undefined {
   const [, ip, port] =
     /^(\d+\.\d+\.\d+\.\d+):(\d{1,5})$/.exec(metadata.annotations?.[API_ADDRESS_ANNOTATION] ?? '') ?? [];
   return ip === undefined ? undefined : { ip, port: Number(port) };
@@ -88,9 +88,9 @@ export const answersSelfTest = ({ metadata }: Node): boolean => metadata.annotat
  * range.
  */
 export function rangesNeedingPodSource(nodes: readonly Node[], ownName: string): string[] {
-  const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));
+  const own = machineAddressOf(nodes.find(({ metadata }) => metadata.name === ownName));
   const ranges = nodes
-    .filter((node) => node.metadata.annotations?.[NEEDS_POD_SOURCE] === 'true' && machineOf(node) !== own)
+    .filter((node) => node.metadata.annotations?.[NEEDS_POD_SOURCE] === 'true' && machineAddressOf(node) !== own)
     .flatMap(({ spec }) => spec?.podCIDR ?? []);
   return outermostCidrs(ranges).toSorted();
 }
@@ -99,7 +99,7 @@ export function rangesNeedingPodSource(nodes: readonly Node[], ownName: string):
  * Returns the WireGuard public key of a node. An invalid key is ignored, because it would make `wg` reject the keys of
  * all machines.
  */
-export function publicKeyOf({ metadata }: Node): string | undefined {
+export function wireguardPublicKeyOf({ metadata }: Node): string | undefined {
   const key = metadata.annotations?.[PUBLIC_KEY] ?? '';
   return /^[A-Za-z0-9+/]{43}=$/.test(key) ? key : undefined;
 }
@@ -110,10 +110,10 @@ export function wireguardPortOf({ metadata }: Node): number | undefined {
   return Number.isInteger(port) && port > 0 && port < 65_536 ? port : undefined;
 }
 
-const subnetsOf = ({ metadata }: Node): string[] | undefined => metadata.annotations?.[SUBNETS]?.split(',');
+const subnetsOf = ({ metadata }: Node): string[] | undefined => metadata.annotations?.[SUBNETS_ANNOTATION]?.split(',');
 
 /** Whether the address belongs to the node. Each annotated subnet is written with the machine's own address in it. */
-export function isOwnAddress(ip: string, node: Node): boolean {
+export function isAddressOfNode(ip: string, node: Node): boolean {
   const isReached = node.status?.addresses?.some(({ address }) => address === ip) === true;
   return isReached || subnetsOf(node)?.some((subnet) => subnet.split('/')[0] === ip) === true;
 }
@@ -122,7 +122,7 @@ export function isOwnAddress(ip: string, node: Node): boolean {
  * Returns the nodes that may announce an address: those whose subnet contains it. An address in no subnet is assumed to
  * be routed to the nodes, so every node that can hold addresses may announce it.
  */
-export function ableToAnnounce(ip: string, nodes: readonly Node[]): readonly Node[] {
+export function nodesAbleToAnnounce(ip: string, nodes: readonly Node[]): readonly Node[] {
   const address = parseCidr(`${ip}/32`);
   const near = nodes.filter((node) =>
     subnetsOf(node)?.some((text) => {
@@ -135,12 +135,12 @@ export function ableToAnnounce(ip: string, nodes: readonly Node[]): readonly Nod
 
 /** Returns the nodes that run on the same machine as the given node, sorted by name. */
 export function hostNodesOf(all: readonly Node[], nodeName: string): HostNode[] {
-  const own = machineOf(all.find(({ metadata }) => metadata.name === nodeName));
+  const own = machineAddressOf(all.find(({ metadata }) => metadata.name === nodeName));
   return all
-    .filter((node) => node.metadata.name === nodeName || (own !== undefined && machineOf(node) === own))
+    .filter((node) => node.metadata.name === nodeName || (own !== undefined && machineAddressOf(node) === own))
     .flatMap((node) => {
       const { metadata, spec } = node;
-      const ip = addressOf(node);
+      const ip = nodeInternalIpOf(node);
       const zone = metadata.labels?.[ZONE_LABEL];
       const secondPodCidr = spec?.podCIDRs?.[1];
       const more = {

@@ -17,10 +17,10 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodRoute, RouteTestResult } from '#src/base/ports/dataplane.ts';
-import { machineOf } from './node-facts.ts';
+import { machineAddressOf } from './node-facts.ts';
 
-export const UNREACHED = 'kontiki/unreached';
-export const TUNNEL_TO = 'kontiki/tunnel-to';
+export const UNREACHED_ANNOTATION = 'kontiki/unreached';
+export const TUNNEL_TO_ANNOTATION = 'kontiki/tunnel-to';
 
 /** The number of consecutive test rounds in which only the alternative path must work before traffic switches to it. */
 const ROUNDS_TO_CHANGE = 2;
@@ -37,25 +37,25 @@ const ROUNDS_TO_GIVE_UP = 6;
  */
 const HOLD_MS = 30_000;
 
-export const machinesIn = (node: Node | undefined, annotation: string): string[] =>
+export const machinesInAnnotation = (node: Node | undefined, annotation: string): string[] =>
   (node?.metadata.annotations?.[annotation] ?? '').split(',').filter((machine) => machine !== '');
 
-export type Way = Pick<PodRoute, 'isTunnelled' | 'triesOtherWay'>;
+export type PodPathChoice = Pick<PodRoute, 'isTunnelled' | 'triesOtherWay'>;
 
 /**
  * Returns a function that gives the path from the machine `own` to another machine. The path is the same in both
  * directions.
  */
-export function waysFrom(own: string, nodes: readonly Node[]): (other: string) => Way {
+export function podPathsFrom(own: string, nodes: readonly Node[]): (other: string) => PodPathChoice {
   const listing = nodes.filter(
-    ({ metadata }) => metadata.annotations?.[UNREACHED] || metadata.annotations?.[TUNNEL_TO],
+    ({ metadata }) => metadata.annotations?.[UNREACHED_ANNOTATION] || metadata.annotations?.[TUNNEL_TO_ANNOTATION],
   );
-  const byMachine = Map.groupBy(listing, machineOf);
+  const byMachine = Map.groupBy(listing, machineAddressOf);
   const lists = (machine: string, annotation: string, listed: string): boolean =>
-    byMachine.get(machine)?.some((node) => machinesIn(node, annotation).includes(listed)) === true;
+    byMachine.get(machine)?.some((node) => machinesInAnnotation(node, annotation).includes(listed)) === true;
   return (other) => ({
-    ...((lists(own, TUNNEL_TO, other) || lists(other, TUNNEL_TO, own)) && { isTunnelled: true }),
-    ...(lists(own, UNREACHED, other) && lists(other, UNREACHED, own) && { triesOtherWay: true }),
+    ...((lists(own, TUNNEL_TO_ANNOTATION, other) || lists(other, TUNNEL_TO_ANNOTATION, own)) && { isTunnelled: true }),
+    ...(lists(own, UNREACHED_ANNOTATION, other) && lists(other, UNREACHED_ANNOTATION, own) && { triesOtherWay: true }),
   });
 }
 
@@ -76,9 +76,9 @@ export interface PathHistory {
  */
 export type PathVerdict = 'passed' | 'pending' | 'change' | 'failed' | 'unconfirmed';
 
-export function judgePath(
+export function evaluatePathTest(
   before: PathHistory | undefined,
-  { way, crossing, nowMs }: { way: Way; crossing: Pick<RouteTestResult, 'echo' | 'otherWay'>; nowMs: number },
+  { way, crossing, nowMs }: { way: PodPathChoice; crossing: Pick<RouteTestResult, 'echo' | 'otherWay'>; nowMs: number },
 ): { history: PathHistory; verdict: PathVerdict } {
   const isTunnelled = way.isTunnelled === true;
   const isSameWay = before?.isTunnelled === isTunnelled;
@@ -99,10 +99,10 @@ export function judgePath(
   return { history, verdict: isAlone ? 'unconfirmed' : 'pending' };
 }
 
-export const WHY_TUNNELLED = "direct routes do not carry the Pods' packets";
+export const TUNNEL_REASON_MESSAGE = "direct routes do not carry the Pods' packets";
 const NAMES_SHOWN = 5;
 
-export function someNames(names: readonly string[]): string {
+export function formatTruncatedNames(names: readonly string[]): string {
   const more = names.length - NAMES_SHOWN;
   return names.slice(0, NAMES_SHOWN).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
@@ -112,13 +112,15 @@ export function someNames(names: readonly string[]): string {
  * tunnel.
  */
 export function describeTunnels(nodes: readonly Node[]): string[] {
-  const machines = new Set(nodes.map(machineOf));
+  const machines = new Set(nodes.map(machineAddressOf));
   const ends = new Set(
     nodes.flatMap((node) => {
-      const others = machinesIn(node, TUNNEL_TO).filter((machine) => machines.has(machine));
-      return others.length === 0 ? [] : [machineOf(node), ...others];
+      const others = machinesInAnnotation(node, TUNNEL_TO_ANNOTATION).filter((machine) => machines.has(machine));
+      return others.length === 0 ? [] : [machineAddressOf(node), ...others];
     }),
   );
-  const names = nodes.flatMap((node) => (ends.has(machineOf(node)) ? (node.metadata.name ?? '') : []));
-  return names.length === 0 ? [] : [`${someNames(names)} use the tunnel (VXLAN) for Pod traffic: ${WHY_TUNNELLED}`];
+  const names = nodes.flatMap((node) => (ends.has(machineAddressOf(node)) ? (node.metadata.name ?? '') : []));
+  return names.length === 0
+    ? []
+    : [`${formatTruncatedNames(names)} use the tunnel (VXLAN) for Pod traffic: ${TUNNEL_REASON_MESSAGE}`];
 }

@@ -17,8 +17,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane, PodAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { createApplier } from './applier.ts';
-import { type Connected, connectedPods, nodeUidOf, podPolicies } from './policy-rules.ts';
+import { createDebouncedApplier } from './applier.ts';
+import { type ConnectedPod, connectedPods, kubeletPodUidOf, podPolicies } from './policy-rules.ts';
 
 /**
  * How long connecting a Pod waits for the NetworkPolicies to be loaded. After that it fails, and is retried with the
@@ -28,7 +28,7 @@ const KNOWN_WAIT_MS = 10_000;
 /** Rules are applied again this often even without a change, in case they were removed. */
 const REPAIR_MS = 30_000;
 
-export interface PodNetwork {
+export interface NetworkPolicyEnforcer {
   start(): void;
   stop(): void;
   /**
@@ -39,7 +39,7 @@ export interface PodNetwork {
 }
 
 /** Creates the NetworkPolicy enforcer of one node. */
-export function createPodNetwork(options: {
+export function createNetworkPolicyEnforcer(options: {
   cache: NodeCache;
   clock: Clock;
   log: Log;
@@ -47,10 +47,10 @@ export function createPodNetwork(options: {
   nodeName: string;
   /** The cluster's IPv6 Pod range, in which Pods have a second address. Absent in an IPv4-only cluster. */
   secondPods?: string | undefined;
-}): PodNetwork {
+}): NetworkPolicyEnforcer {
   const { cache, clock, dataplane, nodeName, secondPods } = options;
   const policies = cache.shared<NetworkPolicy>('networkPolicies');
-  const pods = cache.networkPods({ indices: { uid: (pod) => [nodeUidOf(pod)] } });
+  const pods = cache.networkPods({ indices: { uid: (pod) => [kubeletPodUidOf(pod)] } });
   const namespaces = cache.shared<Namespace>('namespaces');
   const all = [policies, pods, namespaces];
   const synced = (): Promise<unknown> => Promise.all(all.map((one) => one.synced()));
@@ -58,7 +58,7 @@ export function createPodNetwork(options: {
   /** The desired rules; undefined when one of their inputs has changed and they must be recomputed. */
   let wanted: readonly PodNetworkPolicy[] | undefined;
 
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log: options.log.scope('network'),
     what: 'the rules of NetworkPolicies',
@@ -86,7 +86,7 @@ export function createPodNetwork(options: {
     given.set(podUid, ip);
     await within(clock, KNOWN_WAIT_MS, synced());
     if (policies.list().length === 0) return;
-    await seen(clock, pods, podUid);
+    await waitForPodInCache(clock, pods, podUid);
     wanted = undefined;
     await applier.now();
   }
@@ -143,17 +143,17 @@ function rulesFor(
   const facts = { policies, namespaces, pods: connected };
   const rules = podPolicies(facts, unique);
   if (secondPods === undefined) return rules;
-  const inIpv6 = (all: readonly Connected[]): Connected[] =>
+  const inIpv6 = (all: readonly ConnectedPod[]): ConnectedPod[] =>
     all.map(({ ip, pod }) => ({ ip: ipv6AddressFor(secondPods, ip), pod }));
   return [...rules, ...podPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
 }
 
 /** Waits until the cache has the Pod: the kubelet that connects it may have seen it a moment earlier. */
-async function seen(clock: Clock, pods: Informer<NetworkPod>, podUid: string): Promise<void> {
+async function waitForPodInCache(clock: Clock, pods: Informer<NetworkPod>, podUid: string): Promise<void> {
   if (pods.byIndex('uid', podUid).length > 0) return;
   const { promise: done, resolve } = Promise.withResolvers<void>();
   const leave = pods.onChange((_, pod) => {
-    if (nodeUidOf(pod) === podUid) resolve();
+    if (kubeletPodUidOf(pod) === podUid) resolve();
   });
   try {
     await within(clock, KNOWN_WAIT_MS, done);

@@ -13,19 +13,19 @@ import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule, PodNetworkPolicy, PolicyPort } from '#src/base/ports/dataplane.ts';
 
-export type Direction = 'ingress' | 'egress';
+export type PolicyDirection = 'ingress' | 'egress';
 
 /** A Pod with an address in the Pod network. */
-export interface Connected {
+export interface ConnectedPod {
   ip: string;
   pod: NetworkPod;
 }
 
-export interface PolicyFacts {
+export interface NetworkPolicyInputs {
   policies: readonly NetworkPolicy[];
   namespaces: readonly Namespace[];
   /** The Pods of the whole cluster. */
-  pods: readonly Connected[];
+  pods: readonly ConnectedPod[];
   /** The IP family of the addresses in `pods`, and so of the CIDR ranges that apply. Absent means IPv4. */
   family?: 4 | 6;
 }
@@ -34,23 +34,23 @@ export interface PolicyFacts {
  * Returns the uid that the Pod's node uses for it. For a static Pod this is the uid derived from its file, which
  * differs from that of its mirror Pod in the API.
  */
-export function nodeUidOf({ metadata }: NetworkPod): string {
+export function kubeletPodUidOf({ metadata }: NetworkPod): string {
   const hash = metadata.annotations?.[MIRROR_POD_ANNOTATION];
   return hash?.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, '$1-$2-$3-$4-$5') ?? metadata.uid ?? '';
 }
 
 /**
  * Returns the Pods that currently use an address. `known` holds addresses that the node has just assigned, keyed by
- * `nodeUidOf`.
+ * `kubeletPodUidOf`.
  */
 export function connectedPods(
   pods: readonly NetworkPod[],
   known: ReadonlyMap<string, string> = new Map(),
-): Connected[] {
+): ConnectedPod[] {
   const taken = new Set(known.values());
   return pods.flatMap((pod) => {
     if (pod.spec?.hostNetwork || isPodTerminal(pod)) return [];
-    const own = known.get(nodeUidOf(pod));
+    const own = known.get(kubeletPodUidOf(pod));
     if (own !== undefined) return [{ ip: own, pod }];
     const ip = pod.status?.podIP ?? '';
     // The Pod is skipped if its address has since been assigned to another Pod.
@@ -59,12 +59,12 @@ export function connectedPods(
 }
 
 /** The rules of each Pod in `own`; Pods that no policy selects are left out. */
-export function podPolicies(facts: PolicyFacts, own: readonly Connected[]): PodNetworkPolicy[] {
+export function podPolicies(facts: NetworkPolicyInputs, own: readonly ConnectedPod[]): PodNetworkPolicy[] {
   const policies = facts.policies.map((policy) => compile(policy, facts));
   return own
     .map(({ ip, pod }) => {
       const mine = policies.filter((policy) => policy.selects(pod));
-      const of = (direction: Direction): readonly DataplanePolicyRule[] | undefined => {
+      const of = (direction: PolicyDirection): readonly DataplanePolicyRule[] | undefined => {
         const parts = mine.flatMap((policy) => policy[direction]?.(pod) ?? []);
         return mine.some((policy) => policy[direction]) ? shared(parts) : undefined;
       };
@@ -89,29 +89,29 @@ interface Compiled {
   egress?: (pod: NetworkPod) => (readonly DataplanePolicyRule[])[];
 }
 
-export const nameOf = ({ metadata }: NetworkPolicy): string => `${metadata.namespace}/${metadata.name}`;
+export const networkPolicyKeyOf = ({ metadata }: NetworkPolicy): string => `${metadata.namespace}/${metadata.name}`;
 
 /**
  * Returns the directions that a policy covers. The API's default for `policyTypes` is applied here too, for policies
  * stored before defaulting existed.
  */
-export function directionsOf({ spec }: NetworkPolicy): Set<Direction> {
+export function policyDirectionsOf({ spec }: NetworkPolicy): Set<PolicyDirection> {
   const types = spec?.policyTypes ?? ['Ingress', ...(spec?.egress === undefined ? [] : ['Egress'])];
-  return new Set(types.map((type) => type.toLowerCase() as Direction));
+  return new Set(types.map((type) => type.toLowerCase() as PolicyDirection));
 }
 
-export function selects(policy: NetworkPolicy, pod: NetworkPod): boolean {
+export function policySelectsPod(policy: NetworkPolicy, pod: NetworkPod): boolean {
   return (
     policy.metadata.namespace === pod.metadata.namespace &&
     labelSelectorMatcher(policy.spec?.podSelector ?? {}).matches(pod.metadata.labels)
   );
 }
 
-function compile(policy: NetworkPolicy, facts: PolicyFacts): Compiled {
-  const name = nameOf(policy);
+function compile(policy: NetworkPolicy, facts: NetworkPolicyInputs): Compiled {
+  const name = networkPolicyKeyOf(policy);
   const namespace = policy.metadata.namespace ?? '';
   const matcher = labelSelectorMatcher(policy.spec?.podSelector ?? {});
-  const directions = directionsOf(policy);
+  const directions = policyDirectionsOf(policy);
   const compiled: Compiled = {
     selects: ({ metadata }) => metadata.namespace === namespace && matcher.matches(metadata.labels),
   };
@@ -140,17 +140,17 @@ function compile(policy: NetworkPolicy, facts: PolicyFacts): Compiled {
 }
 
 interface Peers {
-  pods: Connected[];
+  pods: ConnectedPod[];
   value: NonNullable<DataplanePolicyRule['peers']>;
 }
 
 /** Resolves the peers of a rule. Undefined means all peers. */
 function peersOf(
   peers: readonly NetworkPolicyPeer[] | undefined,
-  { namespace, facts }: { namespace: string; facts: PolicyFacts },
+  { namespace, facts }: { namespace: string; facts: NetworkPolicyInputs },
 ): Peers | undefined {
   if (peers === undefined || peers.length === 0) return undefined;
-  const found = new Map<string, Connected>();
+  const found = new Map<string, ConnectedPod>();
   const blocks: Peers['value']['blocks'][number][] = [];
   for (const { ipBlock, podSelector, namespaceSelector } of peers) {
     if (ipBlock) {
@@ -215,7 +215,7 @@ function egressRules(
   policy: string,
   peers: Peers | undefined,
   ports: readonly NetworkPolicyPort[],
-  facts: PolicyFacts,
+  facts: NetworkPolicyInputs,
 ): DataplanePolicyRule[] {
   const named = ports.filter(({ port }) => typeof port === 'string');
   const numbered = ports.filter(({ port }) => typeof port !== 'string');

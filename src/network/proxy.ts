@@ -25,11 +25,11 @@ import { createCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { byService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { announcedBy } from './announcements.ts';
-import { type Applier, createApplier } from './applier.ts';
-import { hostNodesOf, isAnswering, machineOf, rangesNeedingPodSource } from './node-facts.ts';
+import { addressesAnnouncedBy } from './announcements.ts';
+import { createDebouncedApplier, type DebouncedApplier } from './applier.ts';
+import { hostNodesOf, isNodeReadyAndReachable, machineAddressOf, rangesNeedingPodSource } from './node-facts.ts';
 import { podRoutes } from './routes.ts';
-import { createPodPorts, createRules, healthChecks } from './service-rules.ts';
+import { createRemotePodPortsBuilder, createServiceRulesBuilder, serviceHealthChecks } from './service-rules.ts';
 
 const NOT_OWNED: ExpiringProblemKind = {
   part: 'service-rules',
@@ -85,7 +85,7 @@ interface ProxyOptions {
  */
 const RULES_REST_MS_MAX = 1000;
 
-export interface Proxy {
+export interface ServiceProxy {
   start(): void;
   /** Returns true once this node has read the Services and, if it writes its host's rules, has tried to write them. */
   hasBegun(): boolean;
@@ -109,7 +109,7 @@ interface Copies {
 const slicesOf = ({ slices }: Copies, { metadata }: Service): EndpointSlice[] =>
   slices.byIndex('service', `${metadata.namespace}/${metadata.name}`);
 
-export function createProxy(options: ProxyOptions): Proxy {
+export function createServiceProxy(options: ProxyOptions): ServiceProxy {
   const { clock, dataplane, nodeName, cache = createCache(options) } = options;
   const log = options.log.scope('proxy');
   const copies: Copies = {
@@ -122,7 +122,7 @@ export function createProxy(options: ProxyOptions): Proxy {
   const rules = createServiceRules({ ...options, log }, copies);
   const balancers = createBalancers({ ...options, log }, copies);
   let routeCount = 0;
-  const routes = createApplier({
+  const routes = createDebouncedApplier({
     clock,
     log,
     what: 'the routes to Pods of other machines',
@@ -161,23 +161,26 @@ export function createProxy(options: ProxyOptions): Proxy {
       whenOther(() => rangesNeedingPodSource(nodes.list(), nodeName).join(), rules),
       whenOther(() => JSON.stringify(podRoutes(nodes.list(), nodeName)), routes),
       whenOther(
-        () => String(nodes.list().map((node) => [node.metadata.name, isAnswering(node), nodeBlocksTraffic(node)])),
+        () =>
+          String(
+            nodes.list().map((node) => [node.metadata.name, isNodeReadyAndReachable(node), nodeBlocksTraffic(node)]),
+          ),
         balancers,
       ),
     ];
     // Checking reads all Nodes, so one check covers all changes in an event-loop turn, as well as the Nodes that
     // already exist.
     let isLookDue = true;
-    const lookAtNodes = (): void => {
+    const checkNodes = (): void => {
       isLookDue = false;
       if (!isStopped) for (const look of onNodes) look();
     };
     nodes.onChange((type, node, previous) => {
       if (isLookDue || (type === 'MODIFIED' && previous && deepEqual(factsOf(node), factsOf(previous)))) return;
       isLookDue = true;
-      clock.endOfTurn(lookAtNodes);
+      clock.endOfTurn(checkNodes);
     });
-    lookAtNodes();
+    checkNodes();
     policies.onChange(whenOther(() => String(policies.list().length > 0), rules));
     rules.changed();
     routes.changed();
@@ -204,11 +207,18 @@ export function createProxy(options: ProxyOptions): Proxy {
 /** Returns the fields of a Node that the data plane reads. Node heartbeats change none of them. */
 function factsOf(node: Node): unknown[] {
   const { metadata, spec, status } = node;
-  return [metadata.labels, metadata.annotations, spec, status?.addresses, isAnswering(node), nodeBlocksTraffic(node)];
+  return [
+    metadata.labels,
+    metadata.annotations,
+    spec,
+    status?.addresses,
+    isNodeReadyAndReachable(node),
+    nodeBlocksTraffic(node),
+  ];
 }
 
 /** Returns a function that calls `part.changed()` if the text differs from the previous one. */
-function whenOther(textOf: () => string, part: Pick<Applier, 'changed'>): () => void {
+function whenOther(textOf: () => string, part: Pick<DebouncedApplier, 'changed'>): () => void {
   let before = '';
   return () => {
     const text = textOf();
@@ -217,11 +227,14 @@ function whenOther(textOf: () => string, part: Pick<Applier, 'changed'>): () => 
   };
 }
 
-function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { hasTried(): boolean; repair(): void } {
+function createServiceRules(
+  options: ProxyOptions,
+  copies: Copies,
+): DebouncedApplier & { hasTried(): boolean; repair(): void } {
   const { clock, log, dataplane, nodeName, carrier } = options;
   const isCarried = carrier !== undefined && dataplane.useCarrier(carrier);
-  const rulesFor = createRules();
-  const podPorts = createPodPorts();
+  const rulesFor = createServiceRulesBuilder();
+  const podPorts = createRemotePodPortsBuilder();
   const took = options.metrics?.histogram(
     'kubeproxy_sync_proxy_rules_duration_seconds',
     'How long it took to sync the rules of Services',
@@ -230,7 +243,7 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
   );
   let hasTried = false;
   let hasChanged = false;
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log,
     what: 'the service rules',
@@ -282,11 +295,11 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
 function createBalancers(
   options: ProxyOptions,
   copies: Copies,
-): Pick<Applier, 'changed' | 'stop'> & { start: () => void } {
+): Pick<DebouncedApplier, 'changed' | 'stop'> & { start: () => void } {
   const { clock, dataplane, nodeName, isCutOff = () => false } = options;
   const pool = (options.balancerAddresses ?? []).flatMap((text) => parseAddressRange(text) ?? []);
   let wasCutOff = false;
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log: options.log,
     what: 'the addresses of load balancers',
@@ -295,14 +308,16 @@ function createBalancers(
       if (!dataplane.owns()) return;
       const services = copies.services.list();
       const nodes = copies.nodes.list();
-      const own = machineOf(copies.nodes.get(undefined, nodeName));
+      const own = machineAddressOf(copies.nodes.get(undefined, nodeName));
       const ofService = (service: Service): EndpointSlice[] => slicesOf(copies, service);
       wasCutOff = isCutOff();
       if (pool.length > 0)
-        await dataplane.announce(wasCutOff ? [] : announcedBy(own, { services, nodes, pool, slicesOf: ofService }));
+        await dataplane.announce(
+          wasCutOff ? [] : addressesAnnouncedBy(own, { services, nodes, pool, slicesOf: ofService }),
+        );
       const open = new Set(nodesForExternalTraffic(nodes).map(({ metadata }) => metadata.name));
       const names = new Set(hostNodesOf(nodes, nodeName).flatMap(({ name }) => (open.has(name) ? name : [])));
-      await dataplane.applyHealthChecks(healthChecks(copies.services.list(), ofService, names));
+      await dataplane.applyHealthChecks(serviceHealthChecks(copies.services.list(), ofService, names));
     },
     problem: {
       part: 'load-balancers',

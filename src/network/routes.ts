@@ -1,8 +1,8 @@
 /** Computes the routes to the Pods of other machines from the Node objects. Pure. */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodRoute } from '#src/base/ports/dataplane.ts';
-import { machineOf, publicKeyOf, wireguardPortOf } from './node-facts.ts';
-import { waysFrom } from './pod-paths.ts';
+import { machineAddressOf, wireguardPortOf, wireguardPublicKeyOf } from './node-facts.ts';
+import { podPathsFrom } from './pod-paths.ts';
 
 /** The ranges of a node's Pods, one for each family. */
 function podRangesOf({ spec }: Node): string[] {
@@ -14,14 +14,14 @@ function podRangesOf({ spec }: Node): string[] {
  * Node object, and so no route.
  */
 export function podRoutes(nodes: readonly Node[], ownName: string): PodRoute[] {
-  const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));
+  const own = machineAddressOf(nodes.find(({ metadata }) => metadata.name === ownName));
   if (own === undefined) return [];
-  const wayTo = waysFrom(own, nodes);
+  const wayTo = podPathsFrom(own, nodes);
   return nodes
     .flatMap((node) => {
-      const via = machineOf(node);
+      const via = machineAddressOf(node);
       if (via === undefined || via === own) return [];
-      const publicKey = publicKeyOf(node);
+      const publicKey = wireguardPublicKeyOf(node);
       const wireguardPort = wireguardPortOf(node);
       return podRangesOf(node).map((podCidr) => ({
         podCidr,

@@ -111,11 +111,11 @@ function awayOf({ nodeName, targetRef }: Endpoint, host: readonly HostNode[]): S
  * Returns the ports of Pods on other machines, each as a separate Service at the Pod's address. A data plane without
  * routes needs them so that headless Services and Pod addresses work.
  */
-export function podPorts(slices: readonly EndpointSlice[], host: readonly HostNode[]): DataplaneServicePort[] {
-  return runToCompletion(createPodPorts().steps(slices, host));
+export function remotePodPorts(slices: readonly EndpointSlice[], host: readonly HostNode[]): DataplaneServicePort[] {
+  return runToCompletion(createRemotePodPortsBuilder().steps(slices, host));
 }
 
-export interface PodPorts {
+export interface RemotePodPortsBuilder {
   /** Computes the ports one EndpointSlice at a time, so that the caller can do other work in between. */
   steps(slices: readonly EndpointSlice[], host: readonly HostNode[]): Generator<undefined, DataplaneServicePort[]>;
 }
@@ -124,7 +124,7 @@ export interface PodPorts {
  * Creates an incremental builder of Pod ports. Slices that have not changed since the last run are not examined again,
  * and yield the same rule objects.
  */
-export function createPodPorts(): PodPorts {
+export function createRemotePodPortsBuilder(): RemotePodPortsBuilder {
   let known = new WeakMap<EndpointSlice, DataplaneServicePort[]>();
   let hostBefore = '';
   return {
@@ -284,7 +284,7 @@ function familyRules(
 
 type Facts = [services: readonly Service[], slices: Slices, host?: readonly HostNode[]];
 
-export interface Rules {
+export interface ServiceRulesBuilder {
   (...facts: Facts): DataplaneServicePort[];
   /**
    * Computes the rules one Service at a time, so that the caller can do other work in between. A run that is abandoned
@@ -321,7 +321,7 @@ interface Known {
  * data plane, and defines what "local" means. Unchanged Services and slices yield identical rule objects, so the caller
  * sees at once what has changed, and one change among many Services costs little more than comparing references.
  */
-export function createRules(): Rules {
+export function createServiceRulesBuilder(): ServiceRulesBuilder {
   let known = new Map<string, Known>();
   let before: { services: readonly Service[]; slices: Slices; host: string } = { services: [], slices: [], host: '' };
 
@@ -389,11 +389,13 @@ export function serviceRules(
   slices: EndpointSlice[],
   host: readonly HostNode[] = [],
 ): DataplaneServicePort[] {
-  return createRules()(services, slices, host).toSorted((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
+  return createServiceRulesBuilder()(services, slices, host).toSorted((a, b) =>
+    a.id < b.id ? -1 : a.id > b.id ? 1 : 0,
+  );
 }
 
 /** Returns the health checks of Services whose load balancer sends traffic only to machines with endpoints. */
-export function healthChecks(
+export function serviceHealthChecks(
   services: readonly Service[],
   slicesOf: (service: Service) => readonly EndpointSlice[],
   host: ReadonlySet<string>,

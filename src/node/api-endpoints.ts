@@ -8,7 +8,7 @@ import { deepEqual, isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Endpoints, EndpointSlice, EndpointSubset } from '#src/api/objects/service.ts';
 import { keepClientAddress, type ClientAddress } from './client-address.ts';
-import { apiOf, isAnswering } from '#src/network/node-facts.ts';
+import { isNodeReadyAndReachable, nodeApiAddressOf } from '#src/network/node-facts.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -95,8 +95,8 @@ export function subsetsOf(places: readonly ServerPlace[]): EndpointSubset[] {
 
 function placesOf(nodes: readonly Node[]): ServerPlace[] {
   return nodes.flatMap((node) => {
-    const api = apiOf(node);
-    const isReady = isAnswering(node);
+    const api = nodeApiAddressOf(node);
+    const isReady = isNodeReadyAndReachable(node);
     return api ? [{ node: node.metadata.name ?? '', ...api, isReady }] : [];
   });
 }
@@ -139,7 +139,7 @@ export function createApiEndpointsKeeper(options: {
     if (places.length === 0) return;
     const older = items.filter((slice) => {
       const node = nodes.items.find(({ metadata }) => metadata.name === slice.endpoints?.[0]?.nodeName);
-      return isNodesOwn(slice) && node && !apiOf(node) && isConditionTrue(node.status?.conditions, 'Ready');
+      return isNodesOwn(slice) && node && !nodeApiAddressOf(node) && isConditionTrue(node.status?.conditions, 'Ready');
     });
     const wanted = slicesOf(places);
     for (const slice of wanted) {

@@ -4,9 +4,9 @@ import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { createHistoryRecorder, type ObjectHistoryRecorder } from '#src/dashboard/past/recorder.ts';
 import type { KnownSeriesCounts } from '#src/kubelet/figures.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import { createIngress, type Ingress } from '#src/network/ingress/ingress.ts';
+import { createIngressController, type IngressController } from '#src/network/ingress/ingress.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import { usualWorkers } from '#src/network/ingress/runner.ts';
+import { defaultProxyWorkerCount } from '#src/network/ingress/runner.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import { refuseOthers, serveAgents } from '#src/telemetry/between-nodes.ts';
 import { followCluster } from '#src/telemetry/cluster/follow.ts';
@@ -24,11 +24,11 @@ import { versionInfo } from './version.ts';
 export function ingressOf(
   { options, own, clientOf, cache, replica, addresses }: Ground,
   onPorts: () => void,
-): Ingress | undefined {
+): IngressController | undefined {
   const { ports, config } = options;
   if (ports.companions === undefined) return undefined;
   const { hostIp, cpuMillis } = kubeletSettings(options, own.identity, addresses);
-  return createIngress({
+  return createIngressController({
     client: clientOf('system:ingress'),
     cache,
     clock: ports.clock,
@@ -42,7 +42,7 @@ export function ingressOf(
     onPorts,
     pool: config.network.loadBalancer,
     settings: {
-      workers: usualWorkers(cpuMillis / 1000),
+      workers: defaultProxyWorkerCount(cpuMillis / 1000),
       localhost: isLoopback(config.api.host) ? localIngressPorts(config.api.sharedPort) : undefined,
       ...config.ingress,
     },
@@ -52,7 +52,7 @@ export function ingressOf(
 
 export function telemetryOf(
   ground: Ground,
-  { kubelet, ingress }: { kubelet: Kubelet; ingress: Ingress | undefined },
+  { kubelet, ingress }: { kubelet: Kubelet; ingress: IngressController | undefined },
 ): Telemetry | undefined {
   const { options, own, replica, records, peers, cache, clientOf, metrics, addresses, sealing } = ground;
   const { ports, config } = options;

@@ -12,7 +12,7 @@ import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { RELAY_ANNOTATION } from '#src/federation/services/relay-keeper.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
-import { explainFlow, type FlowFacts, type Verdict } from '#src/network/explain-flow.ts';
+import { explainFlow, type FlowInputs, type FlowVerdict } from '#src/network/explain-flow.ts';
 
 const PATH = 'reach';
 const TIMEOUT_MS = 5_000;
@@ -25,7 +25,7 @@ export interface AskedPort {
 }
 
 /** The trace result for one of the clusters that may receive the connection. */
-export interface FarFlow extends Verdict {
+export interface FarFlow extends FlowVerdict {
   cluster: string;
   /** The HOST:PORT addresses of that cluster's relays. */
   relays: string[];
@@ -68,7 +68,7 @@ async function reach(federation: Federation, asked: AskedPort, { table }: ReachO
       const refused = (decides: string): FarFlow => ({ cluster, relays, passes: false, steps: [], decides });
       if (relays.length === 0) return refused(`no node of cluster ${cluster} accepts connections from other clusters`);
       try {
-        const verdict = (await federation.ask(cluster, PATH, asked, { timeoutMs: TIMEOUT_MS })) as Verdict;
+        const verdict = (await federation.ask(cluster, PATH, asked, { timeoutMs: TIMEOUT_MS })) as FlowVerdict;
         return { cluster, relays, ...verdict };
       } catch (error) {
         return refused(`cluster ${cluster} does not answer: ${errorMessageOf(error)}`);
@@ -78,10 +78,13 @@ async function reach(federation: Federation, asked: AskedPort, { table }: ReachO
 }
 
 /** Traces the second half of the path, from the relay to the Pods in the exporting cluster. */
-async function fromRelay({ service, port, protocol }: AskedPort, { client, table }: ReachOptions): Promise<Verdict> {
+async function fromRelay(
+  { service, port, protocol }: AskedPort,
+  { client, table }: ReachOptions,
+): Promise<FlowVerdict> {
   const exported = table()?.exported[service];
   const ports = protocol === 'UDP' ? exported?.udpPorts : exported?.ports;
-  const refused = (decides: string): Verdict => ({ passes: false, steps: [], decides });
+  const refused = (decides: string): FlowVerdict => ({ passes: false, steps: [], decides });
   if (exported === undefined) return refused(`its relays know no exported Service ${service}`);
   if (ports?.includes(port) !== true) return refused(`Service ${service} exports no port ${protocol} ${port}`);
   const facts = await factsFrom(client);
@@ -109,11 +112,11 @@ const relayOn = ({ metadata, status }: Node): Pod => ({
   status: { podIP: status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '' },
 });
 
-async function factsFrom(client: Client): Promise<FlowFacts> {
+async function factsFrom(client: Client): Promise<FlowInputs> {
   const [pods, nodes, services, slices, policies, namespaces] = await Promise.all(
     [PODS, NODES, SERVICES, ENDPOINT_SLICES, NETWORK_POLICIES, NAMESPACES].map(
       async (resource) => (await client.list(resource)).items,
     ),
   );
-  return { pods, nodes, services, slices, policies, namespaces } as unknown as FlowFacts;
+  return { pods, nodes, services, slices, policies, namespaces } as unknown as FlowInputs;
 }

@@ -21,7 +21,7 @@ import { remoteUserName, remoteUsersGroupName } from '#src/federation/identities
 import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { GuestServers, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
-import { apiOf } from '#src/network/node-facts.ts';
+import { nodeApiAddressOf } from '#src/network/node-facts.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { FarFlow, AskedPort } from './federation-reach.ts';
 import type { FederationProxy } from './federation-proxy.ts';
@@ -295,7 +295,7 @@ export class FederationPart {
             shareServices({
               ...leader,
               keepTable: (table) => services.keepTable(table),
-              addressOf: (node) => apiOf(node)?.ip,
+              addressOf: (node) => nodeApiAddressOf(node)?.ip,
             }),
             propagateWorkloads({
               ...leader,

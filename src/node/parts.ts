@@ -4,7 +4,7 @@
  * Read next: duties.ts (what the leader does), routes.ts (/cluster/v1).
  */
 import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/unstarted.ts';
-import type { PodNetwork } from '#src/network/policy-enforcer.ts';
+import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
 import { type AuditLog, createAuditLog } from '#src/server/apiserver/audit/log-file.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
@@ -18,10 +18,10 @@ import { createSlowLeaderMonitor, type SlowLeaderMonitor } from '#src/cluster/sl
 import { defaultStoreQuotaBytes } from '#src/cluster/store-limit.ts';
 import type { ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
 import { createVoterManager, type VoterManager } from '#src/cluster/voters.ts';
-import type { Dns } from '#src/network/dns/dns.ts';
-import type { Ingress } from '#src/network/ingress/ingress.ts';
+import type { ClusterDns } from '#src/network/dns/dns.ts';
+import type { IngressController } from '#src/network/ingress/ingress.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import type { Proxy } from '#src/network/proxy.ts';
+import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
@@ -73,12 +73,12 @@ export interface Parts {
   auditLog: AuditLog | undefined;
   kubelet: Kubelet;
   kubeletServer: KubeletServer;
-  network: PodNetwork;
-  proxy: Proxy;
-  dns: Dns;
+  network: NetworkPolicyEnforcer;
+  proxy: ServiceProxy;
+  dns: ClusterDns;
   health: Health;
   /** The ingress proxy; undefined if this node cannot start one. */
-  ingress: Ingress | undefined;
+  ingress: IngressController | undefined;
   /** The metrics and log history; undefined if this node keeps none. */
   telemetry: Telemetry | undefined;
   duties: LeaderDuties;

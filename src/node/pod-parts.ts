@@ -4,12 +4,12 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
-import { createAgentDials } from '#src/network/agent-dials.ts';
-import { createDns, type Dns } from '#src/network/dns/dns.ts';
+import { createAgentDialCheck } from '#src/network/agent-dials.ts';
+import { type ClusterDns, createClusterDns } from '#src/network/dns/dns.ts';
 import { createKubelet, type Kubelet } from '#src/kubelet/kubelet.ts';
 import { addressAnnotations, networkAnnotations } from '#src/network/node-facts.ts';
-import { createPodNetwork, type PodNetwork } from '#src/network/policy-enforcer.ts';
-import { createProxy, type Proxy } from '#src/network/proxy.ts';
+import { createNetworkPolicyEnforcer, type NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
+import { createServiceProxy, type ServiceProxy } from '#src/network/proxy.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import { serveClaimFileBackups } from '#src/backups/claim-files.ts';
@@ -19,7 +19,7 @@ import { kubeletSettings } from './kubelet-settings.ts';
 import type { Links } from './links.ts';
 import type { NodeOptions } from './options.ts';
 import { createSurroundings } from './resolvers.ts';
-import type { Ingress } from '#src/network/ingress/ingress.ts';
+import type { IngressController } from '#src/network/ingress/ingress.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { createHealth, type Health, type MemberState } from './health/health.ts';
 import { containerProbe } from './health/container-probe.ts';
@@ -44,14 +44,14 @@ export interface PodGround extends Pick<Links, 'own' | 'wire' | 'podNetwork'> {
   annotations?: () => Record<string, string>;
 }
 
-export function podNetworkOf({ options: { ports, config }, cache, secondPods }: PodGround): PodNetwork {
+export function podNetworkOf({ options: { ports, config }, cache, secondPods }: PodGround): NetworkPolicyEnforcer {
   const { clock, log, dataplane } = ports;
-  return createPodNetwork({ cache, clock, log, dataplane, nodeName: config.name, secondPods });
+  return createNetworkPolicyEnforcer({ cache, clock, log, dataplane, nodeName: config.name, secondPods });
 }
 
-export function dnsOf({ options: { ports, config, host }, own: { identity }, cache, metrics }: PodGround): Dns {
+export function dnsOf({ options: { ports, config, host }, own: { identity }, cache, metrics }: PodGround): ClusterDns {
   const { clock, random } = ports;
-  return createDns({
+  return createClusterDns({
     cache,
     clock,
     random,
@@ -69,7 +69,10 @@ export function dnsOf({ options: { ports, config, host }, own: { identity }, cac
   });
 }
 
-export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; network: PodNetwork }): Kubelet {
+export function kubeletOf(
+  ground: PodGround,
+  { dns, network }: { dns: ClusterDns; network: NetworkPolicyEnforcer },
+): Kubelet {
   const { options, own, wire, cache, nodeClient, podNetwork, addresses, secondPods } = ground;
   const { ports, config } = options;
   /**
@@ -95,7 +98,7 @@ export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; netwo
     config: {
       ...kubeletSettings(options, own.identity, addresses),
       secondPods,
-      refusalOfDial: createAgentDials(cache, { hasPolicies: ground.isRouted }),
+      refusalOfDial: createAgentDialCheck(cache, { hasPolicies: ground.isRouted }),
       limits: async () => [
         ...(await (capabilities = ports.dataplane.capabilities())).limits,
         ...dns.limits(),
@@ -119,8 +122,8 @@ export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; netwo
 export function proxyOf(
   { options: { ports, config }, own, cache, peers, metrics }: PodGround,
   given: { client: Client; isCutOff: (() => boolean) | undefined; onApplied: () => void },
-): Proxy {
-  return createProxy({
+): ServiceProxy {
+  return createServiceProxy({
     ...given,
     cache,
     metrics,
@@ -136,7 +139,13 @@ export function proxyOf(
 
 export function healthOf(
   { options: { ports, config, host }, cache, metrics, podNetwork, nodeClient, isRouted }: PodGround,
-  parts: { kubelet: Kubelet; proxy: Proxy; dns: Dns; ingress?: Ingress | undefined; telemetry: Telemetry | undefined },
+  parts: {
+    kubelet: Kubelet;
+    proxy: ServiceProxy;
+    dns: ClusterDns;
+    ingress?: IngressController | undefined;
+    telemetry: Telemetry | undefined;
+  },
   member: () => MemberState,
 ): Health {
   const { clock, log, dataplane, prober } = ports;

@@ -5,7 +5,7 @@
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DatagramTarget } from '#src/base/ports/datagrams.ts';
-import type { DnsSurroundings } from '#src/network/dns/respond.ts';
+import type { HostDnsConfig } from '#src/network/dns/respond.ts';
 
 export interface DnsSettings {
   /** Resolvers for names outside the cluster, as ADDRESS or ADDRESS:PORT. By default the host's resolvers are used. */
@@ -39,12 +39,12 @@ export function createSurroundings(options: {
   clock: Clock;
   settings: DnsSettings;
   resolvers: (() => { nameservers: string[]; searches: string[] }) | undefined;
-}): () => DnsSurroundings {
+}): () => HostDnsConfig {
   const { clock, settings, resolvers } = options;
   const stubDomains = Object.fromEntries(
     Object.entries(settings.stubDomains).map(([domain, servers]) => [domain, serversOf(servers)]),
   );
-  let known: DnsSurroundings | undefined;
+  let known: HostDnsConfig | undefined;
   let lookedAtMs = 0;
   return () => {
     if (known !== undefined && clock.monotonicMs() - lookedAtMs < LOOK_AGAIN_MS) return known;

@@ -35,7 +35,7 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { parseChartRepositories } from '#src/dashboard/charts.ts';
 import { isFederated } from '#src/federation/own-records.ts';
-import { settingsOf as acmeSettingsOf } from '#src/network/ingress/acme/settings.ts';
+import { parseAcmeSettings } from '#src/network/ingress/acme/settings.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import type { SettingsChecks } from '#src/server/registry/config.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
@@ -220,7 +220,7 @@ export const SETTINGS_CHECKS: SettingsChecks = {
   telemetry: { 'telemetry.yaml': (text) => checkSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
   backups: { 'backups.yaml': (text) => checkBackupSettings(readYaml(text)) },
   [SETTINGS_SECTIONS.certificates.name](data) {
-    const settings = acmeSettingsOf(data);
+    const settings = parseAcmeSettings(data);
     if ('problem' in settings) throw new Error(settings.problem);
   },
   [SETTINGS_SECTIONS.helmRepositories.name]: (data) => parseChartRepositories(data),

@@ -5,7 +5,7 @@ import { FNV_START, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv
 import { DeepHash, HASH_START, mixNumber, mixString } from '#src/consensus/store/hash.ts';
 import { clusterTieBreaker } from '#src/federation/placement/division.ts';
 import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
-import { chosen } from '#src/network/announcements.ts';
+import { chooseAnnouncingMachine } from '#src/network/announcements.ts';
 import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
 import { hashOf } from '#src/server/apiserver/paths.ts';
 import { keyOf, unnamedHash } from '#src/telemetry/series/labels.ts';
@@ -41,7 +41,10 @@ test('the hash in the names of ReplicaSets and ControllerRevisions is unchanged'
 });
 
 test('the machine that announces an address is unchanged', (t) => {
-  t.is([1, 2, 3, 4, 5, 6].map((host) => chosen(`192.0.2.${host}`, ['a', 'b', 'c'])).join(''), 'bcbaac');
+  t.is(
+    [1, 2, 3, 4, 5, 6].map((host) => chooseAnnouncingMachine(`192.0.2.${host}`, ['a', 'b', 'c'])).join(''),
+    'bcbaac',
+  );
 });
 
 test("the order that breaks ties between a federation's clusters is unchanged", (t) => {

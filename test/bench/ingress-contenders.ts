@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url';
 import { currentBundleFolder } from '#src/cli/joined.ts';
 import { COMPILE_CACHE, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
-import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
-import { changeTo, nothingHeld, type Change } from '#src/network/ingress/parts.ts';
-import type { Route, Table } from '#src/network/ingress/route.ts';
+import type { MessageFromProxy, MessageToProxy } from '#src/network/ingress/messages.ts';
+import { changeReplacingTable, emptyKeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
+import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 
 export const HOST = '127.0.0.1';
 export const NAME = 'shop.example';
@@ -55,27 +55,27 @@ async function kontiki(world: World): Promise<Contender> {
 async function startWithPage(world: World): Promise<Contender> {
   const { page, paths, certificatePem, keyPem } = world;
   const started = await startKontiki(world);
-  const route = (path: string): Route => ({
+  const route = (path: string): IngressRoute => ({
     from: { kind: 'Ingress', namespace: 'default', name: 'page' },
     host: NAME,
     path: { type: 'prefix', value: path },
     backends: [{ pool: 'page', weight: 1 }],
     handling: {},
   });
-  const table: Table = {
+  const table: RoutingTable = {
     certificates: [{ secret: 'default/page', names: [NAME], certificatePem, keyPem }],
     pools: { page: { name: 'page:80', protocol: 'http', endpoints: [{ host: HOST, port: page }] } },
     routes: [...paths, ''].map(route),
   };
-  await change(started, changeTo(table, nothingHeld()));
+  await change(started, changeReplacingTable(table, emptyKeyedRoutingTable()));
   return started;
 }
 
 /** Sends a route change to the proxy, and resolves once requests use the changed table. */
-export async function change({ child }: Contender, what: Change): Promise<void> {
-  child.send({ type: 'change', change: what } satisfies ToProxy);
+export async function change({ child }: Contender, what: RoutingTableChange): Promise<void> {
+  child.send({ type: 'change', change: what } satisfies MessageToProxy);
   for (;;) {
-    const [message] = (await once(child, 'message')) as [FromProxy];
+    const [message] = (await once(child, 'message')) as [MessageFromProxy];
     if (message.type === 'used') return;
   }
 }
@@ -96,10 +96,10 @@ export async function startKontiki({ directory }: Pick<World, 'directory'>): Pro
       ...(joined && { KONTIKI_JOINED: joined }),
     },
   });
-  const tell = (message: ToProxy): boolean => child.send(message);
+  const tell = (message: MessageToProxy): boolean => child.send(message);
   tell({ type: 'listen', host: HOST, logFile: join(directory, 'kontiki.log') });
   for (;;) {
-    const [message] = (await once(child, 'message')) as [FromProxy];
+    const [message] = (await once(child, 'message')) as [MessageFromProxy];
     if (message.type === 'listening') return { ...message, name: 'Kontiki', pid: child.pid ?? 0, child };
   }
 }

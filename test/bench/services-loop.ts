@@ -10,7 +10,7 @@ import { IndexedObjectCache } from '#src/client/object-copy.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCidrMatcher } from '#src/drivers/dataplane/family.ts';
 import { ServiceTable } from '#src/drivers/dataplane/service-table.ts';
-import { createPodPorts, podPorts, serviceRules } from '#src/network/service-rules.ts';
+import { createRemotePodPortsBuilder, remotePodPorts, serviceRules } from '#src/network/service-rules.ts';
 import { byNamespace } from '#src/client/indices.ts';
 import { runInTimeSlices, runToCompletion, TimeSlicer } from '#src/base/slices.ts';
 import { median, row, titles } from './load.ts';
@@ -85,11 +85,11 @@ async function table(services: Service[], slices: EndpointSlice[]): Promise<[num
 }
 
 function carried(slices: EndpointSlice[]): [number, number] {
-  const ports = createPodPorts();
+  const ports = createRemotePodPortsBuilder();
   runToCompletion(ports.steps(slices, HOST));
   const changed = Array.from({ length: ROUNDS }, (_, round) => slices.with(round, slice(round)));
   return [
-    medianOf(() => podPorts(slices, HOST)),
+    medianOf(() => remotePodPorts(slices, HOST)),
     medianOf((round) => runToCompletion(ports.steps(changed[round]!, HOST))),
   ];
 }

@@ -6,8 +6,8 @@ import { createRandom } from '#src/drivers/random.ts';
 import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { renderServiceTable } from '#src/drivers/dataplane/service-nftables.ts';
-import { createProxy } from '#src/network/proxy.ts';
-import { createRules, serviceRules } from '#src/network/service-rules.ts';
+import { createServiceProxy } from '#src/network/proxy.ts';
+import { createServiceRulesBuilder, serviceRules } from '#src/network/service-rules.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -88,7 +88,7 @@ async function measure(count: number): Promise<(string | number)[]> {
   const text = renderServiceTable(NETWORK, serviceRules(services, slices, host));
   const rawMs = await timed(() => runSystemCommand(nft, ['-f', '-'], text));
   await runSystemCommand(nft, ['-f', '-'], `delete table ${table}\n`);
-  const rules = createRules();
+  const rules = createServiceRulesBuilder();
   const loadMs = await timed(() => dataplane.applyServices(rules(services, slices, host)));
   const changes: number[] = [];
   for (let i = 0; i < CHANGES; i += 1) {
@@ -128,7 +128,7 @@ async function untilMet(count: number, log: ReturnType<typeof memoryLog>): Promi
   }
   const { dataplane } = await createDataplane({ log });
   await dataplane.prepareNode(NETWORK);
-  const proxy = createProxy({ ...ports, client, dataplane, nodeName: 'n1' });
+  const proxy = createServiceProxy({ ...ports, client, dataplane, nodeName: 'n1' });
   proxy.start();
   const address = service(0).spec?.clusterIP ?? '';
   while ((await meet(address)) !== servers[0]) await new Promise((resolve) => setTimeout(resolve, 50));

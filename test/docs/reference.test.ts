@@ -7,8 +7,8 @@ import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
-import { RULES } from '#src/network/ingress/annotation-rules.ts';
-import { handlingOf, PREFIX } from '#src/network/ingress/annotations.ts';
+import { NGINX_ANNOTATION_RULES } from '#src/network/ingress/annotation-rules.ts';
+import { handlingFromAnnotations, NGINX_ANNOTATION_PREFIX } from '#src/network/ingress/annotations.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { OWN_RULES } from '#src/telemetry/process/metrics.ts';
 
@@ -90,14 +90,15 @@ test('ingress.md lists every annotation that the Ingress proxy reads, and no oth
   const isListed = (name: string): boolean =>
     listed.some((one) => one === name || (one.startsWith('-') && name.endsWith(one)));
   const readers = /const READERS\b.*?\n\};/s.exec(read('src/network/ingress/annotations.ts'))?.[0] ?? '';
-  const known = [...Object.keys(RULES), ...all(readers, /^ {2}'?([a-z-]+)'?:/gm)];
+  const known = [...Object.keys(NGINX_ANNOTATION_RULES), ...all(readers, /^ {2}'?([a-z-]+)'?:/gm)];
   t.true(known.includes('auth-url'), 'the pattern finds the readers');
   for (const name of known) t.true(isListed(name), `${name} is missing`);
 
   const isUnknown = (name: string): boolean =>
-    handlingOf({ metadata: { annotations: { [PREFIX + name]: 'x' } } }, () => undefined).problems.some(({ message }) =>
-      message.includes('is not supported'),
-    );
+    handlingFromAnnotations(
+      { metadata: { annotations: { [NGINX_ANNOTATION_PREFIX + name]: 'x' } } },
+      () => undefined,
+    ).problems.some(({ message }) => message.includes('is not supported'));
   t.true(isUnknown('no-such-annotation'));
   t.deepEqual(
     listed.filter((name) => /^[a-z]+(-[a-z]+)+$/.test(name) && isUnknown(name)),

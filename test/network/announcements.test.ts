@@ -5,8 +5,8 @@ import { findFreePoolAddress, isInAddressPool, parseAddressRange } from '#src/ap
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { buildGratuitousArp } from '#src/drivers/dataplane/arp.ts';
-import { announcedBy, chosen } from '#src/network/announcements.ts';
-import { healthChecks } from '#src/network/service-rules.ts';
+import { addressesAnnouncedBy, chooseAnnouncingMachine } from '#src/network/announcements.ts';
+import { serviceHealthChecks } from '#src/network/service-rules.ts';
 
 const pool = [parseAddressRange('192.0.2.10-192.0.2.11')!];
 
@@ -94,15 +94,15 @@ const node = (name: string, address: string, ready: string): Node => ({
 test('exactly one healthy machine announces each address, and when a machine fails only its addresses move', (t) => {
   const ips = Array.from({ length: 40 }, (_, i) => `192.0.2.${i}`);
   const machines = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
-  const before = ips.map((ip) => chosen(ip, machines));
+  const before = ips.map((ip) => chooseAnnouncingMachine(ip, machines));
   t.is(new Set(before).size, 3);
-  const after = ips.map((ip) => chosen(ip, machines.slice(1)));
+  const after = ips.map((ip) => chooseAnnouncingMachine(ip, machines.slice(1)));
   t.true(before.every((machine, i) => machine === '10.0.0.1' || machine === after[i]));
   const services = [balanced('a', '192.0.2.10')];
   const nodes = [node('a', '10.0.0.1', 'True'), node('b', '10.0.0.2', 'Unknown')];
   const facts = { services, nodes, pool, slicesOf: () => [] };
-  t.deepEqual(announcedBy('10.0.0.1', facts), ['192.0.2.10']);
-  t.deepEqual(announcedBy('10.0.0.2', facts), []);
+  t.deepEqual(addressesAnnouncedBy('10.0.0.1', facts), ['192.0.2.10']);
+  t.deepEqual(addressesAnnouncedBy('10.0.0.2', facts), []);
 });
 
 test('an address is announced by a machine in its subnet, or by any machine if the address is routed', (t) => {
@@ -115,7 +115,7 @@ test('an address is announced by a machine in its subnet, or by any machine if t
   const holders = (nodes: Node[]): string[] =>
     nodes
       .map((one) => one.status?.addresses?.[0]?.address ?? '')
-      .filter((own) => announcedBy(own, { services, nodes, pool, slicesOf: () => [] }).length > 0);
+      .filter((own) => addressesAnnouncedBy(own, { services, nodes, pool, slicesOf: () => [] }).length > 0);
   t.deepEqual(holders([...away, at('near', '192.0.2.3', '10.9.0.0/16,192.0.2.3/24')]), ['192.0.2.3']);
   const owner = at('owner', '10.0.4.1', '192.0.2.10/24');
   t.deepEqual(holders([at('near', '192.0.2.3', '192.0.2.3/24'), owner]), ['10.0.4.1'], 'a machine keeps its own');
@@ -142,14 +142,18 @@ test('with externalTrafficPolicy Local, only machines with endpoints announce th
   const services = [balanced('a', '192.0.2.10', spec)];
   const nodes = [node('a', '10.0.0.1', 'True'), node('b', '10.0.0.2', 'True')];
   const facts = { services, nodes, pool, slicesOf: () => [slice] };
-  t.deepEqual(announcedBy('10.0.0.1', facts), []);
-  t.deepEqual(announcedBy('10.0.0.2', facts), ['192.0.2.10']);
+  t.deepEqual(addressesAnnouncedBy('10.0.0.1', facts), []);
+  t.deepEqual(addressesAnnouncedBy('10.0.0.2', facts), ['192.0.2.10']);
   const checks = (name: string): number[] =>
-    healthChecks(services, () => [slice], new Set([name])).map((one) => one.endpoints);
+    serviceHealthChecks(services, () => [slice], new Set([name])).map((one) => one.endpoints);
   t.deepEqual([checks('a'), checks('b')], [[0], [1]]);
   const ending = { ready: false, serving: true, terminating: true };
   const last = { ...slice, endpoints: [{ addresses: ['10.1.0.2'], nodeName: 'b', conditions: ending }] };
-  t.deepEqual(announcedBy('10.0.0.2', { ...facts, slicesOf: () => [last] }), ['192.0.2.10'], 'the last one ends');
+  t.deepEqual(
+    addressesAnnouncedBy('10.0.0.2', { ...facts, slicesOf: () => [last] }),
+    ['192.0.2.10'],
+    'the last one ends',
+  );
 });
 
 test('gratuitousArp builds a broadcast ARP request with the address as both sender and target', (t) => {

@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { pause } from '#src/base/loop.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createApplier } from '#src/network/applier.ts';
+import { createDebouncedApplier } from '#src/network/applier.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -16,7 +16,7 @@ test('the applier retries a failed apply with back-off, and at once after a chan
     attempts += 1;
     return Promise.reject(new Error('no such program'));
   };
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log: memoryLog(),
     what: 'a part',
@@ -41,7 +41,7 @@ test('the applier throttles constant changes while the event loop is busy, and a
   const world = createSimWorld();
   const { clock, setBusy } = busyClock(world.clock());
   let applied = 0;
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log: memoryLog(),
     what: 'a part',

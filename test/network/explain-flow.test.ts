@@ -3,7 +3,7 @@ import test from 'ava';
 import type { NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ServiceSpec } from '#src/api/objects/service.ts';
-import { explainFlow, type FlowFacts, type Verdict } from '#src/network/explain-flow.ts';
+import { explainFlow, type FlowInputs, type FlowVerdict } from '#src/network/explain-flow.ts';
 
 const pod = (name: string, node: string, podIP: string): Pod => ({
   metadata: { name, namespace: 'default', uid: name, labels: { app: name } },
@@ -19,7 +19,7 @@ function facts(
     ending?: boolean;
     nodeReady?: string;
   } = {},
-): FlowFacts {
+): FlowInputs {
   const node = (name: string, address: string, podCIDR: string, status = 'True') => ({
     metadata: { name },
     spec: { podCIDR },
@@ -59,18 +59,18 @@ function facts(
   };
 }
 
-const ask = (from: FlowFacts, to = 'sql', port?: string): Verdict =>
+const ask = (from: FlowInputs, to = 'sql', port?: string): FlowVerdict =>
   explainFlow(from, { from: { namespace: 'default', name: 'web' }, to: { namespace: 'default', name: to }, port });
 const db = { podSelector: { matchLabels: { app: 'db' } } };
 
 /** Returns the same inputs with `web` running in its node's host network. */
-const onHost = (from: FlowFacts, node = 'a'): FlowFacts => ({
+const onHost = (from: FlowInputs, node = 'a'): FlowInputs => ({
   ...from,
   pods: from.pods.map((one) =>
     one.metadata.name === 'web' ? { ...one, spec: { ...one.spec, hostNetwork: true, nodeName: node } as never } : one,
   ),
 });
-const closedBut = (cidr: string): FlowFacts =>
+const closedBut = (cidr: string): FlowInputs =>
   facts({ policy: { ...db, ingress: [{ from: [{ ipBlock: { cidr } }] }] } });
 const second = { ...facts().slices[0]!, addressType: 'IPv6' };
 const names = {
@@ -78,7 +78,7 @@ const names = {
   spec: { clusterIP: '10.2.0.10', ports: [{ port: 53, protocol: 'UDP' }] },
 };
 
-const cases: [string, Verdict, boolean, RegExp][] = [
+const cases: [string, FlowVerdict, boolean, RegExp][] = [
   ['nothing in the way', ask(facts()), true, /no NetworkPolicy limits the ingress of db/],
   ['a Pod itself, by the name of its port', ask(facts(), 'db', 'sql'), true, /no NetworkPolicy/],
   ['a port that is not there', ask(facts(), 'sql', '80'), false, /no port 80; it has 5432/],

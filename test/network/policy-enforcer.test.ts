@@ -4,7 +4,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
-import { createPodNetwork } from '#src/network/policy-enforcer.ts';
+import { createNetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import type { Dataplane, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -29,7 +29,7 @@ test("NetworkPolicy rules are applied before a Pod is connected, even before the
     },
   };
   const cache = createCache({ client: f.admin, clock: f.clock, log: f.log, random: createSimRandom(createPrng(1)) });
-  const network = createPodNetwork({ cache, clock: f.clock, log: f.log, dataplane, nodeName: 'n1' });
+  const network = createNetworkPolicyEnforcer({ cache, clock: f.clock, log: f.log, dataplane, nodeName: 'n1' });
   const guarded = network.guarded(dataplane);
   network.start();
   const attach = async (name: string, ip: string, fileUid?: string): Promise<void> => {

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { NetworkPolicy, NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { policyRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
-import { connectedPods, podPolicies, type PolicyFacts } from '#src/network/policy-rules.ts';
+import { connectedPods, type NetworkPolicyInputs, podPolicies } from '#src/network/policy-rules.ts';
 import type { PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 
 function pod(name: string, ip: string, options: { namespace?: string; port?: number } = {}): Pod {
@@ -28,7 +28,7 @@ function policy(spec: NetworkPolicySpec, name = 'p'): NetworkPolicy {
 
 /** Returns the computed policy of the Pod `web` in the namespace default. */
 function ofWeb(...specs: NetworkPolicySpec[]): PodNetworkPolicy | undefined {
-  const facts: PolicyFacts = {
+  const facts: NetworkPolicyInputs = {
     policies: specs.map((spec, i) => policy(spec, `p${i}`)),
     namespaces,
     pods: connectedPods(pods),

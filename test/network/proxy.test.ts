@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
-import { createProxy } from '#src/network/proxy.ts';
+import { createServiceProxy } from '#src/network/proxy.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -45,7 +45,7 @@ test('building the rules for many Services yields to the event loop periodically
     },
   };
   const cache = createCache({ client: admin, clock, log, random });
-  const proxy = createProxy({ client: admin, clock: own, log, random, dataplane, nodeName: 'n1', cache });
+  const proxy = createServiceProxy({ client: admin, clock: own, log, random, dataplane, nodeName: 'n1', cache });
   proxy.start();
   await runFor(world, 1000);
   t.is(host.services.length, count);
@@ -74,7 +74,7 @@ test('the Service proxy lists Nodes only a few times however many are added, and
       };
     return view;
   };
-  const proxy = createProxy({
+  const proxy = createServiceProxy({
     client: admin,
     clock,
     log,

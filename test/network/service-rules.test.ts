@@ -3,7 +3,12 @@ import test from 'ava';
 import type { Endpoint, EndpointSlice, Service, ServiceSpec, ServiceStatus } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
-import { createPodPorts, createRules, podPorts, serviceRules } from '#src/network/service-rules.ts';
+import {
+  createRemotePodPortsBuilder,
+  createServiceRulesBuilder,
+  remotePodPorts,
+  serviceRules,
+} from '#src/network/service-rules.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { runToCompletion } from '#src/base/slices.ts';
 
@@ -137,7 +142,7 @@ test("a Service's external addresses are its externalIPs and its load balancer I
 
 test('incrementally updated Service rules equal rules built from scratch, and unchanged rules keep their identity', (t) => {
   const random = createPrng(5);
-  const follow = createRules();
+  const follow = createServiceRulesBuilder();
   const services = new Map<string, Service>();
   const slices = new Map<string, EndpointSlice>();
   for (let step = 0; step < 300; step += 1) {
@@ -162,7 +167,7 @@ test('incrementally updated Service rules equal rules built from scratch, and un
     // Sometimes abandon an update midway; the next update must start over.
     if (random.chance(0.1)) follow.steps(...all).next();
     const now = follow(...all);
-    t.deepEqual(now, createRules()(...all), `step ${step}`);
+    t.deepEqual(now, createServiceRulesBuilder()(...all), `step ${step}`);
     if (step % 10 === 0)
       t.deepEqual(
         follow(...all).map((one, i) => one === now[i]),
@@ -182,7 +187,7 @@ test('podPorts follows changes to the Pods of other machines, and reuses the ent
       targetRef: { kind: 'Pod', namespace: 'd', name: pod, uid: pod },
     })),
   });
-  const follow = createPodPorts();
+  const follow = createRemotePodPortsBuilder();
   const at = (slices: EndpointSlice[], host = HOST): DataplaneServicePort[] =>
     runToCompletion(follow.steps(slices, host));
   const first = slice('a', '1', '2');
@@ -194,7 +199,7 @@ test('podPorts follows changes to the Pods of other machines, and reuses the ent
   );
   const next = slice('b', '4');
   const now = at([first, next]);
-  t.deepEqual(now, podPorts([first, next], HOST));
+  t.deepEqual(now, remotePodPorts([first, next], HOST));
   t.is(now[0], before[0]);
   t.deepEqual(at([first, next], [{ name: 'n9', podCidr: '10.1.9.0/24', zone: 'z' }]), [], 'they are of this host');
 });
@@ -213,7 +218,7 @@ test('deleting one EndpointSlice while another is added keeps the endpoints of a
   const first = slice(1);
   const second = slice(2);
   const third = slice(3);
-  const follow = createRules();
+  const follow = createServiceRulesBuilder();
   follow([service], [first, second]);
   t.deepEqual(ips(follow([service], [second, third])[0]?.endpoints), ['10.1.0.2', '10.1.0.3']);
 });
@@ -223,7 +228,7 @@ test('a Service with the service-proxy-name label gets no rules', (t) => {
     metadata: { namespace: 'd', name: 's', labels },
     spec: { clusterIP: '10.2.0.1', ports: [{ port: 80 }] },
   });
-  const follow = createRules();
+  const follow = createServiceRulesBuilder();
   t.is(follow([service({})], []).length, 1);
   t.is(follow([service({ 'service.kubernetes.io/service-proxy-name': 'mine' })], []).length, 0);
   t.is(follow([service({})], []).length, 1);

@@ -1,9 +1,9 @@
 /** Builders of Gateway API objects for tests, and of the inputs that the routing table is built from. */
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import type { GatewayFacts, Place } from '#src/network/ingress/gateway/facts.ts';
+import type { GatewayInputs, GatewayPortMapping } from '#src/network/ingress/gateway/facts.ts';
 import type {
-  AnyRoute,
+  AnyGatewayRoute,
   BackendTlsPolicy,
   Gateway,
   GatewayListener,
@@ -53,7 +53,7 @@ export const listenerSet = (
 
 type Spec<T extends { spec: object }> = Partial<T['spec']> & { namespace?: string };
 const routeOf =
-  <T extends AnyRoute>(kind: T['kind']) =>
+  <T extends AnyGatewayRoute>(kind: T['kind']) =>
   (name: string, { namespace, ...spec }: Spec<T> = {}): T =>
     ({ kind, metadata: metadata(name, namespace), spec: { parentRefs: [{ name: 'gate' }], ...spec } }) as T;
 export const httpRoute = routeOf<HttpRoute>('HTTPRoute');
@@ -93,7 +93,7 @@ export const service = (
 export interface Objects {
   gateways?: Gateway[];
   listenerSets?: ListenerSet[];
-  routes?: AnyRoute[];
+  routes?: AnyGatewayRoute[];
   services?: (Service & { pods: number[] })[];
   grants?: ReferenceGrant[];
   policies?: BackendTlsPolicy[];
@@ -101,10 +101,10 @@ export interface Objects {
   secrets?: Record<string, Record<string, string>>;
   configMaps?: Record<string, Record<string, string>>;
   namespaceLabels?: Record<string, Record<string, string>>;
-  place?: Partial<Place>;
+  place?: Partial<GatewayPortMapping>;
 }
 
-export function factsOf(objects: Objects): GatewayFacts {
+export function factsOf(objects: Objects): GatewayInputs {
   const { routes = [], services = [], secrets = {}, configMaps = {} } = objects;
   const ofKind = <T extends { kind: string }>(kind: string): T[] =>
     routes.filter((route) => route.kind === kind) as unknown as T[];

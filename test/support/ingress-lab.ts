@@ -8,10 +8,10 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Acme, AcmeProgress, AcmeRenewal, AcmeSettings } from '#src/base/ports/acme.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { createIngress } from '#src/network/ingress/ingress.ts';
-import type { ToProxy } from '#src/network/ingress/messages.ts';
-import { exchange, nothingHeld, tableIn } from '#src/network/ingress/parts.ts';
-import type { Route, Table } from '#src/network/ingress/route.ts';
+import { createIngressController } from '#src/network/ingress/ingress.ts';
+import type { MessageToProxy } from '#src/network/ingress/messages.ts';
+import { applyPartChanges, emptyKeyedRoutingTable, flattenRoutingTable } from '#src/network/ingress/parts.ts';
+import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -115,17 +115,17 @@ function playAuthority(crypto: Crypto, ask: (url: string, host: string) => strin
 
 /** Returns a fake proxy's copy of the routing table. While `isBusy` is set, the proxy does not acknowledge changes. */
 export function playedTable(say: (message: object) => void) {
-  const held = nothingHeld();
+  const held = emptyKeyedRoutingTable();
   const played = {
     isBusy: false,
-    now: (): Table => tableIn(held),
-    take(message: ToProxy): void {
+    now: (): RoutingTable => flattenRoutingTable(held),
+    take(message: MessageToProxy): void {
       if (message.type !== 'change') return;
-      exchange(held.routes, message.change.routes);
-      exchange(held.pools, message.change.pools);
-      exchange(held.certificates, message.change.certificates);
-      exchange(held.listeners, message.change.listeners);
-      exchange(held.clientTrusts, message.change.clientTrusts);
+      applyPartChanges(held.routes, message.change.routes);
+      applyPartChanges(held.pools, message.change.pools);
+      applyPartChanges(held.certificates, message.change.certificates);
+      applyPartChanges(held.listeners, message.change.listeners);
+      applyPartChanges(held.clientTrusts, message.change.clientTrusts);
       if (!played.isBusy) say({ type: 'used' });
     },
   };
@@ -139,7 +139,7 @@ export async function ingressLab(pool: string[] = []) {
   plane.replica.setTerm(1);
   const random = createSimRandom(createPrng(3));
   const crypto = createSimCrypto({ clock, prng: createPrng(4) });
-  const tables = new Map<string, Route[]>();
+  const tables = new Map<string, IngressRoute[]>();
   const answerAt = (node: string, path: string, host: string): string | undefined =>
     tables.get(node)?.find((route) => route.host === host && route.path.value === path)?.handling.answer?.text;
   const authority = playAuthority(crypto, (path, host) => answerAt('n1', path, host));
@@ -157,9 +157,9 @@ export async function ingressLab(pool: string[] = []) {
         const table = playedTable(on.message);
         return {
           send(message) {
-            table.take(message as ToProxy);
+            table.take(message as MessageToProxy);
             tables.set(name, table.now().routes);
-            if ((message as ToProxy).type === 'listen')
+            if ((message as MessageToProxy).type === 'listen')
               clock.after(10, () => on.message({ type: 'listening', http: 80, https: 443 }));
           },
           end: () => void tables.delete(name),
@@ -188,7 +188,7 @@ export async function ingressLab(pool: string[] = []) {
       },
     };
     const as = (user: string) => registry.clientFor({ user, groups: ['system:authenticated'] });
-    const ingress = createIngress({
+    const ingress = createIngressController({
       clock,
       log,
       random,

@@ -10,9 +10,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
+import type { MessageFromProxy, MessageToProxy } from '#src/network/ingress/messages.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
-import type { Certificate, Handling, Listener, Pool, Route, Table } from '#src/network/ingress/route.ts';
+import type {
+  BackendPool,
+  IngressCertificate,
+  IngressRoute,
+  RouteHandling,
+  RoutingListener,
+  RoutingTable,
+} from '#src/network/ingress/route.ts';
 
 export const HOST = '127.0.0.1';
 
@@ -20,19 +27,19 @@ export interface ProxyLab {
   http: number;
   https: number;
   /** All messages that the proxy sent to its node. */
-  told: FromProxy[];
+  told: MessageFromProxy[];
   /** Resolves when the proxy may exit. */
   ended: Promise<void>;
-  take: (message: ToProxy) => Promise<void>;
+  take: (message: MessageToProxy) => Promise<void>;
   /** Resolves once the proxy has sent a matching message, including one sent earlier. */
-  heard: (isWanted: (message: FromProxy) => boolean) => Promise<void>;
-  use: (table: Partial<Table>) => Promise<void>;
+  heard: (isWanted: (message: MessageFromProxy) => boolean) => Promise<void>;
+  use: (table: Partial<RoutingTable>) => Promise<void>;
   /** Resolves with the matching lines of the access log, once there are `count` of them. */
   logged: (line: RegExp, count: number) => Promise<string[]>;
 }
 
 export async function proxyLab(t: ExecutionContext): Promise<ProxyLab> {
-  const told: FromProxy[] = [];
+  const told: MessageFromProxy[] = [];
   let waiting: (() => void)[] = [];
   const { promise: ended, resolve: end } = Promise.withResolvers<void>();
   const proxy = createIngressProxy((message) => {
@@ -70,7 +77,7 @@ export async function proxyLab(t: ExecutionContext): Promise<ProxyLab> {
   };
 }
 
-export function routeOf(path: string, pool: string, more: Partial<Route> = {}): Route {
+export function routeOf(path: string, pool: string, more: Partial<IngressRoute> = {}): IngressRoute {
   return {
     from: { kind: more.listener === undefined ? 'Ingress' : 'HTTPRoute', namespace: 'default', name: 'web' },
     host: '',
@@ -81,14 +88,14 @@ export function routeOf(path: string, pool: string, more: Partial<Route> = {}): 
   };
 }
 
-export const poolOf = (ports: readonly number[], more: Partial<Pool> = {}): Pool => ({
+export const poolOf = (ports: readonly number[], more: Partial<BackendPool> = {}): BackendPool => ({
   name: 'web:80',
   protocol: 'http',
   endpoints: ports.map((port) => ({ host: HOST, port })),
   ...more,
 });
 
-export const listenerOf = (port: number, host = '', more: Partial<Listener> = {}): Listener => ({
+export const listenerOf = (port: number, host = '', more: Partial<RoutingListener> = {}): RoutingListener => ({
   id: `default/gateway/${host || 'all'}`,
   port,
   publicPort: port,
@@ -97,7 +104,7 @@ export const listenerOf = (port: number, host = '', more: Partial<Listener> = {}
   ...more,
 });
 
-export type Routes = Partial<Record<string, Handling>>;
+export type Routes = Partial<Record<string, RouteHandling>>;
 
 export const portOf = (server: Server | ReturnType<typeof createTcp>): number => (server.address() as AddressInfo).port;
 
@@ -188,7 +195,7 @@ export async function signed(...names: string[]): Promise<Signed> {
 }
 
 /** Creates a certificate. Pass '' as `secret` for the fallback certificate, which is presented when no name matches. */
-export async function certificate(name: string, secret: string, listener?: string): Promise<Certificate> {
+export async function certificate(name: string, secret: string, listener?: string): Promise<IngressCertificate> {
   const { certificatePem, keyPem } = await signed(name);
   return {
     secret,

@@ -6,7 +6,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
-import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
+import { INGRESS_PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import {
   CHECK_OPEN_PORT,
   CHECK_POD_LABEL,
@@ -179,7 +179,7 @@ async function ingress(subject: NodeTestContext): Promise<CheckTestResult | void
   await target.ingress;
   return await retryUntilDeadline(run, async () => {
     const own = (await run.api.list<Node>('/api/v1/nodes')).find(({ metadata }) => metadata.name === site.node);
-    const [port] = own?.metadata.annotations?.[PORTS_ANNOTATION]?.split(',') ?? [];
+    const [port] = own?.metadata.annotations?.[INGRESS_PORTS_ANNOTATION]?.split(',') ?? [];
     if (port === undefined) throw new Error("the node's ingress proxy does not listen");
     if (port === '')
       return notMeasuredResult('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');

@@ -2,7 +2,7 @@
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { addressOf, machineOf } from '#src/network/node-facts.ts';
+import { machineAddressOf, nodeInternalIpOf } from '#src/network/node-facts.ts';
 import { CHECK_OPEN_PORT, CHECK_POD_LABEL, runCheckPod } from './pods.ts';
 import { checkCollectionPath, type ClusterCheckRun, createCheckObject } from './run.ts';
 
@@ -33,8 +33,8 @@ export function planNodeTestSetup({ namespace }: ClusterCheckRun, node: Node, in
   return {
     node: node.metadata.name ?? '',
     index,
-    address: addressOf(node) ?? '',
-    machine: machineOf(node),
+    address: nodeInternalIpOf(node) ?? '',
+    machine: machineAddressOf(node),
     userspace: limits.find((limit) => limit.endsWith(USERSPACE)),
     hasEngine: nodeInfo?.containerRuntimeVersion?.startsWith('kontiki-process:') === false,
     unready: ready?.status === 'True' ? undefined : `the node is not ready: ${ready?.message ?? 'it has not reported'}`,

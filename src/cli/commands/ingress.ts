@@ -3,9 +3,9 @@
  * it over a private socket.
  */
 import type { Server } from 'node:net';
-import type { ToProxy } from '#src/network/ingress/messages.ts';
-import type { ToHelper } from '#src/network/ingress/process/workers.ts';
-import { createHelper, type Helper } from '#src/network/ingress/process/worker.ts';
+import type { MessageToProxy } from '#src/network/ingress/messages.ts';
+import type { ToProxyWorker } from '#src/network/ingress/process/workers.ts';
+import { createExtraProxyWorker, type ExtraProxyWorker } from '#src/network/ingress/process/worker.ts';
 import { createIngressProxy, type IngressProxy } from '#src/network/ingress/process/proxy.ts';
 import { socketHandover } from '#src/drivers/socket-handover.ts';
 import { startIdleGc } from '#src/host/spare-memory.ts';
@@ -27,15 +27,15 @@ export async function ingressCommand(): Promise<number> {
     finished.resolve(1);
   };
   let proxy: IngressProxy | undefined;
-  let helper: Helper | undefined;
+  let helper: ExtraProxyWorker | undefined;
   let handoverPath: string | undefined;
   const nodePid = process.ppid;
-  process.on('message', (message: ToProxy | ToHelper, server?: Server) => {
+  process.on('message', (message: MessageToProxy | ToProxyWorker, server?: Server) => {
     if (message.type === 'listen') handoverPath = message.handoverPath;
     // The first message shows who started this process: a node, or a proxy that needs another worker.
-    if (message.type === 'help') helper = createHelper(message, send, ended);
-    else if (helper !== undefined) helper.take(message as ToHelper, server).catch(fail);
-    else (proxy ??= createIngressProxy(send, ended, socketHandover)).take(message as ToProxy).catch(fail);
+    if (message.type === 'help') helper = createExtraProxyWorker(message, send, ended);
+    else if (helper !== undefined) helper.take(message as ToProxyWorker, server).catch(fail);
+    else (proxy ??= createIngressProxy(send, ended, socketHandover)).take(message as MessageToProxy).catch(fail);
   });
   // A terminal, or a supervisor that stops all of the node's processes, signals both the node and the proxy. The proxy
   // then exits after the node has exited.

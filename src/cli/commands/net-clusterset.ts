@@ -2,7 +2,7 @@
 import { CLUSTERSET_ZONE, importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { explainFlow, type FlowFacts, type Place, type Verdict } from '#src/network/explain-flow.ts';
+import { explainFlow, type FlowInputs, type FlowObjectRef, type FlowVerdict } from '#src/network/explain-flow.ts';
 import type { FarFlow } from '#src/node/federation-reach.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
@@ -15,7 +15,7 @@ const END = `.svc.${CLUSTERSET_ZONE}`;
 export const isClustersetName = (text: string): boolean => text.replace(/\.$/, '').endsWith(END);
 
 export interface ClustersetFlow {
-  from: Place;
+  from: FlowObjectRef;
   /** The destination, as [HOST.CLUSTER.]NAME.NAMESPACE.svc.clusterset.local. */
   to: string;
   port?: string | undefined;
@@ -30,9 +30,9 @@ interface Way {
   asked: string;
 }
 
-const refused = (decides: string, steps: string[] = []): Verdict => ({ passes: false, steps, decides });
+const refused = (decides: string, steps: string[] = []): FlowVerdict => ({ passes: false, steps, decides });
 
-export async function explainClusterset(get: ApiGetter, facts: FlowFacts, flow: ClustersetFlow): Promise<Verdict> {
+export async function explainClusterset(get: ApiGetter, facts: FlowInputs, flow: ClustersetFlow): Promise<FlowVerdict> {
   const labels = flow.to.replace(/\.$/, '').slice(0, -END.length).split('.').toReversed();
   const [namespace = '', name = '', ...below] = labels;
   if (name === '' || below.length === 1 || below.length > 2)
@@ -45,17 +45,22 @@ export async function explainClusterset(get: ApiGetter, facts: FlowFacts, flow: 
   return await followEndpoints(get, facts, flow, { service, asked: `${namespace}/${name}`, below: below.toReversed() });
 }
 
-const find = ({ services }: FlowFacts, namespace: string, name: string): Service | undefined =>
+const find = ({ services }: FlowInputs, namespace: string, name: string): Service | undefined =>
   services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
 
-const slicesOf = ({ slices }: FlowFacts, { metadata }: Service): EndpointSlice[] =>
+const slicesOf = ({ slices }: FlowInputs, { metadata }: Service): EndpointSlice[] =>
   slices.filter(
     (slice) =>
       slice.metadata.namespace === metadata.namespace && slice.metadata.labels?.[SERVICE_NAME_LABEL] === metadata.name,
   );
 
 /** Traces a connection to this cluster's Pods, or to its relays and from there into the other clusters. */
-async function follow(get: ApiGetter, facts: FlowFacts, { from, port }: ClustersetFlow, way: Way): Promise<Verdict> {
+async function follow(
+  get: ApiGetter,
+  facts: FlowInputs,
+  { from, port }: ClustersetFlow,
+  way: Way,
+): Promise<FlowVerdict> {
   const { metadata } = way.service;
   const to = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
   const here = explainFlow(facts, { from, to, port });
@@ -86,7 +91,7 @@ const portOf = ({ spec }: Service, asked: string | undefined): ServicePort | und
  * Combines the results from the other clusters. Relays use the clusters in round-robin order, so every cluster must
  * allow the connection.
  */
-function joined(steps: string[], far: FarFlow[]): Verdict {
+function joined(steps: string[], far: FarFlow[]): FlowVerdict {
   if (far.length === 0) return refused('no other cluster has a ready endpoint for it', steps);
   const all = far.flatMap(({ cluster, relays, steps: there }) => [
     `cluster ${cluster}, by its relays ${relays.join(', ') || '(none)'}`,
@@ -106,11 +111,11 @@ function joined(steps: string[], far: FarFlow[]): Verdict {
 /** Traces a connection to every endpoint of a headless Service, since clients choose an endpoint themselves. */
 async function followEndpoints(
   get: ApiGetter,
-  facts: FlowFacts,
+  facts: FlowInputs,
   flow: ClustersetFlow,
   { service, asked, below: [host, cluster] }: Way & { below: string[] },
-): Promise<Verdict> {
-  const verdicts: Verdict[] = [];
+): Promise<FlowVerdict> {
+  const verdicts: FlowVerdict[] = [];
   for (const { metadata, endpoints, ports } of slicesOf(facts, service)) {
     const source = metadata.labels?.[SOURCE_CLUSTER_LABEL] ?? '';
     if (cluster !== undefined && source !== cluster) continue;

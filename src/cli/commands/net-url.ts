@@ -11,19 +11,19 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { isFault } from '#src/base/fault.ts';
-import { secretsOf } from '#src/network/ingress/annotations.ts';
-import { classNameOf, isOurs } from '#src/network/ingress/classes.ts';
-import { GROUP } from '#src/network/ingress/gateway/objects.ts';
-import { joined } from '#src/network/ingress/route.ts';
-import { tableOf } from '#src/network/ingress/table.ts';
+import { secretKeysOfIngress } from '#src/network/ingress/annotations.ts';
+import { ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
+import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
+import { mergeRoutingTables } from '#src/network/ingress/route.ts';
+import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import {
+  buildEntryPointTable,
+  type EntryPointInputs,
+  explainUnservedRoutes,
   type GatewayObjects,
-  gatewayPart,
-  leftOut,
-  routeProblems,
+  gatewayRouteProblems,
+  listIngressEntryPoints,
   servedGateways,
-  type Surroundings,
-  waysOf,
 } from '#src/network/ingress/entry-points.ts';
 import type { Described } from '#src/node/health/why/certificates.ts';
 import { problemLines, problemsConcerning } from '#src/node/health/why/node-problems.ts';
@@ -63,9 +63,9 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
     list<Node>(get, '/api/v1/nodes'),
     readGateways(get),
   ]);
-  const ours = ingresses.filter((one) => isOurs(one, classes));
+  const ours = ingresses.filter((one) => isOwnIngress(one, classes));
   const secrets = await secretsFor(url.hostname, ours, get);
-  const around: Surroundings = {
+  const around: EntryPointInputs = {
     services,
     nodes,
     service: (namespace, name) =>
@@ -75,13 +75,13 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
         ({ metadata }) => metadata.namespace === namespace && metadata.labels?.[SERVICE_NAME_LABEL] === name,
       ),
   };
-  const { table, reports } = tableOf({
+  const { table, reports } = buildRoutingTable({
     ...around,
     ingresses,
     classes,
     secret: (namespace, name) => secrets.get(`${namespace}/${name}`),
   });
-  const made = gatewayPart(objects, around);
+  const made = buildEntryPointTable(objects, around);
   const problems = reports.map(({ ingress: { metadata }, problems: all }) => [
     `Ingress ${metadata.namespace}/${metadata.name}`,
     all.map(({ message }) => message),
@@ -90,17 +90,17 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
     .filter((one) => !ours.includes(one) && one.spec?.rules?.some(({ host }) => host === url.hostname) === true)
     .map(
       ({ metadata, ...one }) =>
-        `left to another controller: Ingress ${metadata.namespace}/${metadata.name}, of class ${classNameOf({ metadata, ...one }) ?? 'none'}`,
+        `left to another controller: Ingress ${metadata.namespace}/${metadata.name}, of class ${ingressClassNameOf({ metadata, ...one }) ?? 'none'}`,
     );
   const verdict = explainUrl(url, {
     services,
     pods,
     describe,
     nowMs: Date.now(),
-    table: joined(table, made.part),
-    ways: waysOf(made, around),
-    leftOut: [...elsewhere, ...leftOut(url.hostname, made, objects)],
-    problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...routeProblems(made) },
+    table: mergeRoutingTables(table, made.part),
+    ways: listIngressEntryPoints(made, around),
+    leftOut: [...elsewhere, ...explainUnservedRoutes(url.hostname, made, objects)],
+    problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...gatewayRouteProblems(made) },
   });
   // Node problems are listed but do not change the verdict, because another node may serve the request.
   return { ...verdict, steps: [...verdict.steps, ...problemLines(problemsConcerning('Ingress', nodes))] };
@@ -121,7 +121,7 @@ async function secretsFor(host: string, ingresses: readonly Ingress[], get: ApiG
   return await readObjectsByName<Secret>(
     get,
     'secrets',
-    new Set(ingresses.filter(concerns).flatMap(secretsOf)),
+    new Set(ingresses.filter(concerns).flatMap(secretKeysOfIngress)),
     HIDDEN,
   );
 }
@@ -152,7 +152,7 @@ const HIDDEN_MAP: ConfigMap = { metadata: {}, data: { 'ca.crt': PLACEHOLDER_PEM 
  */
 export async function readGateways(get: ApiGetter): Promise<GatewayObjects> {
   const list = async <T extends KubeObject>(resource: string, kind: string, version = 'v1'): Promise<T[]> => {
-    const items = await listOrNone<T>(get, `/apis/${GROUP}/${version}/${resource}`);
+    const items = await listOrNone<T>(get, `/apis/${GATEWAY_API_GROUP}/${version}/${resource}`);
     // List items do not name their kind, which is needed to distinguish routes.
     return items.map((one) => ({ ...one, kind }));
   };

@@ -3,7 +3,13 @@
  * cluster to a URL.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { explainFlow, type Flow, type FlowFacts, type Place, type Verdict } from '#src/network/explain-flow.ts';
+import {
+  explainFlow,
+  type FlowInputs,
+  type FlowObjectRef,
+  type FlowVerdict,
+  type NetworkFlow,
+} from '#src/network/explain-flow.ts';
 import { problemsConcerning, withProblems } from '#src/node/health/why/node-problems.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -26,7 +32,7 @@ export const NET_WHY_FLAGS = {
   data: DATA_FLAG,
 } as const satisfies FlagTable;
 
-const LISTS: Record<keyof FlowFacts, string> = {
+const LISTS: Record<keyof FlowInputs, string> = {
   pods: '/api/v1/pods',
   nodes: '/api/v1/nodes',
   services: '/api/v1/services',
@@ -59,7 +65,7 @@ export async function netCommand([given, ...rest]: string[]): Promise<number> {
   return verdict.passes ? 0 : 1;
 }
 
-async function explain(get: ApiGetter, flow: Flow): Promise<Verdict> {
+async function explain(get: ApiGetter, flow: NetworkFlow): Promise<FlowVerdict> {
   const facts = await factsFrom(get);
   const { from, to, port } = flow;
   const verdict = isClustersetName(to.name)
@@ -72,12 +78,12 @@ async function explain(get: ApiGetter, flow: Flow): Promise<Verdict> {
   return withProblems(verdict, problemsConcerning('Service', own));
 }
 
-async function factsFrom(get: ApiGetter): Promise<FlowFacts> {
+async function factsFrom(get: ApiGetter): Promise<FlowInputs> {
   const lists = Object.entries(LISTS).map(async ([name, path]) => {
     const { items } = (await get(path)) as { items: KubeObject[] };
     return [name, items] as const;
   });
-  return Object.fromEntries(await Promise.all(lists)) as unknown as FlowFacts;
+  return Object.fromEntries(await Promise.all(lists)) as unknown as FlowInputs;
 }
 
 async function queryCluster(directory: string, path: string): Promise<unknown> {
@@ -91,8 +97,8 @@ async function queryCluster(directory: string, path: string): Promise<unknown> {
 }
 
 /** Reads `web`, `shop/web`, `web:80` or `shop/web:http`. */
-function flowOf(from: string, to: string, namespace: string): Flow {
-  const placeOf = (text: string): Place => {
+function flowOf(from: string, to: string, namespace: string): NetworkFlow {
+  const placeOf = (text: string): FlowObjectRef => {
     const [first = '', second, ...more] = text.split('/');
     if (first === '' || second === '' || more.length > 0)
       throw new UsageError(`'${text}' must be NAME or NAMESPACE/NAME`);

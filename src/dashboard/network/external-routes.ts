@@ -5,7 +5,12 @@
 import { findCondition } from '#src/api/object.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress, IngressBackend, IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
-import type { AnyRoute, Gateway, GatewayListener, ParentReference } from '#src/network/ingress/gateway/objects.ts';
+import type {
+  AnyGatewayRoute,
+  Gateway,
+  GatewayListener,
+  RouteParentReference,
+} from '#src/network/ingress/gateway/objects.ts';
 import type { ExternalRoute, NetworkObjectRef } from './answer.ts';
 
 const ANY_HOST = '';
@@ -21,7 +26,7 @@ const placeOf = (kind: string, { metadata }: KubeObject): NetworkObjectRef => ({
 export function listExternalRoutes(of: {
   ingresses: readonly Ingress[];
   gateways: readonly Gateway[];
-  routes: readonly AnyRoute[];
+  routes: readonly AnyGatewayRoute[];
 }): ExternalRoute[] {
   return [...of.ingresses.flatMap(waysOfIngress), ...of.routes.flatMap((route) => waysOfRoute(route, of.gateways))];
 }
@@ -81,7 +86,7 @@ function addressOfPage(of: { scheme: Scheme; host: string; port: number; path: s
   return /^[\w.:[\]-]+$/.test(host) && URL.canParse(text) ? text : undefined;
 }
 
-function waysOfRoute(route: AnyRoute, gateways: readonly Gateway[]): ExternalRoute[] {
+function waysOfRoute(route: AnyGatewayRoute, gateways: readonly Gateway[]): ExternalRoute[] {
   const { namespace = '' } = route.metadata;
   return (route.spec.parentRefs ?? []).flatMap((parent) => {
     const gateway = gateways.find(
@@ -128,7 +133,11 @@ function urlAt(
   return addressOfPage({ scheme, host: at, port: listener.port, path });
 }
 
-function troubleOf(route: AnyRoute, parent: ParentReference, gateway: Gateway | undefined): string | undefined {
+function troubleOf(
+  route: AnyGatewayRoute,
+  parent: RouteParentReference,
+  gateway: Gateway | undefined,
+): string | undefined {
   const own = route.status?.parents?.find(
     ({ parentRef }) => parentRef.name === parent.name && parentRef.sectionName === parent.sectionName,
   );

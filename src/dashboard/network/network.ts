@@ -8,7 +8,7 @@ import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, INGRESSES, NAMESPACES, NETWORK_POLICIES, SERVICES } from '#src/api/resources.ts';
 import type { Identity } from '#src/client/client.ts';
-import { type AnyRoute, type Gateway, GROUP } from '#src/network/ingress/gateway/objects.ts';
+import { type AnyGatewayRoute, type Gateway, GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { createPrivilegedLister, createUserLister, truncateLists } from '../lists.ts';
 import type { OverviewSource } from '../overview.ts';
@@ -24,7 +24,7 @@ import { summarizeServices } from './services.ts';
 import { summarizeAllowedTraffic } from './policy-summaries.ts';
 import { listExternalRoutes } from './external-routes.ts';
 
-const gatewayKind = (resource: string) => ({ group: GROUP, version: 'v1', resource });
+const gatewayKind = (resource: string) => ({ group: GATEWAY_API_GROUP, version: 'v1', resource });
 
 export interface NetworkInspector {
   /**
@@ -65,7 +65,7 @@ export function createNetworkInspector({
         own.read<NetworkPolicy>(NETWORK_POLICIES),
         own.read<Namespace>(NAMESPACES),
         gatewaysFor(registry, identity, namespace),
-        ...['httproutes', 'grpcroutes', 'tlsroutes'].map((name) => own.read<AnyRoute>(gatewayKind(name))),
+        ...['httproutes', 'grpcroutes', 'tlsroutes'].map((name) => own.read<AnyGatewayRoute>(gatewayKind(name))),
       ]);
       const workloadOf = createWorkloadFinder(seen.replicaSets);
       const lists = {

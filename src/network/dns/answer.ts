@@ -19,13 +19,13 @@ import { CLUSTERSET_ZONE, importedServiceName, SOURCE_CLUSTER_LABEL } from '#src
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { addressKey, type DnsView } from './view.ts';
+import { canonicalIpKey, type DnsView } from './view.ts';
 
-export const SCHEMA_VERSION = '1.1.0';
+export const DNS_SCHEMA_VERSION = '1.1.0';
 /** The version of KEP-1645's DNS specification. */
 const CLUSTERSET_VERSION = '1.0.0';
 /** The TTL of every record: a Pod that has moved is found again within this time. */
-export const TTL_SECONDS = 5;
+export const DNS_TTL_SECONDS = 5;
 /** The longest chain of ExternalName Services that is followed. */
 const ALIASES_MAX = 8;
 const LABEL_BYTES_MAX = 63;
@@ -36,9 +36,9 @@ const LABEL_BYTES_MAX = 63;
 const TARGETS_MAX = 32;
 
 /** Returns the name of Kontiki's own TXT record that identifies the cluster of a DNS server. */
-export const clusterIdName = (zone: string): string => `cluster-id.dns.${zone}`;
+export const clusterIdRecordName = (zone: string): string => `cluster-id.dns.${zone}`;
 
-export interface Reply {
+export interface ClusterDnsReply {
   /** NOERROR without answers: the name exists, but has no record of this type. */
   code: 'NOERROR' | 'NXDOMAIN';
   answers: Answer[];
@@ -58,7 +58,7 @@ interface Target {
  * Answers a question from the cluster's objects. Returns undefined if the name is not the cluster's, so that an
  * upstream resolver may know it.
  */
-export function answer(question: Question, view: DnsView): Reply | undefined {
+export function resolveClusterName(question: Question, view: DnsView): ClusterDnsReply | undefined {
   const name = question.name.toLowerCase().replace(/\.$/, '');
   if (name === view.zone || name.endsWith(`.${view.zone}`)) return ofZone({ ...question, name }, view);
   if (name === CLUSTERSET_ZONE || name.endsWith(`.${CLUSTERSET_ZONE}`))
@@ -71,7 +71,7 @@ export function answer(question: Question, view: DnsView): Reply | undefined {
  * Resolves a multi-cluster Service (KEP-1645) through the name of its derived Service. This zone is never forwarded,
  * because an outside resolver would learn this cluster's names and could answer with its own addresses.
  */
-function ofClusterset(question: Question, view: DnsView): Reply {
+function ofClusterset(question: Question, view: DnsView): ClusterDnsReply {
   return ofZone(question, {
     ...view,
     zone: CLUSTERSET_ZONE,
@@ -93,7 +93,7 @@ function belowCluster(slice: EndpointSlice): EndpointSlice {
   return { ...slice, endpoints };
 }
 
-function ofZone(question: Question, view: DnsView, aliases = 0): Reply {
+function ofZone(question: Question, view: DnsView, aliases = 0): ClusterDnsReply {
   const { name, type } = question;
   const path =
     name === view.zone
@@ -114,7 +114,12 @@ function ofZone(question: Question, view: DnsView, aliases = 0): Reply {
 /** Returns true for a query of type ANY, which matches records of every type. */
 const isAny = (type: string): boolean => type === 'ANY';
 
-function followed(alias: Answer & { data: unknown }, question: Question, view: DnsView, aliases: number): Reply {
+function followed(
+  alias: Answer & { data: unknown },
+  question: Question,
+  view: DnsView,
+  aliases: number,
+): ClusterDnsReply {
   const name = String(alias.data).toLowerCase();
   const next: Question = { ...question, name };
   if (name !== view.zone && !name.endsWith(`.${view.zone}`))
@@ -125,7 +130,7 @@ function followed(alias: Answer & { data: unknown }, question: Question, view: D
 }
 
 /** Builds a NODATA reply. Its SOA record tells resolvers how long they may cache it. */
-function nothing(view: DnsView): Reply {
+function nothing(view: DnsView): ClusterDnsReply {
   return { code: 'NOERROR', answers: [], authorities: [authorityOf(view)], additionals: [] };
 }
 
@@ -141,7 +146,7 @@ function authorityOf({ zone }: DnsView): Answer {
       refresh: 7200,
       retry: 1800,
       expire: 86_400,
-      minimum: TTL_SECONDS,
+      minimum: DNS_TTL_SECONDS,
     },
   };
 }
@@ -150,7 +155,7 @@ const record = <T extends RecordType>(type: T, name: string): { type: T; name: s
   type,
   name,
   class: 'IN',
-  ttl: TTL_SECONDS,
+  ttl: DNS_TTL_SECONDS,
 });
 
 function addressRecords(name: string, ips: readonly string[]): Answer[] {
@@ -167,7 +172,7 @@ function recordsAt(path: readonly string[], name: string, view: DnsView): Answer
   const [kind, namespace, first, ...rest] = path;
   if (kind === undefined) return [authorityOf(view), { ...record('NS', name), data: `ns.dns.${view.zone}` }];
   if (kind === 'dns-version' && namespace === undefined)
-    return [{ ...record('TXT', name), data: view.zone === CLUSTERSET_ZONE ? CLUSTERSET_VERSION : SCHEMA_VERSION }];
+    return [{ ...record('TXT', name), data: view.zone === CLUSTERSET_ZONE ? CLUSTERSET_VERSION : DNS_SCHEMA_VERSION }];
   if (kind === 'dns' && first === undefined) {
     if (namespace === undefined) return [];
     if (namespace === 'cluster-id' && view.clusterId !== undefined)
@@ -185,7 +190,7 @@ function recordsAt(path: readonly string[], name: string, view: DnsView): Answer
 
 function podRecords(label: string, namespace: string, name: string, view: DnsView): Answer[] | undefined {
   const ip = isIpv4(label.replaceAll('-', '.')) ? label.replaceAll('-', '.') : label.replaceAll('-', ':');
-  const key = addressKey(ip);
+  const key = canonicalIpKey(ip);
   const isThere = key !== undefined && view.podsAt(key).some(({ metadata }) => metadata.namespace === namespace);
   return isThere ? addressRecords(name, [ip]) : undefined;
 }
@@ -305,8 +310,8 @@ function addressOfPointer(name: string): string | undefined {
   return (digits.match(/.{4}/g) ?? []).join(':');
 }
 
-function ofAddress(question: Question, ip: string, view: DnsView): Reply | undefined {
-  const key = addressKey(ip);
+function ofAddress(question: Question, ip: string, view: DnsView): ClusterDnsReply | undefined {
+  const key = canonicalIpKey(ip);
   if (key === undefined) return undefined;
   const below = (namespace: string | undefined, name: string | undefined): string =>
     `${name}.${namespace}.svc.${view.zone}`;
@@ -336,7 +341,7 @@ function endpointNames(key: string, view: DnsView): { hostname: string; service:
     const namespace = metadata.namespace ?? '';
     const isOpen = view.service(namespace, service)?.spec?.publishNotReadyAddresses === true;
     return (endpoints ?? [])
-      .filter(({ addresses }) => addresses.some((ip) => addressKey(ip) === key))
+      .filter(({ addresses }) => addresses.some((ip) => canonicalIpKey(ip) === key))
       .filter(({ conditions }) => isOpen || conditions?.ready !== false)
       .flatMap(({ hostname }) => (hostname ? [{ hostname, service, namespace }] : []));
   });

@@ -17,17 +17,17 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
 import type { NodeCache } from '#src/client/cache.ts';
-import { createForwarder } from './forward.ts';
-import { createResponder, type DnsSurroundings } from './respond.ts';
-import { createDnsServers, DNS_PORT, type DnsConfig } from './servers.ts';
-import { type DnsInformers, podIndices, serviceIndices, sliceIndices, viewOf } from './view.ts';
+import { createDnsForwarder } from './forward.ts';
+import { createDnsResponder, type HostDnsConfig } from './respond.ts';
+import { createNodeDnsServers, type DnsConfig, STANDARD_DNS_PORT } from './servers.ts';
+import { createDnsView, type DnsInformers, dnsPodIndices, dnsServiceIndices, dnsSliceIndices } from './view.ts';
 
 const RETRY_MS = 5000;
 const COALESCE_MS = 20;
 /** The longest time that Pods wait for their resolver's address to be determined. */
 const LOOK_MS = 5000;
 
-export interface Dns {
+export interface ClusterDns {
   start(): void;
   stop(): Promise<void>;
   /** Returns the reasons why DNS queries are not answered, as sentences for the node's condition. */
@@ -56,7 +56,7 @@ export interface Dns {
   repair(): void;
 }
 
-export function createDns(options: {
+export function createClusterDns(options: {
   cache: NodeCache;
   clock: Clock;
   random: Random;
@@ -64,24 +64,24 @@ export function createDns(options: {
   datagrams: Datagrams;
   /** Assigns a Service's address to this host. */
   claimAddress: (ip: string) => Promise<void>;
-  surroundings: () => DnsSurroundings;
+  surroundings: () => HostDnsConfig;
   metrics?: Metrics | undefined;
   config: DnsConfig;
-}): Dns {
+}): ClusterDns {
   const { clock, random, datagrams, config, surroundings } = options;
   const log = options.log.scope('dns');
   const informers = informersOf(options.cache);
   const looked = Promise.withResolvers<void>();
-  const view = viewOf(informers, { ...config, serverIps: () => servers.ips() });
+  const view = createDnsView(informers, { ...config, serverIps: () => servers.ips() });
   // Exclude this node's own DNS addresses from the upstreams. A host may list one to resolve cluster names, but it
   // cannot resolve anything else.
-  const upstreams = (): DnsSurroundings => {
+  const upstreams = (): HostDnsConfig => {
     const { servers: all, ...rest } = surroundings();
-    return { ...rest, servers: all.filter(({ host, port }) => port !== DNS_PORT || !servers.isOwn(host)) };
+    return { ...rest, servers: all.filter(({ host, port }) => port !== STANDARD_DNS_PORT || !servers.isOwn(host)) };
   };
-  const forwarder = createForwarder({ datagrams, clock, random, log, upstreams });
-  const responder = createResponder({ ...options, view, forwarder, log });
-  const servers = createDnsServers({ ...options, log, handle: responder.handle });
+  const forwarder = createDnsForwarder({ datagrams, clock, random, log, upstreams });
+  const responder = createDnsResponder({ ...options, view, forwarder, log });
+  const servers = createNodeDnsServers({ ...options, log, handle: responder.handle });
   let isStopped = false;
   let isBinding = false;
   let appliedIps: string | undefined;
@@ -147,7 +147,7 @@ export function createDns(options: {
       if (ip === undefined) return undefined;
       if (appliedIps !== wanted.join()) return 'pending';
       const own = servers.ownAddress();
-      return own === undefined ? `${ip}:${servers.portAt(ip)}` : `${own}:${DNS_PORT}`;
+      return own === undefined ? `${ip}:${servers.portAt(ip)}` : `${own}:${STANDARD_DNS_PORT}`;
     },
     repair() {
       for (const ip of servers.ips())
@@ -162,9 +162,9 @@ export function createDns(options: {
 
 function informersOf(cache: NodeCache): DnsInformers {
   return {
-    services: cache.shared<Service>('services', { indices: serviceIndices }),
-    slices: cache.shared<EndpointSlice>('endpointSlices', { indices: sliceIndices }),
+    services: cache.shared<Service>('services', { indices: dnsServiceIndices }),
+    slices: cache.shared<EndpointSlice>('endpointSlices', { indices: dnsSliceIndices }),
     namespaces: cache.shared('namespaces'),
-    pods: cache.networkPods({ indices: podIndices }),
+    pods: cache.networkPods({ indices: dnsPodIndices }),
   };
 }

@@ -10,7 +10,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Datagrams, DatagramTarget, DatagramTransport } from '#src/base/ports/datagrams.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { CODE, nothing, type Reply, UDP_BYTES_MAX } from './message.ts';
+import { DNS_RCODE, DNS_UDP_BYTES_MAX, type DnsReply, emptyDnsReply } from './message.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const LOOP: ExpiringProblemKind = {
@@ -35,19 +35,19 @@ const FAILURE_MS = 1000;
 const TELLING_LETTERS = 12;
 const REPORT_AGAIN_MS = 60_000;
 
-export interface Upstreams {
+export interface DnsUpstreams {
   /** Resolvers for all names outside of the stub domains. */
   servers: readonly DatagramTarget[];
   /** The resolvers of each stub domain, keyed by its lower-case name. */
   stubDomains: Readonly<Record<string, readonly DatagramTarget[]>>;
 }
 
-export interface Forwarder {
+export interface DnsForwarder {
   /**
    * Resolves a question upstream. Never rejects: the reply is SERVFAIL if the name cannot be resolved, and REFUSED if
    * there is no resolver.
    */
-  ask(question: Question, options: { dnssec: boolean }): Promise<Reply>;
+  ask(question: Question, options: { dnssec: boolean }): Promise<DnsReply>;
   /** Returns true if this is one of our own questions that a resolver has forwarded back to us. */
   isEcho(spokenName: string): boolean;
   /** Describes a detected forwarding loop, as a sentence for the node's condition. */
@@ -60,20 +60,20 @@ interface Held {
   untilMs: number;
 }
 
-export function createForwarder(options: {
+export function createDnsForwarder(options: {
   datagrams: Datagrams;
   clock: Clock;
   random: Random;
   log: Log;
-  upstreams: () => Upstreams;
-}): Forwarder {
+  upstreams: () => DnsUpstreams;
+}): DnsForwarder {
   const { datagrams, clock, random, log, upstreams } = options;
   const held = new BoundedCache<string, Held>({
     bytesMax: 16 * MIB,
     entriesMax: CACHED_MAX,
     idle: { clock, ms: 1000 * POSITIVE_SECONDS_MAX },
   });
-  const inFlight = new Map<string, Promise<Reply>>();
+  const inFlight = new Map<string, Promise<DnsReply>>();
   /** The names of the questions in flight, in the letter case with which they were sent. */
   const spoken = new Set<string>();
   const resolver = createResolver({ datagrams, clock, random, log, spoken });
@@ -90,16 +90,16 @@ export function createForwarder(options: {
     return chosen.toSorted((a, b) => isAvoided(a) - isAvoided(b));
   }
 
-  async function look(key: string, question: Question, dnssec: boolean): Promise<Reply> {
+  async function queryUpstream(key: string, question: Question, dnssec: boolean): Promise<DnsReply> {
     const servers = serversFor(question.name);
-    if (servers.length === 0) return nothing(CODE.REFUSED);
+    if (servers.length === 0) return emptyDnsReply(DNS_RCODE.REFUSED);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const server = servers[attempt % servers.length];
       if (server === undefined) break;
       try {
         const message = await resolver.ask(server, question, { dnssec });
         const code = codeOf(message);
-        if (code !== CODE.NOERROR && code !== CODE.NXDOMAIN)
+        if (code !== DNS_RCODE.NOERROR && code !== DNS_RCODE.NXDOMAIN)
           throw new Fault('DNS_REFUSED', `it answered with code ${code}`, 'elsewhere');
         const reply = readReply(message, 0);
         const seconds = secondsToKeep(reply, question.type);
@@ -120,7 +120,7 @@ export function createForwarder(options: {
     }
     const atMs = clock.monotonicMs();
     held.set(key, { message: new Uint8Array(), atMs, untilMs: atMs + FAILURE_MS });
-    return nothing(CODE.SERVFAIL);
+    return emptyDnsReply(DNS_RCODE.SERVFAIL);
   }
 
   return {
@@ -131,12 +131,12 @@ export function createForwarder(options: {
       const nowMs = clock.monotonicMs();
       if (known && known.untilMs > nowMs)
         return known.message.length === 0
-          ? nothing(CODE.SERVFAIL)
+          ? emptyDnsReply(DNS_RCODE.SERVFAIL)
           : readReply(known.message, Math.floor((nowMs - known.atMs) / 1000));
       const running = inFlight.get(key);
       if (running) return await running;
-      if (inFlight.size >= IN_FLIGHT_MAX) return nothing(CODE.SERVFAIL);
-      const looking = look(key, asked, dnssec).finally(() => inFlight.delete(key));
+      if (inFlight.size >= IN_FLIGHT_MAX) return emptyDnsReply(DNS_RCODE.SERVFAIL);
+      const looking = queryUpstream(key, asked, dnssec).finally(() => inFlight.delete(key));
       inFlight.set(key, looking);
       return await looking;
     },
@@ -163,7 +163,7 @@ export function createForwarder(options: {
   };
 }
 
-function readReply(message: Uint8Array, ageSeconds: number): Reply {
+function readReply(message: Uint8Array, ageSeconds: number): DnsReply {
   const packet = decode(Buffer.from(message));
   const aged = (records: readonly Answer[] = []): Answer[] =>
     records.flatMap((record) =>
@@ -181,9 +181,9 @@ function readReply(message: Uint8Array, ageSeconds: number): Reply {
 }
 
 /** RFC 2308 §5: the zone's SOA record gives the TTL of a negative answer. */
-function secondsToKeep({ code, answers, authorities }: Reply, asked: string): number {
+function secondsToKeep({ code, answers, authorities }: DnsReply, asked: string): number {
   // An alias to a name without records of the requested type is a negative answer too.
-  const isNegative = code !== CODE.NOERROR || !answers.some(({ type }) => type === asked || asked === 'ANY');
+  const isNegative = code !== DNS_RCODE.NOERROR || !answers.some(({ type }) => type === asked || asked === 'ANY');
   const ttls = answers.map((one) => ('ttl' in one ? (one.ttl ?? 0) : 0));
   if (!isNegative) return Math.min(POSITIVE_SECONDS_MAX, ...ttls);
   const start = authorities.find((one) => one.type === 'SOA');
@@ -316,8 +316,8 @@ function createResolver(options: {
         throw error;
       }
       memory.silences = 0;
-      memory.takesEdns ||= codeOf(reply) === CODE.NOERROR || codeOf(reply) === CODE.NXDOMAIN;
-      if (!mayBeForEdns(reply) || (memory.takesEdns && codeOf(reply) === CODE.SERVFAIL)) return reply;
+      memory.takesEdns ||= codeOf(reply) === DNS_RCODE.NOERROR || codeOf(reply) === DNS_RCODE.NXDOMAIN;
+      if (!mayBeForEdns(reply) || (memory.takesEdns && codeOf(reply) === DNS_RCODE.SERVFAIL)) return reply;
       const plain = await exchange(target, question, undefined);
       if (codeOf(plain) !== codeOf(reply)) remember(target, memory, PLAIN_MS);
       return plain;
@@ -340,7 +340,7 @@ function memoryOf(memories: BoundedCache<string, Memory>, target: DatagramTarget
 const optionOf = ({ dnssec }: { dnssec: boolean }) => ({
   type: 'OPT' as const,
   name: '.' as const,
-  udpPayloadSize: UDP_BYTES_MAX,
+  udpPayloadSize: DNS_UDP_BYTES_MAX,
   extendedRcode: 0,
   ednsVersion: 0,
   flags: dnssec ? 0x8000 : 0,
@@ -354,7 +354,7 @@ const optionOf = ({ dnssec }: { dnssec: boolean }) => ({
  */
 function mayBeForEdns(reply: Uint8Array): boolean {
   const code = codeOf(reply);
-  if (code !== CODE.FORMERR && code !== CODE.NOTIMP && code !== CODE.SERVFAIL) return false;
+  if (code !== DNS_RCODE.FORMERR && code !== DNS_RCODE.NOTIMP && code !== DNS_RCODE.SERVFAIL) return false;
   try {
     return !(decode(Buffer.from(reply)).additionals ?? []).some(({ type }) => type === 'OPT');
   } catch {
@@ -387,7 +387,8 @@ function isReplyTo(reply: Uint8Array, { id, question }: { id: number; question: 
   if (reply.length < QUESTION_AT || ((reply[0] ?? 0) << 8) + (reply[1] ?? 0) !== id || ((reply[2] ?? 0) & 0x80) === 0)
     return false;
   // A resolver that could not parse the question does not repeat it in its reply.
-  if (reply[4] === 0 && reply[5] === 0) return codeOf(reply) === CODE.FORMERR || codeOf(reply) === CODE.NOTIMP;
+  if (reply[4] === 0 && reply[5] === 0)
+    return codeOf(reply) === DNS_RCODE.FORMERR || codeOf(reply) === DNS_RCODE.NOTIMP;
   try {
     const [told] = decode(Buffer.from(reply)).questions ?? [];
     return told?.type === question.type && told.name.toLowerCase() === question.name;

@@ -5,19 +5,19 @@
 import { type Answer, decode, encode, type Question } from 'dns-packet';
 
 /** The response codes used here (RFC 1035 §4.1.1). */
-export const CODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5 } as const;
+export const DNS_RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5 } as const;
 
 const HEADER_BYTES = 12;
 const PLAIN_UDP_BYTES = 512;
 /** The size of a packet that passes every usual network in one piece (DNS flag day 2020). */
-export const UDP_BYTES_MAX = 1232;
+export const DNS_UDP_BYTES_MAX = 1232;
 const TCP_BYTES_MAX = 65_535;
 /** The maximum number of additional records in a query: one for EDNS and one for a signature. */
 const ADDITIONALS_MAX = 2;
 
 const FLAG = { response: 0x8000, authoritative: 0x0400, truncated: 0x0200, desired: 0x0100, available: 0x0080 };
 
-export interface Asked {
+export interface DnsQuery {
   id: number;
   question: Question;
   /** The question exactly as it was received, which a reply repeats byte for byte. */
@@ -30,39 +30,39 @@ export interface Asked {
 }
 
 /** How to respond to a malformed query: with an error code, or not at all (undefined). */
-export type Junk = { refuse: number; id: number; questionBytes: Uint8Array } | undefined;
+export type MalformedQueryResponse = { refuse: number; id: number; questionBytes: Uint8Array } | undefined;
 
-export function readQuestion(message: Uint8Array, way: 'udp' | 'tcp'): Asked | { junk: Junk } {
+export function parseDnsQuery(message: Uint8Array, way: 'udp' | 'tcp'): DnsQuery | { junk: MalformedQueryResponse } {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
   // Never reply to a response, or two servers could answer each other forever.
   if (bytes.length < HEADER_BYTES || (bytes.readUInt16BE(2) & FLAG.response) !== 0) return { junk: undefined };
   const id = bytes.readUInt16BE(0);
   const flags = bytes.readUInt16BE(2);
-  const refuse = (code: number, questionBytes: Uint8Array = new Uint8Array()): { junk: Junk } => ({
+  const refuse = (code: number, questionBytes: Uint8Array = new Uint8Array()): { junk: MalformedQueryResponse } => ({
     junk: { refuse: code, id, questionBytes },
   });
-  if (((flags >> 11) & 15) !== 0) return refuse(CODE.NOTIMP);
+  if (((flags >> 11) & 15) !== 0) return refuse(DNS_RCODE.NOTIMP);
   // Checked first: a packet may claim thousands of records, and be slow to parse.
   const [questions, answers, authorities, additionals] = [4, 6, 8, 10].map((at) => bytes.readUInt16BE(at));
   const isPlain = questions === 1 && answers === 0 && authorities === 0 && (additionals ?? 0) <= ADDITIONALS_MAX;
   const end = isPlain ? questionEnd(bytes) : undefined;
-  if (end === undefined) return refuse(CODE.FORMERR);
+  if (end === undefined) return refuse(DNS_RCODE.FORMERR);
   const questionBytes = Uint8Array.from(bytes.subarray(HEADER_BYTES, end));
   try {
     const packet = decode(bytes);
     const [question] = packet.questions ?? [];
-    if (question === undefined) return refuse(CODE.FORMERR);
-    if (question.class !== 'IN') return refuse(CODE.REFUSED, questionBytes);
+    if (question === undefined) return refuse(DNS_RCODE.FORMERR);
+    if (question.class !== 'IN') return refuse(DNS_RCODE.REFUSED, questionBytes);
     // Reject labels that contain dots or stray bytes, because they would become different names when forwarded.
     if (
       !encode({ questions: [question] })
         .subarray(HEADER_BYTES)
         .equals(questionBytes)
     )
-      return refuse(CODE.REFUSED, questionBytes);
+      return refuse(DNS_RCODE.REFUSED, questionBytes);
     const option = packet.additionals?.find(({ type }) => type === 'OPT');
     const edns = option?.type === 'OPT' ? option : undefined;
-    const udpBytes = Math.min(UDP_BYTES_MAX, Math.max(PLAIN_UDP_BYTES, edns?.udpPayloadSize ?? 0));
+    const udpBytes = Math.min(DNS_UDP_BYTES_MAX, Math.max(PLAIN_UDP_BYTES, edns?.udpPayloadSize ?? 0));
     return {
       id,
       question: { name: question.name, type: question.type, class: 'IN' },
@@ -72,7 +72,7 @@ export function readQuestion(message: Uint8Array, way: 'udp' | 'tcp'): Asked | {
       bytesMax: way === 'tcp' ? TCP_BYTES_MAX : udpBytes,
     };
   } catch {
-    return refuse(CODE.FORMERR); // The packet has lengths that exceed it, or a loop of compression pointers.
+    return refuse(DNS_RCODE.FORMERR); // The packet has lengths that exceed it, or a loop of compression pointers.
   }
 }
 
@@ -90,7 +90,7 @@ function questionEnd(bytes: Buffer): number | undefined {
   return end <= bytes.length && end - HEADER_BYTES <= 259 ? end : undefined;
 }
 
-export interface Reply {
+export interface DnsReply {
   code: number;
   answers: readonly Answer[];
   authorities: readonly Answer[];
@@ -99,7 +99,7 @@ export interface Reply {
 }
 
 /** Builds a reply with a response code and no records. */
-export const nothing = (code: number): Reply => ({
+export const emptyDnsReply = (code: number): DnsReply => ({
   code,
   answers: [],
   authorities: [],
@@ -126,7 +126,7 @@ function recordBytes(record: Answer, owner: Uint8Array): Buffer {
 }
 
 /** Encodes a reply with as many records as the client accepts. The client may request the rest over TCP. */
-export function writeReply(asked: Asked, reply: Reply): Buffer {
+export function encodeDnsReply(asked: DnsQuery, reply: DnsReply): Buffer {
   const owner = Buffer.from(asked.questionBytes.subarray(0, -4));
   const spoken = owner.toString('latin1');
   // Records have lower-case names, so they are matched against the lower-case question name for compression.
@@ -138,7 +138,7 @@ export function writeReply(asked: Asked, reply: Reply): Buffer {
             {
               type: 'OPT',
               name: '.',
-              udpPayloadSize: UDP_BYTES_MAX,
+              udpPayloadSize: DNS_UDP_BYTES_MAX,
               extendedRcode: 0,
               ednsVersion: 0,
               flags: asked.edns.dnssec ? 0x8000 : 0,
@@ -185,7 +185,7 @@ export function writeReply(asked: Asked, reply: Reply): Buffer {
   ]);
 }
 
-export function writeRefusal({ refuse, id, questionBytes }: Exclude<Junk, undefined>): Buffer {
+export function encodeDnsRejection({ refuse, id, questionBytes }: Exclude<MalformedQueryResponse, undefined>): Buffer {
   const counts = [questionBytes.length > 0 ? 1 : 0, 0, 0, 0] as const;
   return Buffer.concat([header(id, { flags: FLAG.response | refuse, counts }), questionBytes]);
 }

@@ -6,7 +6,7 @@
 import { decode, encode } from 'dns-packet';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Datagrams, DatagramTarget } from '#src/base/ports/datagrams.ts';
-import { clusterIdName } from './answer.ts';
+import { clusterIdRecordName } from './answer.ts';
 
 /**
  * The number of probe queries. The kernel picks a socket by the query's source port, so one of this many nearly always
@@ -16,7 +16,7 @@ const QUESTIONS = 8;
 const PATIENCE_MS = 300;
 
 async function clusterAt(datagrams: Datagrams, target: DatagramTarget, zone: string): Promise<string | undefined> {
-  const message = encode({ type: 'query', id: 1, questions: [{ type: 'TXT', name: clusterIdName(zone) }] });
+  const message = encode({ type: 'query', id: 1, questions: [{ type: 'TXT', name: clusterIdRecordName(zone) }] });
   try {
     const way = 'udp';
     const reply = await datagrams.ask({ target, way, message, accept: () => true, timeoutMs: PATIENCE_MS });
@@ -29,7 +29,7 @@ async function clusterAt(datagrams: Datagrams, target: DatagramTarget, zone: str
 }
 
 /** Returns true if nodes of this cluster answer at the target. Faults: DNS_OTHER_CLUSTER if another cluster answers. */
-export async function refuseOthers(
+export async function rejectOtherClusterDns(
   datagrams: Datagrams,
   target: DatagramTarget,
   { zone, clusterId }: { zone: string; clusterId?: string },

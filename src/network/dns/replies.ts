@@ -33,7 +33,7 @@ interface Replies {
   clear(): void;
 }
 
-export function createReplies(bytesMax = BYTES_MAX): Replies {
+export function createDnsReplyCache(bytesMax = BYTES_MAX): Replies {
   // The entries, keyed by the hash that `numberOf` computes for the query.
   const kept = {
     udp: new BoundedCache<number, Known>({ bytesMax: bytesMax * 0.75, entriesMax: ENTRIES_MAX.udp }),
@@ -97,7 +97,7 @@ function isSame(a: Uint8Array, b: Uint8Array): boolean {
  * Returns the next reply in the rotation, with this query's id. The caller must send or copy it immediately, because a
  * later reply reuses the same bytes.
  */
-export function nextReply(known: Known, question: Uint8Array): Uint8Array {
+export function nextCachedDnsReply(known: Known, question: Uint8Array): Uint8Array {
   const reply = known.replies[known.turn]!;
   known.turn = known.turn + 1 === known.replies.length ? 0 : known.turn + 1;
   reply[0] = question[0]!;

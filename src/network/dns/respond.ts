@@ -8,36 +8,44 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { DatagramClient } from '#src/base/ports/datagrams.ts';
-import { answer } from './answer.ts';
-import type { Forwarder, Upstreams } from './forward.ts';
-import { type Asked, CODE, nothing, readQuestion, type Reply, writeRefusal, writeReply } from './message.ts';
-import { createReplies, nextReply } from './replies.ts';
-import { firstSearchOf, searched, searchesOf } from './search.ts';
-import { addressKey, type DnsView } from './view.ts';
+import { resolveClusterName } from './answer.ts';
+import type { DnsForwarder, DnsUpstreams } from './forward.ts';
+import {
+  DNS_RCODE,
+  type DnsQuery,
+  type DnsReply,
+  emptyDnsReply,
+  encodeDnsRejection,
+  encodeDnsReply,
+  parseDnsQuery,
+} from './message.ts';
+import { createDnsReplyCache, nextCachedDnsReply } from './replies.ts';
+import { podDnsSearchList, resolveViaSearchList, searchNamespaceOfQuery } from './search.ts';
+import { canonicalIpKey, type DnsView } from './view.ts';
 
 /** The maximum number of rotations in which the addresses of one name are returned. */
 const TURNS_MAX = 8;
 
 /** The upstream resolvers and search domains: those of the machine, or their overrides from the settings. */
-export interface DnsSurroundings extends Upstreams {
+export interface HostDnsConfig extends DnsUpstreams {
   searches: readonly string[];
 }
 
-export interface Responder {
+export interface DnsResponder {
   handle: (message: Uint8Array, client: DatagramClient, send: (reply: Uint8Array) => void) => void;
   /** Drops the cached replies, because they may be outdated. */
   forget(): void;
 }
 
-export function createResponder(options: {
+export function createDnsResponder(options: {
   view: DnsView;
-  forwarder: Forwarder;
-  surroundings: () => DnsSurroundings;
+  forwarder: DnsForwarder;
+  surroundings: () => HostDnsConfig;
   log: Log;
   metrics?: Metrics | undefined;
-}): Responder {
+}): DnsResponder {
   const { view, forwarder, surroundings, log } = options;
-  const replies = createReplies();
+  const replies = createDnsReplyCache();
   const counts = { cluster: 0, forwarded: 0, refused: 0 };
   const total = options.metrics?.counter('kontiki_dns_questions_total', 'Questions, by who had the answer.', ['by']);
   options.metrics?.onCollect(() => {
@@ -46,46 +54,49 @@ export function createResponder(options: {
 
   function clientPod(address: string, namespace: string | undefined): NetworkPod | undefined {
     if (namespace === undefined) return undefined;
-    const pods = view.podsAt(address.includes(':') ? (addressKey(address) ?? '') : address);
+    const pods = view.podsAt(address.includes(':') ? (canonicalIpKey(address) ?? '') : address);
     return pods.length === 1 && pods[0]?.metadata.namespace === namespace ? pods[0] : undefined;
   }
 
-  async function lookFurther(asked: Asked, pod: NetworkPod | undefined): Promise<Reply | undefined> {
+  async function lookFurther(asked: DnsQuery, pod: NetworkPod | undefined): Promise<DnsReply | undefined> {
     const { question, edns } = asked;
     const dnssec = edns?.dnssec === true;
-    const found = answer(question, view);
+    const found = resolveClusterName(question, view);
     if (found === undefined) return await forwarder.ask(question, { dnssec });
     if (found.next) {
       const response = await forwarder.ask(found.next, { dnssec });
       return { ...response, answers: [...found.answers, ...response.answers] };
     }
-    const searches = pod && searchesOf(pod, view.zone, surroundings().searches);
-    return searches && (await searched(question, searches, { view, ask: (next) => forwarder.ask(next, { dnssec }) }));
+    const searches = pod && podDnsSearchList(pod, view.zone, surroundings().searches);
+    return (
+      searches &&
+      (await resolveViaSearchList(question, searches, { view, ask: (next) => forwarder.ask(next, { dnssec }) }))
+    );
   }
 
   function handle(message: Uint8Array, client: DatagramClient, send: (reply: Uint8Array) => void): void {
     const known = replies.find(client.way, message);
     if (known && (known.searchedBy === undefined || clientPod(client.address, known.searchedBy) === undefined)) {
       counts.cluster += 1;
-      send(nextReply(known, message));
+      send(nextCachedDnsReply(known, message));
       return;
     }
-    const asked = readQuestion(message, client.way);
+    const asked = parseDnsQuery(message, client.way);
     if ('junk' in asked) {
       counts.refused += 1;
-      if (asked.junk) send(writeRefusal(asked.junk));
+      if (asked.junk) send(encodeDnsRejection(asked.junk));
       return;
     }
-    const found = answer(asked.question, view);
+    const found = resolveClusterName(asked.question, view);
     if (found === undefined || found.next) {
       passOn(asked, send);
       return;
     }
-    const searchedBy = found.code === 'NXDOMAIN' ? firstSearchOf(asked.question, view.zone) : undefined;
-    const response: Reply = { ...found, code: CODE[found.code], authoritative: true };
+    const searchedBy = found.code === 'NXDOMAIN' ? searchNamespaceOfQuery(asked.question, view.zone) : undefined;
+    const response: DnsReply = { ...found, code: DNS_RCODE[found.code], authoritative: true };
     const turns = inTurns(asked, response, client.way === 'udp' ? TURNS_MAX : 1);
     const fresh = { question: message, replies: turns, turn: 0, searchedBy };
-    const reply = nextReply(fresh, message);
+    const reply = nextCachedDnsReply(fresh, message);
     // Pod names are not cached, because Pods change too often to clear the whole cache each time.
     if (!asked.question.name.toLowerCase().endsWith(`.pod.${view.zone}`)) replies.keep(client.way, fresh);
     const pod = clientPod(client.address, searchedBy);
@@ -97,17 +108,17 @@ export function createResponder(options: {
     send(reply);
   }
 
-  function passOn(asked: Asked, send: (reply: Uint8Array) => void): void {
+  function passOn(asked: DnsQuery, send: (reply: Uint8Array) => void): void {
     if (asked.recursionDesired && !forwarder.isEcho(asked.question.name)) {
-      void lookAndSend(asked, undefined, send, () => writeReply(asked, nothing(CODE.SERVFAIL)));
+      void lookAndSend(asked, undefined, send, () => encodeDnsReply(asked, emptyDnsReply(DNS_RCODE.SERVFAIL)));
       return;
     }
     counts.refused += 1;
-    send(writeReply(asked, nothing(asked.recursionDesired ? CODE.SERVFAIL : CODE.REFUSED)));
+    send(encodeDnsReply(asked, emptyDnsReply(asked.recursionDesired ? DNS_RCODE.SERVFAIL : DNS_RCODE.REFUSED)));
   }
 
   async function lookAndSend(
-    asked: Asked,
+    asked: DnsQuery,
     pod: NetworkPod | undefined,
     send: (reply: Uint8Array) => void,
     otherwise: () => Uint8Array,
@@ -115,7 +126,7 @@ export function createResponder(options: {
     let reply: Uint8Array | undefined;
     try {
       const response = await lookFurther(asked, pod);
-      reply = response && writeReply(asked, response);
+      reply = response && encodeDnsReply(asked, response);
     } catch (error) {
       log.warn('a question could not be answered', { name: asked.question.name, error: errorMessageOf(error) });
     }
@@ -127,12 +138,12 @@ export function createResponder(options: {
 }
 
 /** Encodes the reply in several rotations. Many programs use the first address, so each address gets to be first. */
-function inTurns(asked: Asked, response: Reply, turnsMax: number): Buffer[] {
+function inTurns(asked: DnsQuery, response: DnsReply, turnsMax: number): Buffer[] {
   const { answers } = response;
   const isPlain = answers.length > 1 && answers.every(({ type }) => type === 'A' || type === 'AAAA');
   const turns = isPlain ? Math.min(answers.length, turnsMax) : 1;
   return Array.from({ length: turns }, (_, turn) => {
     const turned: Answer[] = [...answers.slice(turn), ...answers.slice(0, turn)];
-    return writeReply(asked, { ...response, answers: turned });
+    return encodeDnsReply(asked, { ...response, answers: turned });
   });
 }

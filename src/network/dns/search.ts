@@ -5,8 +5,8 @@
  */
 import type { Answer, Question } from 'dns-packet';
 import type { NetworkPod } from '#src/api/network-pod.ts';
-import { answer, TTL_SECONDS } from './answer.ts';
-import { CODE, type Reply } from './message.ts';
+import { DNS_TTL_SECONDS, resolveClusterName } from './answer.ts';
+import { DNS_RCODE, type DnsReply } from './message.ts';
 import type { DnsView } from './view.ts';
 
 const SEARCHES_MAX = 32;
@@ -15,7 +15,7 @@ const SEARCHES_MAX = 32;
  * Returns the search list that the kubelet writes to the Pod's resolv.conf; undefined if the Pod does not use the
  * cluster DNS.
  */
-export function searchesOf(pod: NetworkPod, zone: string, ofMachine: readonly string[]): string[] | undefined {
+export function podDnsSearchList(pod: NetworkPod, zone: string, ofMachine: readonly string[]): string[] | undefined {
   const { dnsPolicy = 'ClusterFirst', dnsConfig } = pod.spec ?? {};
   if (!dnsPolicy.startsWith('ClusterFirst')) return undefined;
   const own = [`${pod.metadata.namespace}.svc.${zone}`, `svc.${zone}`, zone];
@@ -23,7 +23,7 @@ export function searchesOf(pod: NetworkPod, zone: string, ofMachine: readonly st
 }
 
 /** Returns the namespace whose Pods would send this query as the first step of their search list. */
-export function firstSearchOf({ name, type }: Question, zone: string): string | undefined {
+export function searchNamespaceOfQuery({ name, type }: Question, zone: string): string | undefined {
   if (type !== 'A' && type !== 'AAAA') return undefined;
   const end = `.svc.${zone}`;
   const lower = name.toLowerCase();
@@ -34,11 +34,11 @@ export function firstSearchOf({ name, type }: Question, zone: string): string | 
  * Resolves a name through the rest of the search list. Returns undefined if nothing was found or a resolver failed, in
  * which case the client continues the search itself.
  */
-export async function searched(
+export async function resolveViaSearchList(
   question: Question,
   searches: readonly string[],
-  { view, ask }: { view: DnsView; ask: (question: Question) => Promise<Reply> },
-): Promise<Reply | undefined> {
+  { view, ask }: { view: DnsView; ask: (question: Question) => Promise<DnsReply> },
+): Promise<DnsReply | undefined> {
   const [first, ...others] = searches;
   const lower = question.name.toLowerCase();
   if (first === undefined || !lower.endsWith(`.${first}`)) return undefined;
@@ -50,15 +50,15 @@ export async function searched(
   const names = [...others.map((domain) => `${sought}.${domain.toLowerCase()}`.replace(/\.+$/, '')), sought];
   // A single-label name is looked up only with the search domains appended.
   for (const name of new Set(names.filter((one) => one.includes('.')))) {
-    const found = answer({ ...question, name }, view);
+    const found = resolveClusterName({ ...question, name }, view);
     if (found?.code === 'NXDOMAIN') continue;
-    const reply: Reply =
+    const reply: DnsReply =
       found === undefined || found.next
         ? await ask(found?.next ?? { ...question, name })
-        : { ...found, code: CODE.NOERROR, authoritative: true };
-    if (reply.code === CODE.NXDOMAIN) continue;
-    if (reply.code !== CODE.NOERROR) return undefined;
-    const alias: Answer = { type: 'CNAME', name: lower, class: 'IN', ttl: TTL_SECONDS, data: name };
+        : { ...found, code: DNS_RCODE.NOERROR, authoritative: true };
+    if (reply.code === DNS_RCODE.NXDOMAIN) continue;
+    if (reply.code !== DNS_RCODE.NOERROR) return undefined;
+    const alias: Answer = { type: 'CNAME', name: lower, class: 'IN', ttl: DNS_TTL_SECONDS, data: name };
     return { ...reply, answers: [alias, ...(found?.next ? found.answers : []), ...reply.answers] };
   }
   return undefined;

@@ -7,8 +7,8 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
-import { refuseOthers } from './other-clusters.ts';
-import type { Responder } from './respond.ts';
+import { rejectOtherClusterDns } from './other-clusters.ts';
+import type { DnsResponder } from './respond.ts';
 
 export interface DnsConfig {
   zone: string;
@@ -23,13 +23,13 @@ export interface DnsConfig {
   nodeIp?: string;
 }
 
-export const DNS_PORT = 53;
+export const STANDARD_DNS_PORT = 53;
 /** The offset added to a privileged port that cannot be opened: 53 becomes 10053, as in the userspace proxy. */
 const HIGH_PORT_OFFSET = 10_000;
 /** How long an address is left to another cluster after that cluster's last answer. */
 const LEFT_MS = 10 * 60_000;
 
-export interface DnsServers {
+export interface NodeDnsServers {
   /** The addresses of kube-dns at which this node answers. */
   ips(): string[];
   portAt(ip: string): number;
@@ -58,11 +58,11 @@ interface ServerOptions {
   log: Log;
   /** Assigns a Service's address to this host. */
   claimAddress: (ip: string) => Promise<void>;
-  handle: Responder['handle'];
+  handle: DnsResponder['handle'];
   config: DnsConfig;
 }
 
-export function createDnsServers(options: ServerOptions): DnsServers {
+export function createNodeDnsServers(options: ServerOptions): NodeDnsServers {
   const { clock, log, datagrams, config } = options;
   const servers = new Map<string, DatagramServer>();
   const failures = new Map<string, string>();
@@ -79,8 +79,8 @@ export function createDnsServers(options: ServerOptions): DnsServers {
   async function leaveToOther(ip: string): Promise<void> {
     const answeredMs = foreign.get(ip);
     if (answeredMs === undefined || !own.isOpen() || clock.monotonicMs() - answeredMs > LEFT_MS) return;
-    if (await refuseOthers(datagrams, { host: ip, port: DNS_PORT }, config)) return;
-    const why = `${ip}:${DNS_PORT} is left to another cluster on this host, which may come back`;
+    if (await rejectOtherClusterDns(datagrams, { host: ip, port: STANDARD_DNS_PORT }, config)) return;
+    const why = `${ip}:${STANDARD_DNS_PORT} is left to another cluster on this host, which may come back`;
     throw new Fault('DNS_LEFT', why, 'later');
   }
 
@@ -88,10 +88,10 @@ export function createDnsServers(options: ServerOptions): DnsServers {
     try {
       await options.claimAddress(ip);
       await leaveToOther(ip);
-      servers.set(ip, await listen(options, ip, DNS_PORT));
+      servers.set(ip, await listen(options, ip, STANDARD_DNS_PORT));
       failures.delete(ip);
       foreign.delete(ip);
-      log.info('answering names', { address: `${ip}:${DNS_PORT}` });
+      log.info('answering names', { address: `${ip}:${STANDARD_DNS_PORT}` });
     } catch (error) {
       if (!failures.has(ip)) log.warn('names are not answered', { address: ip, error: errorMessageOf(error) });
       if (isFault(error, 'DNS_OTHER_CLUSTER')) foreign.set(ip, clock.monotonicMs());
@@ -103,18 +103,18 @@ export function createDnsServers(options: ServerOptions): DnsServers {
   }
 
   async function openHigh(ip: string): Promise<void> {
-    const port = DNS_PORT + HIGH_PORT_OFFSET;
+    const port = STANDARD_DNS_PORT + HIGH_PORT_OFFSET;
     moved.add(ip);
     servers.set(ip, await listen(options, ip, port));
     failures.set(
       ip,
-      `names of Services are answered at ${ip}:${port}, since port ${DNS_PORT} needs privileges; Pods ask whom the host asks`,
+      `names of Services are answered at ${ip}:${port}, since port ${STANDARD_DNS_PORT} needs privileges; Pods ask whom the host asks`,
     );
   }
 
   return {
     ips: () => [...servers.keys()],
-    portAt: (ip) => DNS_PORT + (moved.has(ip) ? HIGH_PORT_OFFSET : 0),
+    portAt: (ip) => STANDARD_DNS_PORT + (moved.has(ip) ? HIGH_PORT_OFFSET : 0),
     isOwn: (ip) => servers.has(ip) || ip === config.nodeIp,
     async apply(wanted, isStopped) {
       for (const [ip, server] of servers) {
@@ -159,7 +159,7 @@ function createOwnServer(options: ServerOptions): {
     async open() {
       if (server || nodeIp === undefined) return;
       try {
-        server = await listen(options, nodeIp, DNS_PORT);
+        server = await listen(options, nodeIp, STANDARD_DNS_PORT);
         trouble = undefined;
       } catch (error) {
         const message = errorMessageOf(error);
@@ -187,11 +187,11 @@ async function listen(
 ): Promise<DatagramServer> {
   const where = { host, port };
   await requireOwn(datagrams, host);
-  await refuseOthers(datagrams, where, config);
+  await rejectOtherClusterDns(datagrams, where, config);
   const server = await datagrams.serve({ ...where, shared: true, handle });
   try {
     // Check again after binding, because two nodes may both have checked before either was listening.
-    await refuseOthers(datagrams, where, config);
+    await rejectOtherClusterDns(datagrams, where, config);
   } catch (error) {
     await server.close();
     throw error;

@@ -22,34 +22,34 @@ export interface DnsView {
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slices(namespace: string, service: string): readonly EndpointSlice[];
-  /** This method and the next two take addresses in the form returned by `addressKey`. */
+  /** This method and the next two take addresses in the form returned by `canonicalIpKey`. */
   servicesAt(ip: string): readonly Service[];
   slicesAt(ip: string): readonly EndpointSlice[];
   podsAt(ip: string): readonly NetworkPod[];
 }
 
 /** Returns the canonical form of an IP address; undefined if the text is not an address. */
-export function addressKey(ip: string): string | undefined {
+export function canonicalIpKey(ip: string): string | undefined {
   if (!ip.includes(':')) return parseCidr(`${ip}/32`) && ip;
   return parseCidr(`${ip}/128`)?.address.toString(16).padStart(32, '0');
 }
 
 const keysOf = (ips: readonly (string | undefined)[]): string[] => [
-  ...new Set(ips.flatMap((ip) => (ip === undefined ? [] : (addressKey(ip) ?? [])))),
+  ...new Set(ips.flatMap((ip) => (ip === undefined ? [] : (canonicalIpKey(ip) ?? [])))),
 ];
 
-export const serviceIndices: Record<string, IndexFunction<Service>> = {
+export const dnsServiceIndices: Record<string, IndexFunction<Service>> = {
   address: ({ spec }) => keysOf(spec?.clusterIPs ?? [spec?.clusterIP]),
 };
 
-export const sliceIndices: Record<string, IndexFunction<EndpointSlice>> = {
+export const dnsSliceIndices: Record<string, IndexFunction<EndpointSlice>> = {
   service: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`],
   // Only endpoints with a hostname have a reverse name.
   address: ({ endpoints = [] }) =>
     keysOf((endpoints ?? []).filter(({ hostname }) => hostname).flatMap(({ addresses }) => addresses)),
 };
 
-export const podIndices: Record<string, IndexFunction<NetworkPod>> = {
+export const dnsPodIndices: Record<string, IndexFunction<NetworkPod>> = {
   // Host-network Pods are not indexed, because they share their machine's address. Finished Pods are not indexed,
   // because they have released theirs.
   address: ({ spec, status }) =>
@@ -66,7 +66,7 @@ export interface DnsInformers {
 }
 
 /** A view that follows the informers, which must have the indices above. */
-export function viewOf(
+export function createDnsView(
   { services, slices, namespaces, pods }: DnsInformers,
   fixed: { zone: string; clusterId?: string; ranges: readonly string[]; serverIps: () => readonly string[] },
 ): DnsView {

@@ -3,9 +3,15 @@
  * Without these checks, a wrong annotation would look like one that was never written. Pure.
  */
 import { tryCompileRegexp } from '#src/base/re2.ts';
-import { addressesOf, boolOf, numberOf, plainOf, tokenOf } from './annotation-values.ts';
+import {
+  parseAddressRangeList,
+  parseAnnotationBool,
+  parseAnnotationNumber,
+  validHeaderToken,
+  validHeaderValue,
+} from './annotation-values.ts';
 
-export interface Rule {
+export interface AnnotationRule {
   /** The annotation has an effect only together with one of these annotations. */
   beside?: readonly string[];
   /** The protection that a path lacks if `beside` is missing. It is set for annotations that protect a path. */
@@ -19,16 +25,19 @@ export interface Rule {
   isGuard?: true;
 }
 
-const FLAG: Rule = { fits: (value) => boolOf(value) !== undefined, want: 'true or false' };
-const NUMBER: Rule = { fits: (value) => numberOf(value) !== undefined, want: 'a number' };
-const COUNT: Rule = { fits: (value) => (numberOf(value) ?? 0) > 0, want: 'a number above 0' };
-const TEXT: Rule = { fits: (value) => plainOf(value) !== undefined, want: 'text that may stand in a header' };
-const ADDRESSES: Rule = {
-  fits: (value) => addressesOf(value) !== undefined,
+const FLAG: AnnotationRule = { fits: (value) => parseAnnotationBool(value) !== undefined, want: 'true or false' };
+const NUMBER: AnnotationRule = { fits: (value) => parseAnnotationNumber(value) !== undefined, want: 'a number' };
+const COUNT: AnnotationRule = { fits: (value) => (parseAnnotationNumber(value) ?? 0) > 0, want: 'a number above 0' };
+const TEXT: AnnotationRule = {
+  fits: (value) => validHeaderValue(value) !== undefined,
+  want: 'text that may stand in a header',
+};
+const ADDRESSES: AnnotationRule = {
+  fits: (value) => parseAddressRangeList(value) !== undefined,
   want: 'a list of addresses and ranges such as 10.0.0.0/8',
 };
 const isListOf = (part: RegExp) => (value: string) => value.split(',').every((one) => part.test(one.trim()));
-const oneOf = (...values: string[]): Rule => ({
+const oneOf = (...values: string[]): AnnotationRule => ({
   fits: (value) => values.includes(value),
   want: `${values.slice(0, -1).join(', ')} or ${values.at(-1)}`,
 });
@@ -41,7 +50,7 @@ const AFFINITY = { beside: ['affinity'] };
 const LIMITS = { beside: ['limit-rps', 'limit-rpm', 'limit-connections'] };
 const CANARY = { beside: ['canary'] };
 
-export const RULES: Readonly<Record<string, Rule>> = {
+export const NGINX_ANNOTATION_RULES: Readonly<Record<string, AnnotationRule>> = {
   'use-regex': FLAG,
   'ssl-redirect': FLAG,
   'force-ssl-redirect': FLAG,
@@ -80,7 +89,11 @@ export const RULES: Readonly<Record<string, Rule>> = {
   'cors-expose-headers': { ...CORS, ...TEXT },
   'cors-allow-credentials': { ...CORS, ...FLAG },
   'cors-max-age': { ...CORS, ...NUMBER },
-  'session-cookie-name': { ...AFFINITY, fits: (value) => tokenOf(value) !== undefined, want: 'a name of a cookie' },
+  'session-cookie-name': {
+    ...AFFINITY,
+    fits: (value) => validHeaderToken(value) !== undefined,
+    want: 'a name of a cookie',
+  },
   'session-cookie-path': { ...AFFINITY, ...TEXT },
   'session-cookie-max-age': { ...AFFINITY, ...NUMBER },
   'session-cookie-expires': { ...AFFINITY, ...NUMBER },

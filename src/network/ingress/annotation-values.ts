@@ -1,26 +1,26 @@
 /** Readers for single annotation values. Each returns undefined when the value is not valid. */
 import { parseCidr } from '#src/api/cidr.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import type { Handling } from './route.ts';
+import type { RouteHandling } from './route.ts';
 
 const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 const REDIRECTS = [301, 302, 303, 307, 308];
 
 /** Parses a boolean in Go's spellings, which ingress-nginx accepts. */
-export function boolOf(value: string | undefined): boolean | undefined {
+export function parseAnnotationBool(value: string | undefined): boolean | undefined {
   if (/^(?:1|t|true)$/i.test(value ?? '')) return true;
   return /^(?:0|f|false)$/i.test(value ?? '') ? false : undefined;
 }
 
-export const flagOf = (value: string | undefined): boolean => boolOf(value) === true;
+export const isAnnotationTrue = (value: string | undefined): boolean => parseAnnotationBool(value) === true;
 
 /** Returns the text if it is a valid header value. */
-export const plainOf = (text: string | undefined): string | undefined =>
+export const validHeaderValue = (text: string | undefined): string | undefined =>
   /^[!-~][ -~]*$/.test(text ?? '') ? text : undefined;
-export const tokenOf = (text: string | undefined): string | undefined =>
+export const validHeaderToken = (text: string | undefined): string | undefined =>
   /^[\w.-]+$/.test(text ?? '') ? text : undefined;
 
-export interface Asked {
+export interface AnnotationContext {
   get: (name: string) => string | undefined;
   secret: (name: string) => Secret | undefined;
   /** Reports an invalid annotation. The path is served without it. */
@@ -29,23 +29,23 @@ export interface Asked {
   close: (name: string, why: string) => undefined;
 }
 
-export const numberOf = (value: string | undefined): number | undefined =>
+export const parseAnnotationNumber = (value: string | undefined): number | undefined =>
   /^\d{1,9}$/.test(value ?? '') ? Number(value) : undefined;
 
 /** Reads a size such as `8m`, `1G` or `4096`. */
-export function bytesOf(value: string): number | undefined {
+export function parseAnnotationBytes(value: string): number | undefined {
   const [, digits, unit = ''] = /^(\d{1,12})([kmg]?)$/i.exec(value) ?? [];
   return digits === undefined ? undefined : Number(digits) * (UNITS[unit.toLowerCase()] ?? 1);
 }
 
-export const wordsOf = (value: string | undefined): string[] =>
+export const splitAnnotationList = (value: string | undefined): string[] =>
   (value ?? '')
     .split(',')
     .map((word) => word.trim())
     .filter((word) => /^[!-~]+$/.test(word));
 
 /** Reads a list of address ranges; a single address counts as a range. */
-export function addressesOf(value: string): string[] | undefined {
+export function parseAddressRangeList(value: string): string[] | undefined {
   const all = value
     .split(',')
     .map((one) => one.trim())
@@ -54,7 +54,7 @@ export function addressesOf(value: string): string[] | undefined {
   return all.every((one) => parseCidr(one) !== undefined) ? all : undefined;
 }
 
-export function redirectOf(location: string, status: number): Handling | undefined {
+export function redirectHandlingOf(location: string, status: number): RouteHandling | undefined {
   if (!/^(?:https?:\/\/|\/)[!-~]*$/.test(location)) return undefined;
   return { redirect: { location, status: REDIRECTS.includes(status) ? status : 302 } };
 }
@@ -67,14 +67,14 @@ export function redirectOf(location: string, status: number): Handling | undefin
 const HASH =
   /^(?:\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53}|\$(?:apr)?1\$[^$]{0,8}\$[./A-Za-z0-9]{22}|\{SHA\}[+/A-Za-z0-9]{27}=|\{SSHA\}[+/A-Za-z0-9]{28,}={0,2}|\{PLAIN\}.+)$/;
 
-export interface Users {
+export interface BasicAuthUsers {
   hashes: Record<string, string>;
   /** Users who cannot log in, since their hash type is not supported. */
   refused: string[];
 }
 
 /** Parses the users of a basic-auth Secret. Returns undefined if it names no user. */
-export function usersOf({ data = {} }: Secret, isMap: boolean): Users | undefined {
+export function parseBasicAuthUsers({ data = {} }: Secret, isMap: boolean): BasicAuthUsers | undefined {
   const text = (value: string): string => Buffer.from(value, 'base64').toString().trim();
   const pairs = isMap
     ? Object.entries(data).map(([user, hash]) => [user, text(hash)])

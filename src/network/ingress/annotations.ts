@@ -4,28 +4,28 @@
  * Read next: annotation-rules.ts (what an annotation needs), annotation-values.ts (how single values are read).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { type Rule, RULES } from './annotation-rules.ts';
+import { type AnnotationRule, NGINX_ANNOTATION_RULES } from './annotation-rules.ts';
 import {
-  addressesOf,
-  type Asked,
-  boolOf,
-  bytesOf,
-  flagOf,
-  numberOf,
-  plainOf,
-  redirectOf,
-  tokenOf,
-  usersOf,
-  wordsOf,
+  type AnnotationContext,
+  isAnnotationTrue,
+  parseAddressRangeList,
+  parseAnnotationBool,
+  parseAnnotationBytes,
+  parseAnnotationNumber,
+  parseBasicAuthUsers,
+  redirectHandlingOf,
+  splitAnnotationList,
+  validHeaderToken,
+  validHeaderValue,
 } from './annotation-values.ts';
-import { RETRIES_MAX, type Retry, type Cors, type Handling } from './route.ts';
-import { closedBy, isSnippet } from './snippets.ts';
+import { ROUTE_RETRIES_MAX, type RouteRetryPolicy, type CorsSettings, type RouteHandling } from './route.ts';
+import { isSnippetAnnotation, pathsBlockedBySnippet } from './snippets.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 
-export const PREFIX = 'nginx.ingress.kubernetes.io/';
+export const NGINX_ANNOTATION_PREFIX = 'nginx.ingress.kubernetes.io/';
 
-export interface Problem {
+export interface AnnotationProblem {
   /**
    * The kind of problem. `UnsupportedAnnotation` means that the annotation has no effect and the rest of the Ingress
    * works as written.
@@ -44,16 +44,16 @@ export interface Problem {
 }
 
 /** The Secrets that an Ingress names, as `NAMESPACE/NAME`. All are in the namespace of the Ingress. */
-export function secretsOf({ metadata, spec }: Ingress): string[] {
+export function secretKeysOfIngress({ metadata, spec }: Ingress): string[] {
   const names = (spec?.tls ?? []).map(({ secretName }) => secretName);
   for (const annotation of ['auth-secret', 'auth-tls-secret']) {
-    const named = metadata.annotations?.[PREFIX + annotation]?.trim().split('/') ?? [];
+    const named = metadata.annotations?.[NGINX_ANNOTATION_PREFIX + annotation]?.trim().split('/') ?? [];
     if (named.length === 1 || named[0] === metadata.namespace) names.push(named.at(-1));
   }
   return names.flatMap((name) => (name ? [`${metadata.namespace}/${name}`] : []));
 }
 
-/** Annotations that other files read, in addition to those in `RULES`. */
+/** Annotations that other files read, in addition to those in `NGINX_ANNOTATION_RULES`. */
 const ELSEWHERE = /^(?:rewrite-target|backend-protocol|preserve-trailing-slash|default-backend)$/;
 /** Annotations that tune nginx's internals. This proxy gives the same result without them. */
 const NEEDLESS =
@@ -67,9 +67,9 @@ const FOREIGN =
 const PROTECTING =
   /^(?:auth-tls-.*|enable-(?:modsecurity|owasp.*|global-auth)|modsecurity-.*|auth-snippet|proxy-ssl-(?:verify.*|secret))$/;
 
-const READERS: Readonly<Record<string, (value: string, asked: Asked) => Handling | undefined>> = {
+const READERS: Readonly<Record<string, (value: string, asked: AnnotationContext) => RouteHandling | undefined>> = {
   'proxy-body-size': (value, { ignore }) => {
-    const bodyBytesMax = bytesOf(value);
+    const bodyBytesMax = parseAnnotationBytes(value);
     return bodyBytesMax === undefined ? ignore('proxy-body-size', 'a size such as 8m') : { bodyBytesMax };
   },
   'proxy-connect-timeout': timeout('connectTimeoutMs'),
@@ -82,56 +82,58 @@ const READERS: Readonly<Record<string, (value: string, asked: Asked) => Handling
   'auth-url': externalAuth,
   'auth-tls-secret': clientCertificates,
   satisfy: (value) => ({ isAnyEnough: value === 'any' }),
-  'enable-cors': (value, asked) => (flagOf(value) ? { cors: corsOf(asked) } : {}),
+  'enable-cors': (value, asked) => (isAnnotationTrue(value) ? { cors: corsOf(asked) } : {}),
   affinity: (value, { get, ignore }) => {
     if (value !== 'cookie') return ignore('affinity', 'cookie');
-    const maxAge = numberOf(get('session-cookie-max-age') ?? get('session-cookie-expires'));
+    const maxAge = parseAnnotationNumber(get('session-cookie-max-age') ?? get('session-cookie-expires'));
     const sameSite = get('session-cookie-samesite');
-    const path = plainOf(get('session-cookie-path'));
+    const path = validHeaderValue(get('session-cookie-path'));
     return {
       affinity: {
-        cookie: tokenOf(get('session-cookie-name')) ?? 'INGRESSCOOKIE',
+        cookie: validHeaderToken(get('session-cookie-name')) ?? 'INGRESSCOOKIE',
         ...(path === undefined ? {} : { path }),
         ...(maxAge === undefined ? {} : { maxAgeSeconds: maxAge }),
         ...(/^(?:None|Lax|Strict)$/.test(sameSite ?? '') ? { sameSite: sameSite as string } : {}),
-        ...(flagOf(get('session-cookie-secure')) ? { isSecure: true } : {}),
+        ...(isAnnotationTrue(get('session-cookie-secure')) ? { isSecure: true } : {}),
       },
     };
   },
   'limit-rps': limits,
   'limit-rpm': limits,
   'limit-connections': limits,
-  'proxy-next-upstream': nextUpstream,
-  'proxy-next-upstream-tries': nextUpstream,
-  'proxy-next-upstream-timeout': nextUpstream,
+  'proxy-next-upstream': readNextUpstream,
+  'proxy-next-upstream-tries': readNextUpstream,
+  'proxy-next-upstream-timeout': readNextUpstream,
   'permanent-redirect': (value, { get, close }) =>
-    redirectOf(value, numberOf(get('permanent-redirect-code')) ?? 301) ?? close('permanent-redirect', 'a URL'),
+    redirectHandlingOf(value, parseAnnotationNumber(get('permanent-redirect-code')) ?? 301) ??
+    close('permanent-redirect', 'a URL'),
   'temporal-redirect': (value, { get, close }) =>
-    redirectOf(value, numberOf(get('temporal-redirect-code')) ?? 302) ?? close('temporal-redirect', 'a URL'),
+    redirectHandlingOf(value, parseAnnotationNumber(get('temporal-redirect-code')) ?? 302) ??
+    close('temporal-redirect', 'a URL'),
   'app-root': (value, { ignore }) =>
-    plainOf(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
+    validHeaderValue(value)?.startsWith('/') ? { appRoot: value } : ignore('app-root', 'a path'),
   'upstream-vhost': (value, { ignore }) =>
     /^[\w.:-]+$/.test(value) ? { upstreamHost: value } : ignore('upstream-vhost', 'a name of a host'),
   'x-forwarded-prefix': (value, { ignore }) =>
-    plainOf(value) === undefined ? ignore('x-forwarded-prefix', 'a path') : { forwardedPrefix: value },
+    validHeaderValue(value) === undefined ? ignore('x-forwarded-prefix', 'a path') : { forwardedPrefix: value },
   'proxy-request-buffering': (value) => (value === 'off' ? { isBodyStreamed: true } : {}),
-  'enable-underscores-in-headers': (value) => (flagOf(value) ? { keepsUnderscores: true } : {}),
-  'enable-access-log': (value) => (boolOf(value) === false ? { isUnlogged: true } : {}),
+  'enable-underscores-in-headers': (value) => (isAnnotationTrue(value) ? { keepsUnderscores: true } : {}),
+  'enable-access-log': (value) => (parseAnnotationBool(value) === false ? { isUnlogged: true } : {}),
 };
 
-export function handlingOf(
+export function handlingFromAnnotations(
   { metadata }: Ingress,
-  secret: Asked['secret'],
-): { handling: Handling; problems: Problem[]; get: Asked['get'] } {
+  secret: AnnotationContext['secret'],
+): { handling: RouteHandling; problems: AnnotationProblem[]; get: AnnotationContext['get'] } {
   const given = metadata.annotations ?? {};
-  const get = (name: string): string | undefined => given[PREFIX + name]?.trim();
-  const problems: Problem[] = [];
+  const get = (name: string): string | undefined => given[NGINX_ANNOTATION_PREFIX + name]?.trim();
+  const problems: AnnotationProblem[] = [];
   let closed: string | undefined;
   const bad = (name: string, want: string): void => {
-    const message = `annotation ${PREFIX}${name}: "${get(name) ?? ''}" is not ${want}`;
+    const message = `annotation ${NGINX_ANNOTATION_PREFIX}${name}: "${get(name) ?? ''}" is not ${want}`;
     problems.push({ reason: 'BadAnnotation', message });
   };
-  const asked: Asked = {
+  const asked: AnnotationContext = {
     get,
     secret,
     ignore(name, want) {
@@ -142,19 +144,19 @@ export function handlingOf(
       closed ??= name;
     },
   };
-  let handling: Handling = {};
+  let handling: RouteHandling = {};
   for (const key of Object.keys(given).toSorted()) {
-    if (!key.startsWith(PREFIX)) continue;
-    const name = key.slice(PREFIX.length);
+    if (!key.startsWith(NGINX_ANNOTATION_PREFIX)) continue;
+    const name = key.slice(NGINX_ANNOTATION_PREFIX.length);
     const read = Object.hasOwn(READERS, name) ? READERS[name] : undefined;
-    const rule = Object.hasOwn(RULES, name) ? RULES[name] : undefined;
-    if (rule !== undefined) problems.push(...loneliness(name, rule, get));
+    const rule = Object.hasOwn(NGINX_ANNOTATION_RULES, name) ? NGINX_ANNOTATION_RULES[name] : undefined;
+    if (rule !== undefined) problems.push(...missingCompanionProblems(name, rule, get));
     if (rule?.fits?.(get(name) ?? '') === false)
       asked[rule.isGuard === true ? 'close' : 'ignore'](name, rule.want ?? '');
     if (read !== undefined) handling = { ...handling, ...read(get(name) ?? '', asked) };
     else if (rule === undefined && !ELSEWHERE.test(name) && !NEEDLESS.test(name)) {
       const value = get(name) ?? '';
-      const guarded = isSnippet(name) ? closedBy(name, value) : {};
+      const guarded = isSnippetAnnotation(name) ? pathsBlockedBySnippet(name, value) : {};
       if (guarded.closedPaths !== undefined)
         handling.closedPaths = [...(handling.closedPaths ?? []), ...guarded.closedPaths];
       const isProtecting = PROTECTING.test(name) && !/^(?:off|false)$/.test(value);
@@ -181,9 +183,13 @@ export function handlingOf(
 /**
  * Reports an annotation that has no effect because the annotation that it depends on is missing, as in ingress-nginx.
  */
-function loneliness(name: string, { beside = [], missing }: Rule, get: Asked['get']): Problem[] {
+function missingCompanionProblems(
+  name: string,
+  { beside = [], missing }: AnnotationRule,
+  get: AnnotationContext['get'],
+): AnnotationProblem[] {
   if (beside.length === 0 || beside.some((other) => get(other) !== undefined)) return [];
-  const message = `annotation ${PREFIX}${name} has no effect without ${beside.join(' or ')}`;
+  const message = `annotation ${NGINX_ANNOTATION_PREFIX}${name} has no effect without ${beside.join(' or ')}`;
   return missing === undefined
     ? [{ reason: 'UnsupportedAnnotation', message }]
     : [{ reason: 'NoProtection', message: `${message}: ${missing}` }];
@@ -192,16 +198,16 @@ function loneliness(name: string, { beside = [], missing }: Rule, get: Asked['ge
 type TimeoutField = 'connectTimeoutMs' | 'readTimeoutMs' | 'sendTimeoutMs';
 
 function timeout(field: TimeoutField) {
-  return (value: string, { ignore }: Asked): Handling | undefined => {
-    const seconds = numberOf(value.replace(/s$/, ''));
+  return (value: string, { ignore }: AnnotationContext): RouteHandling | undefined => {
+    const seconds = parseAnnotationNumber(value.replace(/s$/, ''));
     const name = `proxy-${field.replace('TimeoutMs', '')}-timeout`;
     return seconds === undefined || seconds === 0 ? ignore(name, 'a number of seconds') : { [field]: seconds * 1000 };
   };
 }
 
 function ranges(field: 'allow' | 'deny') {
-  return (value: string, { close, get, ignore }: Asked): Handling | undefined => {
-    const all = addressesOf(value);
+  return (value: string, { close, get, ignore }: AnnotationContext): RouteHandling | undefined => {
+    const all = parseAddressRangeList(value);
     const names = field === 'deny' ? ['denylist'] : ['allowlist', 'whitelist'];
     const name = `${names.find((one) => get(`${one}-source-range`) === value) ?? names[0]}-source-range`;
     if (all === undefined) return close(name, 'a list of addresses and ranges such as 10.0.0.0/8');
@@ -214,12 +220,12 @@ function ranges(field: 'allow' | 'deny') {
   };
 }
 
-function basicLogin(type: string, { get, secret, close, ignore }: Asked): Handling | undefined {
+function basicLogin(type: string, { get, secret, close, ignore }: AnnotationContext): RouteHandling | undefined {
   if (type !== 'basic') return close('auth-type', 'basic, the only kind of login that is supported');
   const name = get('auth-secret') ?? '';
   const found = secret(name);
   if (found === undefined) return close('auth-secret', 'a Secret that exists in the namespace of the Ingress');
-  const users = usersOf(found, get('auth-secret-type') === 'auth-map');
+  const users = parseBasicAuthUsers(found, get('auth-secret-type') === 'auth-map');
   if (users === undefined) return close('auth-secret', "a Secret with lines of htpasswd in its key 'auth'");
   // One unsupported hash must not lock out the other users.
   if (users.refused.length > 0)
@@ -235,25 +241,25 @@ function basicLogin(type: string, { get, secret, close, ignore }: Asked): Handli
   };
 }
 
-function clientCertificates(name: string, { get, secret, close }: Asked): Handling | undefined {
+function clientCertificates(name: string, { get, secret, close }: AnnotationContext): RouteHandling | undefined {
   const mode = get('auth-tls-verify-client') ?? 'on';
   if (mode === 'off') return undefined;
   const found = secret(name);
   const authorities = Buffer.from(found?.data?.['ca.crt'] ?? '', 'base64').toString();
   if (!authorities.includes('-----BEGIN CERTIFICATE-----'))
     return close('auth-tls-secret', "a Secret in the namespace of the Ingress with certificates in its key 'ca.crt'");
-  const errorPage = plainOf(get('auth-tls-error-page'));
+  const errorPage = validHeaderValue(get('auth-tls-error-page'));
   return {
     clients: {
       trust: `${found?.metadata.namespace ?? ''}/${name.split('/').at(-1)}`,
       mode: mode === 'optional' ? 'optional' : mode === 'optional_no_ca' ? 'ask' : 'on',
       ...(errorPage === undefined ? {} : { errorPage }),
-      ...(flagOf(get('auth-tls-pass-certificate-to-upstream')) ? { isPassedOn: true } : {}),
+      ...(isAnnotationTrue(get('auth-tls-pass-certificate-to-upstream')) ? { isPassedOn: true } : {}),
     },
   };
 }
 
-function externalAuth(url: string, { get, close }: Asked): Handling | undefined {
+function externalAuth(url: string, { get, close }: AnnotationContext): RouteHandling | undefined {
   if (!/^https?:\/\/[^\s/]+/.test(url)) return close('auth-url', 'a URL');
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
   if ((isIpv4(host) || isIpv6(host)) && localAddressRangeOf(host) !== undefined)
@@ -261,7 +267,7 @@ function externalAuth(url: string, { get, close }: Asked): Handling | undefined 
   const method = get('auth-method') ?? 'GET';
   if (!/^[A-Z]+$/.test(method)) return close('auth-method', 'a method of HTTP');
   const signInUrl = get('auth-signin');
-  if (signInUrl !== undefined && plainOf(signInUrl) === undefined) return close('auth-signin', 'a URL');
+  if (signInUrl !== undefined && validHeaderValue(signInUrl) === undefined) return close('auth-signin', 'a URL');
   const parameter = encodeURIComponent(get('auth-signin-redirect-param') ?? 'rd');
   const hasTarget = signInUrl?.includes(`${parameter}=`) === true;
   const target = `${signInUrl?.includes('?') ? '&' : '?'}${parameter}=$scheme://$http_host$escaped_request_uri`;
@@ -270,7 +276,7 @@ function externalAuth(url: string, { get, close }: Asked): Handling | undefined 
       url,
       method,
       ...(signInUrl === undefined ? {} : { signInUrl: hasTarget ? signInUrl : signInUrl + target }),
-      responseHeaders: wordsOf(get('auth-response-headers')).map((name) => name.toLowerCase()),
+      responseHeaders: splitAnnotationList(get('auth-response-headers')).map((name) => name.toLowerCase()),
     },
   };
 }
@@ -279,28 +285,28 @@ function externalAuth(url: string, { get, close }: Asked): Handling | undefined 
  * Reads the CORS annotations. Without a list of origins, a path allows every origin but no credentials, because any
  * page could otherwise act on behalf of its visitor.
  */
-function corsOf({ get }: Asked): Cors {
-  const origins = wordsOf(get('cors-allow-origin') ?? '*');
+function corsOf({ get }: AnnotationContext): CorsSettings {
+  const origins = splitAnnotationList(get('cors-allow-origin') ?? '*');
   const isAnybody = origins.includes('*');
-  const exposed = plainOf(get('cors-expose-headers'));
+  const exposed = validHeaderValue(get('cors-expose-headers'));
   return {
     origins,
-    methods: plainOf(get('cors-allow-methods')) ?? 'GET, PUT, POST, DELETE, PATCH, OPTIONS',
+    methods: validHeaderValue(get('cors-allow-methods')) ?? 'GET, PUT, POST, DELETE, PATCH, OPTIONS',
     headers:
-      plainOf(get('cors-allow-headers')) ??
+      validHeaderValue(get('cors-allow-headers')) ??
       'DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization',
     ...(exposed === undefined ? {} : { exposed }),
-    hasCredentials: !isAnybody && flagOf(get('cors-allow-credentials') ?? 'true'),
-    maxAgeSeconds: numberOf(get('cors-max-age')) ?? 1_728_000,
+    hasCredentials: !isAnybody && isAnnotationTrue(get('cors-allow-credentials') ?? 'true'),
+    maxAgeSeconds: parseAnnotationNumber(get('cors-max-age')) ?? 1_728_000,
   };
 }
 
-function limits(_: string, { get, close }: Asked): Handling | undefined {
+function limits(_: string, { get, close }: AnnotationContext): RouteHandling | undefined {
   const read = (name: string): number | undefined => {
     const value = get(name);
-    return value === undefined ? undefined : (numberOf(value) ?? close(name, 'a number'));
+    return value === undefined ? undefined : (parseAnnotationNumber(value) ?? close(name, 'a number'));
   };
-  const free = addressesOf(get('limit-allowlist') ?? get('limit-whitelist') ?? '') ?? [];
+  const free = parseAddressRangeList(get('limit-allowlist') ?? get('limit-whitelist') ?? '') ?? [];
   const perSecond = read('limit-rps');
   const perMinute = read('limit-rpm');
   const connections = read('limit-connections');
@@ -309,7 +315,7 @@ function limits(_: string, { get, close }: Asked): Handling | undefined {
       ...(perSecond ? { perSecond } : {}),
       ...(perMinute ? { perMinute } : {}),
       ...(connections ? { connections } : {}),
-      burstMultiplier: numberOf(get('limit-burst-multiplier')) || 5,
+      burstMultiplier: parseAnnotationNumber(get('limit-burst-multiplier')) || 5,
       free,
     },
   };
@@ -320,17 +326,17 @@ const TRIES_USUAL = 3;
 const NEXT = /^(?:error|timeout|invalid_header|http_(?:403|404|429|500|502|503|504)|non_idempotent|off|updating)$/;
 
 /** Reads `proxy-next-upstream`: the conditions under which a request is retried on another Pod. */
-export function nextUpstream(_: string, { get, ignore }: Asked): Handling | undefined {
+export function readNextUpstream(_: string, { get, ignore }: AnnotationContext): RouteHandling | undefined {
   const words = (get('proxy-next-upstream') ?? 'error timeout').split(/\s+/).filter((word) => word !== '');
   const bad = words.find((word) => !NEXT.test(word));
   if (bad !== undefined) return ignore('proxy-next-upstream', 'a list such as error timeout http_502');
-  const tries = numberOf(get('proxy-next-upstream-tries') ?? String(TRIES_USUAL));
+  const tries = parseAnnotationNumber(get('proxy-next-upstream-tries') ?? String(TRIES_USUAL));
   if (tries === undefined) return ignore('proxy-next-upstream-tries', 'a number');
-  const seconds = numberOf((get('proxy-next-upstream-timeout') ?? '0').replace(/s$/, ''));
+  const seconds = parseAnnotationNumber((get('proxy-next-upstream-timeout') ?? '0').replace(/s$/, ''));
   if (seconds === undefined) return ignore('proxy-next-upstream-timeout', 'a number of seconds');
   const isOff = words.includes('off');
-  const retry: Retry = {
-    retriesMax: isOff ? 0 : tries === 0 ? RETRIES_MAX : Math.min(tries - 1, RETRIES_MAX),
+  const retry: RouteRetryPolicy = {
+    retriesMax: isOff ? 0 : tries === 0 ? ROUTE_RETRIES_MAX : Math.min(tries - 1, ROUTE_RETRIES_MAX),
     onError: words.includes('error') || words.includes('invalid_header'),
     onTimeout: words.includes('timeout'),
     statuses: words.flatMap((word) => (word.startsWith('http_') ? Number(word.slice('http_'.length)) : [])),

@@ -11,21 +11,21 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { createApplier } from '#src/network/applier.ts';
+import { createDebouncedApplier } from '#src/network/applier.ts';
 
-export const PORTS_ANNOTATION = 'kontiki/ingress-ports';
+export const INGRESS_PORTS_ANNOTATION = 'kontiki/ingress-ports';
 const USUAL = '80,443';
 
 /**
  * Returns the load balancer addresses for an Ingress's status. Nodes on one machine may share an address and differ in
  * their ports.
  */
-export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[] {
+export function ingressStatusAddresses(nodes: readonly Node[]): IngressLoadBalancerIngress[] {
   const found = new Map<string, IngressLoadBalancerIngress>();
   for (const { metadata, status } of nodesForExternalTraffic(
     nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
   )) {
-    const ports = metadata.annotations?.[PORTS_ANNOTATION];
+    const ports = metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
     const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     if (ports === undefined || !/^\d+,\d+$/.test(ports) || ip === undefined) continue;
     // The default ports are omitted, because clients try them anyway.
@@ -41,7 +41,7 @@ export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[
 
 const REPAIR_MS = 60_000;
 
-export interface Announcer {
+export interface NodePortAnnouncer {
   /** Sets the annotation to `text`; undefined removes it. */
   say(text: string | undefined): void;
   /** Call this when the Node has changed. */
@@ -53,7 +53,7 @@ export interface Announcer {
  * Creates an announcer that writes the ports of this node's proxy to its own Node object, and removes them when the
  * proxy has stopped.
  */
-export function createAnnouncer(options: {
+export function createNodePortAnnouncer(options: {
   client: Client;
   clock: Clock;
   log: Log;
@@ -62,7 +62,7 @@ export function createAnnouncer(options: {
   annotation: string;
   /** A description of what is announced, for the log. */
   what: string;
-}): Announcer {
+}): NodePortAnnouncer {
   const { client, clock, log, nodes, nodeName, annotation, what } = options;
   let said: string | undefined;
   /**
@@ -70,7 +70,7 @@ export function createAnnouncer(options: {
    * still be serving.
    */
   let hasSaid = false;
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log,
     what,

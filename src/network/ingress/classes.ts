@@ -2,35 +2,35 @@
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 
 /** The name of the IngressClass that every cluster starts with. */
-export const CLASS_NAME = 'kontiki';
-export const CONTROLLER = 'kontiki/ingress';
+export const INGRESS_CLASS_NAME = 'kontiki';
+export const INGRESS_CONTROLLER_NAME = 'kontiki/ingress';
 /** The annotation that named the class before IngressClasses existed. */
 const OLD_ANNOTATION = 'kubernetes.io/ingress.class';
 const DEFAULT_ANNOTATION = 'ingressclass.kubernetes.io/is-default-class';
 
-export function classNameOf({ metadata, spec }: Ingress): string | undefined {
+export function ingressClassNameOf({ metadata, spec }: Ingress): string | undefined {
   return spec?.ingressClassName ?? metadata.annotations?.[OLD_ANNOTATION];
 }
 
 /** An Ingress without a class belongs to this controller unless all default IngressClasses belong to other ones. */
-export function isOurs(ingress: Ingress, classes: readonly IngressClass[]): boolean {
-  const name = classNameOf(ingress);
+export function isOwnIngress(ingress: Ingress, classes: readonly IngressClass[]): boolean {
+  const name = ingressClassNameOf(ingress);
   if (name !== undefined) {
     const named = classes.find(({ metadata }) => metadata.name === name);
-    return named === undefined ? name === CLASS_NAME : named.spec?.controller === CONTROLLER;
+    return named === undefined ? name === INGRESS_CLASS_NAME : named.spec?.controller === INGRESS_CONTROLLER_NAME;
   }
   const marked = classes.filter(({ metadata }) => metadata.annotations?.[DEFAULT_ANNOTATION] === 'true');
-  return marked.length === 0 || marked.some(({ spec }) => spec?.controller === CONTROLLER);
+  return marked.length === 0 || marked.some(({ spec }) => spec?.controller === INGRESS_CONTROLLER_NAME);
 }
 
 /** The message for an Ingress whose class does not exist, so that no controller serves it; undefined if the class exists. */
-export function strayMessage(ingress: Ingress, classes: readonly IngressClass[]): string | undefined {
-  const name = classNameOf(ingress);
+export function missingIngressClassMessage(ingress: Ingress, classes: readonly IngressClass[]): string | undefined {
+  const name = ingressClassNameOf(ingress);
   if (name === undefined || classes.some(({ metadata }) => metadata.name === name)) return undefined;
-  const others = classes.map(({ metadata }) => metadata.name).filter((one) => one !== CLASS_NAME);
+  const others = classes.map(({ metadata }) => metadata.name).filter((one) => one !== INGRESS_CLASS_NAME);
   const more = others.length === 0 ? '' : `; there are also ${others.join(', ')}`;
   return (
-    `no controller serves it: there is no IngressClass ${name}. The cluster's own proxies would, with ingressClassName: ${CLASS_NAME}, ` +
-    `or all of this class, with an IngressClass ${name} whose controller is ${CONTROLLER}${more}`
+    `no controller serves it: there is no IngressClass ${name}. The cluster's own proxies would, with ingressClassName: ${INGRESS_CLASS_NAME}, ` +
+    `or all of this class, with an IngressClass ${name} whose controller is ${INGRESS_CONTROLLER_NAME}${more}`
   );
 }

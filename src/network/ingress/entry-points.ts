@@ -6,18 +6,24 @@
 import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { PORTS_ANNOTATION } from './announce.ts';
-import { OPEN_PORTS_ANNOTATION, proxyPortOf, serviceOf } from './gateway/addresses.ts';
-import type { GatewayFacts } from './gateway/facts.ts';
-import { commonHost } from './gateway/hosts.ts';
-import { type AnyRoute, CONTROLLER, type Gateway, type GatewayClass, keyOf } from './gateway/objects.ts';
-import { closedBy, isServed } from './gateway/listeners.ts';
-import { gatewayTableOf, type GatewayTable, type RouteState } from './gateway/table.ts';
-import type { Services } from './pools.ts';
-import type { Table } from './route.ts';
+import { INGRESS_PORTS_ANNOTATION } from './announce.ts';
+import { GATEWAY_PORTS_ANNOTATION, gatewayProxyPortOf, serviceOfGateway } from './gateway/addresses.ts';
+import type { GatewayInputs } from './gateway/facts.ts';
+import { intersectHostPatterns } from './gateway/hosts.ts';
+import {
+  type AnyGatewayRoute,
+  type Gateway,
+  GATEWAY_CONTROLLER_NAME,
+  type GatewayClass,
+  gatewayObjectKey,
+} from './gateway/objects.ts';
+import { isListenerServed, listenerClosedReason } from './gateway/listeners.ts';
+import { buildGatewayTable, type GatewayTable, type GatewayRouteState } from './gateway/table.ts';
+import type { ServiceLookup } from './pools.ts';
+import type { RoutingTable } from './route.ts';
 
 /** An address and port at which proxies accept clients. */
-export interface Way {
+export interface IngressEntryPoint {
   /** The address and port, such as `192.0.2.1:443`. */
   at: string;
   /** The port that clients use. */
@@ -32,7 +38,7 @@ export interface Way {
 
 /** The objects of Gateway API, and what they refer to. */
 export interface GatewayObjects extends Pick<
-  GatewayFacts,
+  GatewayInputs,
   'httpRoutes' | 'grpcRoutes' | 'tlsRoutes' | 'grants' | 'policies'
 > {
   classes: readonly GatewayClass[];
@@ -42,31 +48,33 @@ export interface GatewayObjects extends Pick<
   configMap: (namespace: string, name: string) => ConfigMap | undefined;
 }
 
-export interface Surroundings extends Services {
+export interface EntryPointInputs extends ServiceLookup {
   services: readonly Service[];
   nodes: readonly Node[];
 }
 
 export const servedGateways = ({ classes, gateways }: Pick<GatewayObjects, 'classes' | 'gateways'>): Gateway[] =>
   gateways.filter(({ spec }) =>
-    classes.some((one) => one.metadata.name === spec.gatewayClassName && one.spec.controllerName === CONTROLLER),
+    classes.some(
+      (one) => one.metadata.name === spec.gatewayClassName && one.spec.controllerName === GATEWAY_CONTROLLER_NAME,
+    ),
   );
 
 /**
  * Builds the Gateways' routing table. It always assumes that the nodes' ports are 80 and 443, whatever a node could
- * actually open; `waysOf` translates them.
+ * actually open; `listIngressEntryPoints` translates them.
  */
-export function gatewayPart(objects: GatewayObjects, around: Surroundings): GatewayTable {
-  return gatewayTableOf({
+export function buildEntryPointTable(objects: GatewayObjects, around: EntryPointInputs): GatewayTable {
+  return buildGatewayTable({
     ...objects,
     service: around.service,
     slices: around.slices,
     gateways: servedGateways(objects),
     namespaceLabels: (name) => objects.namespaces.find(({ metadata }) => metadata.name === name)?.metadata.labels,
     placeOf(gateway) {
-      const service = serviceOf(gateway, around.services);
+      const service = serviceOfGateway(gateway, around.services);
       const proxyPort = (port: number, protocol?: 'UDP'): number | undefined =>
-        service === undefined ? port : proxyPortOf(service, port, protocol);
+        service === undefined ? port : gatewayProxyPortOf(service, port, protocol);
       return { isShared: service === undefined, proxyPort, problemOf: () => undefined };
     },
   });
@@ -77,21 +85,24 @@ const HTTPS = 443;
 /** The offset that a node adds to a port below 1024 that it is not permitted to open. */
 const MOVED_BY = 10_000;
 
-export function waysOf(made: GatewayTable | undefined, { nodes, services }: Surroundings): Way[] {
+export function listIngressEntryPoints(
+  made: GatewayTable | undefined,
+  { nodes, services }: EntryPointInputs,
+): IngressEntryPoint[] {
   const listeners = made?.part.listeners ?? [];
-  const own = (made?.gateways ?? []).flatMap(({ gateway }): Way[] => {
-    const addresses = serviceOf(gateway, services)?.status?.loadBalancer?.ingress ?? [];
-    const mine = listeners.filter(({ id }) => id.startsWith(`${keyOf(gateway)}/`));
+  const own = (made?.gateways ?? []).flatMap(({ gateway }): IngressEntryPoint[] => {
+    const addresses = serviceOfGateway(gateway, services)?.status?.loadBalancer?.ingress ?? [];
+    const mine = listeners.filter(({ id }) => id.startsWith(`${gatewayObjectKey(gateway)}/`));
     return addresses.flatMap(({ ip }) =>
-      ip === undefined ? [] : mine.map((one) => wayTo(ip, one.publicPort, one, `Gateway ${keyOf(gateway)}`)),
+      ip === undefined ? [] : mine.map((one) => wayTo(ip, one.publicPort, one, `Gateway ${gatewayObjectKey(gateway)}`)),
     );
   });
   const doors = new Map(listeners.filter(({ port, publicPort }) => port === publicPort).map((one) => [one.port, one]));
-  const shared = nodes.flatMap(({ metadata, status }): Way[] => {
+  const shared = nodes.flatMap(({ metadata, status }): IngressEntryPoint[] => {
     const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
-    const [http, https] = metadata.annotations?.[PORTS_ANNOTATION]?.split(',').map(Number) ?? [];
+    const [http, https] = metadata.annotations?.[INGRESS_PORTS_ANNOTATION]?.split(',').map(Number) ?? [];
     if (ip === undefined || http === undefined || https === undefined) return [];
-    const more = (metadata.annotations?.[OPEN_PORTS_ANNOTATION]?.split(',').map(Number) ?? []).flatMap((port) => {
+    const more = (metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]?.split(',').map(Number) ?? []).flatMap((port) => {
       const listener = doors.get(port) ?? (http === HTTP ? undefined : doors.get(port - MOVED_BY));
       return listener === undefined || port === http || port === https ? [] : [wayTo(ip, port, listener)];
     });
@@ -107,30 +118,30 @@ export function waysOf(made: GatewayTable | undefined, { nodes, services }: Surr
 function wayTo(
   ip: string,
   port: number,
-  { port: door, protocol }: Pick<NonNullable<Table['listeners']>[number], 'port' | 'protocol'>,
+  { port: door, protocol }: Pick<NonNullable<RoutingTable['listeners']>[number], 'port' | 'protocol'>,
   of?: string,
-): Way {
+): IngressEntryPoint {
   const at = `${ip.includes(':') ? `[${ip}]` : ip}:${port}`;
   return { at, port, door, isSecure: protocol !== 'http', isForIngresses: false, ...(of === undefined ? {} : { of }) };
 }
 
 /** Lists the problems of each route, keyed by `KIND NAMESPACE/NAME`. */
-export const routeProblems = ({ routes }: GatewayTable): Record<string, string[]> =>
+export const gatewayRouteProblems = ({ routes }: GatewayTable): Record<string, string[]> =>
   Object.fromEntries(
     routes.map(({ route, unresolved, dropped }) => [
-      `${route.kind} ${keyOf(route)}`,
+      `${route.kind} ${gatewayObjectKey(route)}`,
       [...unresolved.map(({ message }) => message), ...dropped],
     ]),
   );
 
 /** Explains why routes that name a host are not served, or which controller serves them. */
-export function leftOut(host: string, made: GatewayTable | undefined, objects: GatewayObjects): string[] {
-  const all: AnyRoute[] = [...objects.httpRoutes, ...objects.grpcRoutes, ...objects.tlsRoutes];
+export function explainUnservedRoutes(host: string, made: GatewayTable | undefined, objects: GatewayObjects): string[] {
+  const all: AnyGatewayRoute[] = [...objects.httpRoutes, ...objects.grpcRoutes, ...objects.tlsRoutes];
   const concerned = all.filter(({ spec }) =>
-    spec.hostnames?.some((one) => commonHost(one.toLowerCase(), host) !== undefined),
+    spec.hostnames?.some((one) => intersectHostPatterns(one.toLowerCase(), host) !== undefined),
   );
   return concerned.flatMap((route) => {
-    const name = `${route.kind} ${keyOf(route)}`;
+    const name = `${route.kind} ${gatewayObjectKey(route)}`;
     const state = made?.routes.find((one) => one.route === route);
     if (state !== undefined) return troubleOf(state).map((why) => `${name} is not served: ${why}`);
     const parents = (route.spec.parentRefs ?? []).map(({ kind = 'Gateway', name: parent }) => `${kind} ${parent}`);
@@ -138,13 +149,13 @@ export function leftOut(host: string, made: GatewayTable | undefined, objects: G
   });
 }
 
-function troubleOf({ attachments }: RouteState): string[] {
-  if (attachments.some(({ listeners }) => listeners.some(({ state }) => isServed(state)))) return [];
+function troubleOf({ attachments }: GatewayRouteState): string[] {
+  if (attachments.some(({ listeners }) => listeners.some(({ state }) => isListenerServed(state)))) return [];
   return attachments.flatMap(({ refused, listeners }) => [
     ...(refused === undefined ? [] : [refused.message]),
     ...listeners.map(({ state }) => {
-      const why = closedBy(state) ?? state.unresolved;
-      return `listener ${state.listener.name} of Gateway ${keyOf(state.gateway)}: ${why?.message}`;
+      const why = listenerClosedReason(state) ?? state.unresolved;
+      return `listener ${state.listener.name} of Gateway ${gatewayObjectKey(state.gateway)}: ${why?.message}`;
     }),
   ]);
 }

@@ -3,7 +3,7 @@
  * might read differently is rejected (RFC 9112 §11.2). `text` is the head in Latin-1, without its final empty line.
  */
 
-export interface Field {
+export interface HttpHeaderField {
   /** The name as the sender wrote it. */
   name: string;
   /** The name in lower case. */
@@ -12,7 +12,7 @@ export interface Field {
 }
 
 /** The length of a body: a number of bytes, `chunked`, or `open` when the body lasts until the connection ends. */
-export type Length = number | 'chunked' | 'open';
+export type HttpBodyLength = number | 'chunked' | 'open';
 
 export interface RequestHead {
   method: string;
@@ -25,9 +25,9 @@ export interface RequestHead {
   isHttp10: boolean;
   length: number | 'chunked';
   /** All fields except those about the connection, the host or the length, and those in `underscored`. */
-  fields: readonly Field[];
+  fields: readonly HttpHeaderField[];
   /** The fields with an underscore in their names. Some servers read `X_Real_IP` as `X-Real-IP`, which only the proxy may set. */
-  underscored?: readonly Field[] | undefined;
+  underscored?: readonly HttpHeaderField[] | undefined;
   /** The protocol to which the client wants to switch. */
   upgrade: string | undefined;
   isLast: boolean;
@@ -39,14 +39,14 @@ export interface RequestHead {
 export interface ResponseHead {
   status: number;
   reason: string;
-  length: Length;
-  fields: Field[];
+  length: HttpBodyLength;
+  fields: HttpHeaderField[];
   upgrade: string | undefined;
   isLast: boolean;
 }
 
 /** The error response for a head that cannot be parsed. */
-export interface Refusal {
+export interface HeadParseError {
   status: number;
   why: string;
 }
@@ -94,26 +94,26 @@ interface Framing {
   expect: string | undefined;
   te: string;
   /** The fields with underscores in their names; undefined for responses, where such names need no special handling. */
-  underscored: Field[] | undefined;
+  underscored: HttpHeaderField[] | undefined;
 }
 
-const refusal = (why: string, status = 400): Refusal => ({ status, why });
+const refusal = (why: string, status = 400): HeadParseError => ({ status, why });
 
 /** Whether a field with this lower-case name stays on one connection and is not forwarded. */
-export const isAboutConnection = (key: string): boolean => OF_CONNECTION.has(key);
+export const isHopByHopField = (key: string): boolean => OF_CONNECTION.has(key);
 
-export const isRefusal = (head: object): head is Refusal => 'why' in head;
+export const isHeadParseError = (head: object): head is HeadParseError => 'why' in head;
 
 /**
  * Parses the request heads of one connection. Clients repeat most fields, so lines equal to those of the previous
  * request are not parsed again.
  */
-export class RequestReader {
+export class RequestHeadReader {
   #last: RequestHead | undefined;
   /** All lines of the last head except the first. */
   #lines = '';
 
-  read(text: string): RequestHead | Refusal {
+  read(text: string): RequestHead | HeadParseError {
     const end = endOfLine(text);
     const last = this.#last;
     if (last !== undefined && text.length - end === this.#lines.length && text.endsWith(this.#lines)) {
@@ -123,16 +123,16 @@ export class RequestReader {
       if (text.startsWith(last.method) && text[from - 1] === ' ' && text.startsWith(VERSION, to) && PATH.test(target))
         return { ...last, target };
     }
-    const head = parseRequest(text);
+    const head = parseRequestHead(text);
     // A head whose target names a host is not reused, because that host would then apply to the next request too.
-    const isPlain = !isRefusal(head) && !head.isHttp10 && text.startsWith('/', head.method.length + 1);
+    const isPlain = !isHeadParseError(head) && !head.isHttp10 && text.startsWith('/', head.method.length + 1);
     this.#last = isPlain ? head : undefined;
     this.#lines = isPlain ? text.slice(end) : '';
     return head;
   }
 }
 
-export function parseRequest(text: string): RequestHead | Refusal {
+export function parseRequestHead(text: string): RequestHead | HeadParseError {
   const end = endOfLine(text);
   const line = REQUEST_LINE.exec(text.slice(0, end));
   if (line === null) return refusal('this is no line of a request');
@@ -168,7 +168,7 @@ export function parseRequest(text: string): RequestHead | Refusal {
   };
 }
 
-export function parseResponse(text: string, method: string): ResponseHead | Refusal {
+export function parseResponseHead(text: string, method: string): ResponseHead | HeadParseError {
   const end = endOfLine(text);
   const line = STATUS_LINE.exec(text.slice(0, end));
   if (line === null) return refusal('this is no line of a status', 502);
@@ -199,7 +199,7 @@ function endOfLine(text: string): number {
   return end < 0 ? text.length : end;
 }
 
-const newFraming = (underscored?: Field[]): Framing => ({
+const newFraming = (underscored?: HttpHeaderField[]): Framing => ({
   host: undefined,
   hosts: 0,
   length: undefined,
@@ -213,9 +213,9 @@ const newFraming = (underscored?: Field[]): Framing => ({
 });
 
 /** Reads the fields after position `from`; those about the connection go to `framing` instead. */
-function fieldsOf(text: string, from: number, framing: Framing): Field[] | Refusal {
+function fieldsOf(text: string, from: number, framing: Framing): HttpHeaderField[] | HeadParseError {
   if (!FIELDS.test(text.slice(from))) return refusal('a line is no field of a head');
-  const fields: Field[] = [];
+  const fields: HttpHeaderField[] = [];
   let count = 0;
   for (let at = from; at < text.length; count += 1) {
     const begin = at + 2;
@@ -251,7 +251,7 @@ function note(framing: Framing, key: string, value: string): void {
   else if (key === 'te') framing.te += `${value},`;
 }
 
-function requestLength({ length, coding }: Framing, isHttp10: boolean): number | 'chunked' | Refusal {
+function requestLength({ length, coding }: Framing, isHttp10: boolean): number | 'chunked' | HeadParseError {
   if (coding !== undefined) {
     if (length !== undefined) return refusal('there are both Content-Length and Transfer-Encoding');
     if (isHttp10) return refusal('HTTP/1.0 has no Transfer-Encoding');
@@ -262,14 +262,14 @@ function requestLength({ length, coding }: Framing, isHttp10: boolean): number |
 }
 
 /** Returns the body length of a response. Chunked coding overrides a stated length (RFC 9112 §6.3). */
-function responseLength({ length, coding }: Framing): Length | Refusal {
+function responseLength({ length, coding }: Framing): HttpBodyLength | HeadParseError {
   if (coding !== undefined)
     return coding.toLowerCase() === 'chunked' ? 'chunked' : refusal('the only Transfer-Encoding is chunked', 502);
   if (length === undefined) return 'open';
   return LENGTH.test(length) ? Number(length) : refusal('Content-Length is no number', 502);
 }
 
-function placeOf(asked: string, host: string): Pick<RequestHead, 'target' | 'host' | 'authority'> | Refusal {
+function placeOf(asked: string, host: string): Pick<RequestHead, 'target' | 'host' | 'authority'> | HeadParseError {
   let target = asked;
   let authority = host;
   if (!asked.startsWith('/')) {
@@ -287,7 +287,7 @@ const tokens = (text: string): string[] =>
   text === '' ? [] : text.split(',').flatMap((one) => one.trim().toLowerCase() || []);
 
 /** Whether the bytes have a line feed without a carriage return, or the reverse. */
-export function hasBareBreak(bytes: Buffer): boolean {
+export function hasBareLineBreak(bytes: Buffer): boolean {
   for (let at = bytes.indexOf(LF); at >= 0; at = bytes.indexOf(LF, at + 1)) if (bytes[at - 1] !== CR) return true;
   for (let at = bytes.indexOf(CR); at >= 0 && at < bytes.length - 1; at = bytes.indexOf(CR, at + 1))
     if (bytes[at + 1] !== LF) return true;
@@ -296,10 +296,10 @@ export function hasBareBreak(bytes: Buffer): boolean {
 
 /** The fields of a head to be sent. Their HTTP/1 text is built once, however often they are sent. */
 export class HeadFields {
-  readonly list: readonly Field[];
+  readonly list: readonly HttpHeaderField[];
   #text: string | undefined;
 
-  constructor(list: readonly Field[]) {
+  constructor(list: readonly HttpHeaderField[]) {
     this.list = list;
   }
 

@@ -1,11 +1,11 @@
 /** Applies the header changes that Gateway routes specify. Pure. */
-import { type Field, isAboutConnection } from './head.ts';
+import { type HttpHeaderField, isHopByHopField } from './head.ts';
 import type { HeaderChange } from './route.ts';
 
 /** A header change whose names and values are valid in a head. */
 interface Prepared {
-  set: readonly Field[];
-  add: readonly Field[];
+  set: readonly HttpHeaderField[];
+  add: readonly HttpHeaderField[];
   /** The names of fields that `set` replaces or `remove` deletes. */
   gone: ReadonlySet<string>;
 }
@@ -17,7 +17,10 @@ const NAME = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
  * Returns the fields after applying a change. They may include `Host`, which a caller that stores the host separately
  * must remove.
  */
-export function changedFields(fields: readonly Field[], change: HeaderChange | undefined): readonly Field[] {
+export function applyHeaderChange(
+  fields: readonly HttpHeaderField[],
+  change: HeaderChange | undefined,
+): readonly HttpHeaderField[] {
   if (change === undefined) return fields;
   let ready = prepared.get(change);
   if (ready === undefined) prepared.set(change, (ready = prepare(change)));
@@ -40,7 +43,7 @@ function prepare({ set = [], add = [], remove = [] }: HeaderChange): Prepared {
   return { ...ready, gone: new Set([...ready.set.map(({ key }) => key), ...removed]) };
 }
 
-function fieldOf({ name, value }: { name: string; value: string }): Field[] {
+function fieldOf({ name, value }: { name: string; value: string }): HttpHeaderField[] {
   const key = name.toLowerCase();
   if (!NAME.test(name) || isFraming(key)) return [];
   // A line break in a value would begin another field.
@@ -57,4 +60,4 @@ function fieldOf({ name, value }: { name: string; value: string }): Field[] {
 }
 
 /** Only the proxy writes the header fields that frame a message. */
-const isFraming = (key: string): boolean => key !== 'host' && isAboutConnection(key);
+const isFraming = (key: string): boolean => key !== 'host' && isHopByHopField(key);

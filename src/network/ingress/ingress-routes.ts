@@ -7,17 +7,32 @@
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '#src/api/objects/networking.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
-import { isAsking } from './acme/wanted.ts';
-import { type Asked, boolOf, flagOf, numberOf, wordsOf } from './annotation-values.ts';
-import { handlingOf, PREFIX, type Problem } from './annotations.ts';
-import { isCanary } from './canary.ts';
-import { pathOfRule } from './path.ts';
-import { type FoundPool, poolOf, serviceNamed, type Services } from './pools.ts';
-import type { Certificate, ClientTrust, ErrorPages, ExternalAuth, Handling, PathMatch, Pool, Route } from './route.ts';
-import { closedBy } from './snippets.ts';
+import { requestsAcmeCertificate } from './acme/wanted.ts';
+import {
+  type AnnotationContext,
+  isAnnotationTrue,
+  parseAnnotationBool,
+  parseAnnotationNumber,
+  splitAnnotationList,
+} from './annotation-values.ts';
+import { type AnnotationProblem, handlingFromAnnotations, NGINX_ANNOTATION_PREFIX } from './annotations.ts';
+import { isCanaryIngress } from './canary.ts';
+import { normalizeRulePath } from './path.ts';
+import { parseServiceDnsName, resolveBackendPool, type ServiceLookup, type ServicePool } from './pools.ts';
+import type {
+  BackendPool,
+  ClientTrust,
+  ErrorPages,
+  ExternalAuth,
+  IngressCertificate,
+  IngressRoute,
+  PathMatch,
+  RouteHandling,
+} from './route.ts';
+import { pathsBlockedBySnippet } from './snippets.ts';
 
 /** The objects that Ingresses refer to. */
-export interface Referred extends Services {
+export interface IngressReferences extends ServiceLookup {
   secret: (namespace: string, name: string) => Secret | undefined;
   /**
    * Returns the reason why the newest certificate in a Secret cannot be used. `secret` then returns the last usable
@@ -29,37 +44,37 @@ export interface Referred extends Services {
 }
 
 /** A route with the information that determines its precedence. */
-export interface Draft {
-  route: Route;
+export interface IngressRouteDraft {
+  route: IngressRoute;
   isDefault: boolean;
-  canary: Asked['get'] | undefined;
+  canary: AnnotationContext['get'] | undefined;
   /** If set, the route applies only if no rule of any Ingress names its host. */
   isSpare?: true;
 }
 
-export interface Guard {
-  handling: Handling;
+export interface HostWideProtection {
+  handling: RouteHandling;
   /** The message reported to the other Ingresses, following the host name. */
   message?: string;
 }
 
-export interface Made {
-  drafts: Draft[];
+export interface TranslatedIngress {
+  drafts: IngressRouteDraft[];
   /** The backend pools, keyed by id. */
-  pools: Map<string, FoundPool>;
-  certificates: Certificate[];
+  pools: Map<string, ServicePool>;
+  certificates: IngressCertificate[];
   clientTrusts: ClientTrust[];
-  problems: Problem[];
+  problems: AnnotationProblem[];
   /**
    * The protections that nginx applies to the whole host. They therefore also apply to the paths of other Ingresses in
    * the namespace, unless those have their own. Otherwise those paths would be open to more clients than under nginx.
    */
-  guard?: Guard;
+  guard?: HostWideProtection;
   /** If set, the whole translation, and not only its pools, must be rebuilt when Pods change. */
   dependsOnPods?: true;
 }
 
-const BACKEND_PROTOCOLS: Readonly<Record<string, Pool['protocol']>> = {
+const BACKEND_PROTOCOLS: Readonly<Record<string, BackendPool['protocol']>> = {
   HTTP: 'http',
   AUTO_HTTP: 'http',
   HTTPS: 'https',
@@ -67,8 +82,8 @@ const BACKEND_PROTOCOLS: Readonly<Record<string, Pool['protocol']>> = {
   GRPCS: 'h2',
 };
 
-export function madeOf(ingress: Ingress, facts: Referred): Made {
-  const made: Made = { drafts: [], pools: new Map(), certificates: [], clientTrusts: [], problems: [] };
+export function translateIngress(ingress: Ingress, facts: IngressReferences): TranslatedIngress {
+  const made: TranslatedIngress = { drafts: [], pools: new Map(), certificates: [], clientTrusts: [], problems: [] };
   const { problems, pools } = made;
   const { namespace = '', name = '' } = ingress.metadata;
   const { spec = {} } = ingress;
@@ -78,7 +93,7 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
     // read it.
     return outside === undefined || inside === namespace ? facts.secret(namespace, outside ?? inside) : undefined;
   };
-  const read = handlingOf(ingress, secret);
+  const read = handlingFromAnnotations(ingress, secret);
   const { get } = read;
   problems.push(...read.problems);
   if (read.handling.external !== undefined)
@@ -86,12 +101,12 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
   const secured = certify(ingress, made, facts);
   const target = get('rewrite-target');
   /** Only the paths of this Ingress become regular expressions; ingress-nginx changes all Ingresses of the host. */
-  const mayBeRegex = flagOf(get('use-regex')) || (target !== undefined && target !== '');
+  const mayBeRegex = isAnnotationTrue(get('use-regex')) || (target !== undefined && target !== '');
 
   const asked = get('backend-protocol')?.toUpperCase();
   const protocol = asked === undefined ? undefined : (BACKEND_PROTOCOLS[asked] ?? 'http');
-  const backendsOf = (backend: IngressBackend): Route['backends'] => {
-    const found = poolOf(backend, { namespace, services: facts, protocol });
+  const backendsOf = (backend: IngressBackend): IngressRoute['backends'] => {
+    const found = resolveBackendPool(backend, { namespace, services: facts, protocol });
     if ('problem' in found) {
       problems.push({ reason: 'NoBackend', message: found.problem });
       return [];
@@ -104,9 +119,9 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
     pools.set(spare.id, spare);
     made.dependsOnPods = true;
   }
-  const errors = wordsOf(get('custom-http-errors')).map(Number).filter(Number.isInteger);
+  const errors = splitAnnotationList(get('custom-http-errors')).map(Number).filter(Number.isInteger);
   /** If no Pod of a Service is ready, the default backend responds. */
-  const orSpare = (backends: Route['backends']): Route['backends'] =>
+  const orSpare = (backends: IngressRoute['backends']): IngressRoute['backends'] =>
     spare === undefined || backends.some(({ pool }) => isOpen(pools.get(pool)?.pool))
       ? backends
       : [{ pool: spare.id, weight: 1 }];
@@ -123,14 +138,16 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
             { name: 'X-Service-Port', value: String(service?.port?.number ?? service?.port?.name ?? '') },
           ],
         };
-  const draft = (host: string, path: HTTPIngressPath, isDefault = false): Draft => {
+  const draft = (host: string, path: HTTPIngressPath, isDefault = false): IngressRouteDraft => {
     const match = pathOf(path, mayBeRegex);
     const hasCertificate = secured.some((one) => covers(one, host));
-    const isHttpsOnly = flagOf(get('force-ssl-redirect')) || (hasCertificate && boolOf(get('ssl-redirect')) !== false);
+    const isHttpsOnly =
+      isAnnotationTrue(get('force-ssl-redirect')) ||
+      (hasCertificate && parseAnnotationBool(get('ssl-redirect')) !== false);
     const isRewritten = target !== undefined && target !== '' && target !== path.path;
     const pages = pagesOf(path.backend);
     const pattern = match.type === 'regex' ? match.value : escapeRegex(path.path ?? '/');
-    const route: Route = {
+    const route: IngressRoute = {
       from: { kind: 'Ingress', namespace, name },
       host: host.toLowerCase(),
       path: match,
@@ -144,11 +161,11 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
         ...(isRewritten ? { rewrite: { pattern, replacement: target } } : {}),
       },
     };
-    return { route, isDefault, canary: isCanary(get) ? get : undefined };
+    return { route, isDefault, canary: isCanaryIngress(get) ? get : undefined };
   };
 
   if (asked !== undefined && BACKEND_PROTOCOLS[asked] === undefined) {
-    const message = `annotation ${PREFIX}backend-protocol: ${asked} is not supported: Pods are asked in HTTP/1.1`;
+    const message = `annotation ${NGINX_ANNOTATION_PREFIX}backend-protocol: ${asked} is not supported: Pods are asked in HTTP/1.1`;
     problems.push({ reason: 'UnsupportedAnnotation', message });
   }
   const isReadable = (path: HTTPIngressPath): boolean => {
@@ -157,12 +174,12 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
     problems.push({ reason: 'BadAnnotation', message: `path ${value} is no regular expression: it is not served` });
     return false;
   };
-  const aliases = wordsOf(get('server-alias'));
+  const aliases = splitAnnotationList(get('server-alias'));
   made.drafts = (spec.rules ?? []).flatMap(({ host = '', http }) => {
     const paths = http?.paths ?? [];
     return [host, ...aliases].flatMap((one) => paths.filter(isReadable).map((path) => draft(one, path)));
   });
-  if (flagOf(get('from-to-www-redirect')))
+  if (isAnnotationTrue(get('from-to-www-redirect')))
     for (const host of new Set((spec.rules ?? []).map((rule) => rule.host ?? '')))
       made.drafts.push(...wwwRedirect(host, ingress));
   const { clients } = read.handling;
@@ -172,18 +189,18 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
       id: clients.trust,
       names: [...new Set(made.drafts.map(({ route }) => route.host))],
       authoritiesPem: Buffer.from(text, 'base64').toString(),
-      depth: numberOf(get('auth-tls-verify-depth')) ?? 1,
+      depth: parseAnnotationNumber(get('auth-tls-verify-depth')) ?? 1,
     };
     made.clientTrusts.push(trust);
     made.guard = { handling: { clients } };
   }
   const snippet = get('server-snippet');
-  const protection = snippet === undefined ? {} : closedBy('server-snippet', snippet);
+  const protection = snippet === undefined ? {} : pathsBlockedBySnippet('server-snippet', snippet);
   if (protection.closed !== undefined || protection.closedPaths !== undefined) {
     const what = protection.closed === undefined ? 'answers 503 for some paths' : 'answers 503';
     made.guard = {
       handling: { ...made.guard?.handling, ...protection },
-      message: `${what}: annotation ${PREFIX}server-snippet of Ingress ${namespace}/${name} protects them, and is not supported`,
+      message: `${what}: annotation ${NGINX_ANNOTATION_PREFIX}server-snippet of Ingress ${namespace}/${name} protects them, and is not supported`,
     };
   }
   if (spec.defaultBackend !== undefined)
@@ -191,19 +208,19 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
   return made;
 }
 
-const isOpen = (pool: Pool | undefined): boolean =>
+const isOpen = (pool: BackendPool | undefined): boolean =>
   pool !== undefined && (pool.endpoints.length > 0 || pool.external !== undefined);
 
 /** The pool of the annotation `default-backend`, at the first port of its Service. */
 function spareOf(
   name: string | undefined,
   namespace: string,
-  facts: Referred,
-  problems: Problem[],
-): FoundPool | undefined {
+  facts: IngressReferences,
+  problems: AnnotationProblem[],
+): ServicePool | undefined {
   if (name === undefined || name === '') return undefined;
   const number = facts.service(namespace, name)?.spec?.ports?.[0]?.port;
-  const found = poolOf(
+  const found = resolveBackendPool(
     { service: { name, port: number === undefined ? {} : { number } } },
     { namespace, services: facts },
   );
@@ -216,9 +233,9 @@ function spareOf(
  * Builds the redirect from `www.shop.example` to `shop.example`, or the reverse if the Ingress has the name with
  * `www.`.
  */
-function wwwRedirect(host: string, { metadata: { namespace = '', name = '' } }: Ingress): Draft[] {
+function wwwRedirect(host: string, { metadata: { namespace = '', name = '' } }: Ingress): IngressRouteDraft[] {
   if (host === '' || host.startsWith('*.')) return [];
-  const route: Route = {
+  const route: IngressRoute = {
     from: { kind: 'Ingress', namespace, name },
     host: (host.startsWith('www.') ? host.slice('www.'.length) : `www.${host}`).toLowerCase(),
     path: { type: 'prefix', value: '' },
@@ -230,8 +247,8 @@ function wwwRedirect(host: string, { metadata: { namespace = '', name = '' } }: 
 
 function pathOf({ path = '/', pathType }: HTTPIngressPath, mayBeRegex: boolean): PathMatch {
   if (mayBeRegex && pathType !== 'Exact' && /[\\^$*+?()[\]{}|]/.test(path)) return { type: 'regex', value: path };
-  if (pathType === 'Exact') return { type: 'exact', value: pathOfRule(path) };
-  return { type: 'prefix', value: pathOfRule(path).replace(/\/+$/, '') };
+  if (pathType === 'Exact') return { type: 'exact', value: normalizeRulePath(path) };
+  return { type: 'prefix', value: normalizeRulePath(path).replace(/\/+$/, '') };
 }
 
 const escapeRegex = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|]/g, String.raw`\$&`);
@@ -240,7 +257,7 @@ const covers = (name: string, host: string): boolean =>
   name === host || (name.startsWith('*.') && host.includes('.') && host.slice(host.indexOf('.')) === name.slice(1));
 
 /** Adds the certificates of an Ingress. Returns the hosts that have one. */
-function certify(ingress: Ingress, { certificates, problems }: Made, facts: Referred): string[] {
+function certify(ingress: Ingress, { certificates, problems }: TranslatedIngress, facts: IngressReferences): string[] {
   const { metadata, spec } = ingress;
   const { namespace = '' } = metadata;
   const text = (value: string | undefined): string => Buffer.from(value ?? '', 'base64').toString();
@@ -254,7 +271,7 @@ function certify(ingress: Ingress, { certificates, problems }: Made, facts: Refe
     const certificatePem = text(data?.['tls.crt']);
     const keyPem = text(data?.['tls.key']);
     // The certificate has been ordered, and Events report the progress.
-    if (data === undefined && isAsking(ingress)) return [];
+    if (data === undefined && requestsAcmeCertificate(ingress)) return [];
     if (certificatePem === '' || keyPem === '') {
       const what = data === undefined ? 'does not exist' : "has no 'tls.crt' and 'tls.key'";
       const message = `Secret ${secretName} ${what}: ${names.join(', ')} has a certificate that no browser trusts`;
@@ -276,15 +293,19 @@ function certify(ingress: Ingress, { certificates, problems }: Made, facts: Refe
  */
 function withService(
   external: ExternalAuth,
-  { services, pools, problems }: { services: Services; pools: Map<string, FoundPool>; problems: Problem[] },
+  {
+    services,
+    pools,
+    problems,
+  }: { services: ServiceLookup; pools: Map<string, ServicePool>; problems: AnnotationProblem[] },
 ): ExternalAuth {
   const url = URL.parse(external.url);
-  const named = url && serviceNamed(url.hostname);
+  const named = url && parseServiceDnsName(url.hostname);
   if (url === null || named === null || named === undefined) return external;
   const { name, namespace } = named;
   const protocol = url.protocol === 'https:' ? 'https' : 'http';
   const number = url.port === '' ? (protocol === 'https' ? 443 : 80) : Number(url.port);
-  const found = poolOf({ service: { name, port: { number } } }, { namespace, services, protocol });
+  const found = resolveBackendPool({ service: { name, port: { number } } }, { namespace, services, protocol });
   if ('problem' in found) {
     problems.push({ reason: 'NoBackend', message: `auth-url: ${found.problem}; all requests get 500` });
     return external;

@@ -12,25 +12,25 @@ import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
 import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
-import { createApplier } from '#src/network/applier.ts';
+import { createDebouncedApplier } from '#src/network/applier.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { createVault, type Vault } from './acme/order-store.ts';
-import { ingressAsker } from './acme/requesters.ts';
-import { type Settings, settingsOf } from './acme/settings.ts';
-import { type Refused, type Wanted, wantedOf } from './acme/wanted.ts';
-import { createAnnouncer, PORTS_ANNOTATION } from './announce.ts';
-import { createGateways } from './gateway/gateway.ts';
-import { createKeeper } from './keeper.ts';
-import { Ledger } from './pending-changes.ts';
+import { type AcmeSecretStore, createAcmeSecretStore } from './acme/order-store.ts';
+import { requesterOfIngress } from './acme/requesters.ts';
+import { type AcmeAuthoritySettings, parseAcmeSettings } from './acme/settings.ts';
+import { type DesiredCertificate, findDesiredCertificates, type RejectedCertificate } from './acme/wanted.ts';
+import { createNodePortAnnouncer, INGRESS_PORTS_ANNOTATION } from './announce.ts';
+import { createGatewayController } from './gateway/gateway.ts';
+import { createIngressStatusWriter } from './keeper.ts';
+import { RoutingTableLedger } from './pending-changes.ts';
 import { type IngressSettings, STRICT_TRANSPORT_DEFAULT } from './messages.ts';
-import type { Certificate } from './route.ts';
-import { createRunner } from './runner.ts';
-import { createIngressStock } from './object-cache.ts';
+import type { IngressCertificate } from './route.ts';
+import { createProxySupervisor } from './runner.ts';
+import { createIngressObjectCache } from './object-cache.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import {
@@ -41,8 +41,8 @@ import {
 } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { advance, RENEWAL_MS, type Ground } from './acme/advance.ts';
-import { decode, isOrder, orderNameOf, ORDERS_NAMESPACE } from './acme/orders.ts';
+import { advanceAcmeCertificate, ACME_CHECK_INTERVAL_MS, type AcmeContext } from './acme/advance.ts';
+import { ACME_ORDERS_NAMESPACE, acmeOrderSecretName, decodeSecretValue, isAcmeOrderSecret } from './acme/orders.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { SELF_TEST_HOST } from './route.ts';
 
@@ -57,7 +57,7 @@ const FALLBACK_DAYS = 3650;
 /** The key of the self-signed fallback certificate. It sorts after the keys of Ingress certificates. */
 const SELF_SIGNED = '~';
 
-export interface Ingress {
+export interface IngressController {
   start(): void;
   /**
    * Stops the controller. With `isRestart`, the proxy keeps serving until the node's next process has started its own.
@@ -69,7 +69,7 @@ export interface Ingress {
   probeTarget(): ProbeTarget | undefined;
 }
 
-export interface IngressOptions {
+export interface IngressControllerOptions {
   cache: ServerCache;
   client: Client;
   clock: Clock;
@@ -92,19 +92,19 @@ export interface IngressOptions {
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
 }
 
-export function createIngress(options: IngressOptions): Ingress {
+export function createIngressController(options: IngressControllerOptions): IngressController {
   const { client, clock, crypto, nodeName, pool = [] } = options;
   const log = options.log.scope('ingress');
-  const ledger = new Ledger();
+  const ledger = new RoutingTableLedger();
   const { defaultCertificate, strictTransport = STRICT_TRANSPORT_DEFAULT, ...settings } = options.settings ?? {};
-  const stock = createIngressStock({
+  const stock = createIngressObjectCache({
     ...options,
     defaultCertificate,
     strictTransport,
     put: (kind, key, part) => ledger.put('ingresses', kind, key, part),
   });
   const { services, slices, nodes, secrets, sites } = stock;
-  let fallback: Certificate | undefined;
+  let fallback: IngressCertificate | undefined;
   let ports: string | undefined;
   /**
    * The ports of the node's previous process. The first table serves the Gateways on these ports, because the handover
@@ -114,7 +114,7 @@ export function createIngress(options: IngressOptions): Ingress {
   let gatewaysWait: Timer | undefined;
   let leaveNodes: (() => void) | undefined;
 
-  const keeper = createKeeper({ ...options, log, nodes: () => nodes.list() });
+  const keeper = createIngressStatusWriter({ ...options, log, nodes: () => nodes.list() });
   const certificates =
     options.acme &&
     createCertificates({
@@ -125,16 +125,16 @@ export function createIngress(options: IngressOptions): Ingress {
       secrets,
       nodes: () => nodes.list(),
     });
-  const announcer = createAnnouncer({
+  const announcer = createNodePortAnnouncer({
     client,
     clock,
     log,
     nodes,
     nodeName,
-    annotation: PORTS_ANNOTATION,
+    annotation: INGRESS_PORTS_ANNOTATION,
     what: 'where this node accepts external traffic',
   });
-  const runner = createRunner({
+  const runner = createProxySupervisor({
     companions: options.companions,
     clock,
     log,
@@ -152,7 +152,7 @@ export function createIngress(options: IngressOptions): Ingress {
     onListeners: (problems) => gateways.noteListeners(problems),
     onCertificates: (problems) => keeper.noteCertificates(problems),
   });
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log,
     what: 'the table of Ingresses',
@@ -164,7 +164,7 @@ export function createIngress(options: IngressOptions): Ingress {
       needsLeader: true,
     },
   });
-  const gateways = createGateways({
+  const gateways = createGatewayController({
     ...options,
     log,
     ledger,
@@ -182,7 +182,9 @@ export function createIngress(options: IngressOptions): Ingress {
     if (gatewaysWait !== undefined && !gateways.isKnown()) return;
     // Until the Gateways have been listed, their certificate orders must not be dropped.
     if (gateways.isKnown())
-      certificates?.want(() => wantedOf([...Array.from(sites.ingresses(), ingressAsker), ...gateways.askers()]));
+      certificates?.want(() =>
+        findDesiredCertificates([...Array.from(sites.ingresses(), requesterOfIngress), ...gateways.askers()]),
+      );
     const isNeeded = sites.size > 0 || hasGateways;
     if (isNeeded && fallback === undefined)
       ledger.put('ingresses', 'certificates', SELF_SIGNED, (fallback = await selfSigned(crypto)));
@@ -193,7 +195,7 @@ export function createIngress(options: IngressOptions): Ingress {
   }
 
   function follow(): void {
-    formerPorts = nodes.get(undefined, nodeName)?.metadata.annotations?.[PORTS_ANNOTATION];
+    formerPorts = nodes.get(undefined, nodeName)?.metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
     // If no proxy has opened its ports by then, they are no longer announced.
     if (formerPorts !== undefined)
       gatewaysWait = clock.after(GATEWAYS_MS_MAX, () => {
@@ -239,7 +241,7 @@ export function createIngress(options: IngressOptions): Ingress {
 }
 
 /** The certificate for hosts without a Secret: browsers warn of it, and its name tells users which program answers. */
-async function selfSigned(crypto: Crypto): Promise<Certificate> {
+async function selfSigned(crypto: Crypto): Promise<IngressCertificate> {
   const authority = await crypto.createAuthority({ commonName: 'Kontiki Ingress', validityDays: FALLBACK_DAYS });
   const { privateKeyPem, publicKeyPem } = await crypto.generateKeyPair();
   const certificatePem = await crypto.issueCertificate(authority, {
@@ -260,14 +262,14 @@ const HOUR_MS = 3_600_000;
 const TROUBLE_MS = 60_000;
 const TROUBLE_MS_MIN = 1000;
 
-interface Asked {
-  wanted: readonly Wanted[];
-  refused: readonly Refused[];
+interface CertificateDemand {
+  wanted: readonly DesiredCertificate[];
+  refused: readonly RejectedCertificate[];
 }
 
 interface Certificates {
   /** Sets the function that finds the desired certificates. Only the leader's node calls it. */
-  want(find: () => Asked): void;
+  want(find: () => CertificateDemand): void;
   stop(): void;
 }
 
@@ -292,9 +294,9 @@ function createCertificates(options: {
   const { acme, client, clock, secrets } = options;
   const log = options.log.scope('acme');
   const recorder = createEventRecorder({ ...options, log, component: 'acme' });
-  let find: (() => Asked) | undefined;
+  let find: (() => CertificateDemand) | undefined;
   /** The desired certificates, as last computed by the leader. */
-  let asked: Asked | undefined;
+  let asked: CertificateDemand | undefined;
   let term: number | undefined;
   let timer: Timer | undefined;
   /** The time of the next check, by certificate. */
@@ -303,10 +305,14 @@ function createCertificates(options: {
   const accountFor = createAccounts(acme);
   const turnMs = createTurns(clock);
 
-  async function advanceAll(wanted: readonly Wanted[], settings: Settings, vault: Vault): Promise<number> {
+  async function advanceAll(
+    wanted: readonly DesiredCertificate[],
+    settings: AcmeAuthoritySettings,
+    vault: AcmeSecretStore,
+  ): Promise<number> {
     const next = new Map<string, number>();
-    const one = async (certificate: Wanted): Promise<void> => {
-      const key = `${orderNameOf(certificate)} ${certificate.names.join()} ${settings.directory}`;
+    const one = async (certificate: DesiredCertificate): Promise<void> => {
+      const key = `${acmeOrderSecretName(certificate)} ${certificate.names.join()} ${settings.directory}`;
       const atMs = due.get(key) ?? 0;
       const restMs = atMs - clock.monotonicMs();
       const ground = {
@@ -315,7 +321,7 @@ function createCertificates(options: {
         settings,
         turnMs,
         account: () => accountFor(settings, vault),
-        recordEvent: (note: EventInput) => recordEvent(certificate.about, note, orderNameOf(certificate)),
+        recordEvent: (note: EventInput) => recordEvent(certificate.about, note, acmeOrderSecretName(certificate)),
       };
       next.set(key, restMs > 0 ? atMs : clock.monotonicMs() + (await tried(certificate, ground)));
     };
@@ -328,15 +334,15 @@ function createCertificates(options: {
     timer?.cancel();
     if (term === undefined || asked === undefined) return;
     const { wanted, refused } = asked;
-    const vault = createVault(client, options.crypto, term);
-    const names = new Set(wanted.map(orderNameOf));
-    for (const { metadata } of secrets.list().filter(isOrder))
+    const vault = createAcmeSecretStore(client, options.crypto, term);
+    const names = new Set(wanted.map(acmeOrderSecretName));
+    for (const { metadata } of secrets.list().filter(isAcmeOrderSecret))
       if (!names.has(metadata?.name ?? '')) await vault.drop(metadata?.name ?? '');
     for (const { about, message } of refused)
       recordEvent(about, { type: 'Warning', reason: 'CertificateRefused', message }, message);
     if (wanted.length === 0) return;
     const named = await readClusterSettingsSection(client, 'certificates');
-    const settings = settingsOf(named?.data);
+    const settings = parseAcmeSettings(named?.data);
     let againMs = SETTINGS_MS;
     if ('problem' in settings)
       for (const { about } of wanted)
@@ -346,14 +352,14 @@ function createCertificates(options: {
           message: (named ? `${named.place}: ` : '') + settings.problem,
         });
     else againMs = await advanceAll(wanted, settings, vault);
-    timer = clock.after(Math.min(Math.max(againMs, 0), RENEWAL_MS), () => applier.changed());
+    timer = clock.after(Math.min(Math.max(againMs, 0), ACME_CHECK_INTERVAL_MS), () => applier.changed());
   }
 
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log,
     what: 'certificates',
-    repairMs: RENEWAL_MS,
+    repairMs: ACME_CHECK_INTERVAL_MS,
     apply,
     problem: {
       part: 'ingress-certificates',
@@ -367,11 +373,11 @@ function createCertificates(options: {
     if (type !== 'DELETED' || term === undefined) return;
     const gone = asked?.wanted.filter(
       (one) =>
-        orderNameOf(one) === metadata?.name ||
+        acmeOrderSecretName(one) === metadata?.name ||
         (one.namespace === metadata?.namespace && one.secretName === metadata.name),
     );
     if (gone === undefined || gone.length === 0) return;
-    for (const key of due.keys()) if (gone.some((one) => key.startsWith(orderNameOf(one)))) due.delete(key);
+    for (const key of due.keys()) if (gone.some((one) => key.startsWith(acmeOrderSecretName(one)))) due.delete(key);
     applier.changed();
   });
   const leave = options.onLeadership((next) => {
@@ -401,9 +407,9 @@ function createCertificates(options: {
 }
 
 /** Advances one certificate. An API error, such as an exceeded quota, must not block the other certificates. */
-async function tried(one: Wanted, ground: Ground): Promise<number> {
+async function tried(one: DesiredCertificate, ground: AcmeContext): Promise<number> {
   try {
-    return await advance(one, ground);
+    return await advanceAcmeCertificate(one, ground);
   } catch (error) {
     // Another writer, such as the previous leader, wrote first. The next attempt continues from the stored state.
     if (isApiError(error, 'Conflict') || isApiError(error, 'AlreadyExists')) return TROUBLE_MS_MIN;
@@ -432,7 +438,7 @@ function createEventReporter(recorder: EventRecorder, log: Log): RecordEvent {
 }
 
 /** Opens the account for the settings once, and again after a failure. */
-function createAccounts(acme: Acme): (settings: Settings, vault: Vault) => Promise<AcmeAccount> {
+function createAccounts(acme: Acme): (settings: AcmeAuthoritySettings, vault: AcmeSecretStore) => Promise<AcmeAccount> {
   let account: { of: string; opened: Promise<AcmeAccount> } | undefined;
   return async (settings, vault) => {
     const of = JSON.stringify(settings);
@@ -454,11 +460,11 @@ function createAccounts(acme: Acme): (settings: Settings, vault: Vault) => Promi
 }
 
 /** @throws ACME_REFUSED if the Secret lacks a valid external account `id` and `key`. */
-async function externalIn(name: string, vault: Vault): Promise<{ id: string; key: string }> {
-  const { data } = (await vault.read(ORDERS_NAMESPACE, name)) ?? {};
-  const [id = '', key = ''] = ['id', 'key'].map((field) => decode(data?.[field]).trim());
+async function externalIn(name: string, vault: AcmeSecretStore): Promise<{ id: string; key: string }> {
+  const { data } = (await vault.read(ACME_ORDERS_NAMESPACE, name)) ?? {};
+  const [id = '', key = ''] = ['id', 'key'].map((field) => decodeSecretValue(data?.[field]).trim());
   if (id !== '' && /^[\w+/=-]+$/.test(key)) return { id, key };
-  const message = `Secret ${name} in namespace ${ORDERS_NAMESPACE} needs 'id' and 'key', as the authority gives them for external accounts`;
+  const message = `Secret ${name} in namespace ${ACME_ORDERS_NAMESPACE} needs 'id' and 'key', as the authority gives them for external accounts`;
   throw new Fault('ACME_REFUSED', message, 'never');
 }
 

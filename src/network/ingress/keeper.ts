@@ -2,25 +2,25 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Ingress, IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { createApplier } from '#src/network/applier.ts';
+import { createDebouncedApplier } from '#src/network/applier.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
-import { addressesOf } from './announce.ts';
-import { secretsOf, type Problem } from './annotations.ts';
-import { keyOf, type IngressReport } from './sites.ts';
+import { ingressStatusAddresses } from './announce.ts';
+import { secretKeysOfIngress, type AnnotationProblem } from './annotations.ts';
+import { ingressKeyOf, type IngressReport } from './sites.ts';
 
 const INGRESSES: ResourceRef = { group: 'networking.k8s.io', version: 'v1', resource: 'ingresses' };
 const REPAIR_MS = 60_000;
 /** Events are kept for an hour. A lasting problem is reported again before that, so that overviews keep showing it. */
 const REMINDER_MS = 30 * 60_000;
 /** The Event reason for a certificate that could not be renewed. A `CertificateIssued` Event resolves it. */
-const FAILED: Problem['reason'] = 'CertificateFailed';
+const FAILED: AnnotationProblem['reason'] = 'CertificateFailed';
 
-export interface Keeper {
+export interface IngressStatusWriter {
   start(): void;
   stop(): void;
   /**
@@ -35,14 +35,14 @@ export interface Keeper {
   look(): void;
 }
 
-export function createKeeper(options: {
+export function createIngressStatusWriter(options: {
   client: Client;
   clock: Clock;
   log: Log;
   random: Random;
   nodes: () => readonly Node[];
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
-}): Keeper {
+}): IngressStatusWriter {
   const { client, clock, log } = options;
   const recorder = createEventRecorder({ ...options, component: 'ingress' });
   const all = new Map<string, IngressReport>();
@@ -56,9 +56,9 @@ export function createKeeper(options: {
   const said = new Map<string, Map<string, { atMs: number; reason: string }>>();
   let addresses: IngressLoadBalancerIngress[] = [];
 
-  const problemsOf = ({ ingress, problems }: IngressReport): Problem[] => [
+  const problemsOf = ({ ingress, problems }: IngressReport): AnnotationProblem[] => [
     ...problems,
-    ...secretsOf(ingress).flatMap((secret): Problem[] => {
+    ...secretKeysOfIngress(ingress).flatMap((secret): AnnotationProblem[] => {
       const problem = certificates[secret];
       return problem === undefined
         ? []
@@ -101,12 +101,12 @@ export function createKeeper(options: {
     }
   }
 
-  function lookAtAll(): void {
+  function markAllDue(): void {
     for (const key of all.keys()) due.add(key);
     applier.changed();
   }
 
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log,
     what: 'the status of Ingresses',
@@ -142,7 +142,7 @@ export function createKeeper(options: {
     start() {
       leave = options.onLeadership((next) => {
         term = next;
-        if (term !== undefined && all.size > 0) lookAtAll();
+        if (term !== undefined && all.size > 0) markAllDue();
       });
     },
     stop() {
@@ -160,7 +160,7 @@ export function createKeeper(options: {
       if (told.size > 0) applier.changed();
     },
     saw(ingress) {
-      const key = keyOf(ingress);
+      const key = ingressKeyOf(ingress);
       const one = all.get(key);
       if (one === undefined) return;
       all.set(key, { ...one, ingress });
@@ -169,13 +169,13 @@ export function createKeeper(options: {
     },
     noteCertificates(problems) {
       certificates = problems;
-      lookAtAll();
+      markAllDue();
     },
     look() {
-      const next = addressesOf(options.nodes());
+      const next = ingressStatusAddresses(options.nodes());
       if (isSame(next, addresses)) return;
       addresses = next;
-      if (all.size > 0) lookAtAll();
+      if (all.size > 0) markAllDue();
     },
   };
 }

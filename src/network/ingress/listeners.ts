@@ -1,21 +1,21 @@
 /** Finds the Gateway listener for a request: the listener with the most specific host among those on its port. Pure. */
-import type { Listener } from './route.ts';
+import type { RoutingListener } from './route.ts';
 
-export interface Listeners {
+export interface ListenerIndex {
   /** Finds the listener. `host` is in lower case and has no port; it is '' if the client names none. */
-  find(port: number, protocol: Listener['protocol'], host: string): Listener | undefined;
+  find(port: number, protocol: RoutingListener['protocol'], host: string): RoutingListener | undefined;
 }
 
-export function createListeners(listeners: readonly Listener[] = []): Listeners {
-  const placeOf = ({ port, protocol, host }: Pick<Listener, 'port' | 'protocol' | 'host'>): string =>
+export function createListenerIndex(listeners: readonly RoutingListener[] = []): ListenerIndex {
+  const placeOf = ({ port, protocol, host }: Pick<RoutingListener, 'port' | 'protocol' | 'host'>): string =>
     `${port} ${protocol} ${host}`;
-  const byPlace = new Map<string, Listener>();
+  const byPlace = new Map<string, RoutingListener>();
   // If two listeners have the same port and host, the first one counts.
   for (const one of listeners.toReversed()) byPlace.set(placeOf(one), one);
   return {
     find(port, protocol, host) {
       if (byPlace.size === 0) return undefined;
-      for (const pattern of patternsFor(host)) {
+      for (const pattern of hostPatternsFor(host)) {
         const found = byPlace.get(placeOf({ port, protocol, host: pattern }));
         if (found !== undefined) return found;
       }
@@ -25,7 +25,7 @@ export function createListeners(listeners: readonly Listener[] = []): Listeners 
 }
 
 /** Returns the host patterns that cover a host, most specific first: `a.b.c`, `*.b.c`, `*.c`, ''. */
-export function patternsFor(host: string): string[] {
+export function hostPatternsFor(host: string): string[] {
   if (host === '') return [''];
   const patterns = [host];
   for (let dot = host.indexOf('.'); dot >= 0; dot = host.indexOf('.', dot + 1)) patterns.push(`*${host.slice(dot)}`);
@@ -34,6 +34,6 @@ export function patternsFor(host: string): string[] {
 }
 
 /** Returns a number that is higher for a more specific host pattern. */
-export function exactnessOf(host: string): number {
+export function hostPatternSpecificity(host: string): number {
   return host === '' || host.startsWith('*') ? host.length : Number.POSITIVE_INFINITY;
 }

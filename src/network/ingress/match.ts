@@ -3,15 +3,15 @@
  * why` both use it. The table's routes are already ordered; this file indexes them by listener, host and path, and
  * applies changes incrementally. Pure.
  */
-import { createListeners, exactnessOf } from './listeners.ts';
-import { Ranked, sorted } from './parts.ts';
-import { readPath } from './path.ts';
-import type { Certificate, Condition, Listener, Route, Table } from './route.ts';
+import { createListenerIndex, hostPatternSpecificity } from './listeners.ts';
+import { KeySortedParts, zeroPaddedSortKey } from './parts.ts';
+import { pathInterpretations } from './path.ts';
+import type { IngressCertificate, IngressRoute, RouteMatchCondition, RoutingListener, RoutingTable } from './route.ts';
 
 /** Matches a text from its start, ignoring case. Returns the captured groups, or undefined if the text does not match. */
-export type Pattern = (text: string) => readonly string[] | undefined;
+export type CompiledRoutePattern = (text: string) => readonly string[] | undefined;
 
-export interface Asked {
+export interface RouteMatchRequest {
   /** The host in lower case, without a port. */
   host: string;
   /** The path without the query. */
@@ -23,24 +23,24 @@ export interface Asked {
   query?: (name: string) => string | undefined;
 }
 
-export type Found = { route: Route } | { refused: string } | undefined;
+export type RouteMatchResult = { route: IngressRoute } | { refused: string } | undefined;
 
-export interface Matcher {
+export interface RouteMatcher {
   /**
    * Finds the route for a request. `listener` is the id of a Gateway listener; without it, the routes of Ingresses are
    * searched.
    */
-  find(asked: Asked, listener?: string): Found;
+  find(asked: RouteMatchRequest, listener?: string): RouteMatchResult;
   /** Replaces `before`, the route that had this key, with `now`. Routes are tried in the order of their keys. */
-  put(key: string, now: Route | undefined, before: Route | undefined): void;
+  put(key: string, now: IngressRoute | undefined, before: IngressRoute | undefined): void;
 }
 
 /** The routes of one host. */
 interface HostRoutes {
   /** The routes, keyed by the first segment of their path. */
-  bySegment: Map<string, Ranked<Route>>;
+  bySegment: Map<string, KeySortedParts<IngressRoute>>;
   /** The routes that can match any first segment. */
-  others: Ranked<Route>;
+  others: KeySortedParts<IngressRoute>;
 }
 
 /** The routes of one listener, or of all Ingresses. */
@@ -51,19 +51,22 @@ interface Scope {
 }
 
 const INGRESSES = '';
-const NONE: Ranked<Route>['list'] = [];
+const NONE: KeySortedParts<IngressRoute>['list'] = [];
 
-export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (pattern: string) => Pattern): Matcher {
+export function createRouteMatcher(
+  { routes }: Pick<RoutingTable, 'routes'>,
+  compile: (pattern: string) => CompiledRoutePattern,
+): RouteMatcher {
   const scopes = new Map<string, Scope>();
   const fits = (pattern: string, text: string): boolean => compile(pattern)(text) !== undefined;
 
-  function isPath({ path: { type, value } }: Route, path: string): boolean {
+  function isPath({ path: { type, value } }: IngressRoute, path: string): boolean {
     if (type === 'exact') return path === value;
     if (type === 'regex') return fits(value, path);
     return path.startsWith(value) && (path.length === value.length || path[value.length] === '/');
   }
 
-  function holds({ of, name, type, value }: Condition, asked: Asked): boolean {
+  function holds({ of, name, type, value }: RouteMatchCondition, asked: RouteMatchRequest): boolean {
     const found = valueFor(of, name, asked);
     if (found === undefined) return false;
     return type === 'exact' ? found === value : fits(value, found);
@@ -73,7 +76,7 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
    * Finds the first matching route, merging the routes for the path's first segment with those for any segment in key
    * order.
    */
-  function among(host: HostRoutes | undefined, asked: Asked, path: string): Route | undefined {
+  function among(host: HostRoutes | undefined, asked: RouteMatchRequest, path: string): IngressRoute | undefined {
     if (host === undefined) return undefined;
     const own = host.bySegment.size === 0 ? NONE : (host.bySegment.get(segmentOf(path))?.list ?? NONE);
     const others = host.others.list;
@@ -90,7 +93,7 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
     }
   }
 
-  function lookUp(asked: Asked, path: string, listener: string): Route | undefined {
+  function lookUp(asked: RouteMatchRequest, path: string, listener: string): IngressRoute | undefined {
     const scope = scopes.get(listener);
     if (scope === undefined) return undefined;
     const { host } = asked;
@@ -104,13 +107,13 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
     return found ?? (host === '' ? undefined : among(scope.byHost.get(''), asked, path));
   }
 
-  function add(key: string, route: Route): void {
+  function add(key: string, route: IngressRoute): void {
     const { listener = INGRESSES, host } = route;
     const scope = scopes.get(listener) ?? { byHost: new Map<string, HostRoutes>(), wildcards: 0 };
     scopes.set(listener, scope);
     let those = scope.byHost.get(host);
     if (those === undefined) {
-      scope.byHost.set(host, (those = { bySegment: new Map(), others: new Ranked() }));
+      scope.byHost.set(host, (those = { bySegment: new Map(), others: new KeySortedParts() }));
       if (host.startsWith('*')) scope.wildcards += 1;
     }
     if (isGeneral(route)) {
@@ -118,12 +121,12 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
       return;
     }
     const segment = segmentOf(route.path.value);
-    const own = those.bySegment.get(segment) ?? new Ranked<Route>();
+    const own = those.bySegment.get(segment) ?? new KeySortedParts<IngressRoute>();
     those.bySegment.set(segment, own);
     own.put(key, route);
   }
 
-  function remove(key: string, route: Route): void {
+  function remove(key: string, route: IngressRoute): void {
     const { listener = INGRESSES, host } = route;
     const scope = scopes.get(listener);
     const those = scope?.byHost.get(host);
@@ -138,11 +141,11 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
     if (scope.byHost.size === 0) scopes.delete(listener);
   }
 
-  for (const [i, route] of routes.entries()) add(sorted(i), route);
+  for (const [i, route] of routes.entries()) add(zeroPaddedSortKey(i), route);
 
   return {
     find(asked, listener = INGRESSES) {
-      const readings = readPath(asked.path);
+      const readings = pathInterpretations(asked.path);
       if (readings === undefined) return { refused: 'the path can be read in several ways' };
       const route = lookUp(asked, readings[0] ?? '/', listener);
       for (let i = 1; i < readings.length; i += 1)
@@ -157,13 +160,13 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
   };
 }
 
-function valueFor(of: Condition['of'], name: string, asked: Asked): string | undefined {
+function valueFor(of: RouteMatchCondition['of'], name: string, asked: RouteMatchRequest): string | undefined {
   if (of === 'header') return asked.header(name);
   if (of === 'cookie') return asked.cookie(name);
   return of === 'query' ? asked.query?.(name) : asked.method;
 }
 
-const isGeneral = ({ path: { type, value } }: Route): boolean => type === 'regex' || value === '';
+const isGeneral = ({ path: { type, value } }: IngressRoute): boolean => type === 'regex' || value === '';
 
 /** Returns the first segment of a path: `/shop/cart` gives `shop`. */
 function segmentOf(path: string): string {
@@ -172,7 +175,7 @@ function segmentOf(path: string): string {
 }
 
 /** A client that opens a TLS connection. */
-export interface Client {
+export interface TlsClientInfo {
   /** The port of the proxy. */
   port: number;
   /** Whether the port serves Ingresses. */
@@ -185,22 +188,22 @@ export interface Client {
 
 /** The certificates of a listener, or those of all Ingresses. */
 interface Shelf<T> {
-  byName: Map<string, Ranked<T>>;
-  all: Ranked<T>;
+  byName: Map<string, KeySortedParts<T>>;
+  all: KeySortedParts<T>;
 }
 
-type Placed = Pick<Certificate, 'secret' | 'names' | 'listener'>;
+type Placed = Pick<IngressCertificate, 'secret' | 'names' | 'listener'>;
 
-export interface Shelves<T> {
+export interface CertificateIndex<T> {
   /** Returns undefined if there is no certificate for the client. */
-  choose(client: Client): T | undefined;
+  choose(client: TlsClientInfo): T | undefined;
   /**
    * Replaces `before`, the certificate that had this key, with `now`. If several certificates cover a name, the one
    * with the lowest key is presented.
    */
   put(key: string, now: T | undefined, before: T | undefined): void;
   /** Sets the current listeners. */
-  serve(listeners: readonly Listener[]): void;
+  serve(listeners: readonly RoutingListener[]): void;
 }
 
 /**
@@ -208,20 +211,22 @@ export interface Shelves<T> {
  * certificate itself, which decide among a listener's certificates. Among Ingress certificates, the hosts in `names`
  * decide, as users wrote them.
  */
-export function createShelves<T extends Placed>(heldBy: (certificate: T) => readonly string[]): Shelves<T> {
+export function createCertificateIndex<T extends Placed>(
+  heldBy: (certificate: T) => readonly string[],
+): CertificateIndex<T> {
   const shelves = new Map<string, Shelf<T>>();
-  let found = createListeners([]);
+  let found = createListenerIndex([]);
 
   const namesOf = (one: T): Set<string> =>
     new Set((one.listener === undefined ? one.names : heldBy(one)).map((name) => name.toLowerCase()));
 
   function add(key: string, one: T): void {
     const place = one.listener ?? '';
-    const shelf = shelves.get(place) ?? { byName: new Map<string, Ranked<T>>(), all: new Ranked<T>() };
+    const shelf = shelves.get(place) ?? { byName: new Map<string, KeySortedParts<T>>(), all: new KeySortedParts<T>() };
     shelves.set(place, shelf);
     shelf.all.put(key, one);
     for (const name of namesOf(one)) {
-      const named = shelf.byName.get(name) ?? new Ranked<T>();
+      const named = shelf.byName.get(name) ?? new KeySortedParts<T>();
       shelf.byName.set(name, named);
       named.put(key, one);
     }
@@ -251,7 +256,7 @@ export function createShelves<T extends Placed>(heldBy: (certificate: T) => read
         isForIngresses &&
         protocol === 'https' &&
         pattern !== undefined &&
-        exactnessOf(pattern) >= exactnessOf(listener?.host ?? '')
+        hostPatternSpecificity(pattern) >= hostPatternSpecificity(listener?.host ?? '')
       )
         return ingresses?.get(pattern)?.list[0]?.part;
       const shelf = listener && shelves.get(listener.id);
@@ -263,7 +268,7 @@ export function createShelves<T extends Placed>(heldBy: (certificate: T) => read
       if (now !== undefined) add(key, now);
     },
     serve(listeners) {
-      found = createListeners(listeners);
+      found = createListenerIndex(listeners);
     },
   };
 }
@@ -271,11 +276,12 @@ export function createShelves<T extends Placed>(heldBy: (certificate: T) => read
 /** Creates a certificate chooser for a table that does not change. */
 export function createCertificateChooser<T extends Placed>(
   certificates: readonly T[],
-  listeners: readonly Listener[] | undefined,
+  listeners: readonly RoutingListener[] | undefined,
   heldBy: (certificate: T) => readonly string[],
-): (client: Client) => T | undefined {
-  const shelves = createShelves(heldBy);
-  for (const [i, one] of certificates.entries()) if (one.secret !== '') shelves.put(sorted(i), one, undefined);
+): (client: TlsClientInfo) => T | undefined {
+  const shelves = createCertificateIndex(heldBy);
+  for (const [i, one] of certificates.entries())
+    if (one.secret !== '') shelves.put(zeroPaddedSortKey(i), one, undefined);
   shelves.serve(listeners ?? []);
   return (client) => shelves.choose(client);
 }

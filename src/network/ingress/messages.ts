@@ -1,12 +1,12 @@
 /** The messages between a node and its proxy, over the socket between them. */
-import type { Change } from './parts.ts';
-import type { Table } from './route.ts';
+import type { RoutingTableChange } from './parts.ts';
+import type { RoutingTable } from './route.ts';
 
 /**
  * The time that requests, event streams and WebSockets get to finish when the proxy shuts down, as in ingress-nginx.
  * The ports are closed immediately, so that the next proxy can accept new clients meanwhile.
  */
-export const END_MS_MAX = 240_000;
+export const PROXY_DRAIN_MS_MAX = 240_000;
 
 /** The settings of a node for its proxy. */
 export interface ProxySettings {
@@ -31,7 +31,7 @@ export interface IngressSettings extends ProxySettings {
 /** The default `Strict-Transport-Security` value, as ingress-nginx sends it. */
 export const STRICT_TRANSPORT_DEFAULT = 'max-age=31536000; includeSubDomains';
 
-export type ToProxy =
+export type MessageToProxy =
   /** Tells the proxy to listen at this address. This message comes first. */
   | ({
       type: 'listen';
@@ -52,13 +52,13 @@ export type ToProxy =
    * A change to the current table, which is empty at first. The proxy responds with `used`. Requests in flight finish
    * under the old table.
    */
-  | { type: 'change'; change: Change }
+  | { type: 'change'; change: RoutingTableChange }
   /** A complete table that replaces the current one. */
-  | { type: 'table'; table: Table }
+  | { type: 'table'; table: RoutingTable }
   /** Tells the proxy to accept no new clients and to exit when all requests have been answered. */
   | { type: 'end' };
 
-export type FromProxy =
+export type MessageFromProxy =
   /** The ports at which Ingresses are served. */
   | { type: 'listening'; http: number; https: number }
   /** All workers have applied the table that was sent last. */

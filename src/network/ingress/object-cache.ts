@@ -19,14 +19,14 @@ import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { byService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { challengeRoutes, isOrder } from './acme/orders.ts';
-import { secretsOf } from './annotations.ts';
-import { isOurs, strayMessage } from './classes.ts';
-import { certificateFrom } from './gateway/listeners.ts';
-import { createObjectReader, type Kept } from './gateway/reader.ts';
-import { sorted } from './parts.ts';
-import type { Certificate } from './route.ts';
-import { type Put, Sites, type IngressReport } from './sites.ts';
+import { acmeChallengeRoutes, isAcmeOrderSecret } from './acme/orders.ts';
+import { secretKeysOfIngress } from './annotations.ts';
+import { isOwnIngress, missingIngressClassMessage } from './classes.ts';
+import { readTlsSecretData } from './gateway/listeners.ts';
+import { createReferencedObjectReader, type RetainedObjectVersion } from './gateway/reader.ts';
+import { zeroPaddedSortKey } from './parts.ts';
+import type { IngressCertificate } from './route.ts';
+import { type PutTableEntry, IngressRouteIndex, type IngressReport } from './sites.ts';
 
 const NO_DEFAULT: ProblemKind = {
   part: 'ingress-certificates',
@@ -39,13 +39,13 @@ const NETWORKING = { group: 'networking.k8s.io', version: 'v1' };
 const SECRETS: ResourceRef = { group: '', version: 'v1', resource: 'secrets' };
 const NODES: ResourceRef = { group: '', version: 'v1', resource: 'nodes' };
 
-export interface IngressStock {
+export interface IngressObjectCache {
   readonly services: Informer<Service>;
   readonly slices: Informer<EndpointSlice>;
   readonly nodes: Informer<Node>;
   readonly secrets: Informer<MetadataOnly>;
   /** This controller's Ingresses and their translations into the table. */
-  readonly sites: Sites;
+  readonly sites: IngressRouteIndex;
   /** Starts the informers. Resolves when all objects have been listed. */
   start(): Promise<void>;
   stop(): void;
@@ -66,7 +66,7 @@ const DEFAULT_KEY = '}';
 /** The number of Ingresses that are processed before yielding to other work, which takes a few milliseconds. */
 const INGRESSES_PER_SLICE = 100;
 
-export function createIngressStock(options: {
+export function createIngressObjectCache(options: {
   cache: ServerCache;
   client: Client;
   clock: Clock;
@@ -76,8 +76,8 @@ export function createIngressStock(options: {
   defaultCertificate: string | undefined;
   strictTransport: string;
   /** Receives the parts of the table that change. */
-  put: Put;
-}): IngressStock {
+  put: PutTableEntry;
+}): IngressObjectCache {
   const { cache, client, clock, put, defaultCertificate, strictTransport } = options;
   const ingresses = cache.whole<Ingress>({ ...NETWORKING, resource: 'ingresses' });
   const classes = cache.whole<IngressClass>({ ...NETWORKING, resource: 'ingressclasses' });
@@ -89,8 +89,8 @@ export function createIngressStock(options: {
   const nodes = cache.whole<Node>(NODES);
   const secrets = cache.metadata(SECRETS);
   const all = [ingresses, classes, services, slices, nodes, secrets];
-  const readSecrets = createObjectReader<Secret>(client, SECRETS, lastGood(options.crypto));
-  const sites = new Sites(
+  const readSecrets = createReferencedObjectReader<Secret>(client, SECRETS, keepLastUsableCertificate(options.crypto));
+  const sites = new IngressRouteIndex(
     {
       service: (namespace, name) => services.get(namespace, name),
       slices: (namespace, name) => slices.byIndex('service', `${namespace}/${name}`),
@@ -123,8 +123,8 @@ export function createIngressStock(options: {
       due.ingresses.delete(key);
       const [namespace, name = ''] = key.split('/');
       const one = ingresses.get(namespace, name);
-      const found = one !== undefined && isOurs(one, known) ? one : undefined;
-      const wanted = found === undefined ? [] : secretsOf(found);
+      const found = one !== undefined && isOwnIngress(one, known) ? one : undefined;
+      const wanted = found === undefined ? [] : secretKeysOfIngress(found);
       try {
         await readSecrets.load(wanted);
       } catch (error) {
@@ -148,8 +148,8 @@ export function createIngressStock(options: {
       due.orders.delete(key);
       const [namespace = '', name = ''] = key.split('/');
       await readSecrets.load([key]);
-      const routes = challengeRoutes([readSecrets.get(namespace, name)]);
-      const keyOfRoute = (i: number): string => `0 ${key} ${sorted(i)}`;
+      const routes = acmeChallengeRoutes([readSecrets.get(namespace, name)]);
+      const keyOfRoute = (i: number): string => `0 ${key} ${zeroPaddedSortKey(i)}`;
       for (const [i, route] of routes.entries()) put('routes', keyOfRoute(i), route);
       for (let i = routes.length; i < (challenges.get(key) ?? 0); i += 1) put('routes', keyOfRoute(i), undefined);
       challenges.set(key, routes.length);
@@ -167,7 +167,7 @@ export function createIngressStock(options: {
     if (defaultCertificate === undefined || !readSecrets.isDue(defaultCertificate)) return;
     await readSecrets.load([defaultCertificate]);
     const [namespace = '', name = ''] = defaultCertificate.split('/');
-    const found = certificateFrom(readSecrets.get(namespace, name)?.data ?? {});
+    const found = readTlsSecretData(readSecrets.get(namespace, name)?.data ?? {});
     reportOrClearProblem(
       options.log.problems,
       NO_DEFAULT,
@@ -175,7 +175,7 @@ export function createIngressStock(options: {
     );
     if ('problem' in found)
       options.log.warn(`the default certificate is not shown: Secret ${defaultCertificate} ${found.problem}`);
-    const certificate: Certificate = {
+    const certificate: IngressCertificate = {
       secret: defaultCertificate,
       names: [],
       isDefault: true,
@@ -231,7 +231,7 @@ export function createIngressStock(options: {
           const key = keyOf(secret);
           readSecrets.forget(key);
           if (key === defaultCertificate) tableChanged();
-          if (isOrder(secret)) changed('orders', [key]);
+          if (isAcmeOrderSecret(secret)) changed('orders', [key]);
           changed('ingresses', sites.usersOf('secrets', key));
         }),
       ];
@@ -240,7 +240,7 @@ export function createIngressStock(options: {
 }
 
 function strayFrom(ingress: Ingress, classes: readonly IngressClass[]): IngressReport | null {
-  const message = strayMessage(ingress, classes);
+  const message = missingIngressClassMessage(ingress, classes);
   return message === undefined ? null : { ingress, problems: [{ reason: 'NoIngressClass', message }], isStray: true };
 }
 
@@ -252,28 +252,28 @@ const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.s
  * The message for a Secret whose new certificate is unusable. The previous certificate stays in use, as in
  * ingress-nginx, so that a failed renewal does not take a site down.
  */
-export const STILL = 'clients are still shown the certificate before it';
+export const PREVIOUS_CERT_IN_USE_NOTE = 'clients are still shown the certificate before it';
 const PAIR = ['tls.crt', 'tls.key'] as const;
 
 /**
  * Chooses between the current and the previous version of a Secret. Only changed certificates are checked, because
  * checking thousands is slow. Pure.
  */
-export const lastGood =
+export const keepLastUsableCertificate =
   (crypto: Pick<Crypto, 'holdsKey'>) =>
-  (now: Secret, before: Secret | undefined): Kept<Secret> => {
+  (now: Secret, before: Secret | undefined): RetainedObjectVersion<Secret> => {
     const had = PAIR.map((name) => before?.data?.[name] ?? '');
     if (had.includes('') || PAIR.every((name, i) => now.data?.[name] === had[i])) return { object: now };
     const why = problemIn(now, crypto);
     if (why === undefined || (before !== undefined && problemIn(before, crypto) !== undefined)) return { object: now };
     const kept = Object.fromEntries(PAIR.map((name, i) => [name, had[i] ?? '']));
-    return { object: { ...now, data: { ...now.data, ...kept } }, why: `${why}: ${STILL}` };
+    return { object: { ...now, data: { ...now.data, ...kept } }, why: `${why}: ${PREVIOUS_CERT_IN_USE_NOTE}` };
   };
 
 function problemIn({ data = {} }: Secret, crypto: Pick<Crypto, 'holdsKey'>): string | undefined {
   const [certificatePem = '', keyPem = ''] = PAIR.map((name) => Buffer.from(data[name] ?? '', 'base64').toString());
   if (crypto.holdsKey(certificatePem, keyPem)) return undefined;
-  const found = certificateFrom(data);
+  const found = readTlsSecretData(data);
   if ('problem' in found) return found.problem;
   return "has a certificate in 'tls.crt' that cannot be read, or is not for the key in 'tls.key'";
 }

@@ -4,26 +4,39 @@
  * wins. Pure.
  * Read next: route.ts (the parts).
  */
-import type { Certificate, ClientTrust, Listener, Pool, Route, Table } from './route.ts';
+import type {
+  BackendPool,
+  ClientTrust,
+  IngressCertificate,
+  IngressRoute,
+  RoutingListener,
+  RoutingTable,
+} from './route.ts';
 
-export interface Parts {
-  routes: Route;
-  pools: Pool;
-  certificates: Certificate;
-  listeners: Listener;
+export interface RoutingPartTypes {
+  routes: IngressRoute;
+  pools: BackendPool;
+  certificates: IngressCertificate;
+  listeners: RoutingListener;
   clientTrusts: ClientTrust;
 }
 
-export type Kind = keyof Parts;
-export const KINDS: readonly Kind[] = ['routes', 'pools', 'certificates', 'listeners', 'clientTrusts'];
+export type RoutingPartKind = keyof RoutingPartTypes;
+export const ROUTING_PART_KINDS: readonly RoutingPartKind[] = [
+  'routes',
+  'pools',
+  'certificates',
+  'listeners',
+  'clientTrusts',
+];
 
 /** The parts that differ from the previous table; null means that a part was removed. */
-export type Change = { [K in Kind]?: Record<string, Parts[K] | null> };
+export type RoutingTableChange = { [K in RoutingPartKind]?: Record<string, RoutingPartTypes[K] | null> };
 
 /** All parts of a table, by kind and key. */
-export type Held = { readonly [K in Kind]: Map<string, Parts[K]> };
+export type KeyedRoutingTable = { readonly [K in RoutingPartKind]: Map<string, RoutingPartTypes[K]> };
 
-export const nothingHeld = (): Held => ({
+export const emptyKeyedRoutingTable = (): KeyedRoutingTable => ({
   routes: new Map(),
   pools: new Map(),
   certificates: new Map(),
@@ -31,14 +44,17 @@ export const nothingHeld = (): Held => ({
   clientTrusts: new Map(),
 });
 
-export interface Exchange<T> {
+export interface ReplacedRoutingPart<T> {
   key: string;
   now: T | undefined;
   before: T | undefined;
 }
 
 /** Applies the changes of one kind of part, and returns each with its previous value. */
-export function exchange<T>(held: Map<string, T>, change: Readonly<Record<string, T | null>> = {}): Exchange<T>[] {
+export function applyPartChanges<T>(
+  held: Map<string, T>,
+  change: Readonly<Record<string, T | null>> = {},
+): ReplacedRoutingPart<T>[] {
   return Object.entries(change).map(([key, part]) => {
     const before = held.get(key);
     if (part === null) held.delete(key);
@@ -48,7 +64,7 @@ export function exchange<T>(held: Map<string, T>, change: Readonly<Record<string
 }
 
 /** Returns all parts as one change, for a proxy that has no table yet. */
-export const wholeChange = (held: Held): Change => ({
+export const fullRoutingTableChange = (held: KeyedRoutingTable): RoutingTableChange => ({
   routes: Object.fromEntries(held.routes),
   pools: Object.fromEntries(held.pools),
   certificates: Object.fromEntries(held.certificates),
@@ -57,12 +73,12 @@ export const wholeChange = (held: Held): Change => ({
 });
 
 /** Pads a number with zeros, so that the text sorts like the number. */
-export const sorted = (value: number, digits = 5): string => String(value).padStart(digits, '0');
+export const zeroPaddedSortKey = (value: number, digits = 5): string => String(value).padStart(digits, '0');
 
 /** Returns the change that replaces the current parts with a complete table. */
-export function changeTo(table: Table, held: Held): Change {
+export function changeReplacingTable(table: RoutingTable, held: KeyedRoutingTable): RoutingTableChange {
   const { routes, pools, certificates, listeners = [], clientTrusts = [] } = table;
-  const listed = <T>(parts: readonly T[]): [string, T][] => parts.map((part, i) => [sorted(i, 7), part]);
+  const listed = <T>(parts: readonly T[]): [string, T][] => parts.map((part, i) => [zeroPaddedSortKey(i, 7), part]);
   const over = <T>(parts: [string, T][], before: ReadonlyMap<string, T>): Record<string, T | null> =>
     Object.fromEntries<T | null>([...[...before.keys()].map((key) => [key, null] as const), ...parts]);
   return {
@@ -74,20 +90,26 @@ export function changeTo(table: Table, held: Held): Change {
   };
 }
 
-export const inOrder = <T>(parts: Iterable<readonly [string, T]>): T[] =>
+export const partsSortedByKey = <T>(parts: Iterable<readonly [string, T]>): T[] =>
   [...parts].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, part]) => part);
 
 /** The whole table, in the order in which routes are tried. */
-export const tableIn = ({ routes, pools, certificates, listeners, clientTrusts }: Held): Required<Table> => ({
-  routes: inOrder(routes),
+export const flattenRoutingTable = ({
+  routes,
+  pools,
+  certificates,
+  listeners,
+  clientTrusts,
+}: KeyedRoutingTable): Required<RoutingTable> => ({
+  routes: partsSortedByKey(routes),
   pools: Object.fromEntries(pools),
-  certificates: inOrder(certificates),
-  listeners: inOrder(listeners),
-  clientTrusts: inOrder(clientTrusts),
+  certificates: partsSortedByKey(certificates),
+  listeners: partsSortedByKey(listeners),
+  clientTrusts: partsSortedByKey(clientTrusts),
 });
 
 /** A list of parts, sorted by key. */
-export class Ranked<T> {
+export class KeySortedParts<T> {
   readonly list: { readonly key: string; readonly part: T }[] = [];
 
   put(key: string, part: T): void {

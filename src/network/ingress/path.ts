@@ -17,7 +17,7 @@ const PLAIN = /^(?:\/[A-Za-z0-9_~!$&'()*+,=:@-][A-Za-z0-9_~!$&'()*+,=:@.-]*)*\/?
  * Returns all interpretations of a path, or undefined if it is rejected. All interpretations must lead to the same
  * route.
  */
-export function readPath(path: string): Readings | undefined {
+export function pathInterpretations(path: string): Readings | undefined {
   // Nearly all paths are plain and have a single interpretation.
   if (PLAIN.test(path)) return [path];
   if (!path.startsWith('/')) return undefined;
@@ -41,13 +41,13 @@ export function readPath(path: string): Readings | undefined {
 const isDots = (segment: string): boolean => /^\.\.?(?:;.*)?$/.test(segment);
 
 /** The path of a rule in the form in which it is compared with the paths of requests. */
-export const pathOfRule = (path: string): string => readPath(latin1Of(path))?.[0] ?? path;
+export const normalizeRulePath = (path: string): string => pathInterpretations(latin1Of(path))?.[0] ?? path;
 
 /** Turns each UTF-8 byte into one character, which is how the proxy reads request heads. */
 const latin1Of = (text: string): string => Buffer.from(text).toString('latin1');
 
 /** Percent-encodes a decoded path for a request line, which may contain no space or line break. */
-export const encodedPath = (text: string): string =>
+export const encodeDecodedPath = (text: string): string =>
   text.replaceAll(
     /[^\w.~!$&'()*+,;=:@/-]/g,
     (letter) => `%${letter.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`,
@@ -56,18 +56,20 @@ export const encodedPath = (text: string): string =>
 /**
  * Encodes a path that an API user wrote. Its escapes are kept, and characters that are not valid in a path are encoded.
  */
-export const writtenPath = (text: string): string =>
+export const encodeUserWrittenPath = (text: string): string =>
   latin1Of(text)
     .split(/(%[0-9A-Fa-f]{2})/)
-    .map((part, i) => (i % 2 === 1 ? part : encodedPath(part)))
+    .map((part, i) => (i % 2 === 1 ? part : encodeDecodedPath(part)))
     .join('');
 
 /** Returns the path of a request after a Gateway API URLRewrite or RequestRedirect. */
-export function changedPath(path: string, change: PathChange): string {
-  const value = writtenPath(change.value);
+export function applyPathChange(path: string, change: PathChange): string {
+  const value = encodeUserWrittenPath(change.value);
   if (change.type === 'full') return value.startsWith('/') ? value : `/${value}`;
   const from = change.from.replace(/\/+$/, '');
-  const rest = restBehind(path, from) ?? restBehind(readPath(path)?.[0] ?? '', pathOfRule(from), encodedPath);
+  const rest =
+    restBehind(path, from) ??
+    restBehind(pathInterpretations(path)?.[0] ?? '', normalizeRulePath(from), encodeDecodedPath);
   // The route matched this prefix, so the path must spell it differently and cannot be split.
   if (rest === undefined) return path;
   const made = value.replace(/\/+$/, '') + rest;

@@ -3,13 +3,23 @@
  * the proxy is busy, and only the newest version of each part is sent. Ingresses and Gateways each have their own
  * layer, because both may need the same pool.
  */
-import { type Change, type Held, type Kind, KINDS, nothingHeld, type Parts } from './parts.ts';
+import {
+  emptyKeyedRoutingTable,
+  type KeyedRoutingTable,
+  ROUTING_PART_KINDS,
+  type RoutingPartKind,
+  type RoutingPartTypes,
+  type RoutingTableChange,
+} from './parts.ts';
 
-export type Layer = 'ingresses' | 'gateways';
+export type RoutingTableLayer = 'ingresses' | 'gateways';
 
-export class Ledger {
-  readonly #layers: Readonly<Record<Layer, Held>> = { ingresses: nothingHeld(), gateways: nothingHeld() };
-  readonly #news: Readonly<Record<Kind, Set<string>>> = {
+export class RoutingTableLedger {
+  readonly #layers: Readonly<Record<RoutingTableLayer, KeyedRoutingTable>> = {
+    ingresses: emptyKeyedRoutingTable(),
+    gateways: emptyKeyedRoutingTable(),
+  };
+  readonly #news: Readonly<Record<RoutingPartKind, Set<string>>> = {
     routes: new Set(),
     pools: new Set(),
     certificates: new Set(),
@@ -18,8 +28,13 @@ export class Ledger {
   };
 
   /** Sets the part with this key; undefined removes it. */
-  put<K extends Kind>(layer: Layer, kind: K, key: string, part: Parts[K] | undefined): void {
-    const parts: Map<string, Parts[K]> = this.#layers[layer][kind];
+  put<K extends RoutingPartKind>(
+    layer: RoutingTableLayer,
+    kind: K,
+    key: string,
+    part: RoutingPartTypes[K] | undefined,
+  ): void {
+    const parts: Map<string, RoutingPartTypes[K]> = this.#layers[layer][kind];
     const before = parts.get(key);
     if (before === part || (part !== undefined && JSON.stringify(before) === JSON.stringify(part))) return;
     if (part === undefined) parts.delete(key);
@@ -28,19 +43,19 @@ export class Ledger {
   }
 
   /** Replaces all parts of a layer. */
-  replace(layer: Layer, next: Held): void {
-    const replaceKind = <K extends Kind>(kind: K): void => {
-      const parts: Map<string, Parts[K]> = next[kind];
+  replace(layer: RoutingTableLayer, next: KeyedRoutingTable): void {
+    const replaceKind = <K extends RoutingPartKind>(kind: K): void => {
+      const parts: Map<string, RoutingPartTypes[K]> = next[kind];
       for (const key of this.#layers[layer][kind].keys()) if (!parts.has(key)) this.put(layer, kind, key, undefined);
       for (const [key, part] of parts) this.put(layer, kind, key, part);
     };
-    for (const kind of KINDS) replaceKind(kind);
+    for (const kind of ROUTING_PART_KINDS) replaceKind(kind);
   }
 
   /** Returns the changes since the last call, or all parts if `isWhole` is true; undefined if there are none. */
-  take(isWhole: boolean): Change | undefined {
+  take(isWhole: boolean): RoutingTableChange | undefined {
     const change: Record<string, object> = {};
-    for (const kind of KINDS) {
+    for (const kind of ROUTING_PART_KINDS) {
       const keys = isWhole ? this.#keysOf(kind) : this.#news[kind];
       if (keys.size > 0) change[kind] = Object.fromEntries([...keys].map((key) => [key, this.#partAt(kind, key)]));
       this.#news[kind].clear();
@@ -48,12 +63,12 @@ export class Ledger {
     return isWhole || Object.keys(change).length > 0 ? change : undefined;
   }
 
-  #partAt(kind: Kind, key: string): Parts[Kind] | null {
+  #partAt(kind: RoutingPartKind, key: string): RoutingPartTypes[RoutingPartKind] | null {
     const { ingresses, gateways } = this.#layers;
     return ingresses[kind].get(key) ?? gateways[kind].get(key) ?? null;
   }
 
-  #keysOf(kind: Kind): Set<string> {
+  #keysOf(kind: RoutingPartKind): Set<string> {
     return new Set([...this.#layers.ingresses[kind].keys(), ...this.#layers.gateways[kind].keys()]);
   }
 }

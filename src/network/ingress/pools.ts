@@ -2,15 +2,15 @@
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import type { IngressBackend } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
-import type { Pool } from './route.ts';
+import type { BackendPool } from './route.ts';
 
-export interface Services {
+export interface ServiceLookup {
   service: (namespace: string, name: string) => Service | undefined;
   slices: (namespace: string, name: string) => readonly EndpointSlice[];
 }
 
 /** The protocol of a port, keyed by its `appProtocol`. */
-const PROTOCOLS: Readonly<Record<string, Pool['protocol']>> = {
+const PROTOCOLS: Readonly<Record<string, BackendPool['protocol']>> = {
   https: 'https',
   'kubernetes.io/wss': 'https',
   grpc: 'h2c',
@@ -19,12 +19,12 @@ const PROTOCOLS: Readonly<Record<string, Pool['protocol']>> = {
   grpcs: 'h2',
 };
 
-export const protocolOf = ({ appProtocol = '' }: ServicePort): Pool['protocol'] =>
+export const protocolOfServicePort = ({ appProtocol = '' }: ServicePort): BackendPool['protocol'] =>
   PROTOCOLS[appProtocol.toLowerCase()] ?? 'http';
 
-export interface FoundPool {
+export interface ServicePool {
   id: string;
-  pool: Pool;
+  pool: BackendPool;
   /** The namespace of the pool's Service, which is needed to refresh the pool when its Pods change. */
   namespace: string;
   service: string;
@@ -33,16 +33,19 @@ export interface FoundPool {
 }
 
 /** Returns the same pool with the Service's current Pods. */
-export const refreshed = ({ pool, namespace, service, port }: FoundPool, { slices }: Services): Pool => ({
+export const refreshPoolEndpoints = (
+  { pool, namespace, service, port }: ServicePool,
+  { slices }: ServiceLookup,
+): BackendPool => ({
   ...pool,
-  endpoints: port === undefined ? [] : endpointsOf(slices(namespace, service), port),
+  endpoints: port === undefined ? [] : usablePoolEndpoints(slices(namespace, service), port),
 });
 
 /** Matches a Service's DNS name, such as `web.shop.svc.cluster.local`. */
 const SERVICE = /^([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.(.+?))?\.?$/;
 
 /** Returns the Service that a cluster DNS name refers to; undefined for other names. */
-export function serviceNamed(host: string): { name: string; namespace: string } | undefined {
+export function parseServiceDnsName(host: string): { name: string; namespace: string } | undefined {
   const [, name = '', namespace = '', domain = CLUSTER_DOMAIN] = SERVICE.exec(host) ?? [];
   return name === '' || domain !== CLUSTER_DOMAIN ? undefined : { name, namespace };
 }
@@ -50,7 +53,7 @@ export function serviceNamed(host: string): { name: string; namespace: string } 
 /**
  * Resolves an Ingress backend to its pool. `problem` says why the backend cannot be reached, and is shown in an Event.
  */
-export function poolOf(
+export function resolveBackendPool(
   backend: IngressBackend,
   {
     namespace,
@@ -58,11 +61,11 @@ export function poolOf(
     protocol: given,
   }: {
     namespace: string;
-    services: Services;
+    services: ServiceLookup;
     /** The protocol that the Ingress specifies; by default, the port's protocol. */
-    protocol?: Pool['protocol'] | undefined;
+    protocol?: BackendPool['protocol'] | undefined;
   },
-): FoundPool | { problem: string } {
+): ServicePool | { problem: string } {
   const { name, port: wanted } = backend.service ?? {};
   if (name === undefined)
     return { problem: `its backend is a ${backend.resource?.kind ?? 'resource'}; only Services are supported` };
@@ -75,23 +78,27 @@ export function poolOf(
   if (service.spec?.type === 'ExternalName') {
     const host = service.spec.externalName?.toLowerCase() ?? '';
     const { targetPort = port?.port ?? wanted?.number } = port ?? {};
-    return externalPool(
+    return externalNamePool(
       { namespace, name, host, port: Number(targetPort) },
       services,
-      given ?? (port && protocolOf(port)),
+      given ?? (port && protocolOfServicePort(port)),
     );
   }
   if (port === undefined) {
     const known = ports.map((one) => (one.name ? `${one.port} (${one.name})` : one.port)).join(', ') || 'none';
     return { problem: `Service ${name} has no port ${wanted?.name ?? wanted?.number ?? ''}; it has ${known}` };
   }
-  const protocol = given ?? protocolOf(port);
+  const protocol = given ?? protocolOfServicePort(port);
   return {
     namespace,
     service: name,
     port,
     id: `${namespace}/${name}:${port.port}/${protocol}`,
-    pool: { name: `${name}:${port.port}`, protocol, endpoints: endpointsOf(services.slices(namespace, name), port) },
+    pool: {
+      name: `${name}:${port.port}`,
+      protocol,
+      endpoints: usablePoolEndpoints(services.slices(namespace, name), port),
+    },
   };
 }
 
@@ -99,31 +106,34 @@ export function poolOf(
  * Returns the pool of an ExternalName Service. The name may be that of another Service, which is how users point an
  * Ingress to another namespace.
  */
-export function externalPool(
+export function externalNamePool(
   { namespace, name, host, port }: { namespace: string; name: string; host: string; port: number },
-  services: Services,
-  protocol: Pool['protocol'] = 'http',
-): FoundPool | { problem: string } {
+  services: ServiceLookup,
+  protocol: BackendPool['protocol'] = 'http',
+): ServicePool | { problem: string } {
   if (!Number.isInteger(port))
     return { problem: `Service ${name} is of type ExternalName: name the port by its number` };
-  const inside = serviceNamed(host);
+  const inside = parseServiceDnsName(host);
   if (inside !== undefined) {
     const isEndless = services.service(inside.namespace, inside.name)?.spec?.type === 'ExternalName';
     if (isEndless)
       return { problem: `Service ${name} leads to Service ${inside.name}, which is of type ExternalName, too` };
-    return poolOf(
+    return resolveBackendPool(
       { service: { name: inside.name, port: { number: port } } },
       { namespace: inside.namespace, services, protocol },
     );
   }
   if (host === '' || host === 'localhost')
     return { problem: `Service ${name} leads to '${host}', where no Service may lead` };
-  const pool: Pool = { name: `${name}:${port}`, protocol, endpoints: [], external: { host, port } };
+  const pool: BackendPool = { name: `${name}:${port}`, protocol, endpoints: [], external: { host, port } };
   return { namespace, service: name, port: undefined, id: `${namespace}/${name}:${port}/${protocol}`, pool };
 }
 
 /** Returns the endpoints that are ready; if there are none, those that are terminating but still serve. */
-export function endpointsOf(slices: readonly EndpointSlice[], { name = '' }: ServicePort): Pool['endpoints'] {
+export function usablePoolEndpoints(
+  slices: readonly EndpointSlice[],
+  { name = '' }: ServicePort,
+): BackendPool['endpoints'] {
   const found = slices.flatMap(({ endpoints, ports, addressType }) => {
     const port = ports?.find((one) => (one.name ?? '') === name)?.port;
     if (port === undefined || addressType === 'FQDN') return [];

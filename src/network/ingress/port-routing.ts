@@ -3,12 +3,18 @@
  * or both. The proxy and `kontiki net why` both use it. Pure.
  * Read next: match.ts (routes by host and path).
  */
-import { createListeners, exactnessOf } from './listeners.ts';
-import { type Asked, createMatcher, type Found, type Matcher, type Pattern } from './match.ts';
-import { CHALLENGE_PATH, type Listener, type Route, type Table } from './route.ts';
+import { createListenerIndex, hostPatternSpecificity } from './listeners.ts';
+import {
+  type CompiledRoutePattern,
+  createRouteMatcher,
+  type RouteMatcher,
+  type RouteMatchRequest,
+  type RouteMatchResult,
+} from './match.ts';
+import { ACME_CHALLENGE_PATH, type IngressRoute, type RoutingListener, type RoutingTable } from './route.ts';
 
 /** The port and TLS details with which a connection arrived. */
-export interface Entrance {
+export interface ConnectionEntrance {
   /** The port at which the proxy listens. */
   door: number;
   isSecure: boolean;
@@ -17,58 +23,63 @@ export interface Entrance {
 }
 
 /** The route of a request, or the status with which it is refused. */
-export interface Place {
-  route?: Route;
-  listener?: Listener | undefined;
+export interface PortRouteMatch {
+  route?: IngressRoute;
+  listener?: RoutingListener | undefined;
   refused?: 400 | 404 | 421;
   why?: string;
 }
 
-export interface Places {
+export interface PortRouter {
   /**
    * Finds the route for a request. `isForIngresses` is true if the port serves Ingresses, and `isHttp2` if the request
    * came over HTTP/2.
    */
-  find(asked: Asked, entrance: Entrance, isForIngresses: boolean, isHttp2?: boolean): Place;
+  find(
+    asked: RouteMatchRequest,
+    entrance: ConnectionEntrance,
+    isForIngresses: boolean,
+    isHttp2?: boolean,
+  ): PortRouteMatch;
   /**
    * Finds the route for a request whose TLS was terminated by a load balancer in front of the proxy. The Gateway's
    * HTTPS listeners are searched, because its HTTP listeners often only redirect to them.
    */
-  findBehindTls(asked: Asked, listener: Listener): Place | undefined;
+  findBehindTls(asked: RouteMatchRequest, listener: RoutingListener): PortRouteMatch | undefined;
   /**
    * Finds the listener and route for a connection that is forwarded without parsing HTTP. Returns undefined if the
    * proxy should terminate TLS and serve HTTP itself. Without a route, the connection is closed. `listener` is absent
    * if none has the name and nothing terminates TLS on this port.
    */
   findClosed(
-    entrance: Pick<Entrance, 'door' | 'serverName'>,
+    entrance: Pick<ConnectionEntrance, 'door' | 'serverName'>,
     isForIngresses: boolean,
-  ): { listener?: Listener; route?: Route } | undefined;
+  ): { listener?: RoutingListener; route?: IngressRoute } | undefined;
   /** Replaces a route, like the matcher's `put`. */
-  put: Matcher['put'];
+  put: RouteMatcher['put'];
   /** Sets the current listeners. */
-  serve(listeners: readonly Listener[]): void;
+  serve(listeners: readonly RoutingListener[]): void;
 }
 
-export function createPlaces(
-  table: Pick<Table, 'routes' | 'listeners'>,
-  compile: (pattern: string) => Pattern,
-): Places {
-  const matcher = createMatcher(table, compile);
-  let all: readonly Listener[] = table.listeners ?? [];
-  let listeners = createListeners(all);
+export function createPortRouter(
+  table: Pick<RoutingTable, 'routes' | 'listeners'>,
+  compile: (pattern: string) => CompiledRoutePattern,
+): PortRouter {
+  const matcher = createRouteMatcher(table, compile);
+  let all: readonly RoutingListener[] = table.listeners ?? [];
+  let listeners = createListenerIndex(all);
 
   /**
    * Finds the route for an ACME challenge. A certificate authority uses the address that the host name resolves to,
    * which may be a Gateway's.
    */
-  function challengeFor(asked: Asked): Found {
-    const found = asked.path.startsWith(CHALLENGE_PATH) ? matcher.find(asked) : undefined;
+  function challengeFor(asked: RouteMatchRequest): RouteMatchResult {
+    const found = asked.path.startsWith(ACME_CHALLENGE_PATH) ? matcher.find(asked) : undefined;
     return found !== undefined && 'route' in found && found.route.handling.answer !== undefined ? found : undefined;
   }
 
   /** Returns the route of a listener that forwards bytes without parsing them. */
-  function only(listener: Listener, host = ''): { listener: Listener; route?: Route } {
+  function only(listener: RoutingListener, host = ''): { listener: RoutingListener; route?: IngressRoute } {
     const found = matcher.find({ host, path: '/', header: () => undefined, cookie: () => undefined }, listener.id);
     return found !== undefined && 'route' in found ? { listener, route: found.route } : { listener };
   }
@@ -80,7 +91,11 @@ export function createPlaces(
       const found = isForIngresses ? matcher.find(asked) : challengeFor(asked);
       if (found !== undefined && 'refused' in found) return { refused: 400, why: found.refused };
       // If a port serves both an Ingress and a Gateway, the more specific host wins, and the Ingress wins a tie.
-      if (found !== undefined && exactnessOf(found.route.host) >= exactnessOf(listener?.host ?? '')) return found;
+      if (
+        found !== undefined &&
+        hostPatternSpecificity(found.route.host) >= hostPatternSpecificity(listener?.host ?? '')
+      )
+        return found;
       if (listener === undefined) return { refused: 404 };
       // HTTP/2 clients reuse one connection for all hosts in its certificate. A request for another listener's host
       // gets 421, so that the client reconnects.
@@ -107,13 +122,14 @@ export function createPlaces(
       const opening = listeners.find(door, 'https', serverName);
       const opens = isForIngresses || all.some((one) => one.port === door && one.protocol === 'https');
       if (listener === undefined && opens !== true) return {};
-      if (listener === undefined || exactnessOf(opening?.host ?? '') > exactnessOf(listener.host)) return undefined;
+      if (listener === undefined || hostPatternSpecificity(opening?.host ?? '') > hostPatternSpecificity(listener.host))
+        return undefined;
       return only(listener, serverName);
     },
     put: (key, now, before) => matcher.put(key, now, before),
     serve(next) {
       all = next;
-      listeners = createListeners(next);
+      listeners = createListenerIndex(next);
     },
   };
 }

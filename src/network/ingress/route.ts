@@ -5,22 +5,22 @@
  */
 
 /** Certificate authorities request paths below this one to check that a host name leads here (RFC 8555 §8.3). */
-export const CHALLENGE_PATH = '/.well-known/acme-challenge/';
+export const ACME_CHALLENGE_PATH = '/.well-known/acme-challenge/';
 /** The proxy answers requests for this host itself, and does not log them. */
 export const SELF_TEST_HOST = 'self-test.kontiki.invalid';
 
-export interface Table {
+export interface RoutingTable {
   /** The routes, sorted by precedence: the first route that matches handles the request. */
-  routes: Route[];
-  pools: Record<string, Pool>;
-  certificates: Certificate[];
+  routes: IngressRoute[];
+  pools: Record<string, BackendPool>;
+  certificates: IngressCertificate[];
   /** Listeners of Gateways; the ports of Ingresses are always open. */
-  listeners?: Listener[];
+  listeners?: RoutingListener[];
   clientTrusts?: ClientTrust[];
 }
 
 /** Merges the routing table of the Gateways into that of the Ingresses. */
-export const joined = (one: Table, other: Partial<Table> = {}): Table => ({
+export const mergeRoutingTables = (one: RoutingTable, other: Partial<RoutingTable> = {}): RoutingTable => ({
   routes: [...one.routes, ...(other.routes ?? [])],
   pools: { ...one.pools, ...other.pools },
   certificates: [...one.certificates, ...(other.certificates ?? [])],
@@ -29,7 +29,7 @@ export const joined = (one: Table, other: Partial<Table> = {}): Table => ({
 });
 
 /** A listener of a Gateway. Several may share a port; the one with the most specific host handles the request. */
-export interface Listener {
+export interface RoutingListener {
   /** The id `NAMESPACE/GATEWAY/LISTENER`, by which routes and certificates refer to the listener. */
   id: string;
   /** The port at which the proxy listens on its node. It may be one of the ports for Ingresses. */
@@ -47,7 +47,7 @@ export interface Listener {
   host: string;
 }
 
-export interface Route {
+export interface IngressRoute {
   /** The object that the route was made from. */
   from: { kind: string; namespace: string; name: string };
   /** The id of the Gateway listener that serves this route. Without it the route is served at the ports of Ingresses. */
@@ -59,16 +59,16 @@ export interface Route {
   host: string;
   path: PathMatch;
   /** All conditions must hold. */
-  conditions?: Condition[];
+  conditions?: RouteMatchCondition[];
   /**
    * The backends, one of which is picked at random by weight. If the list is empty, requests get 503, or 500 for a
    * Gateway route.
    */
-  backends: Backend[];
-  handling: Handling;
+  backends: RouteBackend[];
+  handling: RouteHandling;
 }
 
-export interface Backend {
+export interface RouteBackend {
   /** The key of a pool. '' marks an unresolved backend reference, whose share of the requests gets 500. */
   pool: string;
   weight: number;
@@ -92,7 +92,7 @@ export interface PathMatch {
   value: string;
 }
 
-export interface Condition {
+export interface RouteMatchCondition {
   of: 'header' | 'cookie' | 'query' | 'method';
   /** The name of the header (in lower case), cookie or query parameter. A condition on the method has no name. */
   name: string;
@@ -100,7 +100,7 @@ export interface Condition {
   value: string;
 }
 
-export interface Pool {
+export interface BackendPool {
   /** The Service and its port, for logs and metrics. */
   name: string;
   /** `h2c` is HTTP/2 without TLS, `h2` is HTTP/2 over TLS; gRPC needs one of them. */
@@ -109,10 +109,10 @@ export interface Pool {
   /** A name outside the cluster, for a Service of type ExternalName. The proxy looks up the endpoints itself. */
   external?: { host: string; port: number };
   /** How the certificates of the Pods are checked. By default they are not checked, as in ingress-nginx. */
-  trust?: Trust;
+  trust?: BackendTlsTrust;
 }
 
-export interface Trust {
+export interface BackendTlsTrust {
   /** The TLS server name sent to the Pod. The Pod's certificate must have this name unless `altNames` has an entry. */
   serverName: string;
   /** CA certificates in PEM; by default the system's trusted CAs. */
@@ -121,7 +121,7 @@ export interface Trust {
   altNames?: string[];
 }
 
-export interface Certificate {
+export interface IngressCertificate {
   /** `NAMESPACE/NAME` of the Secret; '' for the fallback certificate that the proxy presents when it has no other. */
   secret: string;
   /** Marks the default certificate, presented when no certificate matches the server name that a client requests. */
@@ -140,7 +140,7 @@ export interface ClientTrust {
   /** The id by which routes require these settings: `NAMESPACE/NAME` of the Secret, or the id of a listener. */
   id: string;
   names: string[];
-  /** The id of a Gateway listener, as for `Certificate`. */
+  /** The id of a Gateway listener, as for `IngressCertificate`. */
   listener?: string;
   authoritiesPem: string;
   /** The maximum number of intermediate certificates between the client's certificate and the CA. */
@@ -150,7 +150,7 @@ export interface ClientTrust {
 }
 
 /** What the proxy does with a request before and while it forwards it. An empty object changes nothing. */
-export interface Handling {
+export interface RouteHandling {
   /** Names an access restriction that the proxy cannot enforce. While it is set, the route rejects all requests. */
   closed?: string;
   /** Patterns of paths whose requests are rejected because their access restriction cannot be enforced. */
@@ -210,11 +210,11 @@ export interface Handling {
   /** If true, a client needs either an allowed address or a valid login, not both. */
   isAnyEnough?: boolean;
   external?: ExternalAuth;
-  cors?: Cors;
-  affinity?: Affinity;
-  limits?: Limits;
+  cors?: CorsSettings;
+  affinity?: CookieAffinity;
+  limits?: ClientRateLimits;
   /** When a request is sent to another Pod; the default is RETRY_DEFAULT. */
-  retry?: Retry;
+  retry?: RouteRetryPolicy;
   /** Custom error pages: responses with one of these statuses are replaced by responses from another Service. */
   errorPages?: ErrorPages;
   /** The host name that is sent to the Pod. */
@@ -228,7 +228,7 @@ export interface Handling {
 }
 
 /** Whether a rewrite target is an absolute URL. Such a rewrite redirects the client, as in nginx. */
-export const isWholeUrl = (target: string): boolean => /^(?:https?|\$scheme):\/\//i.test(target);
+export const isAbsoluteRewriteUrl = (target: string): boolean => /^(?:https?|\$scheme):\/\//i.test(target);
 
 /** A change of the request path. `prefix` replaces whole path elements; `from` is the prefix that the route matched. */
 export type PathChange = { type: 'full'; value: string } | { type: 'prefix'; from: string; value: string };
@@ -248,7 +248,7 @@ export interface ExternalAuth {
   responseHeaders: string[];
 }
 
-export interface Cors {
+export interface CorsSettings {
   /** `*`, or a list of origins, which may begin with `https://*.`. */
   origins: string[];
   methods: string;
@@ -258,7 +258,7 @@ export interface Cors {
   maxAgeSeconds: number;
 }
 
-export interface Affinity {
+export interface CookieAffinity {
   cookie: string;
   /**
    * The cookie's path. It defaults to the rule's path, so that Services on the same host do not overwrite each other's
@@ -278,7 +278,7 @@ export interface ErrorPages {
   fields: { name: string; value: string }[];
 }
 
-export interface Retry {
+export interface RouteRetryPolicy {
   /** The maximum number of retries after the first attempt. */
   retriesMax: number;
   /** Whether to retry when a Pod drops or refuses the connection. */
@@ -297,7 +297,7 @@ export interface Retry {
 }
 
 /** Limits for each client address; each node counts on its own. */
-export interface Limits {
+export interface ClientRateLimits {
   perSecond?: number;
   perMinute?: number;
   burstMultiplier: number;
@@ -307,14 +307,14 @@ export interface Limits {
 }
 
 /** The upper limit on retries. nginx treats 0 tries as unlimited, and stops after the last Pod. */
-export const RETRIES_MAX = 10;
+export const ROUTE_RETRIES_MAX = 10;
 
 /** Builds the retry policy of a Gateway route. `pauseMs` is the route's backoff. */
 export const routeRetry = (
   { codes = [], attempts = 1 }: { codes?: readonly number[]; attempts?: number },
   pauseMs: number,
-): Retry => ({
-  retriesMax: Math.min(attempts, RETRIES_MAX),
+): RouteRetryPolicy => ({
+  retriesMax: Math.min(attempts, ROUTE_RETRIES_MAX),
   onError: true,
   onTimeout: true,
   statuses: [...codes],

@@ -8,8 +8,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
-import type { Ledger } from './pending-changes.ts';
-import { END_MS_MAX, type FromProxy, type ProxySettings } from './messages.ts';
+import type { RoutingTableLedger } from './pending-changes.ts';
+import { type MessageFromProxy, PROXY_DRAIN_MS_MAX, type ProxySettings } from './messages.ts';
 
 const PORT_CLOSED: ProblemKind = {
   part: 'ingress-proxy',
@@ -21,7 +21,7 @@ const PORT_CLOSED: ProblemKind = {
 const COMMAND = 'ingress';
 const LOG = 'ingress-access';
 /** The time after which a proxy that hangs during shutdown is killed. Normally it exits by itself before that. */
-const KILL_MS = END_MS_MAX + 10_000;
+const KILL_MS = PROXY_DRAIN_MS_MAX + 10_000;
 const RETRY_MS = 200;
 const RETRY_MS_MAX = 30_000;
 
@@ -33,10 +33,10 @@ const CORES_PER_WORKER = 4;
 const USUAL_WORKERS_MAX = 4;
 
 /** The default number of workers, used if the settings specify none. */
-export const usualWorkers = (cores: number): number =>
+export const defaultProxyWorkerCount = (cores: number): number =>
   Math.min(Math.max(Math.floor(cores / CORES_PER_WORKER), 1), USUAL_WORKERS_MAX);
 
-export interface Runner {
+export interface ProxySupervisor {
   /**
    * Call this when the routing table in `ledger` may have changed. The proxy runs while `isNeeded` is true, and exits
    * when there is no traffic to serve.
@@ -48,8 +48,8 @@ export interface Runner {
   metricsText(): string;
 }
 
-export function createRunner(options: {
-  ledger: Ledger;
+export function createProxySupervisor(options: {
+  ledger: RoutingTableLedger;
   companions: HelperProcesses;
   clock: Clock;
   log: Log;
@@ -60,7 +60,7 @@ export function createRunner(options: {
   /** Called for the first table with listeners and at each change, with the reason for each listener port that is not open. */
   onListeners?: (problems: Readonly<Record<string, string>>) => void;
   onCertificates: (problems: Readonly<Record<string, string>>) => void;
-}): Runner {
+}): ProxySupervisor {
   const { companions, clock, log, host, settings, ledger } = options;
   /**
    * True while the proxy has not yet applied the last change. Further changes accumulate in `ledger` and are sent as
@@ -69,7 +69,7 @@ export function createRunner(options: {
   let isBusy = false;
   let metrics = '';
 
-  function take(message: FromProxy): void {
+  function take(message: MessageFromProxy): void {
     if (message.type === 'metrics') metrics = message.text;
     else if (message.type === 'used') {
       isBusy = false;
@@ -117,7 +117,7 @@ export function createRunner(options: {
       },
       ...changes(true),
     ],
-    message: (message) => take(message as FromProxy),
+    message: (message) => take(message as MessageFromProxy),
     problem: {
       part: 'ingress-proxy',
       effect: 'Ingresses and Gateways do not answer on this node.',

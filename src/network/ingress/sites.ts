@@ -5,23 +5,29 @@
  * Read next: ingress-routes.ts (what one Ingress becomes), parts.ts (the form of the result).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
-import type { Problem } from './annotations.ts';
-import { secretsOf } from './annotations.ts';
-import { divide } from './canary.ts';
-import { madeOf, type Draft, type Guard, type Made, type Referred } from './ingress-routes.ts';
-import { sorted, type Kind, type Parts } from './parts.ts';
-import { refreshed, type FoundPool } from './pools.ts';
-import { CHALLENGE_PATH, type Route } from './route.ts';
+import type { AnnotationProblem } from './annotations.ts';
+import { secretKeysOfIngress } from './annotations.ts';
+import { splitCanaryRoutes } from './canary.ts';
+import {
+  translateIngress,
+  type IngressRouteDraft,
+  type HostWideProtection,
+  type TranslatedIngress,
+  type IngressReferences,
+} from './ingress-routes.ts';
+import { zeroPaddedSortKey, type RoutingPartKind, type RoutingPartTypes } from './parts.ts';
+import { refreshPoolEndpoints, type ServicePool } from './pools.ts';
+import { ACME_CHALLENGE_PATH, type IngressRoute } from './route.ts';
 
 export interface IngressReport {
   ingress: Ingress;
-  problems: Problem[];
+  problems: AnnotationProblem[];
   /** Set if the Ingress belongs to no controller, including this one. */
   isStray?: true;
 }
 
 /** An Ingress together with the routes, pools and certificates derived from it. */
-interface Entry extends Made {
+interface Entry extends TranslatedIngress {
   key: string;
   ingress: Ingress;
   /**
@@ -34,9 +40,9 @@ interface Entry extends Made {
 }
 
 /** The Ingress rules that compete for one host and path. */
-interface Place {
+interface HostPathClaims {
   /** The rules that claim this host and path, oldest Ingress first. */
-  claims: { entry: Entry; draft: Draft }[];
+  claims: { entry: Entry; draft: IngressRouteDraft }[];
   /** The routing table keys of the routes for this host and path. */
   keys: string[];
   /** Messages for the Ingresses that lose a conflict, keyed by Ingress. */
@@ -44,28 +50,32 @@ interface Place {
 }
 
 /** Receives each changed entry of the routing table; undefined means that the entry was removed. */
-export type Put = <K extends Kind>(kind: K, key: string, part: Parts[K] | undefined) => void;
+export type PutTableEntry = <K extends RoutingPartKind>(
+  kind: K,
+  key: string,
+  part: RoutingPartTypes[K] | undefined,
+) => void;
 
-export const keyOf = ({ metadata }: Ingress): string => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
+export const ingressKeyOf = ({ metadata }: Ingress): string => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
 
-export class Sites {
-  readonly #referred: Referred;
-  readonly #put: Put;
+export class IngressRouteIndex {
+  readonly #referred: IngressReferences;
+  readonly #put: PutTableEntry;
   readonly #entries = new Map<string, Entry>();
-  readonly #places = new Map<string, Place>();
+  readonly #places = new Map<string, HostPathClaims>();
   /** The number of rules for each host, not counting fallback rules that apply only if the host has no other rule. */
   readonly #rules = new Map<string, number>();
-  readonly #pools = new Map<string, { found: FoundPool; users: Set<string> }>();
+  readonly #pools = new Map<string, { found: ServicePool; users: Set<string> }>();
   readonly #poolsOf = new Index();
   readonly #placesOf = new Index();
   /** The host-wide access restrictions, keyed by namespace and host, then by Ingress. */
-  readonly #guards = new Map<string, Map<string, Guard>>();
+  readonly #guards = new Map<string, Map<string, HostWideProtection>>();
   readonly #usersOf = { services: new Index(), secrets: new Index() };
   readonly #touched = new Set<string>();
   /** The Ingresses whose Events may have changed. */
   readonly #news = new Set<string>();
 
-  constructor(referred: Referred, put: Put) {
+  constructor(referred: IngressReferences, put: PutTableEntry) {
     this.#referred = referred;
     this.#put = put;
   }
@@ -96,9 +106,9 @@ export class Sites {
 
   /** Adds or updates an Ingress. */
   put(ingress: Ingress): void {
-    const key = keyOf(ingress);
+    const key = ingressKeyOf(ingress);
     const services = new Set<string>();
-    const made = madeOf(ingress, {
+    const made = translateIngress(ingress, {
       ...this.#referred,
       service: (namespace, name) => {
         services.add(`${namespace}/${name}`);
@@ -106,7 +116,7 @@ export class Sites {
       },
     });
     const age = `${ingress.metadata.creationTimestamp ?? ''} ${key}`;
-    const entry: Entry = { ...made, key, ingress, age, services, secrets: secretsOf(ingress) };
+    const entry: Entry = { ...made, key, ingress, age, services, secrets: secretKeysOfIngress(ingress) };
     const before = this.#entries.get(key);
     // The new entry is added before the old one is removed, so that unchanged parts are not removed and added again.
     this.#entries.set(key, entry);
@@ -128,7 +138,7 @@ export class Sites {
   refresh(service: string): void {
     for (const id of this.#poolsOf.get(service)) {
       const known = this.#pools.get(id);
-      if (known !== undefined) this.#put('pools', id, refreshed(known.found, this.#referred));
+      if (known !== undefined) this.#put('pools', id, refreshPoolEndpoints(known.found, this.#referred));
     }
     for (const key of this.#usersOf.services.get(service)) {
       const entry = this.#entries.get(key);
@@ -149,7 +159,7 @@ export class Sites {
     return reports;
   }
 
-  #problemsOf(entry: Entry): Problem[] {
+  #problemsOf(entry: Entry): AnnotationProblem[] {
     const overlaps = new Set(entry.drafts.map((draft) => this.#places.get(placeOf(draft))?.overlaps.get(entry.key)));
     const guarded = entry.drafts.flatMap(({ route }) =>
       this.#guardsOf(route, entry.key).flatMap(({ message }) =>
@@ -158,8 +168,10 @@ export class Sites {
     );
     return [
       ...entry.problems,
-      ...[...new Set(guarded)].map((message): Problem => ({ reason: 'NoProtection', message })),
-      ...[...overlaps].flatMap((message): Problem[] => (message === undefined ? [] : [{ reason: 'Overlap', message }])),
+      ...[...new Set(guarded)].map((message): AnnotationProblem => ({ reason: 'NoProtection', message })),
+      ...[...overlaps].flatMap((message): AnnotationProblem[] =>
+        message === undefined ? [] : [{ reason: 'Overlap', message }],
+      ),
     ];
   }
 
@@ -221,9 +233,9 @@ export class Sites {
   }
 
   /** Records the access restriction that an Ingress sets for its whole host; undefined removes it. */
-  #protect({ from, host }: Route, key: string, guard: Guard | undefined): void {
+  #protect({ from, host }: IngressRoute, key: string, guard: HostWideProtection | undefined): void {
     const place = `${from.namespace} ${host}`;
-    const guards = this.#guards.get(place) ?? new Map<string, Guard>();
+    const guards = this.#guards.get(place) ?? new Map<string, HostWideProtection>();
     if (guard === undefined) guards.delete(key);
     else guards.set(key, guard);
     if (guards.size === 0) this.#guards.delete(place);
@@ -235,7 +247,7 @@ export class Sites {
   }
 
   /** The access restrictions that other Ingresses in the namespace set for the route's host. */
-  #guardsOf({ from, host }: Route, key: string): Guard[] {
+  #guardsOf({ from, host }: IngressRoute, key: string): HostWideProtection[] {
     const guards = this.#guards.get(`${from.namespace} ${host}`);
     if (guards === undefined) return [];
     const others = [...guards].filter(([owner]) => owner !== key);
@@ -243,7 +255,7 @@ export class Sites {
   }
 
   /** Returns the route with the access restrictions that other Ingresses in the namespace set for its host. */
-  #protected(route: Route, key: string): Route {
+  #protected(route: IngressRoute, key: string): IngressRoute {
     // ACME challenge routes are exempt, so that certificates can still be renewed.
     if (this.#guards.size === 0 || isChallenge(route)) return route;
     return this.#guardsOf(route, key).reduce((one, { handling }) => {
@@ -270,13 +282,13 @@ export class Sites {
     overlaps.clear();
     const usable = claims.filter(({ draft }) => draft.isSpare !== true || !this.#rules.has(draft.route.host));
     const main = usable.find(({ draft }) => draft.canary === undefined);
-    let routes: Route[] = main === undefined ? [] : [main.draft.route];
+    let routes: IngressRoute[] = main === undefined ? [] : [main.draft.route];
     for (const { entry, draft } of usable) {
       const { path, host } = draft.route;
       if (draft.canary !== undefined) {
         const isMine = main?.draft.route.from.namespace === draft.route.from.namespace;
         if (main !== undefined && isMine && routes.length === 1)
-          routes = divide(main.draft.route, draft.route, draft.canary);
+          routes = splitCanaryRoutes(main.draft.route, draft.route, draft.canary);
         else {
           const why = main === undefined ? 'no other Ingress has its host and path' : TAKEN;
           overlaps.set(entry.key, `this canary does nothing: ${why}`);
@@ -287,7 +299,7 @@ export class Sites {
       }
     }
     const rank = main === undefined ? '' : `${rankOf(main.draft)} ${main.entry.age} ${id}`;
-    const keys = routes.map((_, i) => `${rank} ${sorted(i, 1)}`);
+    const keys = routes.map((_, i) => `${rank} ${zeroPaddedSortKey(i, 1)}`);
     for (const key of place.keys) if (!keys.includes(key)) this.#put('routes', key, undefined);
     for (const [i, key] of keys.entries()) {
       const route = routes[i];
@@ -304,18 +316,19 @@ export class Sites {
 
 const TAKEN = 'the path has a canary, or an owner elsewhere';
 
-const keyAt = ({ age }: Entry, i: number): string => `${age} ${sorted(i)}`;
+const keyAt = ({ age }: Entry, i: number): string => `${age} ${zeroPaddedSortKey(i)}`;
 
 const placeAt = (host: string, path: string, type: string, isDefault: boolean): string =>
   `${host} ${type}${isDefault ? ' default' : ''} ${path}`;
-const placeOf = ({ route: { host, path }, isDefault }: Draft): string =>
+const placeOf = ({ route: { host, path }, isDefault }: IngressRouteDraft): string =>
   placeAt(host, path.value, path.type, isDefault);
 
 /**
  * Whether a route serves an ACME challenge. cert-manager creates an Ingress for each challenge, and a long regular
  * expression in the user's Ingress must not capture its requests.
  */
-const isChallenge = ({ path: { type, value } }: Route): boolean => type !== 'regex' && value.startsWith(CHALLENGE_PATH);
+const isChallenge = ({ path: { type, value } }: IngressRoute): boolean =>
+  type !== 'regex' && value.startsWith(ACME_CHALLENGE_PATH);
 
 const LENGTH_MAX = 99_999;
 
@@ -323,9 +336,9 @@ const LENGTH_MAX = 99_999;
  * Returns a route's sort key: the longest path first, then exact before prefix, as the Ingress API requires. Hosts are
  * distinguished by the matcher.
  */
-function rankOf({ route, isDefault }: Draft): string {
+function rankOf({ route, isDefault }: IngressRouteDraft): string {
   const { path } = route;
-  const shortness = sorted(LENGTH_MAX - Math.min(path.value.length, LENGTH_MAX));
+  const shortness = zeroPaddedSortKey(LENGTH_MAX - Math.min(path.value.length, LENGTH_MAX));
   return `${isDefault ? 3 : isChallenge(route) ? 1 : 2} ${shortness} ${path.type === 'exact' ? 0 : 1}`;
 }
 

@@ -3,7 +3,7 @@
  * paths, though, so the proxy blocks those paths. Pure.
  */
 import { tryCompileRegexp } from '#src/base/re2.ts';
-import type { Handling } from './route.ts';
+import type { RouteHandling } from './route.ts';
 
 /**
  * Matches directives that reject requests or require a login. `allow` alone rejects nobody, and `auth_request_set` only
@@ -14,13 +14,17 @@ const REFUSING =
 /** Matches a `location` block without nested blocks. */
 const LOCATION = /(?<![^\s;{}])location\s+(?:(=|~\*|~|\^~)\s*)?("[^"]*"|'[^']*'|[^\s{}]+)\s*\{([^{}]*)\}/g;
 
-export const isSnippet = (annotation: string): boolean => /^(?:configuration|server)-snippet$/.test(annotation);
+export const isSnippetAnnotation = (annotation: string): boolean =>
+  /^(?:configuration|server)-snippet$/.test(annotation);
 
 /**
  * Returns what a snippet blocks: the annotation's name as `closed` if it protects more than individual locations,
  * otherwise patterns of the paths that it protects.
  */
-export function closedBy(annotation: string, snippet: string): Pick<Handling, 'closed' | 'closedPaths'> {
+export function pathsBlockedBySnippet(
+  annotation: string,
+  snippet: string,
+): Pick<RouteHandling, 'closed' | 'closedPaths'> {
   const code = snippet.replaceAll(/(?<!\S)#.*$/gm, '');
   const closedPaths: string[] = [];
   const rest = code.replaceAll(LOCATION, (whole, sign: string | undefined, place: string, body: string) => {

@@ -5,35 +5,35 @@
  */
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import { isOurs } from './classes.ts';
-import { STILL } from './object-cache.ts';
-import type { Referred } from './ingress-routes.ts';
-import { certificateFrom } from './gateway/listeners.ts';
-import { nothingHeld, tableIn } from './parts.ts';
-import type { Table } from './route.ts';
-import { Sites, type IngressReport } from './sites.ts';
+import { isOwnIngress } from './classes.ts';
+import { PREVIOUS_CERT_IN_USE_NOTE } from './object-cache.ts';
+import type { IngressReferences } from './ingress-routes.ts';
+import { readTlsSecretData } from './gateway/listeners.ts';
+import { emptyKeyedRoutingTable, flattenRoutingTable } from './parts.ts';
+import type { RoutingTable } from './route.ts';
+import { IngressRouteIndex, type IngressReport } from './sites.ts';
 
-export interface Facts extends Referred {
+export interface RoutingTableInputs extends IngressReferences {
   ingresses: readonly Ingress[];
   classes: readonly IngressClass[];
 }
 
-export interface Tabled {
-  table: Table;
+export interface RoutingTableResult {
+  table: RoutingTable;
   /** One entry for each Ingress of this controller, the oldest first. */
   reports: IngressReport[];
 }
 
-export function tableOf({ ingresses, classes, ...referred }: Facts): Tabled {
-  const held = nothingHeld();
-  const sites = new Sites(referred, (kind, key, part) => {
+export function buildRoutingTable({ ingresses, classes, ...referred }: RoutingTableInputs): RoutingTableResult {
+  const held = emptyKeyedRoutingTable();
+  const sites = new IngressRouteIndex(referred, (kind, key, part) => {
     const parts: Map<string, typeof part> = held[kind];
     if (part === undefined) parts.delete(key);
     else parts.set(key, part);
   });
-  for (const one of ingresses) if (isOurs(one, classes)) sites.put(one);
+  for (const one of ingresses) if (isOwnIngress(one, classes)) sites.put(one);
   const reports = [...sites.settle().values()].filter((one) => one !== null);
-  const { listeners: _none, ...table } = tableIn(held);
+  const { listeners: _none, ...table } = flattenRoutingTable(held);
   return { table, reports: reports.toSorted(byAge) };
 }
 
@@ -41,9 +41,9 @@ export function tableOf({ ingresses, classes, ...referred }: Facts): Tabled {
  * Returns why the certificate in a stored Secret is unusable, if it is. This function cannot tell whether the proxies
  * still hold an earlier certificate.
  */
-export function spoiledIn(secret: Secret | undefined): string | undefined {
-  const found = certificateFrom(secret?.data ?? {});
-  return 'problem' in found ? `${found.problem}; ${STILL}, if there was one` : undefined;
+export function certificateProblemIn(secret: Secret | undefined): string | undefined {
+  const found = readTlsSecretData(secret?.data ?? {});
+  return 'problem' in found ? `${found.problem}; ${PREVIOUS_CERT_IN_USE_NOTE}, if there was one` : undefined;
 }
 
 function byAge({ ingress: a }: IngressReport, { ingress: b }: IngressReport): number {

@@ -9,8 +9,8 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { LastingListener, LastingRelay } from '#src/base/ports/relay.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
-import { addressOf } from '#src/network/node-facts.ts';
+import { INGRESS_PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
+import { nodeInternalIpOf } from '#src/network/node-facts.ts';
 
 /** The HTTP and HTTPS ports, in the order in which the annotation lists them. */
 const PORTS = [80, 443] as const;
@@ -29,10 +29,10 @@ export interface IngressDoor {
 /** Returns HOST:PORT of the ingress proxies on other nodes. `which` is the index of the port in the annotation. */
 export function proxiesIn(nodes: readonly Node[], own: string, which: number): string[] {
   return nodes.flatMap((node) => {
-    const port = (node.metadata.annotations?.[PORTS_ANNOTATION] ?? '').split(',')[which];
+    const port = (node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION] ?? '').split(',')[which];
     const isServer = node.metadata.labels?.['node-role.kubernetes.io/control-plane'] !== undefined;
     const isReady = isConditionTrue(node.status?.conditions, 'Ready') && node.metadata.name !== own;
-    return port && isServer && isReady ? [`${addressOf(node) ?? ''}:${port}`] : [];
+    return port && isServer && isReady ? [`${nodeInternalIpOf(node) ?? ''}:${port}`] : [];
   });
 }
 
@@ -69,6 +69,6 @@ export function createIngressDoor(options: {
       listener = undefined;
       nodes.stop();
     },
-    annotations: () => ({ [PORTS_ANNOTATION]: listener === undefined ? '' : PORTS.join() }),
+    annotations: () => ({ [INGRESS_PORTS_ANNOTATION]: listener === undefined ? '' : PORTS.join() }),
   };
 }

@@ -17,16 +17,16 @@ import type {
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { answersSelfTest, isAnswering, machineOf } from '#src/network/node-facts.ts';
+import { answersSelfTest, isNodeReadyAndReachable, machineAddressOf } from '#src/network/node-facts.ts';
 import {
-  judgePath,
-  machinesIn,
+  evaluatePathTest,
+  formatTruncatedNames,
+  machinesInAnnotation,
   type PathHistory,
   type PathVerdict,
-  someNames,
-  TUNNEL_TO,
-  UNREACHED,
-  WHY_TUNNELLED,
+  TUNNEL_REASON_MESSAGE,
+  TUNNEL_TO_ANNOTATION,
+  UNREACHED_ANNOTATION,
 } from '#src/network/pod-paths.ts';
 import { podRoutes } from '#src/network/routes.ts';
 import { type Probe, type ResultOf, unlessPassed } from './self-tests.ts';
@@ -65,13 +65,13 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
   async function test(resultOf: ResultOf): Promise<NetworkCheckResult | undefined> {
     const own = nodes.get(undefined, nodeName);
     if (!nodes.isSynced() || own === undefined) return NOT_LISTED;
-    const others = nodes.list().filter((node) => ![undefined, machineOf(own)].includes(machineOf(node)));
+    const others = nodes.list().filter((node) => ![undefined, machineAddressOf(own)].includes(machineAddressOf(node)));
     const known = dataplane.cross === undefined ? NOT_ROUTED : unlessPassed(BEFORE, resultOf);
     const paths = others.length === 0 || known !== undefined ? [] : await crossTo(others.filter(takesPart));
     await publish(own, { others, paths });
     if (others.length === 0) return undefined;
     const tested = new Set(paths.map(({ route }) => route.via));
-    return known ?? summaryOf(paths, { untested: others.filter((node) => !tested.has(machineOf(node) ?? '')) });
+    return known ?? summaryOf(paths, { untested: others.filter((node) => !tested.has(machineAddressOf(node) ?? '')) });
   }
 
   async function crossTo(peers: readonly Node[]): Promise<PathResult[]> {
@@ -85,15 +85,17 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
       // The nodes of one machine share their routes, so the best result shows what those routes can carry.
       const best = ofMachine.toSorted((a, b) => rankOf(a.crossing) - rankOf(b.crossing))[0]!;
       const round = { way: best.route, crossing: best.crossing, nowMs: clock.monotonicMs() };
-      const { history, verdict } = judgePath(before.get(machine), round);
+      const { history, verdict } = evaluatePathTest(before.get(machine), round);
       histories.set(machine, history);
       return { ...best, verdict };
     });
   }
 
   async function publish(own: Node, { others, paths }: { others: Node[]; paths: PathResult[] }): Promise<void> {
-    const machines = new Set(others.map(machineOf));
-    const tunnelled = new Set(machinesIn(own, TUNNEL_TO).filter((machine) => machines.has(machine)));
+    const machines = new Set(others.map(machineAddressOf));
+    const tunnelled = new Set(
+      machinesInAnnotation(own, TUNNEL_TO_ANNOTATION).filter((machine) => machines.has(machine)),
+    );
     // A tunnel that only the other side lists can only be removed by the other side.
     const changes = paths.filter(
       ({ route, verdict }) => verdict === 'change' && (!route.isTunnelled || tunnelled.has(route.via)),
@@ -105,8 +107,11 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
     const unreached = paths.flatMap((path) =>
       path.verdict === 'passed' || changes.includes(path) ? [] : path.route.via,
     );
-    const wanted = { [UNREACHED]: unreached.toSorted().join(), [TUNNEL_TO]: [...tunnelled].toSorted().join() };
-    const differing = Object.entries(wanted).filter(([key, value]) => machinesIn(own, key).join() !== value);
+    const wanted = {
+      [UNREACHED_ANNOTATION]: unreached.toSorted().join(),
+      [TUNNEL_TO_ANNOTATION]: [...tunnelled].toSorted().join(),
+    };
+    const differing = Object.entries(wanted).filter(([key, value]) => machinesInAnnotation(own, key).join() !== value);
     if (differing.length === 0) return;
     const annotations = Object.fromEntries(differing.map(([key, value]) => [key, value === '' ? null : value]));
     try {
@@ -118,7 +123,7 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
     }
     for (const { name, route } of changes)
       if (route.isTunnelled) log.info('changing to the direct route: the tunnel carries no packets', { node: name });
-      else log.info(`changing to the tunnel: ${WHY_TUNNELLED}`, { node: name });
+      else log.info(`changing to the tunnel: ${TUNNEL_REASON_MESSAGE}`, { node: name });
   }
 
   /**
@@ -126,10 +131,12 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
    * them.
    */
   function factsOf(node: Node): string {
-    const own = machineOf(nodes.get(undefined, nodeName)) ?? '';
-    if (machineOf(node) === own) return own;
-    const lists = [UNREACHED, TUNNEL_TO].map((annotation) => machinesIn(node, annotation).includes(own));
-    return String([machineOf(node), node.spec?.podCIDR, takesPart(node), lists]);
+    const own = machineAddressOf(nodes.get(undefined, nodeName)) ?? '';
+    if (machineAddressOf(node) === own) return own;
+    const lists = [UNREACHED_ANNOTATION, TUNNEL_TO_ANNOTATION].map((annotation) =>
+      machinesInAnnotation(node, annotation).includes(own),
+    );
+    return String([machineAddressOf(node), node.spec?.podCIDR, takesPart(node), lists]);
   }
 
   return {
@@ -155,12 +162,12 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
   };
 }
 
-const takesPart = (node: Node): boolean => answersSelfTest(node) && isAnswering(node);
+const takesPart = (node: Node): boolean => answersSelfTest(node) && isNodeReadyAndReachable(node);
 
 const rankOf = ({ echo, otherWay = 'none' }: RouteTestResult): number =>
   ECHOES.indexOf(echo) * ECHOES.length + ECHOES.indexOf(otherWay);
 
-const namesOf = (paths: readonly PathResult[]): string => someNames(paths.map(({ name }) => name));
+const namesOf = (paths: readonly PathResult[]): string => formatTruncatedNames(paths.map(({ name }) => name));
 
 const bytesOf = (paths: readonly PathResult[]): number => Math.min(...paths.map(({ crossing }) => crossing.bytes));
 
@@ -177,13 +184,16 @@ function summaryOf(paths: readonly PathResult[], { untested }: { untested: reado
   const open = [...pending, ...change];
   if (open.length > 0) return { result: 'pending', detail: `no answer from the Pod network of ${namesOf(open)} yet` };
   const sentences = (all: [names: string[], text: string][]): string[] =>
-    all.flatMap(([names, text]) => (names.length === 0 ? [] : `${someNames(names)}: ${text}`));
+    all.flatMap(([names, text]) => (names.length === 0 ? [] : `${formatTruncatedNames(names)}: ${text}`));
   const nodeNames = (isWanted: (node: Node) => boolean): string[] =>
     untested.filter(isWanted).map(({ metadata }) => metadata.name ?? '');
   const missing = sentences([
     [unconfirmed.map(({ name }) => name), 'no answer, and no sign that the test runs there'],
-    [nodeNames((node) => !isAnswering(node)), 'not ready'],
-    [nodeNames(isAnswering), 'an earlier release, or a node without routes, which does not answer this test'],
+    [nodeNames((node) => !isNodeReadyAndReachable(node)), 'not ready'],
+    [
+      nodeNames(isNodeReadyAndReachable),
+      'an earlier release, or a node without routes, which does not answer this test',
+    ],
   ]);
   const detail = [...missing, ...(passed.length === 0 ? [] : [successOf(passed)])].join('; ');
   return { result: missing.length === 0 ? 'passed' : 'not measured', detail };
@@ -192,7 +202,7 @@ function summaryOf(paths: readonly PathResult[], { untested }: { untested: reado
 function successOf(paths: readonly PathResult[]): string {
   const tunnelled = paths.filter(({ route }) => route.isTunnelled);
   const which = tunnelled.length === paths.length ? '' : ` to ${namesOf(tunnelled)}`;
-  const how = tunnelled.length === 0 ? '' : `, through the tunnel${which}, since ${WHY_TUNNELLED}`;
+  const how = tunnelled.length === 0 ? '' : `, through the tunnel${which}, since ${TUNNEL_REASON_MESSAGE}`;
   return `packets of ${bytesOf(paths)} bytes reach the Pod network of ${namesOf(paths)} and come back${how}`;
 }
 

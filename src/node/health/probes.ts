@@ -7,9 +7,9 @@ import type { Dataplane, NetworkCheckResult, NetworkTestResults } from '#src/bas
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { NodeCache } from '#src/client/cache.ts';
-import type { Dns } from '#src/network/dns/dns.ts';
-import type { Ingress } from '#src/network/ingress/ingress.ts';
-import type { Proxy } from '#src/network/proxy.ts';
+import type { ClusterDns } from '#src/network/dns/dns.ts';
+import type { IngressController } from '#src/network/ingress/ingress.ts';
+import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Probe } from './self-tests.ts';
 
@@ -31,8 +31,8 @@ export function networkProbe(parts: {
   clock: Clock;
   dataplane: Dataplane;
   cache: NodeCache;
-  proxy: Proxy;
-  dns: Dns;
+  proxy: ServiceProxy;
+  dns: ClusterDns;
   podNetwork: RuntimeInfo['network'];
 }): Probe<'services' | 'dns'> {
   const { clock, dataplane, proxy, dns } = parts;
@@ -88,7 +88,7 @@ export function onPathOfPods(
   return hasResolver ? found : { ...found, dns: unproven(found.dns, HOST_RESOLVERS) };
 }
 
-export function ingressProbe(ingress: Ingress, prober: Prober): Probe<'ingress'> {
+export function ingressProbe(ingress: IngressController, prober: Prober): Probe<'ingress'> {
   return {
     tests: {
       ingress: { part: 'ingress-proxy', effect: 'Ingresses and Gateways do not answer on this node.', remedy: RESTART },

@@ -8,7 +8,7 @@ import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/servi
 import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { answerReach, parseAskedPort, type AskedPort } from '#src/node/federation-reach.ts';
-import type { FlowFacts, Verdict } from '#src/network/explain-flow.ts';
+import type { FlowInputs, FlowVerdict } from '#src/network/explain-flow.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 
@@ -37,7 +37,7 @@ const pod = (name: string, podIP: string, on: string) => ({
 });
 
 /** The client's cluster. `web` is reached through its relays, and `db` is headless. */
-const here: FlowFacts = {
+const here: FlowInputs = {
   pods: [pod('client', '10.64.0.2', 'a1')],
   nodes: [node('a1', '192.0.2.1')],
   services: [
@@ -65,7 +65,7 @@ const here: FlowFacts = {
 };
 
 /** The remote cluster, which uses the same address ranges. */
-const there: FlowFacts = {
+const there: FlowInputs = {
   pods: [pod('web', '10.64.0.2', 'b1')],
   nodes: [node('b1', '198.51.100.1')],
   services: [service('web', { clusterIP: '10.65.0.3', ports: [{ port: 80, protocol: 'TCP' }] })],
@@ -82,7 +82,7 @@ const there: FlowFacts = {
 };
 
 interface World {
-  facts?: FlowFacts;
+  facts?: FlowInputs;
   exported?: RelayTable['exported'];
   relays?: string[];
 }
@@ -117,7 +117,7 @@ function reachOf({
   return async (path) => await reach(parseAskedPort(Object.fromEntries(new URL(path, 'http://x').searchParams)));
 }
 
-const ask = async (to: string, world: World = {}, facts = here): Promise<Verdict> =>
+const ask = async (to: string, world: World = {}, facts = here): Promise<FlowVerdict> =>
   await explainClusterset(reachOf(world), facts, { from: { namespace, name: 'client' }, to });
 
 const NAME = 'web.shop.svc.clusterset.local';
@@ -138,7 +138,7 @@ test('`kontiki net why` names what blocks a cross-cluster connection, and in whi
     ...there,
     nodes: [...there.nodes, node('b2', '198.51.100.2')].toReversed(),
     policies: closed,
-  } as FlowFacts;
+  } as FlowInputs;
   t.like(await ask(NAME, { facts }), {
     passes: false,
     decides: 'cluster berlin: NetworkPolicy shop/closed has no rule for it (ingress of web)',
@@ -150,7 +150,7 @@ test('`kontiki net why` names what blocks a cross-cluster connection, and in whi
   t.regex((await ask(NAME, { relays: [] })).decides, /no node of cluster berlin accepts connections/);
   const egress = [{ metadata: { name: 'e', namespace }, spec: { podSelector: {}, policyTypes: ['Egress'] } }];
   t.regex(
-    (await ask(NAME, {}, { ...here, policies: egress } as FlowFacts)).decides,
+    (await ask(NAME, {}, { ...here, policies: egress } as FlowInputs)).decides,
     /shop\/e has no rule for it .egress of client/,
   );
   t.regex((await ask('other.shop.svc.clusterset.local')).decides, /no cluster exports a Service shop\/other/);

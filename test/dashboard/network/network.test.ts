@@ -10,7 +10,7 @@ import { summarizeAllowedTraffic } from '#src/dashboard/network/policy-summaries
 import { listExternalRoutes } from '#src/dashboard/network/external-routes.ts';
 import type { OverviewSource } from '#src/dashboard/overview.ts';
 import { createWorkloadFinder } from '#src/dashboard/workloads.ts';
-import type { AnyRoute, Gateway } from '#src/network/ingress/gateway/objects.ts';
+import type { AnyGatewayRoute, Gateway } from '#src/network/ingress/gateway/objects.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 const namespace = 'shop';
@@ -127,7 +127,7 @@ test("the Network page shows a route's URL through its Gateway, or the reason wh
   };
   const parent = { name: 'door', namespace: 'edge' };
   const condition = { type: 'Accepted', status: 'False' as const, reason: 'NotAllowed', message: 'not from here' };
-  const route: AnyRoute = {
+  const route: AnyGatewayRoute = {
     kind: 'HTTPRoute',
     metadata: { name: 'cart', namespace },
     spec: {
@@ -142,7 +142,8 @@ test("the Network page shows a route's URL through its Gateway, or the reason wh
   t.deepEqual(way?.services, [{ namespace, name: 'web', port: '80' }]);
   const accepted = { ...condition, status: 'True' as const };
   const status = { parents: [{ parentRef: parent, controllerName: 'kontiki/gateway', conditions: [accepted] }] };
-  const troubleOf = (one: AnyRoute) => listExternalRoutes({ ingresses: [], gateways: [], routes: [one] })[0]?.trouble;
+  const troubleOf = (one: AnyGatewayRoute) =>
+    listExternalRoutes({ ingresses: [], gateways: [], routes: [one] })[0]?.trouble;
   t.is(troubleOf({ ...route, status }), undefined, 'to those who may not see the Gateway, too');
   t.is(troubleOf({ ...route, status: { parents: [] } }), 'There is no Gateway door that you may see.');
 });

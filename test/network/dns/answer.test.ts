@@ -3,7 +3,7 @@ import type { Answer, RecordType } from 'dns-packet';
 import test from 'ava';
 
 import { SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
-import { answer } from '#src/network/dns/answer.ts';
+import { resolveClusterName } from '#src/network/dns/answer.ts';
 import type { Endpoint, EndpointSlice } from '#src/api/objects/service.ts';
 import { pod, service, slice, viewFrom } from './objects.ts';
 
@@ -60,7 +60,7 @@ const told = (record: Answer): string => {
 };
 
 function asked(name: string, type: string): string {
-  const reply = answer({ name, type: type as RecordType }, view);
+  const reply = resolveClusterName({ name, type: type as RecordType }, view);
   if (reply === undefined) return 'not ours';
   const next = reply.next ? [`ask ${reply.next.name}`] : [];
   const answers = [...reply.answers.map(told), ...next];
@@ -150,6 +150,6 @@ test('a DNS answer for names that refer to each other in a cycle is finite', (t)
 });
 
 test('an SRV answer includes the addresses of its targets as additional records', (t) => {
-  const reply = answer({ name: `_db._tcp.db.${END}`, type: 'SRV' }, view);
+  const reply = resolveClusterName({ name: `_db._tcp.db.${END}`, type: 'SRV' }, view);
   t.deepEqual(reply?.additionals.map(told), ['10.64.0.2', 'fd00:1::2', '10.64.0.3', '10.64.0.4']);
 });

@@ -7,7 +7,7 @@ import test from 'ava';
 
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
 import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
-import { createDns, type Dns } from '#src/network/dns/dns.ts';
+import { type ClusterDns, createClusterDns } from '#src/network/dns/dns.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createDnsService } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -22,7 +22,7 @@ const NODE = '10.244.0.1';
 
 interface Stage {
   plane: ControlPlane;
-  dns: Dns;
+  dns: ClusterDns;
   /** The DNS server address that the first Pod was given. */
   toldFirst: Promise<string | undefined>;
   ask: (name: string, options?: { type?: RecordType; port?: number; host?: string }) => Promise<string>;
@@ -37,7 +37,7 @@ async function stage(
   const random = createSimRandom(createPrng(3));
   const datagrams = createSimDatagrams(net, { clock, address: '10.244.0.9' });
   await createDnsService(admin, { serviceCidr: '10.96.0.0/16' });
-  const dns = createDns({
+  const dns = createClusterDns({
     cache: createCache({ client: admin, clock, log, random }),
     clock,
     log,

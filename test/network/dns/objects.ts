@@ -5,12 +5,12 @@ import type { Endpoint, EndpointSlice, Service, ServiceSpec } from '#src/api/obj
 import { type IndexFunction, objectCacheKey } from '#src/client/object-copy.ts';
 import type { Informer } from '#src/client/informer.ts';
 import {
+  createDnsView,
   type DnsInformers,
+  dnsPodIndices,
+  dnsServiceIndices,
+  dnsSliceIndices,
   type DnsView,
-  podIndices,
-  serviceIndices,
-  sliceIndices,
-  viewOf,
 } from '#src/network/dns/view.ts';
 
 export interface DnsObjects {
@@ -38,15 +38,15 @@ export function viewFrom({
   pods = [],
 }: DnsObjects): DnsView {
   const informers: DnsInformers = {
-    services: still(services, serviceIndices),
-    slices: still(slices, sliceIndices),
+    services: still(services, dnsServiceIndices),
+    slices: still(slices, dnsSliceIndices),
     namespaces: still(
       namespaces.map((name): KubeObject => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } })),
     ),
-    pods: still(pods, podIndices),
+    pods: still(pods, dnsPodIndices),
   };
   const ranges = ['10.64.0.0/16', '10.65.0.0/16', 'fd00:1::/64'];
-  return viewOf(informers, { zone: 'cluster.local', ranges, serverIps: () => ['10.65.0.10'] });
+  return createDnsView(informers, { zone: 'cluster.local', ranges, serverIps: () => ['10.65.0.10'] });
 }
 
 export const service = (name: string, spec: ServiceSpec, namespace = 'shop'): Service => ({

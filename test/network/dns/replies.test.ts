@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 
-import { createReplies, nextReply } from '#src/network/dns/replies.ts';
+import { createDnsReplyCache, nextCachedDnsReply } from '#src/network/dns/replies.ts';
 
 const question = (i: number): Uint8Array => Buffer.from(`id${'x'.repeat(40)}${i}`);
 
@@ -17,7 +17,7 @@ test('the DNS reply cache stays within its memory limit when filled with short r
     return heapUsed + external;
   };
   const bytesMax = 4 * 1024 * 1024;
-  const replies = createReplies(bytesMax);
+  const replies = createDnsReplyCache(bytesMax);
   const before = used(10);
   let most = 0;
   for (let i = 0; i < 8000; i += 1) {
@@ -30,12 +30,12 @@ test('the DNS reply cache stays within its memory limit when filled with short r
 });
 
 test("cached DNS replies are returned in rotation with the query's id, and the stored buffers are not modified", (t) => {
-  const replies = createReplies();
+  const replies = createDnsReplyCache();
   const given = [Uint8Array.of(0, 0, 1), Uint8Array.of(0, 0, 2)];
   replies.keep('udp', { question: question(1), replies: given, turn: 1, searchedBy: undefined });
   const asked = question(1);
   asked.set([7, 8]);
-  const told = Array.from({ length: 3 }, () => [...nextReply(replies.find('udp', asked)!, asked)]);
+  const told = Array.from({ length: 3 }, () => [...nextCachedDnsReply(replies.find('udp', asked)!, asked)]);
   t.deepEqual(told, [
     [7, 8, 2],
     [7, 8, 1],

@@ -7,8 +7,8 @@ import test from 'ava';
 
 import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { createForwarder } from '#src/network/dns/forward.ts';
-import { createResponder, type DnsSurroundings, type Responder } from '#src/network/dns/respond.ts';
+import { createDnsForwarder } from '#src/network/dns/forward.ts';
+import { createDnsResponder, type DnsResponder, type HostDnsConfig } from '#src/network/dns/respond.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -29,7 +29,7 @@ const EDNS = { type: 'OPT', name: '.', udpPayloadSize: 1232, flags: 0, options: 
 const hasEdns = (message: Uint8Array): boolean => (decode(Buffer.from(message)).additionals ?? []).length > 0;
 
 interface Stage {
-  responder: Responder;
+  responder: DnsResponder;
   trouble: () => string | undefined;
   /** The names that the upstream resolver was queried for, in lower case. */
   asked: string[];
@@ -40,7 +40,7 @@ interface Stage {
   run: (ms: number) => Promise<void>;
 }
 
-async function stage(resolver: Resolver, surroundings: Partial<DnsSurroundings> = {}): Promise<Stage> {
+async function stage(resolver: Resolver, surroundings: Partial<HostDnsConfig> = {}): Promise<Stage> {
   const world = createSimWorld();
   const clock = world.clock();
   const net = createSimDatagramNet();
@@ -72,7 +72,7 @@ async function stage(resolver: Resolver, surroundings: Partial<DnsSurroundings> 
     ],
     pods: [pod('one', POD)],
   });
-  const around = (): DnsSurroundings => ({
+  const around = (): HostDnsConfig => ({
     servers: [RESOLVER],
     stubDomains: {},
     searches: ['corp.example'],
@@ -80,8 +80,8 @@ async function stage(resolver: Resolver, surroundings: Partial<DnsSurroundings> 
   });
   const datagrams = createSimDatagrams(net, { clock, address: '10.65.0.10' });
   const random = createSimRandom(createPrng(7));
-  const forwarder = createForwarder({ datagrams, clock, random, log, upstreams: around });
-  const responder = createResponder({ view, forwarder, log, surroundings: around });
+  const forwarder = createDnsForwarder({ datagrams, clock, random, log, upstreams: around });
+  const responder = createDnsResponder({ view, forwarder, log, surroundings: around });
   let id = 0;
   return {
     responder,
@@ -284,7 +284,7 @@ test('stub domains are forwarded to their own servers, and the most specific dom
 });
 
 test('a forwarding loop through an upstream resolver is detected at once and reported', async (t) => {
-  let back: Responder | undefined;
+  let back: DnsResponder | undefined;
   const { ask, responder, trouble, asked } = await stage((_, __, message) => {
     let code = 0;
     back?.handle(message, { address: '127.0.0.1', way: 'udp' }, (reply) => void (code = (reply[3] ?? 0) & 15));
@@ -300,7 +300,7 @@ test('a forwarding loop through an upstream resolver is detected at once and rep
 test('a forwarded name whose randomized case happens to be all lower case is not mistaken for a loop when another client queries it', async (t) => {
   const world = createSimWorld();
   const clock = world.clock();
-  const forwarder = createForwarder({
+  const forwarder = createDnsForwarder({
     datagrams: createSimDatagrams(createSimDatagramNet(), { clock, address: '10.65.0.10' }),
     clock,
     random: { ...createSimRandom(createPrng(7)), bytes: (length) => new Uint8Array(length) },
@@ -326,7 +326,7 @@ test('the randomized case of an upstream query does not appear in the answer to 
       answer(Buffer.concat([reply, Buffer.from('c00c000500010000003c000603777777c00c', 'hex')]));
     },
   });
-  const forwarder = createForwarder({
+  const forwarder = createDnsForwarder({
     datagrams: createSimDatagrams(net, { clock, address: '10.65.0.10' }),
     clock,
     random: createSimRandom(createPrng(7)),
@@ -353,7 +353,7 @@ test('an upstream resolver that fails for one name is still queried first for th
         answer(encode({ type: 'response', id, questions, flags: isBroken ? 2 : 0, additionals: [EDNS] }));
       },
     });
-  const forwarder = createForwarder({
+  const forwarder = createDnsForwarder({
     datagrams: createSimDatagrams(net, { clock, address: '10.65.0.10' }),
     clock,
     random: createSimRandom(createPrng(7)),

@@ -1,7 +1,7 @@
 /** Tests of parsing individual values of Ingress annotations. */
 import test from 'ava';
-import { usersOf } from '#src/network/ingress/annotation-values.ts';
-import { isPassword } from '#src/network/ingress/process/passwords.ts';
+import { parseBasicAuthUsers } from '#src/network/ingress/annotation-values.ts';
+import { matchesPasswordHash } from '#src/network/ingress/process/passwords.ts';
 
 test('usersOf accepts known password hash formats, and rejects plain text and bcrypt costs that would stall other logins', (t) => {
   const fileOf = (...lines: string[]) => ({
@@ -12,8 +12,8 @@ test('usersOf accepts known password hash formats, and rejects plain text and bc
   const hashes = { a: bcrypt('10'), d: bcrypt('14') };
   const costs = ['15', '31', '99', '03'].map((cost) => `${cost}:${bcrypt(cost)}`);
   const lines = [`a:${hashes.a}`, 'b:plain', '', '# d:x', `d:${hashes.d}:a comment`, ...costs];
-  t.deepEqual(usersOf(fileOf(...lines), false), { hashes, refused: ['b', '15', '31', '99', '03'] });
-  t.is(usersOf(fileOf('# nobody'), false), undefined);
+  t.deepEqual(parseBasicAuthUsers(fileOf(...lines), false), { hashes, refused: ['b', '15', '31', '99', '03'] });
+  t.is(parseBasicAuthUsers(fileOf('# nobody'), false), undefined);
 });
 
 // Hashes made with `openssl passwd` and `htpasswd`, or as RFC 2307 specifies.
@@ -26,12 +26,16 @@ const HASHES = [
 ];
 test('bcrypt checks that run at the same time each get their own result', async (t) => {
   const hash = '$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW';
-  const checks = [isPassword('U*U', `$2a${hash}`), isPassword('U*u', `$2a${hash}`), isPassword('U*U', `$2y${hash}`)];
+  const checks = [
+    matchesPasswordHash('U*U', `$2a${hash}`),
+    matchesPasswordHash('U*u', `$2a${hash}`),
+    matchesPasswordHash('U*U', `$2y${hash}`),
+  ];
   t.deepEqual(await Promise.all(checks), [true, false, true]);
 });
 
 for (const hash of HASHES)
   test(`isPassword accepts only the right password for the hash ${hash}`, async (t) => {
-    t.true(await isPassword('password', hash));
-    t.false(await isPassword('Password', hash));
+    t.true(await matchesPasswordHash('password', hash));
+    t.false(await matchesPasswordHash('Password', hash));
   });

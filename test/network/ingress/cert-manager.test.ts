@@ -10,7 +10,7 @@ import test from 'ava';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
-import { tableOf } from '#src/network/ingress/table.ts';
+import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import { INGRESSES, ingressLab } from '#test/support/ingress-lab.ts';
 
 const HOST = '127.0.0.1';
@@ -123,7 +123,7 @@ for (const [title, ingress] of CASES)
         endpoints: [{ addresses: [HOST], conditions: { ready: true } }],
       },
     ];
-    const { table, reports } = tableOf({
+    const { table, reports } = buildRoutingTable({
       ingresses: [shop, ingress],
       classes: [],
       service,

@@ -3,7 +3,7 @@
  * parsed faithfully.
  */
 import test from 'ava';
-import { isRefusal, parseRequest, parseResponse, RequestReader } from '#src/network/ingress/head.ts';
+import { isHeadParseError, parseRequestHead, parseResponseHead, RequestHeadReader } from '#src/network/ingress/head.ts';
 
 const HOST = 'Host: x.example';
 const REFUSED: [title: string, lines: string[], status?: number][] = [
@@ -35,13 +35,13 @@ const REFUSED: [title: string, lines: string[], status?: number][] = [
 ];
 for (const [title, lines, status = 400] of REFUSED)
   test(`refused: ${title}`, (t) => {
-    const head = parseRequest(lines.join('\r\n'));
-    t.true(isRefusal(head));
-    if (isRefusal(head)) t.is(head.status, status);
+    const head = parseRequestHead(lines.join('\r\n'));
+    t.true(isHeadParseError(head));
+    if (isHeadParseError(head)) t.is(head.status, status);
   });
 
 test('parseRequest removes hop-by-hop headers from a request', (t) => {
-  const head = parseRequest(
+  const head = parseRequestHead(
     [
       'POST http://X.example:8080/a?b HTTP/1.1',
       'Host: X.example:8080',
@@ -62,7 +62,7 @@ test('parseRequest removes hop-by-hop headers from a request', (t) => {
     length: 5,
     isLast: true,
   });
-  t.deepEqual(isRefusal(head) ? [] : head.fields.map(({ key, value }) => [key, value]), [
+  t.deepEqual(isHeadParseError(head) ? [] : head.fields.map(({ key, value }) => [key, value]), [
     ['cookie', 'a=b'],
     ['accept', 'a/b'],
   ]);
@@ -77,7 +77,7 @@ const UPGRADES: [lines: string[], want: string | undefined][] = [
 ];
 for (const [lines, want] of UPGRADES)
   test(`parseRequest of a head with ${lines.slice(2).join(', ')} gives the upgrade protocol ${want}`, (t) => {
-    t.is((parseRequest(lines.join('\r\n')) as { upgrade?: string }).upgrade, want);
+    t.is((parseRequestHead(lines.join('\r\n')) as { upgrade?: string }).upgrade, want);
   });
 
 const ANSWERS: [method: string, lines: string[], want: object][] = [
@@ -92,11 +92,11 @@ const ANSWERS: [method: string, lines: string[], want: object][] = [
 ];
 for (const [method, lines, want] of ANSWERS)
   test(`parseResponse finds the body framing of the response to ${method}: ${lines.join(', ')}`, (t) => {
-    t.like(parseResponse(lines.join('\r\n'), method), want);
+    t.like(parseResponseHead(lines.join('\r\n'), method), want);
   });
 
 test('RequestReader parses consecutive heads correctly, even when they differ in only one line', (t) => {
-  const reader = new RequestReader();
+  const reader = new RequestHeadReader();
   const texts = [
     ['GET /a HTTP/1.1', HOST, 'A: b'],
     ['POST /b HTTP/1.1', HOST, 'A: b'],
@@ -109,5 +109,5 @@ test('RequestReader parses consecutive heads correctly, even when they differ in
     ['GET /d HTTP/1.1', HOST, 'Content-Length: 3'],
     ['GET /d HTTP/1.1', HOST, 'Content-Length: 3', 'Content-Length: 3'],
   ].map((lines) => lines.join('\r\n'));
-  for (const text of texts) for (let i = 0; i < 2; i += 1) t.deepEqual(reader.read(text), parseRequest(text), text);
+  for (const text of texts) for (let i = 0; i < 2; i += 1) t.deepEqual(reader.read(text), parseRequestHead(text), text);
 });

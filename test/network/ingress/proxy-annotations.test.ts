@@ -5,18 +5,18 @@ import type { ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import type { Table } from '#src/network/ingress/route.ts';
-import { field } from '#src/network/ingress/process/downstream.ts';
-import { createLogins } from '#src/network/ingress/process/logins.ts';
-import { tableOf } from '#src/network/ingress/table.ts';
+import type { RoutingTable } from '#src/network/ingress/route.ts';
+import { headerField } from '#src/network/ingress/process/downstream.ts';
+import { createBasicAuthChecker } from '#src/network/ingress/process/logins.ts';
+import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import { echo, get, HOST, pod, proxyLab, say, seen, signed } from '#test/support/ingress-proxy.ts';
 
 const NGINX = 'nginx.ingress.kubernetes.io/';
 
 /** Builds the routing table for an Ingress that matches all hosts and paths, and for its Service with one Pod. */
-function tabled(port: number, annotations: Record<string, string>, secret?: Secret): Table {
+function tabled(port: number, annotations: Record<string, string>, secret?: Secret): RoutingTable {
   const backend = { service: { name: 'web', port: { number: 80 } } };
-  const { table, reports } = tableOf({
+  const { table, reports } = buildRoutingTable({
     classes: [],
     ingresses: [
       {
@@ -93,9 +93,9 @@ test('auth-secret-type: auth-map reads one user from each key of the Secret', as
 test('many concurrent requests with the same basic auth credentials all pass', async (t) => {
   // A test vector of crypt_blowfish: the hash of `U*U`.
   const users = { ann: '$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW' };
-  const fields = [field('Authorization', `Basic ${Buffer.from('ann:U*U').toString('base64')}`)];
+  const fields = [headerField('Authorization', `Basic ${Buffer.from('ann:U*U').toString('base64')}`)];
   const page = { method: 'GET', target: '/', host: 'x.example', authority: 'x.example', fields, length: 0 };
-  const logins = createLogins();
+  const logins = createBasicAuthChecker();
   const all = await Promise.all(Array.from({ length: 30 }, () => logins.isKnown(users, page)));
   t.deepEqual([...new Set(all)], [true]);
 });

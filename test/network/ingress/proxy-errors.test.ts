@@ -2,15 +2,15 @@
  * Tests of what clients get when Pods respond with errors or not at all: retries, error pages from another Service, and
  * Services outside the cluster.
  */
-import { nextUpstream } from '#src/network/ingress/annotations.ts';
+import { readNextUpstream } from '#src/network/ingress/annotations.ts';
 import test from 'ava';
 import { isLocalAddress } from '#src/drivers/trust.ts';
-import { createNames } from '#src/network/ingress/process/external-names.ts';
-import { routeRetry, type Handling, type Pool } from '#src/network/ingress/route.ts';
+import { createExternalNameCache } from '#src/network/ingress/process/external-names.ts';
+import { routeRetry, type RouteHandling, type BackendPool } from '#src/network/ingress/route.ts';
 import { echo, get, pod, poolOf, proxyLab, rawPod, routeOf, say, seen } from '#test/support/ingress-proxy.ts';
 
-const annotated = (annotations: Record<string, string>): Handling =>
-  nextUpstream('', {
+const annotated = (annotations: Record<string, string>): RouteHandling =>
+  readNextUpstream('', {
     get: (name) => annotations[name],
     secret: () => undefined,
     ignore: (name) => {
@@ -19,7 +19,7 @@ const annotated = (annotations: Record<string, string>): Handling =>
     close: () => undefined,
   }) ?? {};
 
-const RETRIES: [title: string, handling: Handling, want: string][] = [
+const RETRIES: [title: string, handling: RouteHandling, want: string][] = [
   ['without a setting an answer is an answer', {}, '503 1'],
   ['proxy-next-upstream: error http_503', annotated({ 'proxy-next-upstream': 'error http_503' }), '200 2'],
   ['… http_502 only', annotated({ 'proxy-next-upstream': 'http_502' }), '503 1'],
@@ -119,12 +119,17 @@ test('an ExternalName host is resolved periodically, and addresses of the local 
   const answers = [['192.0.2.1', '127.0.0.1'], ['192.0.2.2'], ['127.0.0.1']];
   const warned: string[] = [];
   let heard = Promise.withResolvers<void>();
-  const names = createNames({
+  const names = createExternalNameCache({
     changed: () => heard.resolve(),
     warn: (text) => warned.push(text),
     resolve: async () => answers.shift() ?? [],
   });
-  const pool: Pool = { name: 'away:80', protocol: 'http', endpoints: [], external: { host: 'away.example', port: 80 } };
+  const pool: BackendPool = {
+    name: 'away:80',
+    protocol: 'http',
+    endpoints: [],
+    external: { host: 'away.example', port: 80 },
+  };
   for (const [i, want] of [['192.0.2.1'], ['192.0.2.2'], []].entries()) {
     names.check([pool], performance.now() + i * 60_000);
     await heard.promise;

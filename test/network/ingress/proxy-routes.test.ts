@@ -3,7 +3,7 @@
  * CORS.
  */
 import test, { type ExecutionContext } from 'ava';
-import type { Backend, Condition, Handling, Route } from '#src/network/ingress/route.ts';
+import type { IngressRoute, RouteBackend, RouteHandling, RouteMatchCondition } from '#src/network/ingress/route.ts';
 import {
   echo,
   get,
@@ -21,7 +21,7 @@ const LISTENER = 'default/gateway/all';
 
 interface Lab extends ProxyLab {
   /** Installs one route to a Pod that echoes the request. */
-  serve: (route: Partial<Route>, path?: string) => Promise<void>;
+  serve: (route: Partial<IngressRoute>, path?: string) => Promise<void>;
 }
 
 async function lab(t: ExecutionContext): Promise<Lab> {
@@ -38,9 +38,9 @@ async function lab(t: ExecutionContext): Promise<Lab> {
   };
 }
 
-const method = (value: string): Condition => ({ of: 'method', name: '', type: 'exact', value });
-const query = (name: string, value: string): Condition => ({ of: 'query', name, type: 'exact', value });
-const CONDITIONS: [conditions: Condition[], path: string, want: string][] = [
+const method = (value: string): RouteMatchCondition => ({ of: 'method', name: '', type: 'exact', value });
+const query = (name: string, value: string): RouteMatchCondition => ({ of: 'query', name, type: 'exact', value });
+const CONDITIONS: [conditions: RouteMatchCondition[], path: string, want: string][] = [
   [[method('GET')], '/', '200'],
   [[method('POST')], '/', '404'],
   [[query('a', 'b c')], '/?x=y&a=b%20c&a=d', '200'],
@@ -59,7 +59,7 @@ for (const [conditions, path, want] of CONDITIONS)
 
 test("request headers are set, added and removed by the route's filter and then by the backend's", async (t) => {
   const { http, serve } = await lab(t);
-  const backends: Backend[] = [
+  const backends: RouteBackend[] = [
     { pool: 'pods', weight: 1, requestHeaders: { set: [{ name: 'X-Set', value: 'backend' }], remove: ['x-late'] } },
   ];
   const requestHeaders = {
@@ -84,7 +84,9 @@ test("request headers are set, added and removed by the route's filter and then 
 
 test('response headers are changed by the filters of both the backend and the route', async (t) => {
   const { http, serve } = await lab(t);
-  const backends: Backend[] = [{ pool: 'pods', weight: 1, responseHeaders: { add: [{ name: 'X-A', value: '1' }] } }];
+  const backends: RouteBackend[] = [
+    { pool: 'pods', weight: 1, responseHeaders: { add: [{ name: 'X-A', value: '1' }] } },
+  ];
   const responseHeaders = { add: [{ name: 'x-a', value: '2' }], remove: ['Content-Type'] };
   await serve({ backends, handling: { responseHeaders } });
   const answer = await say(http, get('/'));
@@ -114,7 +116,7 @@ for (const [from, value, path, want] of PATHS)
     t.is(seen(await say(http, get(path))).url, want);
   });
 
-const REDIRECTS: [to: Omit<NonNullable<Handling['redirectTo']>, 'status'>, want: string][] = [
+const REDIRECTS: [to: Omit<NonNullable<RouteHandling['redirectTo']>, 'status'>, want: string][] = [
   [{ host: 'y.example' }, 'http://y.example:8080/foo/a?b'],
   [{ scheme: 'https' }, 'https://x.example/foo/a?b'],
   [{ scheme: 'https', port: 8443 }, 'https://x.example:8443/foo/a?b'],
@@ -181,7 +183,7 @@ test('the request timeout also aborts a response that has already begun', async 
   t.regex(await say(http, get('/')), /^HTTP\/1\.1 (?:200 [^]*begun\r\n$|504 )/);
 });
 
-const NOWHERE: [title: string, backends: Backend[], isGateway: boolean, want: string][] = [
+const NOWHERE: [title: string, backends: RouteBackend[], isGateway: boolean, want: string][] = [
   ['no backends', [], true, '500'],
   ['no backends of an Ingress', [], false, '503'],
   ['a reference that leads nowhere', [{ pool: '', weight: 1 }], true, '500'],
@@ -247,7 +249,7 @@ for (const [title, text, want] of CORS)
 
 test('when the proxy gets two routing tables concurrently, the later one wins', async (t) => {
   const { http, use } = await lab(t);
-  const answer = (text: string): Partial<Route> => ({ handling: { answer: { status: 200, text } } });
+  const answer = (text: string): Partial<IngressRoute> => ({ handling: { answer: { status: 200, text } } });
   await Promise.all([
     use({ routes: [routeOf('/', '', { ...answer('first'), path: { type: 'regex', value: '/.*' } })] }),
     use({ routes: [routeOf('/', '', answer('second'))] }),
@@ -257,7 +259,7 @@ test('when the proxy gets two routing tables concurrently, the later one wins', 
 
 test('requests with identical headers on one connection each get the header changes of their own route', async (t) => {
   const { http, use } = await lab(t);
-  const handlings: [path: string, handling: Handling][] = [
+  const handlings: [path: string, handling: RouteHandling][] = [
     ['/plain', {}],
     ['/host', { upstreamHost: 'inside' }],
     ['/login', { basic: { realm: 'R', users: { a: '{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=' } } }],

@@ -6,11 +6,17 @@ import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { gatewayTableOf } from '#src/network/ingress/gateway/table.ts';
-import { Ledger } from '#src/network/ingress/pending-changes.ts';
-import { exchange, type Held, KINDS, nothingHeld, tableIn } from '#src/network/ingress/parts.ts';
-import { keyOf, Sites, type IngressReport } from '#src/network/ingress/sites.ts';
-import { tableOf } from '#src/network/ingress/table.ts';
+import { buildGatewayTable } from '#src/network/ingress/gateway/table.ts';
+import { RoutingTableLedger } from '#src/network/ingress/pending-changes.ts';
+import {
+  applyPartChanges,
+  emptyKeyedRoutingTable,
+  flattenRoutingTable,
+  type KeyedRoutingTable,
+  ROUTING_PART_KINDS,
+} from '#src/network/ingress/parts.ts';
+import { ingressKeyOf, IngressRouteIndex, type IngressReport } from '#src/network/ingress/sites.ts';
+import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import { equal } from '#test/support/equal.ts';
 import { factsOf, gateway, httpRoute, service } from '#test/support/gateways.ts';
 
@@ -54,40 +60,40 @@ const ingressOf = ({ name, host, path, pathType, backend, annotation, hasTls, ha
 });
 
 /** Applies the ledger's pending changes to `held`, as a proxy that receives every change would. */
-function follow(ledger: Ledger, held: Held): void {
+function follow(ledger: RoutingTableLedger, held: KeyedRoutingTable): void {
   const change = ledger.take(false) ?? {};
-  exchange(held.routes, change.routes);
-  exchange(held.pools, change.pools);
-  exchange(held.certificates, change.certificates);
-  exchange(held.listeners, change.listeners);
-  exchange(held.clientTrusts, change.clientTrusts);
+  applyPartChanges(held.routes, change.routes);
+  applyPartChanges(held.pools, change.pools);
+  applyPartChanges(held.certificates, change.certificates);
+  applyPartChanges(held.listeners, change.listeners);
+  applyPartChanges(held.clientTrusts, change.clientTrusts);
 }
 
 test('adding, changing and deleting Ingresses one by one gives the same table and reports as building from all at once', (t) => {
   fc.assert(
     fc.property(fc.array(ingresses, { maxLength: 12 }), (steps) => {
-      const ledger = new Ledger();
+      const ledger = new RoutingTableLedger();
       const referred = { service: services, slices, secret };
-      const sites = new Sites(referred, (kind, key, part) => ledger.put('ingresses', kind, key, part));
-      const held = nothingHeld();
+      const sites = new IngressRouteIndex(referred, (kind, key, part) => ledger.put('ingresses', kind, key, part));
+      const held = emptyKeyedRoutingTable();
       const now = new Map<string, Ingress>();
       const told = new Map<string, IngressReport>();
       for (const step of steps) {
         const one = ingressOf(step);
-        if (step.isGone) now.delete(keyOf(one));
-        else now.set(keyOf(one), one);
-        if (step.isGone) sites.drop(keyOf(one));
+        if (step.isGone) now.delete(ingressKeyOf(one));
+        else now.set(ingressKeyOf(one), one);
+        if (step.isGone) sites.drop(ingressKeyOf(one));
         else sites.put(one);
         for (const [key, what] of sites.settle())
           if (what === null) told.delete(key);
           else told.set(key, what);
         follow(ledger, held);
-        const whole = tableOf({ ...referred, ingresses: [...now.values()], classes: [] });
-        const { listeners: _none, ...table } = tableIn(held);
+        const whole = buildRoutingTable({ ...referred, ingresses: [...now.values()], classes: [] });
+        const { listeners: _none, ...table } = flattenRoutingTable(held);
         equal(t, table, whole.table);
         const sayings = (all: Iterable<IngressReport>): string[] =>
           [...all]
-            .map(({ ingress, problems }) => `${keyOf(ingress)} ${problems.map((p) => p.message).join()}`)
+            .map(({ ingress, problems }) => `${ingressKeyOf(ingress)} ${problems.map((p) => p.message).join()}`)
             .toSorted();
         equal(t, sayings(told.values()), sayings(whole.reports));
       }
@@ -107,10 +113,10 @@ test('adding, changing and deleting Gateway routes one by one gives the same tab
   const gateways = [gateway('gate')];
   fc.assert(
     fc.property(fc.array(steps, { maxLength: 10 }), (taken) => {
-      const table = gatewayTableOf(factsOf({ gateways, services: all }));
+      const table = buildGatewayTable(factsOf({ gateways, services: all }));
       const now = new Map<string, ReturnType<typeof httpRoute>>();
-      const ledger = new Ledger();
-      const held = nothingHeld();
+      const ledger = new RoutingTableLedger();
+      const held = emptyKeyedRoutingTable();
       ledger.replace('gateways', table.held);
       for (const { name, host, path, backend, isGone } of taken) {
         const route = httpRoute(name, {
@@ -123,9 +129,9 @@ test('adding, changing and deleting Gateway routes one by one gives the same tab
         table.change(route, isGone);
         for (const [kind, key] of table.news()) ledger.put('gateways', kind, key, table.held[kind].get(key));
         follow(ledger, held);
-        const whole = gatewayTableOf(factsOf({ gateways, services: all, routes: [...now.values()] }));
+        const whole = buildGatewayTable(factsOf({ gateways, services: all, routes: [...now.values()] }));
         const sorted = (parts: ReadonlyMap<string, unknown>) => [...parts].toSorted(([a], [b]) => (a < b ? -1 : 1));
-        for (const kind of KINDS) equal(t, sorted(held[kind]), sorted(whole.held[kind]));
+        for (const kind of ROUTING_PART_KINDS) equal(t, sorted(held[kind]), sorted(whole.held[kind]));
         t.is(table.gateways[0]?.listeners[0]?.routes.size, now.size);
       }
     }),

@@ -6,9 +6,9 @@ import test from 'ava';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { createMatcher } from '#src/network/ingress/match.ts';
-import { closedBy } from '#src/network/ingress/snippets.ts';
-import { tableOf, type Tabled } from '#src/network/ingress/table.ts';
+import { createRouteMatcher } from '#src/network/ingress/match.ts';
+import { pathsBlockedBySnippet } from '#src/network/ingress/snippets.ts';
+import { buildRoutingTable, type RoutingTableResult } from '#src/network/ingress/table.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 
 const NGINX = 'nginx.ingress.kubernetes.io/';
@@ -72,14 +72,23 @@ const slices = (_: string, name: string): EndpointSlice[] => [
   },
 ];
 
-function made(ingresses: Ingress[], more: { classes?: IngressClass[]; secrets?: Record<string, Secret> } = {}): Tabled {
+function made(
+  ingresses: Ingress[],
+  more: { classes?: IngressClass[]; secrets?: Record<string, Secret> } = {},
+): RoutingTableResult {
   const { classes = [], secrets = {} } = more;
-  return tableOf({ ingresses, classes, service, slices, secret: (namespace, name) => secrets[`${namespace}/${name}`] });
+  return buildRoutingTable({
+    ingresses,
+    classes,
+    service,
+    slices,
+    secret: (namespace, name) => secrets[`${namespace}/${name}`],
+  });
 }
 
-const ask = ({ table }: Tabled, url: string, headers: Record<string, string> = {}): string => {
+const ask = ({ table }: RoutingTableResult, url: string, headers: Record<string, string> = {}): string => {
   const { host, pathname } = new URL(`http://${url}`);
-  const matcher = createMatcher(table, (pattern) => {
+  const matcher = createRouteMatcher(table, (pattern) => {
     const regexp = compileRegexp(`(?i)${pattern}`);
     return (text) => regexp.groups(text);
   });
@@ -314,7 +323,7 @@ test('a server-snippet that restricts individual locations closes only those loc
     reports?.problems[0]?.message ?? '',
     /server-snippet is not supported: the paths that it protects answer 503/,
   );
-  const { closed, closedPaths } = closedBy('server-snippet', snippet);
+  const { closed, closedPaths } = pathsBlockedBySnippet('server-snippet', snippet);
   t.is(closed, undefined);
   const isClosed = (path: string) => closedPaths?.some((one) => compileRegexp(`(?i)${one}`).groups(path) !== undefined);
   const closing = ['/.git/config', '/a/.git', '/metrics', '/admin', '/administrator'];
@@ -387,7 +396,7 @@ test('the default-backend annotation serves requests when no Pod is ready, and t
   const annotations = { 'default-backend': 'b', 'custom-http-errors': '404, 503' };
   const given = ingress({ annotations, rules: ['x.example / Prefix a'] });
   const pods = (isReady: boolean) =>
-    tableOf({
+    buildRoutingTable({
       ingresses: [given],
       classes: [],
       secret: () => undefined,
@@ -408,7 +417,7 @@ test('the default-backend annotation serves requests when no Pod is ready, and t
 test('an ExternalName Service routes to an external host or to a Service in another namespace', (t) => {
   const poolFor = (externalName: string, backend = 'away:8080') => {
     const away = { metadata: {}, spec: { type: 'ExternalName', externalName } } as Service;
-    const { table, reports } = tableOf({
+    const { table, reports } = buildRoutingTable({
       ingresses: [ingress({ rules: [`x.example / Prefix ${backend}`] })],
       classes: [],
       slices,
@@ -468,7 +477,7 @@ test('a host with a certificate is served only over TLS, unless the Ingress sets
   t.true(one({}));
   t.false(one({ 'ssl-redirect': 'false' }));
   const tls = [{ hosts: ['x.example'], secretName: 'tls' }];
-  const { table } = tableOf({
+  const { table } = buildRoutingTable({
     ingresses: [ingress({ tls, rules: ['x.example / Prefix a', 'y.example / Prefix a'] })],
     classes: [],
     service,

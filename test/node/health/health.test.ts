@@ -8,7 +8,7 @@ import { nodeProblemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { findObjectIssues, type OverviewObjects } from '#src/dashboard/object-problems.ts';
-import { announcedBy } from '#src/network/announcements.ts';
+import { addressesAnnouncedBy } from '#src/network/announcements.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { Stage } from '#test/cluster/stage.ts';
@@ -115,7 +115,7 @@ test('a node with a BlocksTraffic problem announces no LoadBalancer address, unl
     const nodes = blocked.map((isBlocked, i) => nodeOf(`192.0.2.${i + 1}`, isBlocked));
     const services = ips.map((ip) => ({ metadata: {}, status: { loadBalancer: { ingress: [{ ip }] } } }));
     const facts = { services, nodes, pool: [parseAddressRange('192.0.2.100-192.0.2.119')!], slicesOf: () => [] };
-    return nodes.map(({ metadata }) => announcedBy(metadata.name, facts).length);
+    return nodes.map(({ metadata }) => addressesAnnouncedBy(metadata.name, facts).length);
   };
   t.true(counts(false, false).every((count) => count > 0));
   t.deepEqual(counts(true, false), [0, 20]);

@@ -5,9 +5,9 @@
 import { formatTime } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { CertificateInfo } from '#src/base/ports/crypto.ts';
-import { decode, encode } from './orders.ts';
-import type { Settings } from './settings.ts';
-import type { Wanted } from './wanted.ts';
+import { decodeSecretValue, encodeSecretValue } from './orders.ts';
+import type { AcmeAuthoritySettings } from './settings.ts';
+import type { DesiredCertificate } from './wanted.ts';
 
 const NAMES = 'kontiki/acme-names';
 const DIRECTORY = 'kontiki/acme-directory';
@@ -22,10 +22,10 @@ const FINGERPRINT = 'kontiki/acme-fingerprint';
  * Returns whether a new or a renewed certificate is needed. `metadata` is that of the Secret, or undefined if there is
  * none.
  */
-export function needOf(
+export function certificateNeedOf(
   metadata: Secret['metadata'] | undefined,
-  { names }: Wanted,
-  { directory }: Settings,
+  { names }: DesiredCertificate,
+  { directory }: AcmeAuthoritySettings,
   nowMs: number,
 ): 'new' | 'renewed' | 'none' | 'foreign' {
   if (metadata === undefined) return 'new';
@@ -37,12 +37,12 @@ export function needOf(
 }
 
 /** Returns the time until the certificate is due for renewal. */
-export const lastsMs = ({ metadata }: Secret, nowMs: number): number =>
+export const msUntilRenewal = ({ metadata }: Secret, nowMs: number): number =>
   Math.max(Date.parse(metadata.annotations?.[RENEW] ?? '') - nowMs, 0);
 
-export function isForeign(secret: Secret, describe: (pem: string) => CertificateInfo): boolean {
+export function isUserManagedSecret(secret: Secret, describe: (pem: string) => CertificateInfo): boolean {
   const mark = secret.metadata.annotations?.[FINGERPRINT];
-  const pem = decode(secret.data?.['tls.crt']);
+  const pem = decodeSecretValue(secret.data?.['tls.crt']);
   if (mark === undefined) return true;
   if (pem === '') return false;
   try {
@@ -53,9 +53,9 @@ export function isForeign(secret: Secret, describe: (pem: string) => Certificate
 }
 
 /** Builds the Secret for an issued certificate. `before` is the Secret that is being renewed, if any. */
-export function keptSecret(
-  { namespace, secretName, names }: Wanted,
-  { directory }: Settings,
+export function buildCertificateSecret(
+  { namespace, secretName, names }: DesiredCertificate,
+  { directory }: AcmeAuthoritySettings,
   made: { certificatePem: string; keyPem: string; facts: CertificateInfo; before: Secret | undefined },
 ): Secret {
   const { certificatePem, keyPem, facts, before } = made;
@@ -72,6 +72,6 @@ export function keptSecret(
     kind: 'Secret',
     ...(before ?? { type: 'kubernetes.io/tls' }),
     metadata: { ...before?.metadata, namespace, name: secretName, annotations },
-    data: { ...before?.data, 'tls.crt': encode(certificatePem), 'tls.key': encode(keyPem) },
+    data: { ...before?.data, 'tls.crt': encodeSecretValue(certificatePem), 'tls.key': encodeSecretValue(keyPem) },
   };
 }

@@ -6,10 +6,10 @@ import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { AcmeChallenge } from '#src/base/ports/acme.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { CHALLENGE_PATH } from '#src/network/ingress/route.ts';
-import { PORTS_ANNOTATION } from '../announce.ts';
+import { ACME_CHALLENGE_PATH } from '#src/network/ingress/route.ts';
+import { INGRESS_PORTS_ANNOTATION } from '../announce.ts';
 
-const urlOf = (at: string, { token }: AcmeChallenge): string => `http://${at}${CHALLENGE_PATH}${token}`;
+const urlOf = (at: string, { token }: AcmeChallenge): string => `http://${at}${ACME_CHALLENGE_PATH}${token}`;
 
 const TIMEOUT_MS = 2000;
 const ANSWER_BYTES_MAX = 4096;
@@ -17,7 +17,7 @@ const ANSWER_BYTES_MAX = 4096;
 /** The addresses at which the nodes' proxies serve HTTP without TLS. */
 function proxiesOf(nodes: readonly Node[]): string[] {
   return nodes.flatMap(({ metadata, status }) => {
-    const [, port] = /^(\d+),\d+$/.exec(metadata.annotations?.[PORTS_ANNOTATION] ?? '') ?? [];
+    const [, port] = /^(\d+),\d+$/.exec(metadata.annotations?.[INGRESS_PORTS_ANNOTATION] ?? '') ?? [];
     const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     if (port === undefined || ip === undefined || !isConditionTrue(status?.conditions, 'Ready')) return [];
     return [ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`];
@@ -25,7 +25,7 @@ function proxiesOf(nodes: readonly Node[]): string[] {
 }
 
 /** Counts the proxies that serve all of these challenges. */
-export async function countAnswering(
+export async function countProxiesWithChallenges(
   http: Http,
   nodes: readonly Node[],
   challenges: readonly AcmeChallenge[],

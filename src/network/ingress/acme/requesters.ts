@@ -1,25 +1,30 @@
 /** The host names and Secrets of Ingresses, Gateways and routes that concern certificates. Pure. */
 import type { ObjectMeta } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { type AnyRoute, type Gateway, type GatewayListener, GROUP } from '#src/network/ingress/gateway/objects.ts';
-import type { RouteState } from '#src/network/ingress/gateway/table.ts';
+import {
+  type AnyGatewayRoute,
+  type Gateway,
+  GATEWAY_API_GROUP,
+  type GatewayListener,
+} from '#src/network/ingress/gateway/objects.ts';
+import type { GatewayRouteState } from '#src/network/ingress/gateway/table.ts';
 
 /** An object that serves hosts, whether or not it requests certificates. */
-export interface Asker {
+export interface CertificateRequester {
   apiVersion: string;
-  kind: 'Ingress' | 'Gateway' | AnyRoute['kind'];
+  kind: 'Ingress' | 'Gateway' | AnyGatewayRoute['kind'];
   metadata: ObjectMeta;
   /** Other namespaces that also own these hosts. */
   sharedWith?: readonly string[];
   /** The hosts in lower case. */
   hosts: readonly string[];
-  entries: readonly Entry[];
+  entries: readonly CertificateRequestEntry[];
   /** What the object needs, for the message shown when it requests a certificate but has no entry. */
   needs: string;
 }
 
 /** A Secret for a certificate, and the names that the certificate is for. */
-export interface Entry {
+export interface CertificateRequestEntry {
   /** The field that names the Secret: `spec.tls[0]`, or `listener https`. */
   field: string;
   secretName: string;
@@ -34,8 +39,8 @@ const lower = (hosts: readonly string[]): string[] => [
 ];
 
 /** Memoizes the conversion of each object, because all objects are converted whenever any one changes. */
-function once<T extends object>(make: (from: T) => Asker): (from: T) => Asker {
-  const known = new WeakMap<T, Asker>();
+function once<T extends object>(make: (from: T) => CertificateRequester): (from: T) => CertificateRequester {
+  const known = new WeakMap<T, CertificateRequester>();
   return (from) => {
     const asker = known.get(from) ?? make(from);
     known.set(from, asker);
@@ -43,9 +48,9 @@ function once<T extends object>(make: (from: T) => Asker): (from: T) => Asker {
   };
 }
 
-export const ingressAsker = once(({ metadata, spec }: Ingress): Asker => {
+export const requesterOfIngress = once(({ metadata, spec }: Ingress): CertificateRequester => {
   const ruled = (spec?.rules ?? []).map(({ host = '' }) => host);
-  const entries = (spec?.tls ?? []).map(({ secretName = '', hosts = [] }, i): Entry => {
+  const entries = (spec?.tls ?? []).map(({ secretName = '', hosts = [] }, i): CertificateRequestEntry => {
     const names = lower(hosts.length > 0 ? hosts : ruled);
     const problem =
       secretName === ''
@@ -69,12 +74,12 @@ export const ingressAsker = once(({ metadata, spec }: Ingress): Asker => {
  * Converts a Gateway. `hasOwnAddress` is true if the Gateway has its own address, so that the nodes' ports do not apply
  * to it.
  */
-export function gatewayAsker({ metadata, spec }: Gateway, hasOwnAddress: boolean): Asker {
+export function requesterOfGateway({ metadata, spec }: Gateway, hasOwnAddress: boolean): CertificateRequester {
   const { listeners } = spec;
   // If Gateways share the nodes' addresses, the nodes' port 80 always answers challenges, regardless of the listeners.
   const isReached = !hasOwnAddress || listeners.some(({ port, protocol }) => port === 80 && protocol === 'HTTP');
   return {
-    apiVersion: `${GROUP}/v1`,
+    apiVersion: `${GATEWAY_API_GROUP}/v1`,
     kind: 'Gateway',
     metadata,
     hosts: lower(listeners.map(({ hostname = '' }) => hostname)),
@@ -89,11 +94,11 @@ export function gatewayAsker({ metadata, spec }: Gateway, hasOwnAddress: boolean
  * Converts a route. A route adds hosts to Gateways that may be in other namespaces and whose listeners need not name
  * them. Only the hosts that the route itself names count; those of the listeners belong to the Gateway.
  */
-export const routeAsker = once(({ route, attachments }: RouteState): Asker => {
+export const requesterOfRoute = once(({ route, attachments }: GatewayRouteState): CertificateRequester => {
   const listeners = attachments.flatMap((one) => one.listeners);
   const taken = new Set(listeners.flatMap(({ hosts }) => hosts));
   return {
-    apiVersion: `${GROUP}/v1`,
+    apiVersion: `${GATEWAY_API_GROUP}/v1`,
     kind: route.kind,
     metadata: route.metadata,
     entries: [],
@@ -107,7 +112,7 @@ function entriesOf(
   { name, hostname = '', tls }: GatewayListener,
   own: string | undefined,
   isReached: boolean,
-): Entry[] {
+): CertificateRequestEntry[] {
   const draft = { field: `listener ${name}`, names: lower([hostname]) };
   const secrets = (tls?.certificateRefs ?? []).filter(
     ({ group = '', kind = 'Secret' }) => `${group}${kind}` === 'Secret',
@@ -116,7 +121,7 @@ function entriesOf(
     return [
       { ...draft, secretName: '', problem: 'needs a Secret in tls.certificateRefs: the certificate is kept there' },
     ];
-  return secrets.map(({ name: secretName, namespace = own }): Entry => {
+  return secrets.map(({ name: secretName, namespace = own }): CertificateRequestEntry => {
     const problem =
       namespace !== own
         ? `has Secret ${secretName} in namespace ${namespace}: certificates are made in the namespace of the Gateway`

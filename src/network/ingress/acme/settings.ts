@@ -4,7 +4,7 @@ import { SETTINGS_NAME } from '#src/client/cluster-settings.ts';
 /**
  * The ACME certificate authority that the cluster's administrator has configured. Without it no certificate is ordered.
  */
-export interface Settings {
+export interface AcmeAuthoritySettings {
   directory: string;
   email?: string;
   authorityPem?: string;
@@ -22,7 +22,9 @@ const HOW = `'kubectl edit settings ${SETTINGS_NAME}', and set spec.certificates
  * Parses the ACME settings. `data` is undefined if no authority is configured. A problem names the field and what to
  * write there.
  */
-export function settingsOf(data: Readonly<Record<string, string>> | undefined): Settings | { problem: string } {
+export function parseAcmeSettings(
+  data: Readonly<Record<string, string>> | undefined,
+): AcmeAuthoritySettings | { problem: string } {
   if (data === undefined) return { problem: `no certificate authority is named: ${HOW}` };
   const get = (key: string): string => data[key]?.trim() ?? '';
   const unknown = Object.keys(data).find((key) => !KEYS.includes(key));

@@ -8,21 +8,21 @@ import { type AcmeAccount, type AcmeProgress, acmeRetryAfterMs } from '#src/base
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import { countAnswering } from './challenge-check.ts';
-import { type Order, type OrderState, waitAfter, untilRetryMs } from './orders.ts';
+import { countProxiesWithChallenges } from './challenge-check.ts';
+import { type StoredAcmeOrder, type AcmeOrderState, acmeRetryDelayMs, msUntilOrderRetry } from './orders.ts';
 
 /** How long to wait for all proxies to serve a challenge. After that, it is enough if some of them do. */
 const SPREAD_MS_MAX = 30_000;
 /** The time limit for validation. Authorities usually need seconds, but some have a queue. */
 const CHECK_MS_MAX = 15 * 60_000;
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /** The longest interval between two polls of an order; polling backs off. */
-const LOOK_MS_MAX = 15_000;
+const POLL_MS_MAX = 15_000;
 
-export type Step =
+export type AcmeStepResult =
   /** The order is still open, and the next poll is due after `againMs`. */
-  | { is: 'open'; order: Order; againMs: number }
-  | { is: 'failed'; order: Order; why: string }
+  | { is: 'open'; order: StoredAcmeOrder; againMs: number }
+  | { is: 'failed'; order: StoredAcmeOrder; why: string }
   | { is: 'done'; certificatePem: string };
 
 interface Ground {
@@ -32,38 +32,38 @@ interface Ground {
   account: () => Promise<AcmeAccount>;
 }
 
-export async function begin(
-  draft: Omit<Order, 'state'>,
+export async function beginAcmeOrder(
+  draft: Omit<StoredAcmeOrder, 'state'>,
   { clock, account }: Pick<Ground, 'clock' | 'account'>,
   /** The certificate that is being renewed. */
   replacedPem?: string,
-): Promise<Step> {
+): Promise<AcmeStepResult> {
   try {
     const { url, challenges } = await (await account()).order(draft.names, replacedPem);
-    const state: OrderState = { is: 'spreading', url, sinceMs: clock.wallMs(), challenges };
-    return { is: 'open', order: { ...draft, state }, againMs: LOOK_MS };
+    const state: AcmeOrderState = { is: 'spreading', url, sinceMs: clock.wallMs(), challenges };
+    return { is: 'open', order: { ...draft, state }, againMs: POLL_MS };
   } catch (error) {
     return failed(draft, clock, errorMessageOf(error), acmeRetryAfterMs(error));
   }
 }
 
-export async function step(order: Order, keyPem: string, ground: Ground): Promise<Step> {
+export async function stepAcmeOrder(order: StoredAcmeOrder, keyPem: string, ground: Ground): Promise<AcmeStepResult> {
   const { clock } = ground;
   const { state } = order;
-  if (state.is === 'waiting') return { is: 'open', order, againMs: untilRetryMs(state, clock.wallMs()) };
+  if (state.is === 'waiting') return { is: 'open', order, againMs: msUntilOrderRetry(state, clock.wallMs()) };
   const ageMs = isInFuture(state.sinceMs, clock.wallMs()) ? Infinity : clock.wallMs() - state.sinceMs;
-  const later: Extract<Step, { is: 'open' }> = {
+  const later: Extract<AcmeStepResult, { is: 'open' }> = {
     is: 'open',
     order,
-    againMs: Math.min(Math.max(ageMs / 4, LOOK_MS), LOOK_MS_MAX),
+    againMs: Math.min(Math.max(ageMs / 4, POLL_MS), POLL_MS_MAX),
   };
   try {
     if (state.is === 'spreading') {
-      const { answering, all } = await countAnswering(ground.http, ground.nodes(), state.challenges);
+      const { answering, all } = await countProxiesWithChallenges(ground.http, ground.nodes(), state.challenges);
       if ((answering < all || all === 0) && ageMs < SPREAD_MS_MAX) return later;
       if (answering === 0) return failed(order, clock, 'no proxy of this cluster answers the challenge');
       await (await ground.account()).validate(state.url);
-      return { is: 'open', order: { ...order, state: { ...state, is: 'checked' } }, againMs: LOOK_MS };
+      return { is: 'open', order: { ...order, state: { ...state, is: 'checked' } }, againMs: POLL_MS };
     }
     const account = await ground.account();
     const progress = await account.look(state.url);
@@ -71,7 +71,7 @@ export async function step(order: Order, keyPem: string, ground: Ground): Promis
     if (progress.status === 'invalid') return failed(order, clock, reasonOf(progress));
     if (progress.status === 'ready') {
       await account.finalize(state.url, { names: order.names, keyPem });
-      return { is: 'open', order, againMs: LOOK_MS };
+      return { is: 'open', order, againMs: POLL_MS };
     }
     if (ageMs < CHECK_MS_MAX) return afterWait(later, Math.min(progress.againMs ?? 0, CHECK_MS_MAX));
     return failed(order, clock, `the authority has not decided within ${CHECK_MS_MAX / 60_000} minutes`);
@@ -88,14 +88,18 @@ function reasonOf({ problems }: AcmeProgress): string {
 }
 
 /** Delays the next poll to respect the authority's Retry-After. */
-const afterWait = (step: Extract<Step, { is: 'open' }>, waitMs = 0): Step => ({
+const afterWait = (step: Extract<AcmeStepResult, { is: 'open' }>, waitMs = 0): AcmeStepResult => ({
   ...step,
   againMs: Math.max(step.againMs, waitMs),
 });
 
-function failed(order: Omit<Order, 'state'>, clock: Clock, why: string, waitMs = 0): Step {
+function failed(order: Omit<StoredAcmeOrder, 'state'>, clock: Clock, why: string, waitMs = 0): AcmeStepResult {
   const failures = order.failures + 1;
   const failedMs = clock.wallMs();
-  const state: OrderState = { is: 'waiting', failedMs, untilMs: failedMs + Math.max(waitAfter(failures), waitMs) };
+  const state: AcmeOrderState = {
+    is: 'waiting',
+    failedMs,
+    untilMs: failedMs + Math.max(acmeRetryDelayMs(failures), waitMs),
+  };
   return { is: 'failed', order: { ...order, failures, state }, why };
 }

@@ -1,12 +1,12 @@
 /** Finds the certificates requested by objects with the annotation `kontiki/acme: "true"`. Pure. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
-import type { Asker, Entry } from './requesters.ts';
+import type { CertificateRequestEntry, CertificateRequester } from './requesters.ts';
 
 export const ACME_ANNOTATION = 'kontiki/acme';
 
 /** A certificate, and the Secret in which it is stored. */
-export interface Wanted {
+export interface DesiredCertificate {
   namespace: string;
   secretName: string;
   /** The host names, sorted and in lower case. */
@@ -15,12 +15,12 @@ export interface Wanted {
   about: EventSubject;
 }
 
-export interface Refused {
+export interface RejectedCertificate {
   about: EventSubject;
   message: string;
 }
 
-export const isAsking = ({ metadata }: KubeObject): boolean =>
+export const requestsAcmeCertificate = ({ metadata }: KubeObject): boolean =>
   metadata?.annotations?.[ACME_ANNOTATION]?.toLowerCase() === 'true';
 
 const HOW =
@@ -30,11 +30,14 @@ const HOW =
  * Lists the desired and the rejected certificates. `askers` must contain all objects served here, because a host name
  * belongs to the namespace that used it first.
  */
-export function wantedOf(askers: readonly Asker[]): { wanted: Wanted[]; refused: Refused[] } {
-  const asking = askers.filter(isAsking);
+export function findDesiredCertificates(askers: readonly CertificateRequester[]): {
+  wanted: DesiredCertificate[];
+  refused: RejectedCertificate[];
+} {
+  const asking = askers.filter(requestsAcmeCertificate);
   const owners = ownersOf(askers, new Set(asking.flatMap(({ entries }) => entries.flatMap(({ names }) => names))));
-  const wanted = new Map<string, Wanted>();
-  const refused: Refused[] = [];
+  const wanted = new Map<string, DesiredCertificate>();
+  const refused: RejectedCertificate[] = [];
   for (const asker of asking) {
     const { apiVersion, kind, metadata, entries, needs } = asker;
     const { namespace = '' } = metadata;
@@ -57,13 +60,13 @@ export function wantedOf(askers: readonly Asker[]): { wanted: Wanted[]; refused:
 }
 
 function problemOf(
-  { names, problem }: Entry,
+  { names, problem }: CertificateRequestEntry,
   namespace: string,
-  owners: ReadonlyMap<string, Asker>,
+  owners: ReadonlyMap<string, CertificateRequester>,
 ): string | undefined {
   if (names.some((name) => name.includes('*'))) return `: ${HOW}`;
   if (problem !== undefined) return ` ${problem}`;
-  const isOwner = ({ metadata, sharedWith = [] }: Asker): boolean =>
+  const isOwner = ({ metadata, sharedWith = [] }: CertificateRequester): boolean =>
     metadata.namespace === namespace || sharedWith.includes(namespace);
   const foreign = names.find((name) => {
     const owner = owners.get(name);
@@ -74,8 +77,11 @@ function problemOf(
 }
 
 /** Maps each of the names to the oldest object that uses it: no other namespace may get a certificate, with its key, for that name. */
-function ownersOf(askers: readonly Asker[], names: ReadonlySet<string>): Map<string, Asker> {
-  const owners = new Map<string, Asker>();
+function ownersOf(
+  askers: readonly CertificateRequester[],
+  names: ReadonlySet<string>,
+): Map<string, CertificateRequester> {
+  const owners = new Map<string, CertificateRequester>();
   if (names.size === 0) return owners;
   for (const asker of askers)
     for (const name of asker.hosts) {
@@ -86,5 +92,5 @@ function ownersOf(askers: readonly Asker[], names: ReadonlySet<string>): Map<str
   return owners;
 }
 
-const ageOf = ({ metadata }: Asker): string =>
+const ageOf = ({ metadata }: CertificateRequester): string =>
   `${metadata.creationTimestamp ?? ''} ${metadata.namespace ?? ''}/${metadata.name ?? ''}`;

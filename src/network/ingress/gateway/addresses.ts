@@ -9,16 +9,16 @@ import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { addressesOf } from '../announce.ts';
-import { keyOf, type Gateway, type GatewayAddress } from './objects.ts';
-import type { Addressing } from './status.ts';
+import { ingressStatusAddresses } from '../announce.ts';
+import { gatewayObjectKey, type Gateway, type GatewayAddress } from './objects.ts';
+import type { GatewayAddressing } from './status.ts';
 
-export const GATEWAY_LABEL = 'gateway.networking.k8s.io/gateway-name';
+export const GATEWAY_NAME_LABEL = 'gateway.networking.k8s.io/gateway-name';
 const CLASS_LABEL = 'gateway.networking.k8s.io/gateway-class-name';
 const MANAGER_LABEL = 'endpointslice.kubernetes.io/managed-by';
 const MANAGER = 'gateway.kontiki';
 /** A Node's annotation with the ports that its proxy has open for Gateways. */
-export const OPEN_PORTS_ANNOTATION = 'kontiki/gateway-ports';
+export const GATEWAY_PORTS_ANNOTATION = 'kontiki/gateway-ports';
 /** The range of proxy ports for Gateways. It is below the node ports of Services and below the ephemeral ports. */
 const PORTS = { first: 20_000, last: 27_999 };
 /** The most entries in `status.addresses`. */
@@ -28,16 +28,16 @@ const PROTOCOLS: ReadonlySet<string> = new Set(['HTTP', 'HTTPS', 'TLS', 'TCP', '
 const isOwnedBy = (object: { metadata: Service['metadata'] }, { metadata }: Gateway): boolean =>
   object.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid) === true;
 
-export const serviceOf = (gateway: Gateway, services: readonly Service[]): Service | undefined =>
+export const serviceOfGateway = (gateway: Gateway, services: readonly Service[]): Service | undefined =>
   services.find(
     (service) =>
       service.metadata.namespace === gateway.metadata.namespace &&
-      service.metadata.labels?.[GATEWAY_LABEL] !== undefined &&
+      service.metadata.labels?.[GATEWAY_NAME_LABEL] !== undefined &&
       isOwnedBy(service, gateway),
   );
 
 /** Returns the proxy port that receives the clients of a Service port. */
-export function proxyPortOf(service: Service | undefined, port: number, transport = 'TCP'): number | undefined {
+export function gatewayProxyPortOf(service: Service | undefined, port: number, transport = 'TCP'): number | undefined {
   const target = service?.spec?.ports?.find(
     ({ port: number, protocol = 'TCP' }) => number === port && protocol === transport,
   )?.targetPort;
@@ -45,11 +45,11 @@ export function proxyPortOf(service: Service | undefined, port: number, transpor
 }
 
 /** Returns the Service that a Gateway should have, based on its current one; undefined if no Gateway port is free. */
-export function wantedService(gateway: Gateway, services: readonly Service[]): Service | undefined {
-  const before = serviceOf(gateway, services);
+export function desiredGatewayService(gateway: Gateway, services: readonly Service[]): Service | undefined {
+  const before = serviceOfGateway(gateway, services);
   const taken = new Set(
     services
-      .filter(({ metadata }) => metadata.labels?.[GATEWAY_LABEL] !== undefined)
+      .filter(({ metadata }) => metadata.labels?.[GATEWAY_NAME_LABEL] !== undefined)
       .flatMap(({ spec }) => (spec?.ports ?? []).map(({ targetPort }) => targetPort)),
   );
   const ports: ServicePort[] = [];
@@ -62,7 +62,7 @@ export function wantedService(gateway: Gateway, services: readonly Service[]): S
     const [number, protocol = 'TCP'] = one.split(' ');
     const port = Number(number);
     const known = before?.spec?.ports?.find((other) => other.port === port && (other.protocol ?? 'TCP') === protocol);
-    const targetPort = proxyPortOf(before, port, protocol) ?? freePort(taken);
+    const targetPort = gatewayProxyPortOf(before, port, protocol) ?? freePort(taken);
     if (targetPort === undefined) return undefined;
     taken.add(targetPort);
     ports.push({ ...known, name: `port-${port}${protocol === 'UDP' ? '-udp' : ''}`, protocol, port, targetPort });
@@ -82,7 +82,7 @@ export function wantedService(gateway: Gateway, services: readonly Service[]): S
       labels: {
         ...before?.metadata.labels,
         ...labels,
-        [GATEWAY_LABEL]: labelText(name),
+        [GATEWAY_NAME_LABEL]: labelText(name),
         [CLASS_LABEL]: labelText(gateway.spec.gatewayClassName),
       },
       ...(annotations === undefined && before?.metadata.annotations === undefined
@@ -120,7 +120,7 @@ function nameFor({ metadata: { namespace, name = '', uid = '' } }: Gateway, serv
  * Returns the desired EndpointSlice. Its endpoints are the nodes whose proxies have all the Service's ports open; if
  * several nodes share an address, only the first is listed.
  */
-export function wantedSlice(
+export function desiredGatewaySlice(
   service: Service,
   nodes: readonly Node[],
   before: EndpointSlice | undefined,
@@ -130,7 +130,7 @@ export function wantedSlice(
   );
   const places = new Map<string, string>();
   for (const node of nodes.toSorted((a, b) => ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1))) {
-    const open = openPortsOf(node);
+    const open = openGatewayPortsOf(node);
     const address = addressOf(node);
     if (address !== undefined && !places.has(address) && ports.every(({ port }) => open.has(port)))
       places.set(address, node.metadata.name ?? '');
@@ -158,14 +158,16 @@ export function wantedSlice(
   };
 }
 
-export const isOurSlice = ({ metadata }: EndpointSlice): boolean => metadata.labels?.[MANAGER_LABEL] === MANAGER;
+export const isGatewaySlice = ({ metadata }: EndpointSlice): boolean => metadata.labels?.[MANAGER_LABEL] === MANAGER;
 
 const addressOf = ({ status }: Node): string | undefined =>
   status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
 
 /** The ports that the proxy of a node has open for Gateways; none while the node is not ready. */
-export function openPortsOf({ metadata, status }: Node): ReadonlySet<number> {
-  const text = isConditionTrue(status?.conditions, 'Ready') ? metadata.annotations?.[OPEN_PORTS_ANNOTATION] : undefined;
+export function openGatewayPortsOf({ metadata, status }: Node): ReadonlySet<number> {
+  const text = isConditionTrue(status?.conditions, 'Ready')
+    ? metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]
+    : undefined;
   return new Set((text ?? '').split(',').map(Number));
 }
 
@@ -174,12 +176,16 @@ const wantedAddresses = ({ spec }: Gateway): string[] => (spec.addresses ?? []).
 const typed = (values: readonly string[]): GatewayAddress[] =>
   values.slice(0, ADDRESSES_MAX).map((value) => ({ type: 'IPAddress', value }));
 
-export function pooledAddressing(gateway: Gateway, service: Service | undefined, pool: readonly string[]): Addressing {
+export function pooledGatewayAddressing(
+  gateway: Gateway,
+  service: Service | undefined,
+  pool: readonly string[],
+): GatewayAddressing {
   const wanted = wantedAddresses(gateway);
   const ranges = pool.flatMap((text) => parseAddressRange(text) ?? []);
   const given = (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
   const bad = wanted.filter((one, i) => i > 0 || !isInAddressPool(ranges, one));
-  const unusable = (message: string): Addressing => ({
+  const unusable = (message: string): GatewayAddressing => ({
     addresses: typed(wanted.length === 0 ? given : given.filter((one) => wanted.includes(one))),
     problem: { reason: 'AddressNotUsable', message },
   });
@@ -187,12 +193,12 @@ export function pooledAddressing(gateway: Gateway, service: Service | undefined,
     return unusable(`a Gateway has one address of the pool ${pool.join(', ')}; ${bad.join(', ')} cannot be had`);
   if (wanted[0] !== undefined && given[0] !== wanted[0]) return unusable(`another Service has ${wanted[0]}`);
   if (given.length > 0) return { addresses: typed(given) };
-  const message = `Service ${service?.metadata.name ?? `of ${keyOf(gateway)}`} has no address of the pool ${pool.join(', ')}`;
+  const message = `Service ${service?.metadata.name ?? `of ${gatewayObjectKey(gateway)}`} has no address of the pool ${pool.join(', ')}`;
   return { addresses: [], problem: { reason: 'AddressNotAssigned', message } };
 }
 
-export function sharedAddressing(gateway: Gateway, nodes: readonly Node[]): Addressing {
-  const places = addressesOf(nodes);
+export function sharedGatewayAddressing(gateway: Gateway, nodes: readonly Node[]): GatewayAddressing {
+  const places = ingressStatusAddresses(nodes);
   const all = places.flatMap(({ ip }) => ip ?? []);
   const wanted = wantedAddresses(gateway);
   const bad = wanted.filter((one) => !all.includes(one));

@@ -1,31 +1,31 @@
 /** Which listeners accept a route, for each of its parents, and the reason if none does. Pure. */
-import type { GatewayFacts, Refusal } from './facts.ts';
-import { commonHost } from './hosts.ts';
-import { isAdmitted, type ListenerState } from './listeners.ts';
-import { type AnyRoute, GROUP, nameOf, type ParentReference } from './objects.ts';
+import type { GatewayInputs, GatewayRejection } from './facts.ts';
+import { intersectHostPatterns } from './hosts.ts';
+import { type GatewayListenerState, isNamespaceAdmitted } from './listeners.ts';
+import { type AnyGatewayRoute, GATEWAY_API_GROUP, routeDisplayName, type RouteParentReference } from './objects.ts';
 
-export interface Attachment {
-  parent: ParentReference;
+export interface RouteAttachment {
+  parent: RouteParentReference;
   /** The listeners that accept the route, each with the hosts that both have in common. */
-  listeners: { state: ListenerState; hosts: string[] }[];
-  refused?: Refusal;
+  listeners: { state: GatewayListenerState; hosts: string[] }[];
+  refused?: GatewayRejection;
 }
 
 /**
  * Returns one attachment for each parent that is a Gateway of this controller or a ListenerSet of such a Gateway.
  * `byParent` has their listeners, keyed by `KIND NAMESPACE/NAME`.
  */
-export function attach(
-  route: AnyRoute,
-  byParent: ReadonlyMap<string, readonly ListenerState[]>,
-  namespaceLabels: GatewayFacts['namespaceLabels'],
-): Attachment[] {
+export function attachRouteToListeners(
+  route: AnyGatewayRoute,
+  byParent: ReadonlyMap<string, readonly GatewayListenerState[]>,
+  namespaceLabels: GatewayInputs['namespaceLabels'],
+): RouteAttachment[] {
   const { parentRefs = [], hostnames = [] } = route.spec;
-  return parentRefs.flatMap((parent): Attachment[] => {
-    const { group = GROUP, kind = 'Gateway', namespace = route.metadata.namespace, name } = parent;
-    const all = group === GROUP ? byParent.get(`${kind} ${namespace}/${name}`) : undefined;
+  return parentRefs.flatMap((parent): RouteAttachment[] => {
+    const { group = GATEWAY_API_GROUP, kind = 'Gateway', namespace = route.metadata.namespace, name } = parent;
+    const all = group === GATEWAY_API_GROUP ? byParent.get(`${kind} ${namespace}/${name}`) : undefined;
     if (all === undefined) return [];
-    const refuse = (reason: string, message: string): Attachment[] => [
+    const refuse = (reason: string, message: string): RouteAttachment[] => [
       { parent, listeners: [], refused: { reason, message } },
     ];
     const named = all.filter(
@@ -52,21 +52,21 @@ export function attach(
       const theirs = open.map(({ host }) => host).join(', ');
       return refuse('NoMatchingListenerHostname', `the listeners have other hostnames: ${theirs}`);
     }
-    for (const { state } of listeners) state.routes.add(nameOf(route));
+    for (const { state } of listeners) state.routes.add(routeDisplayName(route));
     return [{ parent, listeners }];
   });
 }
 
 function admits(
-  { gateway, set, listener }: ListenerState,
+  { gateway, set, listener }: GatewayListenerState,
   namespace: string,
-  namespaceLabels: GatewayFacts['namespaceLabels'],
+  namespaceLabels: GatewayInputs['namespaceLabels'],
 ): boolean {
   const { from = 'Same', selector } = listener.allowedRoutes?.namespaces ?? {};
-  return isAdmitted({ from, selector }, (set ?? gateway).metadata.namespace, namespace, namespaceLabels);
+  return isNamespaceAdmitted({ from, selector }, (set ?? gateway).metadata.namespace, namespace, namespaceLabels);
 }
 
 function hostsOf(listener: string, hostnames: readonly string[]): string[] {
   if (hostnames.length === 0) return [listener];
-  return [...new Set(hostnames.flatMap((one) => commonHost(one.toLowerCase(), listener) ?? []))];
+  return [...new Set(hostnames.flatMap((one) => intersectHostPatterns(one.toLowerCase(), listener) ?? []))];
 }

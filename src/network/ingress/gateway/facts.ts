@@ -1,6 +1,6 @@
 /** The inputs for the Gateways' routing table, and the types for reporting on its parts. */
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
-import type { Services } from '../pools.ts';
+import type { ServiceLookup } from '../pools.ts';
 import type {
   BackendTlsPolicy,
   Gateway,
@@ -13,7 +13,7 @@ import type {
   UdpRoute,
 } from './objects.ts';
 
-export interface GatewayFacts extends Services {
+export interface GatewayInputs extends ServiceLookup {
   /** The Gateways whose class belongs to this controller. */
   gateways: readonly Gateway[];
   httpRoutes: readonly HttpRoute[];
@@ -33,11 +33,11 @@ export interface GatewayFacts extends Services {
    */
   spoiled?: (namespace: string, name: string) => string | undefined;
   configMap: (namespace: string, name: string) => ConfigMap | undefined;
-  placeOf: (gateway: Gateway) => Place;
+  placeOf: (gateway: Gateway) => GatewayPortMapping;
 }
 
 /** The ports on which the proxies accept a Gateway's clients. */
-export interface Place {
+export interface GatewayPortMapping {
   /** True for a Gateway without its own address. Such Gateways share the nodes' ports and are distinguished by host. */
   isShared: boolean;
   /** Returns the port of the proxies for a port that clients use; undefined if it is not known yet. */
@@ -47,7 +47,7 @@ export interface Place {
 }
 
 /** The reason and message of a condition that reports why something could not be done as requested. */
-export interface Refusal {
+export interface GatewayRejection {
   reason: string;
   message: string;
 }

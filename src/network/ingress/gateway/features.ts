@@ -44,5 +44,5 @@ const ALWAYS = [
 /** These features need a pool of addresses. */
 const WITH_POOL = ['GatewayAddressEmpty', 'GatewayInfrastructurePropagation', 'GatewayStaticAddresses'];
 
-export const featuresOf = (hasPool: boolean): { name: string }[] =>
+export const supportedGatewayFeatures = (hasPool: boolean): { name: string }[] =>
   [...ALWAYS, ...(hasPool ? WITH_POOL : [])].toSorted().map((name) => ({ name }));

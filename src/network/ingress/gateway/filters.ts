@@ -1,6 +1,13 @@
 /** Translates a rule's filters and timeouts into the handling of a request. Pure. */
-import { type Backend, type Cors, type Handling, type HeaderChange, type PathChange, routeRetry } from '../route.ts';
-import type { BackendReference, Filter, HeaderModifier, PathModifier, RouteRule } from './objects.ts';
+import {
+  type CorsSettings,
+  type HeaderChange,
+  type PathChange,
+  type RouteBackend,
+  type RouteHandling,
+  routeRetry,
+} from '../route.ts';
+import type { BackendReference, HeaderModifier, PathModifier, RouteFilter, RouteRule } from './objects.ts';
 
 interface Filtering {
   /** The path of a prefix match, without its trailing slash. */
@@ -13,7 +20,7 @@ interface Filtering {
  * Describes what a rule uses that is not supported; undefined if everything is. Such a rule is never served partially:
  * it responds with 500.
  */
-export function unsupportedIn({ filters = [], backendRefs = [] }: RouteRule<unknown>): string | undefined {
+export function unsupportedRuleFeature({ filters = [], backendRefs = [] }: RouteRule<unknown>): string | undefined {
   const extension = filters.find(({ type }) => type === 'ExtensionRef')?.extensionRef;
   if (extension !== undefined) return `there are no filters of kind ${extension.kind} here (${extension.name})`;
   const inner = backendRefs
@@ -22,9 +29,9 @@ export function unsupportedIn({ filters = [], backendRefs = [] }: RouteRule<unkn
   return inner && `a backendRef cannot have a filter of type ${inner.type}: give it to the rule`;
 }
 
-export function handlingOf(rule: RouteRule<unknown>, filtering: Filtering): Handling {
+export function handlingFromRouteRule(rule: RouteRule<unknown>, filtering: Filtering): RouteHandling {
   const { retry } = rule;
-  const handling: Handling = {
+  const handling: RouteHandling = {
     bodyBytesMax: 0,
     ...timeoutsOf(rule),
     ...(retry === undefined ? {} : { retry: routeRetry(retry, durationMs(retry.backoff ?? '')) }),
@@ -33,7 +40,9 @@ export function handlingOf(rule: RouteRule<unknown>, filtering: Filtering): Hand
   return handling;
 }
 
-export function changesOf({ filters = [] }: BackendReference): Pick<Backend, 'requestHeaders' | 'responseHeaders'> {
+export function backendHeaderChanges({
+  filters = [],
+}: BackendReference): Pick<RouteBackend, 'requestHeaders' | 'responseHeaders'> {
   const request = filters.find(({ requestHeaderModifier }) => requestHeaderModifier)?.requestHeaderModifier;
   const response = filters.find(({ responseHeaderModifier }) => responseHeaderModifier)?.responseHeaderModifier;
   return {
@@ -42,7 +51,7 @@ export function changesOf({ filters = [] }: BackendReference): Pick<Backend, 're
   };
 }
 
-function effectOf(filter: Filter, handling: Handling, { prefix, mirrorTo }: Filtering): Handling {
+function effectOf(filter: RouteFilter, handling: RouteHandling, { prefix, mirrorTo }: Filtering): RouteHandling {
   const { requestHeaderModifier, responseHeaderModifier, requestRedirect, urlRewrite, requestMirror, cors } = filter;
   if (requestHeaderModifier) return { requestHeaders: changeOf(requestHeaderModifier) };
   if (responseHeaderModifier) return { responseHeaders: changeOf(responseHeaderModifier) };
@@ -89,7 +98,7 @@ function pathChangeOf(
     : { type: 'prefix', from, value: replacePrefixMatch };
 }
 
-function corsOf(cors: NonNullable<Filter['cors']>): Cors {
+function corsOf(cors: NonNullable<RouteFilter['cors']>): CorsSettings {
   const { allowOrigins = [], allowMethods = [], allowHeaders = [], exposeHeaders = [] } = cors;
   return {
     origins: allowOrigins,
@@ -115,7 +124,7 @@ function durationMs(text: string): number {
   );
 }
 
-function timeoutsOf({ timeouts }: RouteRule<unknown>): Handling {
+function timeoutsOf({ timeouts }: RouteRule<unknown>): RouteHandling {
   const { request, backendRequest } = timeouts ?? {};
   const [requestMs, tryMs] = [request, backendRequest].map((text) =>
     text === undefined ? undefined : Math.min(durationMs(text), UNLIMITED_MS),

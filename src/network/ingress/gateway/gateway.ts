@@ -17,29 +17,41 @@ import type { Informer } from '#src/client/informer.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { type Asker, gatewayAsker, routeAsker } from '../acme/requesters.ts';
-import type { Ledger } from '../pending-changes.ts';
-import { nothingHeld } from '../parts.ts';
-import { lastGood } from '../object-cache.ts';
-import { GATEWAY_LABEL, OPEN_PORTS_ANNOTATION, proxyPortOf, serviceOf, openPortsOf } from './addresses.ts';
-import type { Place } from './facts.ts';
-import { type AnyRoute, type BackendTlsPolicy, type Gateway, type ListenerSet, nameOf } from './objects.ts';
+import { type CertificateRequester, requesterOfGateway, requesterOfRoute } from '../acme/requesters.ts';
+import type { RoutingTableLedger } from '../pending-changes.ts';
+import { emptyKeyedRoutingTable } from '../parts.ts';
+import { keepLastUsableCertificate } from '../object-cache.ts';
+import {
+  GATEWAY_NAME_LABEL,
+  GATEWAY_PORTS_ANNOTATION,
+  gatewayProxyPortOf,
+  serviceOfGateway,
+  openGatewayPortsOf,
+} from './addresses.ts';
+import type { GatewayPortMapping } from './facts.ts';
+import {
+  type AnyGatewayRoute,
+  type BackendTlsPolicy,
+  type Gateway,
+  type ListenerSet,
+  routeDisplayName,
+} from './objects.ts';
 import { createGatewayKeeper } from './keeper.ts';
-import { createObjectReader } from './reader.ts';
-import { createStock, ROUTES } from './object-cache.ts';
-import { gatewayTableOf, type GatewayTable } from './table.ts';
-import { createAnnouncer } from '../announce.ts';
+import { createReferencedObjectReader } from './reader.ts';
+import { createGatewayObjectCache, GATEWAY_ROUTE_RESOURCES } from './object-cache.ts';
+import { buildGatewayTable, type GatewayTable } from './table.ts';
+import { createNodePortAnnouncer } from '../announce.ts';
 
 /** Only root may open ports below 1024. Without root the proxy adds 10 000 to such a port, as for Ingresses. */
 const PRIVILEGED = { below: 1024, more: 10_000 };
 
-export interface Gateways {
+export interface GatewayController {
   start(): void;
   stop(): void;
   /** Returns true once the Gateways have been listed. */
   isKnown(): boolean;
   /** Returns all Gateway API objects that serve hosts, as certificate requesters. */
-  askers(): Asker[];
+  askers(): CertificateRequester[];
   /**
    * Updates the Gateways' part of the routing table in the ledger. `ports` are this node's Ingress ports, as
    * `HTTP,HTTPS`. Returns false if no Gateway belongs to this controller.
@@ -49,10 +61,10 @@ export interface Gateways {
   noteListeners(problems: Readonly<Record<string, string>>): void;
 }
 
-export function createGateways(options: {
+export function createGatewayController(options: {
   cache: ServerCache;
   client: Client;
-  ledger: Ledger;
+  ledger: RoutingTableLedger;
   clock: Clock;
   crypto: Crypto;
   log: Log;
@@ -65,24 +77,27 @@ export function createGateways(options: {
   /** Called when the table may have to be rebuilt. */
   changed: () => void;
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
-}): Gateways {
+}): GatewayController {
   const { client, nodeName, nodes, services, slices, secrets, pool } = options;
-  const readSecrets = createObjectReader<Secret>(client, SECRETS, lastGood(options.crypto));
-  const readConfigMaps = createObjectReader<ConfigMap>(client, CONFIG_MAPS);
+  const readSecrets = createReferencedObjectReader<Secret>(client, SECRETS, keepLastUsableCertificate(options.crypto));
+  const readConfigMaps = createReferencedObjectReader<ConfigMap>(client, CONFIG_MAPS);
   let table: GatewayTable | undefined;
   let madeFor: string | undefined;
   /** True if the table must be rebuilt, because something other than routes and Services has changed. */
   let isOutdated = true;
-  const due = { routes: new Map<string, { route: AnyRoute; isGone: boolean }>(), services: new Map<string, boolean>() };
+  const due = {
+    routes: new Map<string, { route: AnyGatewayRoute; isGone: boolean }>(),
+    services: new Map<string, boolean>(),
+  };
   const changed = (): void => {
     isOutdated = true;
     options.changed();
   };
-  const routeChanged = (route: AnyRoute, isGone: boolean): void => {
-    due.routes.set(nameOf(route), { route, isGone });
+  const routeChanged = (route: AnyGatewayRoute, isGone: boolean): void => {
+    due.routes.set(routeDisplayName(route), { route, isGone });
     options.changed();
   };
-  const stock = createStock({
+  const stock = createGatewayObjectCache({
     cache: options.cache,
     client,
     changed,
@@ -94,7 +109,8 @@ export function createGateways(options: {
     },
     onStatus(object) {
       // Until there is a table, the set of Gateways is unknown.
-      if (table !== undefined) keeper.keep(table, (object.kind ?? '') in ROUTES ? [object as AnyRoute] : []);
+      if (table !== undefined)
+        keeper.keep(table, (object.kind ?? '') in GATEWAY_ROUTE_RESOURCES ? [object as AnyGatewayRoute] : []);
     },
     onConfigMap(key) {
       if (readConfigMaps.forget(key)) changed();
@@ -129,7 +145,7 @@ export function createGateways(options: {
       table = undefined;
       keeper.keep(undefined);
       openPorts.want([]);
-      options.ledger.replace('gateways', nothingHeld());
+      options.ledger.replace('gateways', emptyKeyedRoutingTable());
       return;
     }
     const policies = stock.policies();
@@ -138,8 +154,8 @@ export function createGateways(options: {
     await readSecrets.read(wanted);
     // A Secret that could not be decrypted is read again next time.
     isOutdated ||= wanted.some((secret) => readSecrets.isDue(secret));
-    await readConfigMaps.read([...policies.flatMap(configMapsOf), ...known.flatMap(authoritiesOf)]);
-    table = gatewayTableOf({
+    await readConfigMaps.read([...policies.flatMap(configMapsOf), ...known.flatMap(clientCaConfigMapsOf)]);
+    table = buildGatewayTable({
       gateways: known,
       policies,
       grants: stock.grants(),
@@ -165,7 +181,7 @@ export function createGateways(options: {
 
   /** Applies changes of routes and Services, which may be many, without rebuilding the rest of the table. */
   function changeTable(made: GatewayTable): void {
-    const reported: AnyRoute[] = [];
+    const reported: AnyGatewayRoute[] = [];
     for (const { route, isGone } of due.routes.values()) {
       made.change(route, isGone);
       if (!isGone) reported.push(route);
@@ -185,7 +201,7 @@ export function createGateways(options: {
       removals = [
         services.onChange((_, service) => {
           const { namespace, name, labels } = service.metadata;
-          if (labels?.[GATEWAY_LABEL] !== undefined) changed();
+          if (labels?.[GATEWAY_NAME_LABEL] !== undefined) changed();
           else serviceChanged(`${namespace}/${name}`, false);
         }),
         slices.onChange((_, { metadata }) => {
@@ -197,7 +213,10 @@ export function createGateways(options: {
         nodes.onChange((_, { metadata }, before) => {
           keeper.look();
           // If no node has a port open, its listeners' status gives the reason.
-          if (metadata.annotations?.[OPEN_PORTS_ANNOTATION] !== before?.metadata.annotations?.[OPEN_PORTS_ANNOTATION])
+          if (
+            metadata.annotations?.[GATEWAY_PORTS_ANNOTATION] !==
+            before?.metadata.annotations?.[GATEWAY_PORTS_ANNOTATION]
+          )
             changed();
           if (metadata.name === nodeName) openPorts.look();
         }),
@@ -211,8 +230,8 @@ export function createGateways(options: {
     },
     isKnown: () => known !== undefined,
     askers: () => [
-      ...(known ?? []).map((one) => gatewayAsker(one, pool.length > 0)),
-      ...(table?.routes ?? []).map(routeAsker),
+      ...(known ?? []).map((one) => requesterOfGateway(one, pool.length > 0)),
+      ...(table?.routes ?? []).map(requesterOfRoute),
     ],
     async advance(ports) {
       // A policy's status lists the Gateways that use it, which needs the complete table.
@@ -239,7 +258,7 @@ function secretsOf({ metadata, spec }: Gateway | ListenerSet): string[] {
 }
 
 /** Returns the ConfigMaps with the CA certificates for a Gateway's clients. */
-export function authoritiesOf({ metadata, spec }: Gateway): string[] {
+export function clientCaConfigMapsOf({ metadata, spec }: Gateway): string[] {
   const { perPort = [], default: usual } = spec.tls?.frontend ?? {};
   const references = [usual, ...perPort.map(({ tls }) => tls)].flatMap(
     (one) => one?.validation?.caCertificateRefs ?? [],
@@ -258,11 +277,11 @@ function configMapsOf({ metadata, spec }: BackendTlsPolicy): string[] {
 function placeFor(
   gateway: Gateway,
   by: { ports: string | undefined; services: Informer<Service>; openPorts: OpenPorts; hasPool: boolean },
-): Place {
+): GatewayPortMapping {
   const problemOf = (port: number): string | undefined => by.openPorts.problemOf(port);
   if (by.hasPool) {
-    const service = serviceOf(gateway, by.services.list());
-    return { isShared: false, proxyPort: (port, protocol) => proxyPortOf(service, port, protocol), problemOf };
+    const service = serviceOfGateway(gateway, by.services.list());
+    return { isShared: false, proxyPort: (port, protocol) => gatewayProxyPortOf(service, port, protocol), problemOf };
   }
   const [http, https] = (by.ports ?? '').split(',').map(Number);
   const isRoot = http === 80;
@@ -299,7 +318,7 @@ function createOpenPorts(options: {
 }): OpenPorts {
   const { nodes } = options;
   const what = 'the ports that this node has for Gateways';
-  const announcer = createAnnouncer({ ...options, annotation: OPEN_PORTS_ANNOTATION, what });
+  const announcer = createNodePortAnnouncer({ ...options, annotation: GATEWAY_PORTS_ANNOTATION, what });
   let wanted: readonly number[] = [];
   let problems: Readonly<Record<string, string>> = {};
   let opened: string | undefined;
@@ -321,7 +340,7 @@ function createOpenPorts(options: {
       problems = next;
       announce();
     },
-    problemOf: (port) => (nodes.list().some((node) => openPortsOf(node).has(port)) ? undefined : problems[port]),
+    problemOf: (port) => (nodes.list().some((node) => openGatewayPortsOf(node).has(port)) ? undefined : problems[port]),
     look() {
       if (opened !== undefined) announcer.look();
     },

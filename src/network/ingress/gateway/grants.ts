@@ -1,16 +1,16 @@
 /** ReferenceGrants: which objects may refer to objects in another namespace. Pure. */
 import type { ReferenceGrant } from './objects.ts';
 
-export interface Referent {
+export interface GrantReferent {
   group: string;
   kind: string;
   namespace: string;
 }
 
 /** Returns true if `from` may refer to `to`, as decided by the ReferenceGrants in the namespace of `to`. */
-export type Grants = (from: Referent, to: Referent & { name: string }) => boolean;
+export type ReferenceGrantCheck = (from: GrantReferent, to: GrantReferent & { name: string }) => boolean;
 
-export function grantsOf(grants: readonly ReferenceGrant[]): Grants {
+export function createReferenceGrantCheck(grants: readonly ReferenceGrant[]): ReferenceGrantCheck {
   const byNamespace = Map.groupBy(grants, ({ metadata }) => metadata.namespace ?? '');
   return (from, to) =>
     from.namespace === to.namespace ||

@@ -4,7 +4,7 @@
  */
 
 /** Returns the hosts that both patterns cover; undefined if there are none. */
-export function commonHost(a: string, b: string): string | undefined {
+export function intersectHostPatterns(a: string, b: string): string | undefined {
   if (a === b || b === '') return a;
   if (a === '') return b;
   if (isWithin(a, b)) return a;

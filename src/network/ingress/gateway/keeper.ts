@@ -5,12 +5,12 @@
 import { formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { createApplier } from '#src/network/applier.ts';
-import { type AnyRoute, type Gateway, nameOf } from './objects.ts';
-import { dropServices, keepService } from './services.ts';
-import { writeClassStatuses, writeObjectStatuses } from './status-writes.ts';
+import { createDebouncedApplier } from '#src/network/applier.ts';
+import { type AnyGatewayRoute, type Gateway, routeDisplayName } from './objects.ts';
+import { deleteStaleGatewayServices, reconcileGatewayService } from './services.ts';
+import { writeGatewayClassStatuses, writeGatewayStatuses } from './status-writes.ts';
 import type { GatewayState, GatewayTable } from './table.ts';
-import type { Ground } from './writes.ts';
+import type { GatewayWriteContext } from './writes.ts';
 
 const REPAIR_MS = 60_000;
 
@@ -21,7 +21,7 @@ export interface GatewayKeeper {
    * Sets the newest table, which is undefined if no Gateway belongs to this controller. `routes` are the routes whose
    * status may have changed.
    */
-  keep(made: GatewayTable | undefined, routes?: Iterable<AnyRoute>): void;
+  keep(made: GatewayTable | undefined, routes?: Iterable<AnyGatewayRoute>): void;
   /** Call this when Nodes, Services or classes may have changed. */
   look(): void;
 }
@@ -42,7 +42,7 @@ const withSets = ({ gateway, sets }: GatewayState): Gateway => ({
 });
 
 export function createGatewayKeeper(
-  options: Omit<Ground, 'term' | 'now'> & {
+  options: Omit<GatewayWriteContext, 'term' | 'now'> & {
     clock: Clock;
     log: Log;
     onLeadership: (handle: (term: number | undefined) => void) => () => void;
@@ -56,23 +56,24 @@ export function createGatewayKeeper(
    */
   let isKnown = false;
   /** The routes whose status is due, keyed by name so that each appears once in its newest version. */
-  const due = new Map<string, AnyRoute>();
+  const due = new Map<string, AnyGatewayRoute>();
   let term: number | undefined;
   let leave: (() => void) | undefined;
 
-  const applier = createApplier({
+  const applier = createDebouncedApplier({
     clock,
     log: options.log,
     what: 'the status of Gateways',
     repairMs: REPAIR_MS,
     async apply() {
       if (term === undefined || !isKnown) return;
-      const ground: Ground = { ...options, term, now: formatTime(clock.wallMs()) };
-      await writeClassStatuses(made, ground);
+      const ground: GatewayWriteContext = { ...options, term, now: formatTime(clock.wallMs()) };
+      await writeGatewayClassStatuses(made, ground);
       const gateways = (made?.gateways ?? []).map(({ gateway }) => gateway);
-      await dropServices(gateways, ground);
-      for (const state of pool.length === 0 ? [] : (made?.gateways ?? [])) await keepService(withSets(state), ground);
-      if (made !== undefined) await writeObjectStatuses(made, due, ground);
+      await deleteStaleGatewayServices(gateways, ground);
+      for (const state of pool.length === 0 ? [] : (made?.gateways ?? []))
+        await reconcileGatewayService(withSets(state), ground);
+      if (made !== undefined) await writeGatewayStatuses(made, due, ground);
     },
     problem: {
       part: 'gateway-status',
@@ -86,7 +87,7 @@ export function createGatewayKeeper(
       leave = options.onLeadership((next) => {
         term = next;
         if (term === undefined) return;
-        for (const route of options.stock.routes()) due.set(nameOf(route), route);
+        for (const route of options.stock.routes()) due.set(routeDisplayName(route), route);
         applier.changed();
       });
     },
@@ -97,7 +98,7 @@ export function createGatewayKeeper(
     keep(next, routes = []) {
       made = next;
       isKnown = true;
-      for (const route of routes) due.set(nameOf(route), route);
+      for (const route of routes) due.set(routeDisplayName(route), route);
       if (term !== undefined) applier.changed();
     },
     look() {

@@ -5,23 +5,23 @@
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { GatewayFacts, Place, Refusal } from './facts.ts';
-import type { Grants } from './grants.ts';
-import { commonHost } from './hosts.ts';
+import type { GatewayInputs, GatewayPortMapping, GatewayRejection } from './facts.ts';
+import type { ReferenceGrantCheck } from './grants.ts';
+import { intersectHostPatterns } from './hosts.ts';
 import {
-  type AnyRoute,
-  byAge,
-  type ClientValidation,
+  type AnyGatewayRoute,
+  type ClientCertValidation,
+  compareByAgeThenName,
   type Gateway,
+  GATEWAY_API_GROUP,
   type GatewayListener,
-  GROUP,
-  keyOf,
+  gatewayObjectKey,
   type ListenerSet,
 } from './objects.ts';
 
-export type RouteKind = AnyRoute['kind'];
+export type GatewayRouteKind = AnyGatewayRoute['kind'];
 
-export interface ListenerState {
+export interface GatewayListenerState {
   /** The listener's id, as `NAMESPACE/GATEWAY/LISTENER`. */
   id: string;
   gateway: Gateway;
@@ -30,13 +30,13 @@ export interface ListenerState {
   listener: GatewayListener;
   /** The host in lower case; '' covers all hosts. */
   host: string;
-  kinds: readonly RouteKind[];
-  place: Place;
+  kinds: readonly GatewayRouteKind[];
+  place: GatewayPortMapping;
   /** The reason why the listener is not served. */
-  refused?: Refusal;
+  refused?: GatewayRejection;
   /** True if the listener is rejected because it conflicts with another listener of the Gateway. */
   isConflicted?: boolean;
-  unresolved?: Refusal;
+  unresolved?: GatewayRejection;
   /** The names of other TLS listeners that cover some of the same hosts. */
   overlaps?: string;
   certificates: { secret: string; certificatePem: string; keyPem: string }[];
@@ -48,7 +48,7 @@ export interface ListenerState {
   routes: Set<string>;
 }
 
-const KINDS: Readonly<Record<string, readonly RouteKind[]>> = {
+const KINDS: Readonly<Record<string, readonly GatewayRouteKind[]>> = {
   HTTP: ['HTTPRoute', 'GRPCRoute'],
   HTTPS: ['HTTPRoute', 'GRPCRoute'],
   TLS: ['TLSRoute'],
@@ -61,24 +61,27 @@ const KINDS: Readonly<Record<string, readonly RouteKind[]>> = {
  */
 const FAMILIES: Readonly<Record<string, string>> = { HTTP: 'HTTP', HTTPS: 'TLS', TLS: 'TLS', TCP: 'TCP', UDP: 'UDP' };
 
-export function isServed(state: ListenerState): boolean {
-  return state.refused === undefined && (!opensTls(state.listener) || state.certificates.length > 0);
+export function isListenerServed(state: GatewayListenerState): boolean {
+  return state.refused === undefined && (!terminatesTls(state.listener) || state.certificates.length > 0);
 }
 
 /** Returns true if the proxies terminate TLS for this listener. */
-export const opensTls = ({ protocol, tls }: GatewayListener): boolean =>
+export const terminatesTls = ({ protocol, tls }: GatewayListener): boolean =>
   protocol === 'HTTPS' || (protocol === 'TLS' && tls?.mode !== 'Passthrough');
 
 /** Returns the proxy port of a listener. */
-export const proxyPortFor = ({ place, listener }: Pick<ListenerState, 'place' | 'listener'>): number | undefined =>
+export const proxyPortOfListener = ({
+  place,
+  listener,
+}: Pick<GatewayListenerState, 'place' | 'listener'>): number | undefined =>
   place.proxyPort(listener.port, listener.protocol === 'UDP' ? 'UDP' : undefined);
 
 /**
  * Returns the reason why the listener is closed to clients, if it is. A port that could not be opened stays in the
  * table, because the proxy retries it.
  */
-export function closedBy({ refused, place, listener }: ListenerState): Refusal | undefined {
-  const port = proxyPortFor({ place, listener });
+export function listenerClosedReason({ refused, place, listener }: GatewayListenerState): GatewayRejection | undefined {
+  const port = proxyPortOfListener({ place, listener });
   const problem = refused === undefined && port !== undefined ? place.problemOf(port) : undefined;
   return problem === undefined
     ? refused
@@ -86,17 +89,17 @@ export function closedBy({ refused, place, listener }: ListenerState): Refusal |
 }
 
 /** Builds the states of all listeners. `mayServe` returns whether a Gateway itself is valid. */
-export function listenersOf(
-  facts: GatewayFacts,
-  grants: Grants,
+export function buildListenerStates(
+  facts: GatewayInputs,
+  grants: ReferenceGrantCheck,
   mayServe: (gateway: Gateway) => boolean,
-): ListenerState[] {
-  const taken: ListenerState[] = [];
-  return facts.gateways.toSorted(byAge).flatMap((gateway) => {
+): GatewayListenerState[] {
+  const taken: GatewayListenerState[] = [];
+  return facts.gateways.toSorted(compareByAgeThenName).flatMap((gateway) => {
     const place = facts.placeOf(gateway);
     const states = [
       ...gateway.spec.listeners.map((listener) => stateOf(gateway, listener, place)),
-      ...setsOf(gateway, facts).flatMap((set) =>
+      ...admittedListenerSets(gateway, facts).flatMap((set) =>
         set.spec.listeners.map((listener) => stateOf(gateway, listener, place, set)),
       ),
     ];
@@ -111,46 +114,54 @@ export function listenersOf(
     if (!mayServe(gateway)) return states;
     for (const state of states) {
       state.refused ??= unavailable(state, taken);
-      if (place.isShared && isServed(state)) taken.push(state);
+      if (place.isShared && isListenerServed(state)) taken.push(state);
     }
     return states;
   });
 }
 
 /** Returns the object that defines a listener, whose namespace and ReferenceGrants apply. */
-const ownerOf = ({ gateway, set }: ListenerState) => ({
-  group: GROUP,
+const ownerOf = ({ gateway, set }: GatewayListenerState) => ({
+  group: GATEWAY_API_GROUP,
   kind: set === undefined ? 'Gateway' : 'ListenerSet',
   namespace: (set ?? gateway).metadata.namespace ?? '',
 });
 
 const isFor = ({ spec, metadata }: ListenerSet, gateway: Gateway): boolean => {
-  const { group = GROUP, kind = 'Gateway', namespace = metadata.namespace, name } = spec.parentRef;
-  return group === GROUP && kind === 'Gateway' && `${namespace}/${name}` === keyOf(gateway);
+  const { group = GATEWAY_API_GROUP, kind = 'Gateway', namespace = metadata.namespace, name } = spec.parentRef;
+  return group === GATEWAY_API_GROUP && kind === 'Gateway' && `${namespace}/${name}` === gatewayObjectKey(gateway);
 };
 
 /** The ListenerSets that a Gateway admits, the oldest first. */
-export const setsOf = (gateway: Gateway, { listenerSets = [], namespaceLabels }: GatewayFacts): ListenerSet[] =>
+export const admittedListenerSets = (
+  gateway: Gateway,
+  { listenerSets = [], namespaceLabels }: GatewayInputs,
+): ListenerSet[] =>
   listenerSets
     .filter((set) => {
       const { from = 'None', selector } = gateway.spec.allowedListeners?.namespaces ?? {};
       if (from === 'None' || !isFor(set, gateway)) return false;
-      return isAdmitted({ from, selector }, gateway.metadata.namespace, set.metadata.namespace ?? '', namespaceLabels);
+      return isNamespaceAdmitted(
+        { from, selector },
+        gateway.metadata.namespace,
+        set.metadata.namespace ?? '',
+        namespaceLabels,
+      );
     })
-    .toSorted(byAge);
+    .toSorted(compareByAgeThenName);
 
 /** Returns the ListenerSets that refer to a Gateway but are not admitted by it. */
-export const strangersOf = (gateway: Gateway, facts: GatewayFacts): ListenerSet[] => {
-  const admitted = new Set(setsOf(gateway, facts));
+export const rejectedListenerSets = (gateway: Gateway, facts: GatewayInputs): ListenerSet[] => {
+  const admitted = new Set(admittedListenerSets(gateway, facts));
   return (facts.listenerSets ?? []).filter((set) => isFor(set, gateway) && !admitted.has(set));
 };
 
 /** Returns true if an object from `namespace` may attach. `own` is the namespace of the object that it attaches to. */
-export function isAdmitted(
+export function isNamespaceAdmitted(
   { from, selector }: { from: string; selector?: LabelSelector | undefined },
   own: string | undefined,
   namespace: string,
-  namespaceLabels: GatewayFacts['namespaceLabels'],
+  namespaceLabels: GatewayInputs['namespaceLabels'],
 ): boolean {
   if (from === 'All') return true;
   if (from === 'Same') return own === namespace;
@@ -158,8 +169,13 @@ export function isAdmitted(
   return selector !== undefined && labelSelectorMatcher(selector).matches(namespaceLabels(namespace) ?? {});
 }
 
-function stateOf(gateway: Gateway, listener: GatewayListener, place: Place, set?: ListenerSet): ListenerState {
-  const path = [keyOf(gateway), ...(set === undefined ? [] : [keyOf(set)]), listener.name];
+function stateOf(
+  gateway: Gateway,
+  listener: GatewayListener,
+  place: GatewayPortMapping,
+  set?: ListenerSet,
+): GatewayListenerState {
+  const path = [gatewayObjectKey(gateway), ...(set === undefined ? [] : [gatewayObjectKey(set)]), listener.name];
   return {
     gateway,
     listener,
@@ -173,14 +189,14 @@ function stateOf(gateway: Gateway, listener: GatewayListener, place: Place, set?
   };
 }
 
-function unsupported({ listener }: ListenerState): Refusal | undefined {
+function unsupported({ listener }: GatewayListenerState): GatewayRejection | undefined {
   const { protocol } = listener;
   if (KINDS[protocol] !== undefined) return undefined;
   const message = `protocol ${protocol} is not supported; ${Object.keys(KINDS).join(', ')} are`;
   return { reason: 'UnsupportedProtocol', message };
 }
 
-function resolveKinds(state: ListenerState): void {
+function resolveKinds(state: GatewayListenerState): void {
   const { protocol, allowedRoutes } = state.listener;
   const all = KINDS[protocol] ?? [];
   const wanted = allowedRoutes?.kinds ?? [];
@@ -191,20 +207,20 @@ function resolveKinds(state: ListenerState): void {
   state.unresolved = { reason: 'InvalidRouteKinds', message };
 }
 
-const isKind = (one: { group?: string; kind: string }, kind: RouteKind): boolean =>
-  one.kind === kind && (one.group ?? GROUP) === GROUP;
+const isKind = (one: { group?: string; kind: string }, kind: GatewayRouteKind): boolean =>
+  one.kind === kind && (one.group ?? GATEWAY_API_GROUP) === GATEWAY_API_GROUP;
 
 function resolveCertificates(
-  state: ListenerState,
-  { secret, spoiled }: Pick<GatewayFacts, 'secret' | 'spoiled'>,
-  grants: Grants,
+  state: GatewayListenerState,
+  { secret, spoiled }: Pick<GatewayInputs, 'secret' | 'spoiled'>,
+  grants: ReferenceGrantCheck,
 ): void {
   const { listener } = state;
-  if (!opensTls(listener)) return;
+  if (!terminatesTls(listener)) return;
   const owner = ownerOf(state);
   const { namespace } = owner;
   const references = listener.tls?.certificateRefs ?? [];
-  const problems: Refusal[] = [];
+  const problems: GatewayRejection[] = [];
   const bad = (message: string): void => void problems.push({ reason: 'InvalidCertificateRef', message });
   if (references.length === 0) bad('tls.certificateRefs names no Secret with a certificate');
   for (const { group = '', kind = 'Secret', name, namespace: inside = namespace } of references) {
@@ -229,29 +245,29 @@ function resolveCertificates(
 }
 
 /** Returns the Gateway's client certificate validation for a listener's port. */
-function validationFor({ gateway, listener }: ListenerState): ClientValidation['validation'] {
+function validationFor({ gateway, listener }: GatewayListenerState): ClientCertValidation['validation'] {
   const { frontend } = gateway.spec.tls ?? {};
   const { perPort = [], default: usual } = frontend ?? {};
   return (perPort.find(({ port }) => port === listener.port)?.tls ?? usual)?.validation;
 }
 
-function resolveClients(state: ListenerState, { configMap }: GatewayFacts, grants: Grants): void {
+function resolveClients(state: GatewayListenerState, { configMap }: GatewayInputs, grants: ReferenceGrantCheck): void {
   const validation = state.listener.protocol === 'HTTPS' ? validationFor(state) : undefined;
   if (validation === undefined) return;
   const namespace = state.gateway.metadata.namespace ?? '';
   const found: string[] = [];
-  const problems = validation.caCertificateRefs.flatMap((reference): Refusal[] => {
+  const problems = validation.caCertificateRefs.flatMap((reference): GatewayRejection[] => {
     const { group = '', kind = 'ConfigMap', name, namespace: inside = namespace } = reference;
     if (group !== '' || kind !== 'ConfigMap')
       return [{ reason: 'InvalidCACertificateKind', message: `${kind} ${name} is no ConfigMap` }];
-    if (!grants({ group: GROUP, kind: 'Gateway', namespace }, { group, kind, namespace: inside, name })) {
+    if (!grants({ group: GATEWAY_API_GROUP, kind: 'Gateway', namespace }, { group, kind, namespace: inside, name })) {
       const message = `no ReferenceGrant in namespace ${inside} lets Gateways of ${namespace} use ConfigMap ${name}`;
       return [{ reason: 'RefNotPermitted', message }];
     }
     const pem = configMap(inside, name)?.data?.['ca.crt'] ?? '';
-    if (isCertificate(pem)) found.push(pem);
+    if (isPemCertificate(pem)) found.push(pem);
     const message = `ConfigMap ${inside}/${name} has no certificate in PEM in 'ca.crt'`;
-    return isCertificate(pem) ? [] : [{ reason: 'InvalidCACertificateRef', message }];
+    return isPemCertificate(pem) ? [] : [{ reason: 'InvalidCACertificateRef', message }];
   });
   state.unresolved ??= problems[0];
   state.isInsecure = validation.mode === 'AllowInsecureFallback';
@@ -262,16 +278,16 @@ function resolveClients(state: ListenerState, { configMap }: GatewayFacts, grant
   state.refused ??= { reason: 'NoValidCACertificate', message };
 }
 
-function certificateOf(secret: Secret | undefined): ReturnType<typeof certificateFrom> {
-  return secret === undefined ? { problem: 'does not exist' } : certificateFrom(secret.data ?? {});
+function certificateOf(secret: Secret | undefined): ReturnType<typeof readTlsSecretData> {
+  return secret === undefined ? { problem: 'does not exist' } : readTlsSecretData(secret.data ?? {});
 }
 
 /**
  * Rejects conflicting listeners. A Gateway's own listeners have no precedence among themselves, so all that conflict
  * are rejected. The listeners of ListenerSets rank after them, the older set first.
  */
-function judgeConflicts(states: readonly ListenerState[]): void {
-  const refuse = (state: ListenerState, conflict: Refusal | undefined): void => {
+function judgeConflicts(states: readonly GatewayListenerState[]): void {
+  const refuse = (state: GatewayListenerState, conflict: GatewayRejection | undefined): void => {
     if (conflict !== undefined) Object.assign(state, { refused: conflict, isConflicted: true });
   };
   const own = states.filter(({ set }) => set === undefined);
@@ -284,7 +300,10 @@ function judgeConflicts(states: readonly ListenerState[]): void {
   }
 }
 
-function conflictOf(state: ListenerState, others: readonly ListenerState[]): Refusal | undefined {
+function conflictOf(
+  state: GatewayListenerState,
+  others: readonly GatewayListenerState[],
+): GatewayRejection | undefined {
   const family = FAMILIES[state.listener.protocol];
   if (family === undefined) return undefined;
   const rivals = others.filter(
@@ -310,23 +329,26 @@ function conflictOf(state: ListenerState, others: readonly ListenerState[]): Ref
 }
 
 /** Returns true for a UDP listener. A UDP port does not conflict with the TCP port of the same number. */
-const isUdp = ({ listener }: ListenerState): boolean => listener.protocol === 'UDP';
+const isUdp = ({ listener }: GatewayListenerState): boolean => listener.protocol === 'UDP';
 
-function noteOverlaps(states: readonly ListenerState[]): void {
+function noteOverlaps(states: readonly GatewayListenerState[]): void {
   const secure = states.filter(({ listener }) => listener.protocol === 'HTTPS');
   for (const state of secure) {
     const others = secure.filter(
       (other) =>
         other !== state &&
         other.listener.port === state.listener.port &&
-        commonHost(other.host, state.host) !== undefined,
+        intersectHostPatterns(other.host, state.host) !== undefined,
     );
     if (others.length > 0) state.overlaps = others.map(({ listener }) => listener.name).join(', ');
   }
 }
 
 /** Returns why a listener is unavailable on shared addresses, where the older Gateway keeps its ports and hosts. */
-function unavailable(state: ListenerState, taken: readonly ListenerState[]): Refusal | undefined {
+function unavailable(
+  state: GatewayListenerState,
+  taken: readonly GatewayListenerState[],
+): GatewayRejection | undefined {
   const { place, listener, host } = state;
   if (!place.isShared) return undefined;
   const rival = taken.find(
@@ -337,7 +359,7 @@ function unavailable(state: ListenerState, taken: readonly ListenerState[]): Ref
   );
   if (rival === undefined) return undefined;
   const message =
-    `the older Gateway ${keyOf(rival.gateway)} has port ${listener.port} for ${rival.host || 'all hosts'}: ` +
+    `the older Gateway ${gatewayObjectKey(rival.gateway)} has port ${listener.port} for ${rival.host || 'all hosts'}: ` +
     'give this listener a hostname or port of its own, or the cluster a pool of addresses (network.loadBalancer)';
   return { reason: 'PortUnavailable', message };
 }
@@ -350,7 +372,7 @@ const SEQUENCE = 0x30;
 /**
  * Reads a certificate and key from a Secret's data. Only the proxy, which loads them, checks whether they match. Pure.
  */
-export function certificateFrom(
+export function readTlsSecretData(
   data: Readonly<Record<string, string>>,
 ): { certificatePem: string; keyPem: string } | { problem: string } {
   const text = (name: string): string => Buffer.from(data[name] ?? '', 'base64').toString();
@@ -362,7 +384,7 @@ export function certificateFrom(
   return { certificatePem, keyPem };
 }
 
-export const isCertificate = (pem: string): boolean => isPem(CERTIFICATE, pem);
+export const isPemCertificate = (pem: string): boolean => isPem(CERTIFICATE, pem);
 
 function isPem(form: RegExp, text: string): boolean {
   const [, body] = form.exec(text) ?? [];

@@ -1,11 +1,11 @@
 /** The conditions that a rule sets for a request, and how specific they are. The most specific match wins. Pure. */
-import { pathOfRule } from '../path.ts';
-import type { Condition, PathMatch } from '../route.ts';
+import { normalizeRulePath } from '../path.ts';
+import type { PathMatch, RouteMatchCondition } from '../route.ts';
 import type { GrpcMatch, HttpMatch, ValueMatch } from './objects.ts';
 
-export interface Match {
+export interface RankedRouteMatch {
   path: PathMatch;
-  conditions: Condition[];
+  conditions: RouteMatchCondition[];
   /** Ranks are compared number by number; the match with the greater rank is tried first. */
   rank: readonly number[];
 }
@@ -18,18 +18,18 @@ const EXACT = 2;
 const REGEX = 1;
 const PREFIX = 0;
 
-export function httpMatch({ path, headers = [], queryParams = [], method }: HttpMatch): Match {
+export function rankHttpMatch({ path, headers = [], queryParams = [], method }: HttpMatch): RankedRouteMatch {
   const { type = 'PathPrefix', value = '/' } = path ?? {};
   const conditions = [
     ...(method === undefined ? [] : [{ of: 'method', name: '', type: 'exact', value: method } as const]),
     ...valuesOf('header', headers),
     ...valuesOf('query', queryParams),
   ];
-  const count = (of: Condition['of']): number => conditions.filter((one) => one.of === of).length;
+  const count = (of: RouteMatchCondition['of']): number => conditions.filter((one) => one.of === of).length;
   const rest = [count('method'), count('header'), count('query')];
   if (type === 'RegularExpression')
     return { path: { type: 'regex', value: whole(value) }, conditions, rank: [REGEX, value.length, 0, ...rest] };
-  const plain = pathOfRule(value);
+  const plain = normalizeRulePath(value);
   if (type === 'Exact')
     return { path: { type: 'exact', value: plain }, conditions, rank: [EXACT, plain.length, 0, ...rest] };
   const prefix = plain.replace(/\/+$/, '');
@@ -37,11 +37,11 @@ export function httpMatch({ path, headers = [], queryParams = [], method }: Http
 }
 
 /** Converts a gRPC match. The path of a gRPC request is `/SERVICE/METHOD`. */
-export function grpcMatch({ method: wanted, headers = [] }: GrpcMatch): Match {
+export function rankGrpcMatch({ method: wanted, headers = [] }: GrpcMatch): RankedRouteMatch {
   const { type = 'Exact', service = '', method = '' } = wanted ?? {};
   const conditions = valuesOf('header', headers);
   const rest = [0, conditions.length, 0];
-  const match = (path: PathMatch, kind: number): Match => ({
+  const match = (path: PathMatch, kind: number): RankedRouteMatch => ({
     path,
     conditions,
     // The slash before a service counts towards its length, as it does in a prefix.
@@ -67,8 +67,8 @@ const whole = (pattern: string): string => `(?-i:${pattern})$`;
  * Converts header or query matches. If several have the same name, the first one counts. Header names are
  * case-insensitive.
  */
-function valuesOf(of: 'header' | 'query', values: readonly ValueMatch[]): Condition[] {
-  const found = new Map<string, Condition>();
+function valuesOf(of: 'header' | 'query', values: readonly ValueMatch[]): RouteMatchCondition[] {
+  const found = new Map<string, RouteMatchCondition>();
   for (const { type = 'Exact', name, value } of values) {
     const key = of === 'header' ? name.toLowerCase() : name;
     if (found.has(key)) continue;

@@ -11,12 +11,12 @@ import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { ChangeType } from '#src/client/object-copy.ts';
 import {
-  type AnyRoute,
+  type AnyGatewayRoute,
   type BackendTlsPolicy,
-  CONTROLLER,
   type Gateway,
+  GATEWAY_API_GROUP,
+  GATEWAY_CONTROLLER_NAME,
   type GatewayClass,
-  GROUP,
   type GrpcRoute,
   type HttpRoute,
   type ListenerSet,
@@ -31,20 +31,20 @@ const DEFINITIONS: ResourceRef = {
   version: 'v1',
   resource: 'customresourcedefinitions',
 };
-const of = (resource: string, version = 'v1'): ResourceRef => ({ group: GROUP, version, resource });
-export const CLASSES = of('gatewayclasses');
-export const GATEWAYS = of('gateways');
-export const ROUTES = {
+const of = (resource: string, version = 'v1'): ResourceRef => ({ group: GATEWAY_API_GROUP, version, resource });
+export const GATEWAY_CLASS_RESOURCE = of('gatewayclasses');
+export const GATEWAY_RESOURCE = of('gateways');
+export const GATEWAY_ROUTE_RESOURCES = {
   HTTPRoute: of('httproutes'),
   GRPCRoute: of('grpcroutes'),
   TLSRoute: of('tlsroutes'),
   TCPRoute: of('tcproutes'),
   UDPRoute: of('udproutes'),
 };
-export const POLICIES = of('backendtlspolicies');
-export const LISTENER_SETS = of('listenersets');
+export const BACKEND_TLS_POLICY_RESOURCE = of('backendtlspolicies');
+export const LISTENER_SET_RESOURCE = of('listenersets');
 
-export interface Stock {
+export interface GatewayObjectCache {
   start(): void;
   stop(): void;
   /** The GatewayClasses of this controller. */
@@ -53,7 +53,7 @@ export interface Stock {
   gateways(): Gateway[] | undefined;
   listenerSets(): ListenerSet[];
   /** The routes of all kinds. */
-  routes(): AnyRoute[];
+  routes(): AnyGatewayRoute[];
   httpRoutes(): HttpRoute[];
   grpcRoutes(): GrpcRoute[];
   tlsRoutes(): TlsRoute[];
@@ -64,40 +64,40 @@ export interface Stock {
   namespaceLabels(namespace: string): Record<string, string> | undefined;
 }
 
-export function createStock(options: {
+export function createGatewayObjectCache(options: {
   cache: ServerCache;
   client: Client;
   /** Called when anything but a route has changed. */
   changed: () => void;
   /** Called with a route that is new, changed or deleted. */
-  onRoute: (route: AnyRoute, isGone: boolean) => void;
+  onRoute: (route: AnyGatewayRoute, isGone: boolean) => void;
   /** Called when the labels of a namespace have changed, which may change where its routes are admitted. */
   onNamespace: (name: string) => void;
   /** Called when only the status of an object has changed. */
-  onStatus: (object: Gateway | ListenerSet | AnyRoute | BackendTlsPolicy) => void;
+  onStatus: (object: Gateway | ListenerSet | AnyGatewayRoute | BackendTlsPolicy) => void;
   /** Called with the NAMESPACE/NAME of a ConfigMap that changed. */
   onConfigMap: (key: string) => void;
-}): Stock {
+}): GatewayObjectCache {
   const { cache, client, changed } = options;
   const definitions = cache.metadata(DEFINITIONS);
-  const classes = follower<GatewayClass>(cache, CLASSES, look);
-  const gateways = follower<Gateway>(cache, GATEWAYS, unlessStatus(look));
+  const classes = follower<GatewayClass>(cache, GATEWAY_CLASS_RESOURCE, reconcileWatches);
+  const gateways = follower<Gateway>(cache, GATEWAY_RESOURCE, unlessStatus(reconcileWatches));
   const listenerSets = follower<ListenerSet>(
     cache,
-    LISTENER_SETS,
+    LISTENER_SET_RESOURCE,
     unlessStatus(() => changed()),
   );
-  const onRoute = unlessStatus<AnyRoute>((one) => {
+  const onRoute = unlessStatus<AnyGatewayRoute>((one) => {
     if (one === undefined) changed();
     else options.onRoute(one.now, one.type === 'DELETED');
   });
-  const httpRoutes = follower<HttpRoute>(cache, ROUTES.HTTPRoute, onRoute);
-  const grpcRoutes = follower<GrpcRoute>(cache, ROUTES.GRPCRoute, onRoute);
-  const tlsRoutes = follower<TlsRoute>(cache, ROUTES.TLSRoute, onRoute);
-  const tcpRoutes = follower<TcpRoute>(cache, ROUTES.TCPRoute, onRoute);
-  const udpRoutes = follower<UdpRoute>(cache, ROUTES.UDPRoute, onRoute);
+  const httpRoutes = follower<HttpRoute>(cache, GATEWAY_ROUTE_RESOURCES.HTTPRoute, onRoute);
+  const grpcRoutes = follower<GrpcRoute>(cache, GATEWAY_ROUTE_RESOURCES.GRPCRoute, onRoute);
+  const tlsRoutes = follower<TlsRoute>(cache, GATEWAY_ROUTE_RESOURCES.TLSRoute, onRoute);
+  const tcpRoutes = follower<TcpRoute>(cache, GATEWAY_ROUTE_RESOURCES.TCPRoute, onRoute);
+  const udpRoutes = follower<UdpRoute>(cache, GATEWAY_ROUTE_RESOURCES.UDPRoute, onRoute);
   const routes = [httpRoutes, grpcRoutes, tlsRoutes, tcpRoutes, udpRoutes];
-  const policies = follower<BackendTlsPolicy>(cache, POLICIES, unlessStatus(look));
+  const policies = follower<BackendTlsPolicy>(cache, BACKEND_TLS_POLICY_RESOURCE, unlessStatus(reconcileWatches));
   // Older releases of Gateway API have only v1beta1.
   const grants = ['v1beta1', 'v1'].map((version) =>
     follower<ReferenceGrant>(cache, of('referencegrants', version), changed),
@@ -115,9 +115,12 @@ export function createStock(options: {
     const names = new Set(mine().map(({ metadata }) => metadata.name));
     return gateways.list().filter(({ spec }) => names.has(spec.gatewayClassName));
   };
-  const mine = (): GatewayClass[] => classes.list().filter(({ spec }) => spec.controllerName === CONTROLLER);
+  const mine = (): GatewayClass[] =>
+    classes.list().filter(({ spec }) => spec.controllerName === GATEWAY_CONTROLLER_NAME);
 
-  function unlessStatus<T extends Gateway | ListenerSet | AnyRoute | BackendTlsPolicy>(handle: Handler<T>): Handler<T> {
+  function unlessStatus<T extends Gateway | ListenerSet | AnyGatewayRoute | BackendTlsPolicy>(
+    handle: Handler<T>,
+  ): Handler<T> {
     return (one) => {
       if (one?.type === 'MODIFIED' && one.before !== undefined && isSameBut(one.now, one.before))
         options.onStatus(one.now);
@@ -125,7 +128,7 @@ export function createStock(options: {
     };
   }
 
-  function look(): void {
+  function reconcileWatches(): void {
     if (isStopped) return;
     const served = new Set(client.kinds().map(({ group, version, resource }) => `${group}/${version}/${resource}`));
     const isServed = ({ resource: { group, version, resource } }: { resource: ResourceRef }): boolean =>
@@ -151,11 +154,11 @@ export function createStock(options: {
 
   return {
     start() {
-      definitions.onChange(look);
+      definitions.onChange(reconcileWatches);
       definitions.start();
       // A cluster without definitions sends no change event, so `reconcileWatches` must also run once after the first
       // list.
-      void definitions.synced().then(look);
+      void definitions.synced().then(reconcileWatches);
     },
     stop() {
       isStopped = true;
@@ -172,7 +175,7 @@ export function createStock(options: {
       return found.length === 0 || rest.every((one) => one.isReady()) ? found : undefined;
     },
     listenerSets: () => listenerSets.list(),
-    routes: () => routes.flatMap((one): AnyRoute[] => one.list()),
+    routes: () => routes.flatMap((one): AnyGatewayRoute[] => one.list()),
     httpRoutes: () => httpRoutes.list(),
     grpcRoutes: () => grpcRoutes.list(),
     tlsRoutes: () => tlsRoutes.list(),

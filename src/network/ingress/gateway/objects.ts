@@ -5,12 +5,12 @@
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 
-export const GROUP = 'gateway.networking.k8s.io';
+export const GATEWAY_API_GROUP = 'gateway.networking.k8s.io';
 /** The name of the GatewayClass that every cluster starts with. */
-export const CLASS_NAME = 'kontiki';
-export const CONTROLLER = 'kontiki/gateway';
+export const GATEWAY_CLASS_NAME = 'kontiki';
+export const GATEWAY_CONTROLLER_NAME = 'kontiki/gateway';
 
-export interface Condition {
+export interface GatewayApiCondition {
   type: string;
   status: 'True' | 'False' | 'Unknown';
   reason: string;
@@ -22,19 +22,19 @@ export interface Condition {
 export interface GatewayClass extends KubeObject {
   metadata: ObjectMeta;
   spec: { controllerName: string; parametersRef?: { group: string; kind: string; name: string } };
-  status?: { conditions?: Condition[]; supportedFeatures?: { name: string }[] };
+  status?: { conditions?: GatewayApiCondition[]; supportedFeatures?: { name: string }[] };
 }
 
 /** A reference to an object. The defaults of `group`, `kind` and `namespace` depend on where the reference appears. */
-export interface Reference {
+export interface GatewayObjectReference {
   group?: string;
   kind?: string;
   namespace?: string;
   name: string;
 }
 
-export interface ClientValidation {
-  validation?: { caCertificateRefs: Reference[]; mode?: string };
+export interface ClientCertValidation {
+  validation?: { caCertificateRefs: GatewayObjectReference[]; mode?: string };
 }
 
 export interface GatewayListener {
@@ -42,7 +42,11 @@ export interface GatewayListener {
   port: number;
   protocol: string;
   hostname?: string;
-  tls?: { mode?: 'Terminate' | 'Passthrough'; certificateRefs?: Reference[]; options?: Record<string, string> };
+  tls?: {
+    mode?: 'Terminate' | 'Passthrough';
+    certificateRefs?: GatewayObjectReference[];
+    options?: Record<string, string>;
+  };
   allowedRoutes?: {
     kinds?: { group?: string; kind: string }[];
     namespaces?: { from?: 'All' | 'Selector' | 'Same'; selector?: LabelSelector };
@@ -58,7 +62,7 @@ export interface ListenerStatus {
   name: string;
   supportedKinds: { group: string; kind: string }[];
   attachedRoutes: number;
-  conditions: Condition[];
+  conditions: GatewayApiCondition[];
 }
 
 export interface Gateway extends KubeObject {
@@ -75,14 +79,14 @@ export interface Gateway extends KubeObject {
       parametersRef?: { group: string; kind: string; name: string };
     };
     tls?: {
-      backend?: { clientCertificateRef?: Reference };
-      frontend?: { default: ClientValidation; perPort?: { port: number; tls: ClientValidation }[] };
+      backend?: { clientCertificateRef?: GatewayObjectReference };
+      frontend?: { default: ClientCertValidation; perPort?: { port: number; tls: ClientCertValidation }[] };
     };
   };
   status?: {
     addresses?: GatewayAddress[];
     attachedListenerSets?: number;
-    conditions?: Condition[];
+    conditions?: GatewayApiCondition[];
     listeners?: ListenerStatus[];
   };
 }
@@ -90,19 +94,19 @@ export interface Gateway extends KubeObject {
 /** Additional listeners of a Gateway, which users other than its owner may define. */
 export interface ListenerSet extends KubeObject {
   metadata: ObjectMeta;
-  spec: { parentRef: Reference; listeners: GatewayListener[] };
-  status?: { conditions?: Condition[]; listeners?: ListenerStatus[] };
+  spec: { parentRef: GatewayObjectReference; listeners: GatewayListener[] };
+  status?: { conditions?: GatewayApiCondition[]; listeners?: ListenerStatus[] };
 }
 
-export interface ParentReference extends Reference {
+export interface RouteParentReference extends GatewayObjectReference {
   sectionName?: string;
   port?: number;
 }
 
-export interface BackendReference extends Reference {
+export interface BackendReference extends GatewayObjectReference {
   port?: number;
   weight?: number;
-  filters?: Filter[];
+  filters?: RouteFilter[];
 }
 
 export interface HeaderModifier {
@@ -117,7 +121,7 @@ export interface PathModifier {
   replacePrefixMatch?: string;
 }
 
-export interface Filter {
+export interface RouteFilter {
   type: string;
   requestHeaderModifier?: HeaderModifier;
   responseHeaderModifier?: HeaderModifier;
@@ -136,7 +140,7 @@ export interface Filter {
     allowCredentials?: boolean;
     maxAge?: number;
   };
-  extensionRef?: Reference;
+  extensionRef?: GatewayObjectReference;
 }
 
 export interface ValueMatch {
@@ -160,7 +164,7 @@ export interface GrpcMatch {
 export interface RouteRule<Match> {
   name?: string;
   matches?: Match[];
-  filters?: Filter[];
+  filters?: RouteFilter[];
   backendRefs?: BackendReference[];
   timeouts?: { request?: string; backendRequest?: string };
   /** The retry policy, which exists only in the experimental definitions. */
@@ -168,15 +172,15 @@ export interface RouteRule<Match> {
 }
 
 export interface RouteStatusEntry {
-  parentRef: ParentReference;
+  parentRef: RouteParentReference;
   controllerName: string;
-  conditions: Condition[];
+  conditions: GatewayApiCondition[];
 }
 
 interface RouteOf<Kind extends string, Match> extends KubeObject {
   kind: Kind;
   metadata: ObjectMeta;
-  spec: { parentRefs?: ParentReference[]; hostnames?: string[]; rules?: RouteRule<Match>[] };
+  spec: { parentRefs?: RouteParentReference[]; hostnames?: string[]; rules?: RouteRule<Match>[] };
   status?: { parents?: RouteStatusEntry[] };
 }
 
@@ -185,7 +189,7 @@ export type GrpcRoute = RouteOf<'GRPCRoute', GrpcMatch>;
 export type TlsRoute = RouteOf<'TLSRoute', never>;
 export type TcpRoute = RouteOf<'TCPRoute', never>;
 export type UdpRoute = RouteOf<'UDPRoute', never>;
-export type AnyRoute = HttpRoute | GrpcRoute | TlsRoute | TcpRoute | UdpRoute;
+export type AnyGatewayRoute = HttpRoute | GrpcRoute | TlsRoute | TcpRoute | UdpRoute;
 
 export interface ReferenceGrant extends KubeObject {
   metadata: ObjectMeta;
@@ -200,25 +204,30 @@ export interface BackendTlsPolicy extends KubeObject {
   spec: {
     targetRefs: { group: string; kind: string; name: string; sectionName?: string }[];
     validation: {
-      caCertificateRefs?: Reference[];
+      caCertificateRefs?: GatewayObjectReference[];
       wellKnownCACertificates?: string;
       hostname: string;
       subjectAltNames?: { type: 'Hostname' | 'URI'; hostname?: string; uri?: string }[];
     };
   };
-  status?: { ancestors?: { ancestorRef: ParentReference; controllerName: string; conditions: Condition[] }[] };
+  status?: {
+    ancestors?: { ancestorRef: RouteParentReference; controllerName: string; conditions: GatewayApiCondition[] }[];
+  };
 }
 
-export const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace ?? ''}/${metadata?.name ?? ''}`;
+export const gatewayObjectKey = ({ metadata }: KubeObject): string =>
+  `${metadata?.namespace ?? ''}/${metadata?.name ?? ''}`;
 
 /** Formats a route's kind and key, as in `HTTPRoute default/web`. */
-export const nameOf = (route: AnyRoute): string => `${route.kind} ${keyOf(route)}`;
+export const routeDisplayName = (route: AnyGatewayRoute): string => `${route.kind} ${gatewayObjectKey(route)}`;
 
 /**
  * Sorts older objects first, then by name. The older object wins a conflict, so a new object never displaces existing
  * ones.
  */
-export function byAge(a: KubeObject, b: KubeObject): number {
-  const [one, other] = [a, b].map((object) => `${object.metadata?.creationTimestamp ?? ''} ${keyOf(object)}`);
+export function compareByAgeThenName(a: KubeObject, b: KubeObject): number {
+  const [one, other] = [a, b].map(
+    (object) => `${object.metadata?.creationTimestamp ?? ''} ${gatewayObjectKey(object)}`,
+  );
   return one === other ? 0 : (one ?? '') < (other ?? '') ? -1 : 1;
 }

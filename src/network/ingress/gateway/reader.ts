@@ -7,7 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
-export interface ObjectReader<T> {
+export interface ReferencedObjectReader<T> {
   /** Like `load`, but also forgets all other objects. */
   read(wanted: Iterable<string>): Promise<void>;
   /**
@@ -28,18 +28,18 @@ export interface ObjectReader<T> {
 }
 
 /** The cached version of an object: its newest version, or an earlier one with the reason for keeping it. */
-export interface Kept<T> {
+export interface RetainedObjectVersion<T> {
   object: T;
   why?: string;
 }
 
-export function createObjectReader<T extends KubeObject>(
+export function createReferencedObjectReader<T extends KubeObject>(
   client: Client,
   resource: ResourceRef,
-  choose: (now: T, before: T | undefined) => Kept<T> = (object) => ({ object }),
-): ObjectReader<T> {
+  choose: (now: T, before: T | undefined) => RetainedObjectVersion<T> = (object) => ({ object }),
+): ReferencedObjectReader<T> {
   /** The cached objects. `object` is undefined for an object that does not exist. */
-  const known = new Map<string, Partial<Kept<T>> & { isStale: boolean }>();
+  const known = new Map<string, Partial<RetainedObjectVersion<T>> & { isStale: boolean }>();
   let reading: string | undefined;
   /** True if the object changed while it was being read, so that the response may be outdated. */
   let isOvertaken = false;
@@ -64,7 +64,7 @@ export function createObjectReader<T extends KubeObject>(
     }
   }
 
-  const reader: ObjectReader<T> = {
+  const reader: ReferencedObjectReader<T> = {
     async read(wanted) {
       const keys = new Set(wanted);
       for (const key of known.keys()) if (!keys.has(key)) known.delete(key);

@@ -1,51 +1,55 @@
 /** Turns Gateway routes, and the listeners that accept them, into routes of the table, sorted by precedence. Pure. */
 import { tryCompileRegexp } from '#src/base/re2.ts';
-import { sorted } from '../parts.ts';
-import type { Backend, Handling, Route } from '../route.ts';
-import type { Attachment } from './attach.ts';
-import type { Asking, Backends } from './backends.ts';
-import type { Refusal } from './facts.ts';
-import { changesOf, handlingOf, unsupportedIn } from './filters.ts';
-import { isServed, type ListenerState } from './listeners.ts';
-import { grpcMatch, httpMatch, type Match } from './matches.ts';
-import { type AnyRoute, keyOf, type RouteRule } from './objects.ts';
+import { zeroPaddedSortKey } from '../parts.ts';
+import type { IngressRoute, RouteBackend, RouteHandling } from '../route.ts';
+import type { RouteAttachment } from './attach.ts';
+import type { BackendReferenceContext, GatewayBackendPools } from './backends.ts';
+import type { GatewayRejection } from './facts.ts';
+import { backendHeaderChanges, handlingFromRouteRule, unsupportedRuleFeature } from './filters.ts';
+import { type GatewayListenerState, isListenerServed } from './listeners.ts';
+import { type RankedRouteMatch, rankGrpcMatch, rankHttpMatch } from './matches.ts';
+import { type AnyGatewayRoute, gatewayObjectKey, type RouteRule } from './objects.ts';
 
 /** A route of the table with its precedence. */
-export interface Draft {
-  route: Route;
+export interface GatewayRouteDraft {
+  route: IngressRoute;
   rank: readonly number[];
-  of: AnyRoute;
+  of: AnyGatewayRoute;
 }
 
-export interface Ruled {
-  drafts: Draft[];
+export interface TranslatedRouteRules {
+  drafts: GatewayRouteDraft[];
   /** The reasons why references cannot be used. */
-  unresolved: Refusal[];
+  unresolved: GatewayRejection[];
   /** The reason for each rule that is not served. */
   dropped: string[];
 }
 
 /** Makes the drafts of one route, for all its parents. */
-export function rulesOf(route: AnyRoute, attachments: readonly Attachment[], backends: Backends): Ruled {
-  const ruled: Ruled = { drafts: [], unresolved: [], dropped: [] };
-  const refuse = (refusal: Refusal): void => {
+export function translateRouteRules(
+  route: AnyGatewayRoute,
+  attachments: readonly RouteAttachment[],
+  backends: GatewayBackendPools,
+): TranslatedRouteRules {
+  const ruled: TranslatedRouteRules = { drafts: [], unresolved: [], dropped: [] };
+  const refuse = (refusal: GatewayRejection): void => {
     if (!ruled.unresolved.some(({ message }) => message === refusal.message)) ruled.unresolved.push(refusal);
   };
-  const places = attachments.flatMap(({ listeners }) => listeners).filter(({ state }) => isServed(state));
+  const places = attachments.flatMap(({ listeners }) => listeners).filter(({ state }) => isListenerServed(state));
   const gateways = [
-    ...new Set(attachments.flatMap(({ listeners }) => listeners.map(({ state }) => keyOf(state.gateway)))),
+    ...new Set(attachments.flatMap(({ listeners }) => listeners.map(({ state }) => gatewayObjectKey(state.gateway)))),
   ];
   for (const [i, rule] of (route.spec.rules ?? []).entries()) {
     // References are checked even for routes that no Gateway accepts, because their status reports the result.
     const asked = (gateways.length === 0 ? [''] : gateways).map((gateway) => {
-      const asking: Asking = { route, gateway, refuse };
+      const asking: BackendReferenceContext = { route, gateway, refuse };
       return [gateway, partsOf(rule, asking, backends)] as const;
     });
     const made = new Map(asked);
-    const problem = unsupportedIn(rule) ?? patternProblem(made.values().next().value?.matches ?? []);
+    const problem = unsupportedRuleFeature(rule) ?? patternProblem(made.values().next().value?.matches ?? []);
     if (problem !== undefined) ruled.dropped.push(`rule ${rule.name ?? i}: ${problem}`);
     for (const place of places) {
-      const parts = made.get(keyOf(place.state.gateway));
+      const parts = made.get(gatewayObjectKey(place.state.gateway));
       if (parts !== undefined)
         ruled.drafts.push(...draftsOf(route, place, { ...parts, isBroken: problem !== undefined }));
     }
@@ -54,12 +58,12 @@ export function rulesOf(route: AnyRoute, attachments: readonly Attachment[], bac
 }
 
 interface Parts {
-  matches: Match[];
-  backends: Backend[];
-  handlingFor: (match: Match) => Handling;
+  matches: RankedRouteMatch[];
+  backends: RouteBackend[];
+  handlingFor: (match: RankedRouteMatch) => RouteHandling;
 }
 
-function partsOf(rule: RouteRule<unknown>, asking: Asking, backends: Backends): Parts {
+function partsOf(rule: RouteRule<unknown>, asking: BackendReferenceContext, backends: GatewayBackendPools): Parts {
   const mirrors = new Map(
     (rule.filters ?? []).flatMap(({ requestMirror }) =>
       requestMirror === undefined
@@ -70,13 +74,13 @@ function partsOf(rule: RouteRule<unknown>, asking: Asking, backends: Backends): 
   const all = (rule.backendRefs ?? []).map((reference) => ({
     pool: backends.poolFor(reference, asking),
     weight: reference.weight ?? 1,
-    ...changesOf(reference),
+    ...backendHeaderChanges(reference),
   }));
   return {
     matches: matchesOf(asking.route, rule),
     backends: all.filter(({ weight }) => weight > 0),
     handlingFor: ({ path }) => ({
-      ...handlingOf(rule, {
+      ...handlingFromRouteRule(rule, {
         prefix: path.type === 'prefix' ? path.value : '',
         mirrorTo: (reference) => mirrors.get(reference) ?? '',
       }),
@@ -85,15 +89,17 @@ function partsOf(rule: RouteRule<unknown>, asking: Asking, backends: Backends): 
   };
 }
 
-const ANYTHING: Match = { path: { type: 'prefix', value: '' }, conditions: [], rank: [0, 0, 0, 0, 0, 0] };
+const ANYTHING: RankedRouteMatch = { path: { type: 'prefix', value: '' }, conditions: [], rank: [0, 0, 0, 0, 0, 0] };
 
-function matchesOf({ kind }: AnyRoute, { matches = [] }: RouteRule<unknown>): Match[] {
+function matchesOf({ kind }: AnyGatewayRoute, { matches = [] }: RouteRule<unknown>): RankedRouteMatch[] {
   // The other kinds have no matches.
   if ((kind !== 'HTTPRoute' && kind !== 'GRPCRoute') || matches.length === 0) return [ANYTHING];
-  return matches.map((match) => (kind === 'GRPCRoute' ? grpcMatch(match as object) : httpMatch(match as object)));
+  return matches.map((match) =>
+    kind === 'GRPCRoute' ? rankGrpcMatch(match as object) : rankHttpMatch(match as object),
+  );
 }
 
-function patternProblem(matches: readonly Match[]): string | undefined {
+function patternProblem(matches: readonly RankedRouteMatch[]): string | undefined {
   const patterns = matches.flatMap(({ path, conditions }) =>
     [path, ...conditions].flatMap(({ type, value }) => (type === 'regex' ? [value] : [])),
   );
@@ -102,16 +108,16 @@ function patternProblem(matches: readonly Match[]): string | undefined {
 }
 
 function draftsOf(
-  route: AnyRoute,
-  { state, hosts }: { state: ListenerState; hosts: readonly string[] },
+  route: AnyGatewayRoute,
+  { state, hosts }: { state: GatewayListenerState; hosts: readonly string[] },
   { matches, backends, handlingFor, isBroken }: Parts & { isBroken: boolean },
-): Draft[] {
+): GatewayRouteDraft[] {
   const { namespace = '', name = '' } = route.metadata;
   return matches
     .filter(({ path }) => path.type !== 'regex' || tryCompileRegexp(path.value) !== undefined)
     .flatMap((match) => {
       const handling = isBroken ? {} : handlingFor(match);
-      return hosts.map((host): Draft => ({
+      return hosts.map((host): GatewayRouteDraft => ({
         of: route,
         rank: match.rank,
         route: {
@@ -134,7 +140,7 @@ const RANK_MAX = 99_999;
  * Returns the sort key of a route's `i`th draft: the most specific match comes first, then the older route, then the
  * earlier rule. Hosts are handled separately by the matcher.
  */
-export function rankOf({ rank, of }: Draft, i: number): string {
-  const exactness = rank.map((one) => sorted(RANK_MAX - Math.min(one, RANK_MAX))).join('');
-  return `${exactness} ${of.metadata.creationTimestamp ?? ''} ${of.kind} ${keyOf(of)} ${sorted(i)}`;
+export function gatewayDraftSortKey({ rank, of }: GatewayRouteDraft, i: number): string {
+  const exactness = rank.map((one) => zeroPaddedSortKey(RANK_MAX - Math.min(one, RANK_MAX))).join('');
+  return `${exactness} ${of.metadata.creationTimestamp ?? ''} ${of.kind} ${gatewayObjectKey(of)} ${zeroPaddedSortKey(i)}`;
 }

@@ -4,13 +4,26 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { pooledAddressing, serviceOf, sharedAddressing } from './addresses.ts';
-import { featuresOf } from './features.ts';
-import { type AnyRoute, type Gateway, keyOf } from './objects.ts';
-import { type Addressing, classStatus, gatewayStatus, policyStatus, routeStatus, setStatus } from './status.ts';
-import { CLASSES, GATEWAYS, LISTENER_SETS, POLICIES, ROUTES } from './object-cache.ts';
+import { pooledGatewayAddressing, serviceOfGateway, sharedGatewayAddressing } from './addresses.ts';
+import { supportedGatewayFeatures } from './features.ts';
+import { type AnyGatewayRoute, type Gateway, gatewayObjectKey } from './objects.ts';
+import {
+  buildGatewayClassStatus,
+  buildGatewayStatus,
+  buildListenerSetStatus,
+  buildRouteStatus,
+  buildTlsPolicyStatus,
+  type GatewayAddressing,
+} from './status.ts';
+import {
+  BACKEND_TLS_POLICY_RESOURCE,
+  GATEWAY_CLASS_RESOURCE,
+  GATEWAY_RESOURCE,
+  GATEWAY_ROUTE_RESOURCES,
+  LISTENER_SET_RESOURCE,
+} from './object-cache.ts';
 import type { GatewayTable } from './table.ts';
-import { type Ground, unlessGone, writeStatus } from './writes.ts';
+import { type GatewayWriteContext, ignoreConflictOrNotFound, writeGatewayObjectStatus } from './writes.ts';
 
 const CLASS_DEFINITION = 'gatewayclasses.gateway.networking.k8s.io';
 const DEFINITIONS: ResourceRef = {
@@ -23,49 +36,62 @@ const BUNDLE_ANNOTATION = 'gateway.networking.k8s.io/bundle-version';
 const FINALIZER = 'gateway-exists-finalizer.gateway.networking.k8s.io';
 
 /** Writes the status and the finalizer of GatewayClasses. */
-export async function writeClassStatuses(made: GatewayTable | undefined, ground: Ground): Promise<void> {
+export async function writeGatewayClassStatuses(
+  made: GatewayTable | undefined,
+  ground: GatewayWriteContext,
+): Promise<void> {
   const { client, stock, pool, now, term } = ground;
   const classes = stock.classes();
   if (classes.length === 0) return;
   const { metadata } = await client.get(DEFINITIONS, CLASS_DEFINITION, { resourceVersion: '0' });
   const bundle = metadata?.annotations?.[BUNDLE_ANNOTATION];
   for (const one of classes) {
-    await writeStatus(CLASSES, one, classStatus(one, { features: featuresOf(pool.length > 0), bundle, now }), ground);
+    await writeGatewayObjectStatus(
+      GATEWAY_CLASS_RESOURCE,
+      one,
+      buildGatewayClassStatus(one, { features: supportedGatewayFeatures(pool.length > 0), bundle, now }),
+      ground,
+    );
     const isUsed = made?.gateways.some(({ gateway }) => gateway.spec.gatewayClassName === one.metadata.name) === true;
     const { finalizers = [], name = '', resourceVersion } = one.metadata;
     if (finalizers.includes(FINALIZER) === isUsed) continue;
     const next = isUsed ? [...finalizers, FINALIZER] : finalizers.filter((other) => other !== FINALIZER);
     const body = { metadata: { finalizers: next, resourceVersion } };
-    await unlessGone(() => client.patch(CLASSES, name, { type: 'merge', body }, { term }));
+    await ignoreConflictOrNotFound(() => client.patch(GATEWAY_CLASS_RESOURCE, name, { type: 'merge', body }, { term }));
   }
 }
 
 /** Writes the status of Gateways and policies, and of the routes in `due`. */
-export async function writeObjectStatuses(
+export async function writeGatewayStatuses(
   made: GatewayTable,
-  due: Map<string, AnyRoute>,
-  ground: Ground,
+  due: Map<string, AnyGatewayRoute>,
+  ground: GatewayWriteContext,
 ): Promise<void> {
   const { stock, now } = ground;
   // Use the newest objects, because a status change does not rebuild the table.
-  const newest = new Map(stock.gateways()?.map((gateway) => [keyOf(gateway), gateway]));
-  const sets = new Map(stock.listenerSets().map((set) => [keyOf(set), set]));
+  const newest = new Map(stock.gateways()?.map((gateway) => [gatewayObjectKey(gateway), gateway]));
+  const sets = new Map(stock.listenerSets().map((set) => [gatewayObjectKey(set), set]));
   for (const state of made.gateways) {
-    const gateway = newest.get(keyOf(state.gateway)) ?? state.gateway;
-    const status = gatewayStatus({ ...state, gateway }, addressingOf(gateway, ground), now);
-    await writeStatus(GATEWAYS, gateway, status, ground);
+    const gateway = newest.get(gatewayObjectKey(state.gateway)) ?? state.gateway;
+    const status = buildGatewayStatus({ ...state, gateway }, addressingOf(gateway, ground), now);
+    await writeGatewayObjectStatus(GATEWAY_RESOURCE, gateway, status, ground);
     for (const one of state.sets) {
-      const set = sets.get(keyOf(one.set)) ?? one.set;
-      await writeStatus(LISTENER_SETS, set, setStatus({ ...one, set }, state.refused, now), ground);
+      const set = sets.get(gatewayObjectKey(one.set)) ?? one.set;
+      await writeGatewayObjectStatus(
+        LISTENER_SET_RESOURCE,
+        set,
+        buildListenerSetStatus({ ...one, set }, state.refused, now),
+        ground,
+      );
     }
   }
   for (const [name, route] of due) {
     due.delete(name);
-    const parents = routeStatus(route, made.stateOf(route), now);
+    const parents = buildRouteStatus(route, made.stateOf(route), now);
     if (parents.length === 0 && (route.status?.parents ?? []).length === 0) continue;
     try {
-      await writeStatus<KubeObject & { status?: object }>(
-        ROUTES[route.kind],
+      await writeGatewayObjectStatus<KubeObject & { status?: object }>(
+        GATEWAY_ROUTE_RESOURCES[route.kind],
         route,
         { ...route.status, parents },
         ground,
@@ -75,16 +101,16 @@ export async function writeObjectStatuses(
       throw error;
     }
   }
-  const policies = new Map(stock.policies().map((policy) => [keyOf(policy), policy]));
+  const policies = new Map(stock.policies().map((policy) => [gatewayObjectKey(policy), policy]));
   for (const state of made.policies) {
-    const policy = policies.get(keyOf(state.policy)) ?? state.policy;
-    const ancestors = policyStatus({ ...state, policy }, now);
+    const policy = policies.get(gatewayObjectKey(state.policy)) ?? state.policy;
+    const ancestors = buildTlsPolicyStatus({ ...state, policy }, now);
     if (ancestors.length > 0 || (policy.status?.ancestors ?? []).length > 0)
-      await writeStatus(POLICIES, policy, { ...policy.status, ancestors }, ground);
+      await writeGatewayObjectStatus(BACKEND_TLS_POLICY_RESOURCE, policy, { ...policy.status, ancestors }, ground);
   }
 }
 
-const addressingOf = (gateway: Gateway, { pool, nodes, services }: Ground): Addressing =>
+const addressingOf = (gateway: Gateway, { pool, nodes, services }: GatewayWriteContext): GatewayAddressing =>
   pool.length === 0
-    ? sharedAddressing(gateway, nodes.list())
-    : pooledAddressing(gateway, serviceOf(gateway, services.list()), pool);
+    ? sharedGatewayAddressing(gateway, nodes.list())
+    : pooledGatewayAddressing(gateway, serviceOfGateway(gateway, services.list()), pool);

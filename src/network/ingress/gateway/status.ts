@@ -1,22 +1,22 @@
 /** Builds the status of Gateways, routes and policies. Pure. */
-import type { PolicyState } from './backend-tls-policies.ts';
-import type { Refusal } from './facts.ts';
+import type { BackendTlsPolicyState } from './backend-tls-policies.ts';
+import type { GatewayRejection } from './facts.ts';
 import {
-  type AnyRoute,
+  type AnyGatewayRoute,
   type BackendTlsPolicy,
-  type Condition,
-  CONTROLLER,
   type Gateway,
+  GATEWAY_API_GROUP,
+  GATEWAY_CONTROLLER_NAME,
   type GatewayAddress,
+  type GatewayApiCondition,
   type GatewayClass,
-  GROUP,
-  keyOf,
+  gatewayObjectKey,
   type ListenerSet,
   type ListenerStatus,
   type RouteStatusEntry,
 } from './objects.ts';
-import { closedBy, isServed, proxyPortFor, type ListenerState } from './listeners.ts';
-import type { GatewayState, RouteState, SetState } from './table.ts';
+import { listenerClosedReason, isListenerServed, proxyPortOfListener, type GatewayListenerState } from './listeners.ts';
+import type { GatewayRouteState, GatewayState, ListenerSetState } from './table.ts';
 import { findCondition } from '#src/api/object.ts';
 
 const OF_CLASS = new Set(['Accepted', 'SupportedVersion']);
@@ -28,15 +28,15 @@ const OF_POLICY = new Set(['Accepted', 'ResolvedRefs']);
 const ANCESTORS_MAX = 16;
 
 /** The addresses of a Gateway. */
-export interface Addressing {
+export interface GatewayAddressing {
   addresses: GatewayAddress[];
   /** The reason why the Gateway has no address, or a different one than it requested. */
-  problem?: Refusal;
+  problem?: GatewayRejection;
   /** Additional information for clients, such as non-default ports. */
   note?: string;
 }
 
-export function classStatus(
+export function buildGatewayClassStatus(
   { metadata, spec, status }: GatewayClass,
   { features, bundle, now }: { features: { name: string }[]; bundle: string | undefined; now: string },
 ): NonNullable<GatewayClass['status']> {
@@ -61,15 +61,15 @@ export function classStatus(
   return { ...status, conditions: conditionsOf(status?.conditions, said, moment), supportedFeatures: features };
 }
 
-export function gatewayStatus(
+export function buildGatewayStatus(
   state: GatewayState,
-  { addresses, problem, note }: Addressing,
+  { addresses, problem, note }: GatewayAddressing,
   now: string,
 ): NonNullable<Gateway['status']> {
   const { gateway, refused, unresolved, listeners } = state;
   const moment = { generation: gateway.metadata.generation ?? 1, now };
-  const bad = listeners.filter((one) => closedBy(one) !== undefined);
-  const list = bad.map((one) => `${one.listener.name}: ${closedBy(one)?.message}`).join('; ');
+  const bad = listeners.filter((one) => listenerClosedReason(one) !== undefined);
+  const list = bad.map((one) => `${one.listener.name}: ${listenerClosedReason(one)?.message}`).join('; ');
   const invalid = { reason: 'ListenersNotValid', message: list };
   const accepted =
     refused !== undefined
@@ -81,7 +81,7 @@ export function gatewayStatus(
           : no('Accepted', invalid);
   const unserved =
     refused ??
-    (listeners.some((one) => isServed(one) && closedBy(one) === undefined)
+    (listeners.some((one) => isListenerServed(one) && listenerClosedReason(one) === undefined)
       ? undefined
       : { reason: 'Invalid', message: 'no listener can be served' });
   const programmed =
@@ -111,24 +111,30 @@ export function gatewayStatus(
   };
 }
 
-function setProblem({ isAdmitted, listeners }: SetState, ofGateway: Refusal | undefined): Refusal | undefined {
+function setProblem(
+  { isAdmitted, listeners }: ListenerSetState,
+  ofGateway: GatewayRejection | undefined,
+): GatewayRejection | undefined {
   if (!isAdmitted)
     return { reason: 'NotAllowed', message: 'the Gateway takes no listeners of this namespace (allowedListeners)' };
   if (ofGateway !== undefined) return { reason: 'ParentNotAccepted', message: ofGateway.message };
-  if (listeners.some((one) => closedBy(one) === undefined)) return undefined;
-  return { reason: 'ListenersNotValid', message: listeners.map((one) => closedBy(one)?.message).join('; ') };
+  if (listeners.some((one) => listenerClosedReason(one) === undefined)) return undefined;
+  return {
+    reason: 'ListenersNotValid',
+    message: listeners.map((one) => listenerClosedReason(one)?.message).join('; '),
+  };
 }
 
 /** Builds the status of a ListenerSet. `ofGateway` is the reason why its whole Gateway is rejected, if it is. */
-export function setStatus(
-  state: SetState,
-  ofGateway: Refusal | undefined,
+export function buildListenerSetStatus(
+  state: ListenerSetState,
+  ofGateway: GatewayRejection | undefined,
   now: string,
 ): NonNullable<ListenerSet['status']> {
   const { set, listeners } = state;
   const moment = { generation: set.metadata.generation ?? 1, now };
   const problem = setProblem(state, ofGateway);
-  const isOpen = listeners.some((one) => isServed(one) && closedBy(one) === undefined);
+  const isOpen = listeners.some((one) => isListenerServed(one) && listenerClosedReason(one) === undefined);
   const unserved = problem ?? (isOpen ? undefined : { reason: 'Invalid', message: 'no listener can be served' });
   const programmed =
     unserved?.reason === 'ParentNotAccepted' ? { ...unserved, reason: 'ParentNotProgrammed' } : unserved;
@@ -141,17 +147,17 @@ export function setStatus(
 }
 
 function listenerStatus(
-  state: ListenerState,
+  state: GatewayListenerState,
   known: readonly ListenerStatus[] | undefined,
   moment: Moment,
 ): ListenerStatus {
   const { listener, kinds, isConflicted, unresolved, overlaps, routes } = state;
-  const refused = closedBy(state);
+  const refused = listenerClosedReason(state);
   const before = known?.find(({ name }) => name === listener.name)?.conditions;
   const waiting = { reason: 'Pending', message: 'no proxy has a port for it yet' };
   const programmed =
-    isServed(state) && refused === undefined
-      ? unless('Programmed', proxyPortFor(state) === undefined ? waiting : undefined)
+    isListenerServed(state) && refused === undefined
+      ? unless('Programmed', proxyPortOfListener(state) === undefined ? waiting : undefined)
       : no('Programmed', {
           reason: isConflicted === true ? (refused?.reason ?? 'Invalid') : 'Invalid',
           message: refused?.message ?? unresolved?.message ?? '',
@@ -170,7 +176,7 @@ function listenerStatus(
     );
   return {
     name: listener.name,
-    supportedKinds: refused === undefined ? kinds.map((kind) => ({ group: GROUP, kind })) : [],
+    supportedKinds: refused === undefined ? kinds.map((kind) => ({ group: GATEWAY_API_GROUP, kind })) : [],
     attachedRoutes: routes.size,
     conditions: conditionsOf(before, said, { ...moment, own: OF_LISTENER }),
   };
@@ -180,13 +186,17 @@ function listenerStatus(
  * Builds a route's status entries. `state` is undefined for a route without a Gateway of this controller, whose earlier
  * status must be removed.
  */
-export function routeStatus(route: AnyRoute, state: RouteState | undefined, now: string): RouteStatusEntry[] {
+export function buildRouteStatus(
+  route: AnyGatewayRoute,
+  state: GatewayRouteState | undefined,
+  now: string,
+): RouteStatusEntry[] {
   const before = route.status?.parents ?? [];
   const moment = { generation: route.metadata.generation ?? 1, now, own: OF_ROUTE };
   const mine = (state?.attachments ?? []).map(({ parent, refused }): RouteStatusEntry => {
     const { unresolved = [], dropped = [] } = state ?? {};
     const known = before.find(
-      ({ controllerName, parentRef }) => controllerName === CONTROLLER && isSameParent(parentRef, parent),
+      ({ controllerName, parentRef }) => controllerName === GATEWAY_CONTROLLER_NAME && isSameParent(parentRef, parent),
     );
     const text = dropped.join('; ');
     const isUseless = dropped.length > 0 && dropped.length === (route.spec.rules ?? []).length;
@@ -196,11 +206,11 @@ export function routeStatus(route: AnyRoute, state: RouteState | undefined, now:
       said.push(yes('PartiallyInvalid', 'UnsupportedValue', `Dropped Rule: ${text}`));
     return {
       parentRef: parent,
-      controllerName: CONTROLLER,
+      controllerName: GATEWAY_CONTROLLER_NAME,
       conditions: conditionsOf(known?.conditions, said, moment),
     };
   });
-  return [...mine, ...before.filter(({ controllerName }) => controllerName !== CONTROLLER)];
+  return [...mine, ...before.filter(({ controllerName }) => controllerName !== GATEWAY_CONTROLLER_NAME)];
 }
 
 const isSameParent = (a: object, b: object): boolean =>
@@ -208,12 +218,12 @@ const isSameParent = (a: object, b: object): boolean =>
     (field) => (a as Record<string, unknown>)[field] === (b as Record<string, unknown>)[field],
   );
 
-export function policyStatus(
-  { policy, gateways, refused, unresolved }: PolicyState,
+export function buildTlsPolicyStatus(
+  { policy, gateways, refused, unresolved }: BackendTlsPolicyState,
   now: string,
 ): NonNullable<NonNullable<BackendTlsPolicy['status']>['ancestors']> {
   const before = policy.status?.ancestors ?? [];
-  const others = before.filter(({ controllerName }) => controllerName !== CONTROLLER);
+  const others = before.filter(({ controllerName }) => controllerName !== GATEWAY_CONTROLLER_NAME);
   const moment = { generation: policy.metadata.generation ?? 1, now, own: OF_POLICY };
   const said = [unless('Accepted', refused), unless('ResolvedRefs', unresolved)];
   const mine = [...gateways]
@@ -224,11 +234,11 @@ export function policyStatus(
       const [namespace = '', name = ''] = gateway.split('/');
       const known = before.find(
         ({ controllerName, ancestorRef }) =>
-          controllerName === CONTROLLER && keyOf({ metadata: ancestorRef }) === gateway,
+          controllerName === GATEWAY_CONTROLLER_NAME && gatewayObjectKey({ metadata: ancestorRef }) === gateway,
       );
       return {
-        ancestorRef: { group: GROUP, kind: 'Gateway', namespace, name },
-        controllerName: CONTROLLER,
+        ancestorRef: { group: GATEWAY_API_GROUP, kind: 'Gateway', namespace, name },
+        controllerName: GATEWAY_CONTROLLER_NAME,
         conditions: conditionsOf(known?.conditions, said, moment),
       };
     });
@@ -236,13 +246,13 @@ export function policyStatus(
 }
 
 /** A condition without its generation and time, which are the same for all conditions of an object. */
-type Said = Pick<Condition, 'type' | 'status' | 'reason' | 'message'>;
+type Said = Pick<GatewayApiCondition, 'type' | 'status' | 'reason' | 'message'>;
 
 /** Builds a condition with the status True. */
 const yes = (type: string, reason = type, message = ''): Said => ({ type, status: 'True', reason, message });
-const no = (type: string, { reason, message }: Refusal): Said => ({ type, status: 'False', reason, message });
+const no = (type: string, { reason, message }: GatewayRejection): Said => ({ type, status: 'False', reason, message });
 /** Builds a condition that is true unless there is a rejection. */
-const unless = (type: string, refusal: Refusal | undefined): Said =>
+const unless = (type: string, refusal: GatewayRejection | undefined): Said =>
   refusal === undefined ? yes(type) : no(type, refusal);
 
 interface Moment {
@@ -257,14 +267,14 @@ interface Moment {
  * status. `own` has all condition types that this controller sets; those that are not in `said` are removed. Pure.
  */
 function conditionsOf(
-  before: readonly Condition[] | undefined,
+  before: readonly GatewayApiCondition[] | undefined,
   said: readonly Said[],
   { generation, now, own }: Moment & { own: ReadonlySet<string> },
-): Condition[] {
+): GatewayApiCondition[] {
   // Another node has already reported on a newer generation of the object.
   if (before?.some(({ type, observedGeneration = 0 }) => own.has(type) && observedGeneration > generation) === true)
     return [...before];
-  const mine = said.map((one): Condition => {
+  const mine = said.map((one): GatewayApiCondition => {
     const known = findCondition(before, one.type);
     const isSame = known?.status === one.status && known.lastTransitionTime !== undefined;
     return { ...one, observedGeneration: generation, lastTransitionTime: (isSame && known.lastTransitionTime) || now };

@@ -3,66 +3,92 @@
  * Pure.
  * Read next: listeners.ts, rules.ts; ../route.ts (the result), status.ts (how the findings are reported).
  */
-import { nothingHeld, sorted, tableIn, type Held, type Kind } from '../parts.ts';
-import type { Listener, Table } from '../route.ts';
-import { attach, type Attachment } from './attach.ts';
-import { policiesOf, type PolicyState } from './backend-tls-policies.ts';
-import type { GatewayFacts, Refusal } from './facts.ts';
-import { grantsOf } from './grants.ts';
-import { isServed, listenersOf, type ListenerState, opensTls, proxyPortFor, setsOf, strangersOf } from './listeners.ts';
-import { createBackends } from './backends.ts';
-import { type AnyRoute, byAge, type Gateway, keyOf, type ListenerSet, nameOf } from './objects.ts';
-import { rankOf, rulesOf, type Draft, type Ruled } from './rules.ts';
+import {
+  emptyKeyedRoutingTable,
+  zeroPaddedSortKey,
+  flattenRoutingTable,
+  type KeyedRoutingTable,
+  type RoutingPartKind,
+} from '../parts.ts';
+import type { RoutingListener, RoutingTable } from '../route.ts';
+import { attachRouteToListeners, type RouteAttachment } from './attach.ts';
+import { type BackendTlsPolicyState, indexBackendTlsPolicies } from './backend-tls-policies.ts';
+import type { GatewayInputs, GatewayRejection } from './facts.ts';
+import { createReferenceGrantCheck } from './grants.ts';
+import {
+  admittedListenerSets,
+  buildListenerStates,
+  type GatewayListenerState,
+  isListenerServed,
+  proxyPortOfListener,
+  rejectedListenerSets,
+  terminatesTls,
+} from './listeners.ts';
+import { createGatewayBackendPools } from './backends.ts';
+import {
+  type AnyGatewayRoute,
+  compareByAgeThenName,
+  type Gateway,
+  gatewayObjectKey,
+  type ListenerSet,
+  routeDisplayName,
+} from './objects.ts';
+import {
+  gatewayDraftSortKey,
+  translateRouteRules,
+  type GatewayRouteDraft,
+  type TranslatedRouteRules,
+} from './rules.ts';
 
 export interface GatewayState {
   gateway: Gateway;
   /** The reason why no listener of the Gateway is served. */
-  refused?: Refusal;
-  unresolved?: Refusal;
+  refused?: GatewayRejection;
+  unresolved?: GatewayRejection;
   /** The Gateway's own listeners. */
-  listeners: ListenerState[];
-  sets: SetState[];
+  listeners: GatewayListenerState[];
+  sets: ListenerSetState[];
 }
 
-export interface SetState {
+export interface ListenerSetState {
   set: ListenerSet;
   /** True if the Gateway accepts listeners from the ListenerSet's namespace. */
   isAdmitted: boolean;
-  listeners: ListenerState[];
+  listeners: GatewayListenerState[];
 }
 
-export interface RouteState extends Pick<Ruled, 'unresolved' | 'dropped'> {
-  route: AnyRoute;
-  attachments: Attachment[];
+export interface GatewayRouteState extends Pick<TranslatedRouteRules, 'unresolved' | 'dropped'> {
+  route: AnyGatewayRoute;
+  attachments: RouteAttachment[];
 }
 
 export interface GatewayTable {
   /** The Gateways' part of the routing table, indexed by key. */
-  held: Held;
+  held: KeyedRoutingTable;
   /** The same content as a plain table, rebuilt on each access. */
-  readonly part: Required<Table>;
+  readonly part: Required<RoutingTable>;
   gateways: GatewayState[];
   /** The routes that name a Gateway of this controller, the oldest first unless they were changed later. */
-  readonly routes: RouteState[];
-  policies: readonly PolicyState[];
-  stateOf(route: AnyRoute): RouteState | undefined;
+  readonly routes: GatewayRouteState[];
+  policies: readonly BackendTlsPolicyState[];
+  stateOf(route: AnyGatewayRoute): GatewayRouteState | undefined;
   /** Adds or updates a route, or removes it if `isGone` is true. */
-  change(route: AnyRoute, isGone: boolean): void;
+  change(route: AnyGatewayRoute, isGone: boolean): void;
   /**
    * Applies a change of a Service (`NAMESPACE/NAME`), or only of its Pods. Returns the routes that refer to it, if they
    * had to be rebuilt.
    */
-  changeService(service: string, isOnlyPods: boolean): AnyRoute[];
+  changeService(service: string, isOnlyPods: boolean): AnyGatewayRoute[];
   /** Returns true if a route refers to this Service, whether or not it exists. */
   isUsed(service: string): boolean;
   /** The parts of the table that have changed since the last call, by kind and key. */
-  news(): [kind: Kind, key: string][];
+  news(): [kind: RoutingPartKind, key: string][];
 }
 
 /** The maximum number of intermediate certificates between a client's certificate and its CA. */
 const CLIENT_DEPTH_MAX = 10;
 
-interface Kept extends RouteState {
+interface Kept extends GatewayRouteState {
   /** The keys of this route's entries in the table. */
   keys: readonly string[];
   pools: readonly string[];
@@ -73,24 +99,24 @@ interface Kept extends RouteState {
  * Builds the Gateways' table. Changes of routes and Services can be applied to it incrementally; after any other change
  * it must be rebuilt.
  */
-export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
-  const grants = grantsOf(facts.grants);
-  const policies = policiesOf(facts);
-  const held = nothingHeld();
-  const states = listenersOf(facts, grants, (gateway) => refusalOf(gateway) === undefined);
+export function buildGatewayTable(facts: GatewayInputs): GatewayTable {
+  const grants = createReferenceGrantCheck(facts.grants);
+  const policies = indexBackendTlsPolicies(facts);
+  const held = emptyKeyedRoutingTable();
+  const states = buildListenerStates(facts, grants, (gateway) => refusalOf(gateway) === undefined);
   const byParent = Map.groupBy(states, ({ gateway, set }) =>
-    set === undefined ? `Gateway ${keyOf(gateway)}` : `ListenerSet ${keyOf(set)}`,
+    set === undefined ? `Gateway ${gatewayObjectKey(gateway)}` : `ListenerSet ${gatewayObjectKey(set)}`,
   );
   const sets = facts.gateways.flatMap((gateway) => [
-    ...setsOf(gateway, facts).map((set) => ({ set, gateway, isAdmitted: true })),
-    ...strangersOf(gateway, facts).map((set) => ({ set, gateway, isAdmitted: false })),
+    ...admittedListenerSets(gateway, facts).map((set) => ({ set, gateway, isAdmitted: true })),
+    ...rejectedListenerSets(gateway, facts).map((set) => ({ set, gateway, isAdmitted: false })),
   ]);
-  for (const { set, isAdmitted } of sets) if (!isAdmitted) byParent.set(`ListenerSet ${keyOf(set)}`, []);
-  const backends = createBackends(facts, { grants, policies });
+  for (const { set, isAdmitted } of sets) if (!isAdmitted) byParent.set(`ListenerSet ${gatewayObjectKey(set)}`, []);
+  const backends = createGatewayBackendPools(facts, { grants, policies });
   const routes = new Map<string, Kept>();
   /** The names of the routes that refer to each Service, whether or not the Service exists. */
   const users = new Map<string, Set<string>>();
-  let news: [kind: Kind, key: string][] = [];
+  let news: [kind: RoutingPartKind, key: string][] = [];
 
   function putPool(id: string): void {
     const pool = backends.poolAt(id);
@@ -99,23 +125,23 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
     news.push(['pools', id]);
   }
 
-  function put(route: AnyRoute): void {
-    const attachments = attach(route, byParent, facts.namespaceLabels);
+  function put(route: AnyGatewayRoute): void {
+    const attachments = attachRouteToListeners(route, byParent, facts.namespaceLabels);
     if (attachments.length === 0) return;
-    const { drafts: made, ...rest } = rulesOf(route, attachments, backends);
+    const { drafts: made, ...rest } = translateRouteRules(route, attachments, backends);
     const { pools, services } = backends.taken();
-    const keys = made.map(rankOf);
+    const keys = made.map(gatewayDraftSortKey);
     for (const [i, key] of keys.entries()) {
-      held.routes.set(key, (made[i] as Draft).route);
+      held.routes.set(key, (made[i] as GatewayRouteDraft).route);
       news.push(['routes', key]);
     }
     for (const id of pools) if (!held.pools.has(id)) putPool(id);
-    for (const service of services) users.set(service, (users.get(service) ?? new Set()).add(nameOf(route)));
-    routes.set(nameOf(route), { route, attachments, ...rest, keys, pools, services });
+    for (const service of services) users.set(service, (users.get(service) ?? new Set()).add(routeDisplayName(route)));
+    routes.set(routeDisplayName(route), { route, attachments, ...rest, keys, pools, services });
   }
 
-  function drop(route: AnyRoute): void {
-    const name = nameOf(route);
+  function drop(route: AnyGatewayRoute): void {
+    const name = routeDisplayName(route);
     const before = routes.get(name);
     if (before === undefined) return;
     routes.delete(name);
@@ -132,20 +158,20 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
   }
 
   const { httpRoutes, grpcRoutes, tlsRoutes, tcpRoutes = [], udpRoutes = [] } = facts;
-  const all: AnyRoute[] = [...httpRoutes, ...grpcRoutes, ...tlsRoutes, ...tcpRoutes, ...udpRoutes];
-  for (const route of all.toSorted(byAge)) put(route);
+  const all: AnyGatewayRoute[] = [...httpRoutes, ...grpcRoutes, ...tlsRoutes, ...tcpRoutes, ...udpRoutes];
+  for (const route of all.toSorted(compareByAgeThenName)) put(route);
   const gateways = facts.gateways.map((gateway): GatewayState => {
     const refused = refusalOf(gateway);
     const unresolved = clientCertificateProblem(gateway);
     return {
       gateway,
-      listeners: byParent.get(`Gateway ${keyOf(gateway)}`) ?? [],
+      listeners: byParent.get(`Gateway ${gatewayObjectKey(gateway)}`) ?? [],
       sets: sets
         .filter((one) => one.gateway === gateway)
         .map(({ set, isAdmitted }) => ({
           set,
           isAdmitted,
-          listeners: byParent.get(`ListenerSet ${keyOf(set)}`) ?? [],
+          listeners: byParent.get(`ListenerSet ${gatewayObjectKey(set)}`) ?? [],
         })),
       ...(refused === undefined ? {} : { refused }),
       ...(unresolved === undefined ? {} : { unresolved }),
@@ -159,12 +185,12 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
     gateways,
     policies: policies.all,
     get part() {
-      return tableIn(held);
+      return flattenRoutingTable(held);
     },
     get routes() {
       return [...routes.values()];
     },
-    stateOf: (route) => routes.get(nameOf(route)),
+    stateOf: (route) => routes.get(routeDisplayName(route)),
     change(route, isGone) {
       drop(route);
       if (!isGone) put(route);
@@ -190,7 +216,7 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
 }
 
 /** Returns a problem that makes the whole Gateway unusable. */
-function refusalOf({ spec }: Gateway): Refusal | undefined {
+function refusalOf({ spec }: Gateway): GatewayRejection | undefined {
   const parameters = spec.infrastructure?.parametersRef;
   if (parameters !== undefined)
     return {
@@ -206,25 +232,25 @@ function refusalOf({ spec }: Gateway): Refusal | undefined {
   );
 }
 
-function clientCertificateProblem({ spec }: Gateway): Refusal | undefined {
+function clientCertificateProblem({ spec }: Gateway): GatewayRejection | undefined {
   const reference = spec.tls?.backend?.clientCertificateRef;
   const message = `tls.backend: Pods are shown no certificate; ${reference?.name} has no effect`;
   return reference && { reason: 'InvalidClientCertificateRef', message };
 }
 
-const PROTOCOLS: Readonly<Record<string, Listener['protocol']>> = {
+const PROTOCOLS: Readonly<Record<string, RoutingListener['protocol']>> = {
   HTTPS: 'https',
   TLS: 'tls',
   TCP: 'tcp',
   UDP: 'udp',
 };
 
-function open(state: ListenerState, held: Held): void {
+function open(state: GatewayListenerState, held: KeyedRoutingTable): void {
   const { id, gateway, listener, host, certificates } = state;
-  const port = proxyPortFor(state);
-  if (port === undefined || !isServed(state)) return;
+  const port = proxyPortOfListener(state);
+  if (port === undefined || !isListenerServed(state)) return;
   const protocol = PROTOCOLS[listener.protocol] ?? 'http';
-  const isOpened = protocol === 'tls' && opensTls(listener);
+  const isOpened = protocol === 'tls' && terminatesTls(listener);
   const key = `${gateway.metadata.creationTimestamp ?? ''} ${id}`;
   held.listeners.set(key, {
     id,
@@ -235,7 +261,7 @@ function open(state: ListenerState, held: Held): void {
     ...(isOpened ? { isOpened } : {}),
   });
   for (const [i, one] of certificates.entries())
-    held.certificates.set(`${key} ${sorted(i)}`, { ...one, names: [host], listener: id });
+    held.certificates.set(`${key} ${zeroPaddedSortKey(i)}`, { ...one, names: [host], listener: id });
   if (state.clientAuthoritiesPem !== undefined)
     held.clientTrusts.set(key, {
       id,

@@ -9,11 +9,11 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
-import type { Stock } from './object-cache.ts';
+import type { GatewayObjectCache } from './object-cache.ts';
 
-export interface Ground {
+export interface GatewayWriteContext {
   client: Client;
-  stock: Stock;
+  stock: GatewayObjectCache;
   nodes: Informer<Node>;
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
@@ -27,7 +27,7 @@ export interface Ground {
 /**
  * Runs a write, ignoring the error if the object was changed or deleted meanwhile, because the watch will report that.
  */
-export async function unlessGone(change: () => Promise<unknown>): Promise<void> {
+export async function ignoreConflictOrNotFound(change: () => Promise<unknown>): Promise<void> {
   try {
     await change();
   } catch (error) {
@@ -35,12 +35,12 @@ export async function unlessGone(change: () => Promise<unknown>): Promise<void> 
   }
 }
 
-export async function writeStatus<T extends KubeObject & { status?: object }>(
+export async function writeGatewayObjectStatus<T extends KubeObject & { status?: object }>(
   resource: ResourceRef,
   object: T,
   status: NonNullable<T['status']>,
-  { client, term }: Pick<Ground, 'client' | 'term'>,
+  { client, term }: Pick<GatewayWriteContext, 'client' | 'term'>,
 ): Promise<void> {
   if (object.metadata?.deletionTimestamp !== undefined || deepEqual(object.status, status)) return;
-  await unlessGone(() => client.update(resource, { ...object, status }, { subresource: 'status', term }));
+  await ignoreConflictOrNotFound(() => client.update(resource, { ...object, status }, { subresource: 'status', term }));
 }

@@ -5,18 +5,18 @@
  */
 import { closeSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
 import { rotateLog } from '#src/base/rotate-log.js';
-import { type Memo, type Request, valueOf } from './downstream.ts';
-import type { Note } from './handler.ts';
-import type { Passed } from './passthrough.ts';
+import { type ProxyRequest, type RequestFieldMemo, requestFieldValue } from './downstream.ts';
+import type { AccessLogEntry } from './handler.ts';
+import type { PassthroughLogEntry } from './passthrough.ts';
 
-export interface LogFile {
+export interface AccessLogFile {
   write(bytes: Uint8Array): void;
   /** Checks whether the file must be rotated or reopened. Called every second. */
   check(): void;
 }
 
 /** Opens the access log. `bytesMax` is undefined if another process rotates the file. Faults: those of openSync. */
-export function openLogFile(path: string, bytesMax: number | undefined): LogFile {
+export function openAccessLogFile(path: string, bytesMax: number | undefined): AccessLogFile {
   let file = openSync(path, 'a', 0o600);
 
   function reopen(): void {
@@ -70,19 +70,19 @@ function secondsOf(durationMs: number): string {
 }
 
 /** The id of the request's trace, from the header of OpenTelemetry or Zipkin. */
-function traceOf(request: Request): string {
+function traceOf(request: ProxyRequest): string {
   const text =
-    valueOf(request, 'traceparent')?.slice(3, 35) ??
-    valueOf(request, 'b3')?.split('-', 1)[0] ??
-    valueOf(request, 'x-b3-traceid') ??
+    requestFieldValue(request, 'traceparent')?.slice(3, 35) ??
+    requestFieldValue(request, 'b3')?.split('-', 1)[0] ??
+    requestFieldValue(request, 'x-b3-traceid') ??
     '';
   return /^(?:[0-9a-f]{16}|[0-9a-f]{32})$/.test(text) ? text : '-';
 }
 
 /** The parts of a line that depend on the request's fields only. */
-function partsOf(request: Request): NonNullable<Memo['logged']> {
+function partsOf(request: ProxyRequest): NonNullable<RequestFieldMemo['logged']> {
   return {
-    browser: `"${clean(valueOf(request, 'referer') ?? '-')}" "${clean(valueOf(request, 'user-agent') ?? '-')}"`,
+    browser: `"${clean(requestFieldValue(request, 'referer') ?? '-')}" "${clean(requestFieldValue(request, 'user-agent') ?? '-')}"`,
     trace: traceOf(request),
   };
 }
@@ -91,7 +91,7 @@ function partsOf(request: Request): NonNullable<Memo['logged']> {
  * Formats a line of the access log: the combined format of Apache and nginx, which most tools read, followed by host, seconds, Ingress,
  * Pod, and the ids of request and trace.
  */
-export function lineOf(note: Note, nowMs: number): string {
+export function formatAccessLogLine(note: AccessLogEntry, nowMs: number): string {
   const { address, request, status, bytesOut, durationMs, route, endpoint, id, why, memo } = note;
   const { browser, trace } = (memo.logged ??= partsOf(request));
   const version = request.isHttp2 === true ? '2.0' : request.isHttp10 === true ? '1.0' : '1.1';
@@ -102,7 +102,7 @@ export function lineOf(note: Note, nowMs: number): string {
 }
 
 /** Formats the log line of a passed-through connection. For TLS only the server name is known, and for TCP nothing. */
-export function passedLineOf(passed: Passed, nowMs: number): string {
+export function formatPassthroughLogLine(passed: PassthroughLogEntry, nowMs: number): string {
   const { protocol = 'TLS', address, serverName, port, status, bytesOut, durationMs, route, endpoint, why } = passed;
   const name = clean(serverName).replaceAll(' ', '_') || '-';
   return (
@@ -111,6 +111,6 @@ export function passedLineOf(passed: Passed, nowMs: number): string {
   );
 }
 
-const fromOf = (route: Note['route']): string =>
+const fromOf = (route: AccessLogEntry['route']): string =>
   route === undefined ? '-' : `${route.from.namespace}/${route.from.name}`;
 const troubleOf = (why: string | undefined): string => (why === undefined ? '' : ` "${clean(why)}"`);

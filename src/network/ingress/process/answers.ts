@@ -1,12 +1,12 @@
 /** The responses that the proxy generates itself, without a Pod: a line of text, or a gRPC status for gRPC clients. */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
-import { type Field, HeadFields } from '#src/network/ingress/head.ts';
-import { type Asker, field, type Request, valueOf } from './downstream.ts';
+import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import { type DownstreamClient, headerField, type ProxyRequest, requestFieldValue } from './downstream.ts';
 
-export interface Reply {
+export interface LocalProxyReply {
   status: number;
   text?: string;
-  fields?: readonly Field[];
+  fields?: readonly HttpHeaderField[];
   /** The reason, for the log. */
   why?: string;
 }
@@ -44,19 +44,19 @@ const GRPC_STATUSES: Readonly<Record<number, number>> = {
   504: DEADLINE_EXCEEDED,
 };
 
-export function answerWith(
-  asker: Asker,
-  request: Pick<Request, 'method'> & Partial<Request>,
-  { status, text, fields = [] }: Reply,
+export function sendLocalReply(
+  asker: DownstreamClient,
+  request: Pick<ProxyRequest, 'method'> & Partial<ProxyRequest>,
+  { status, text, fields = [] }: LocalProxyReply,
   isGrpc = false,
 ): void {
   const said = text ?? TEXTS[status] ?? String(status);
   if (status >= 400 && request.isHttp2 === true && (isGrpc || speaksGrpc(request))) {
     const code = GRPC_STATUSES[status] ?? INTERNAL;
     const extraHeaders = [
-      field('content-type', 'application/grpc'),
-      field('grpc-status', String(code)),
-      field('grpc-message', encodeURI(said)),
+      headerField('content-type', 'application/grpc'),
+      headerField('grpc-status', String(code)),
+      headerField('grpc-message', encodeURI(said)),
     ];
     // gRPC calls a response without a body "Trailers-Only".
     asker.begin({ status: 200, fields: new HeadFields([...extraHeaders, ...fields]), length: 0 });
@@ -64,20 +64,23 @@ export function answerWith(
     return;
   }
   const body = Buffer.from(status === 204 ? '' : `${said}\n`);
-  const all = new HeadFields([field('Content-Type', 'text/plain; charset=utf-8'), ...fields]);
+  const all = new HeadFields([headerField('Content-Type', 'text/plain; charset=utf-8'), ...fields]);
   asker.begin({ status, fields: all, length: body.length });
   if (request.method !== 'HEAD' && body.length > 0) asker.write(body);
   asker.end();
 }
 
-const speaksGrpc = ({ fields = [] }: Partial<Request>): boolean =>
-  /^application\/grpc(?:$|[+;])/i.test(valueOf({ fields }, 'content-type') ?? '');
+const speaksGrpc = ({ fields = [] }: Partial<ProxyRequest>): boolean =>
+  /^application\/grpc(?:$|[+;])/i.test(requestFieldValue({ fields }, 'content-type') ?? '');
 
 /** The only fields that may occur several times. Node accepts no list for other fields. */
 const REPEATED = new Set(['set-cookie', 'cookie']);
 
 /** Converts HTTP/1 fields into the header object of Node's HTTP/2 module. */
-export function headersOf(fields: readonly Field[], headers: OutgoingHttpHeaders = {}): OutgoingHttpHeaders {
+export function toHttp2Headers(
+  fields: readonly HttpHeaderField[],
+  headers: OutgoingHttpHeaders = {},
+): OutgoingHttpHeaders {
   for (const { key, value } of fields) {
     const before = headers[key];
     if (before === undefined) headers[key] = value;
@@ -87,8 +90,8 @@ export function headersOf(fields: readonly Field[], headers: OutgoingHttpHeaders
   return headers;
 }
 
-export function fieldsOf(headers: IncomingHttpHeaders): Field[] {
-  const fields: Field[] = [];
+export function fromHttp2Headers(headers: IncomingHttpHeaders): HttpHeaderField[] {
+  const fields: HttpHeaderField[] = [];
   for (const [key, value] of Object.entries(headers)) {
     if (key.startsWith(':')) continue;
     if (Array.isArray(value)) for (const one of value) fields.push({ name: key, key, value: one });

@@ -1,91 +1,95 @@
 /** Chooses the Pod for a request. */
 import { createHash } from 'node:crypto';
-import type { Field } from '#src/network/ingress/head.ts';
-import type { Held } from '#src/network/ingress/parts.ts';
-import { encodedPath } from '#src/network/ingress/path.ts';
-import type { Affinity, Backend, Pool, Route } from '#src/network/ingress/route.ts';
-import { field } from './downstream.ts';
-import { pace } from './pod-link.ts';
+import type { HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { KeyedRoutingTable } from '#src/network/ingress/parts.ts';
+import { encodeDecodedPath } from '#src/network/ingress/path.ts';
+import type { BackendPool, CookieAffinity, IngressRoute, RouteBackend } from '#src/network/ingress/route.ts';
+import { headerField } from './downstream.ts';
+import { coarseClock } from './pod-link.ts';
 
 /** How long a Pod is skipped after it failed to accept a connection. After that, one request tries it again. */
 const ABSENT_MS = 10_000;
 
-export interface Endpoint {
+export interface BalancedEndpoint {
   host: string;
   port: number;
   /** The endpoint as `HOST:PORT`. */
   name: string;
 }
 
-export interface Target {
+export interface BalancerTarget {
   pool: Known;
-  endpoint: Endpoint;
+  endpoint: BalancedEndpoint;
 }
 
-export interface Choice extends Target {
-  backend: Backend;
+export interface BalancerChoice extends BalancerTarget {
+  backend: RouteBackend;
   /** The affinity cookie that brings the client back to this Pod, if the client needs one. */
   cookie: { mark: string; path: string } | undefined;
 }
 
-interface Known extends Omit<Pool, 'endpoints'> {
-  endpoints: readonly Endpoint[];
+interface Known extends Omit<BackendPool, 'endpoints'> {
+  endpoints: readonly BalancedEndpoint[];
   /** The endpoints, keyed by their affinity cookie value. It is filled when the first client with a cookie arrives. */
-  marks: Map<string, Endpoint>;
+  marks: Map<string, BalancedEndpoint>;
   /** The index of the next endpoint. */
   turn: number;
 }
 
 interface Share {
-  backend: Backend;
+  backend: RouteBackend;
   /** The backend's pool; undefined if its reference cannot be resolved. */
   pool: Known | undefined;
 }
 
-export interface Balancer {
+export interface PodBalancer {
   /**
    * Chooses a Pod for a request. Returns undefined if no Pod is left, and 'broken' if the route or the chosen backend
    * cannot be resolved. `sticky` has the values of the client's affinity cookies; `tried` has the names of the Pods
    * that refused the request.
    */
-  choose(route: Route, sticky: readonly string[], tried: readonly string[]): Choice | 'broken' | undefined;
+  choose(
+    route: IngressRoute,
+    sticky: readonly string[],
+    tried: readonly string[],
+  ): BalancerChoice | 'broken' | undefined;
   /** Chooses any Pod of a pool. */
-  any(pool: string): Target | undefined;
+  any(pool: string): BalancerTarget | undefined;
   /**
    * Records that a Pod did not accept a connection, or is slow to. It gets no requests for a while, unless no other Pod
    * is left.
    */
-  missed(endpoint: Endpoint): void;
+  missed(endpoint: BalancedEndpoint): void;
   /** Returns true if another Pod could take the request now: one that has not refused it and is not being skipped. */
-  hasOther(choice: Choice, tried: readonly string[]): boolean;
+  hasOther(choice: BalancerChoice, tried: readonly string[]): boolean;
   /** Records that a Pod has accepted a connection. */
-  met(endpoint: Endpoint): void;
+  met(endpoint: BalancedEndpoint): void;
   /** Returns true if any Pod of the route is reached over HTTP/2. */
-  speaksHttp2(route: Route): boolean;
+  speaksHttp2(route: IngressRoute): boolean;
 }
 
 /** The names of the Pods that failed to accept a connection, each with the time until which it is skipped. */
-export type Absences = Map<string, number>;
+export type SkippedEndpoints = Map<string, number>;
 
 /** The value of the cookie is a hash, so that it reveals no address in the cluster. */
-const markOf = ({ name }: Endpoint): string => createHash('sha256').update(name).digest('hex').slice(0, 32);
+const markOf = ({ name }: BalancedEndpoint): string => createHash('sha256').update(name).digest('hex').slice(0, 32);
 
 /**
  * Creates a balancer for one table. `draw` returns a random number in [0, 1). Balancers for later tables get the same
  * `absences`.
  */
-export function createBalancer(
-  { pools, routes }: Pick<Held, 'pools' | 'routes'>,
+export function createPodBalancer(
+  { pools, routes }: Pick<KeyedRoutingTable, 'pools' | 'routes'>,
   draw: () => number,
-  absences: Absences = new Map(),
-): Balancer {
+  absences: SkippedEndpoints = new Map(),
+): PodBalancer {
   const known = preparedPools(pools, draw);
-  const shares = new Map<Route, readonly Share[]>();
+  const shares = new Map<IngressRoute, readonly Share[]>();
   /** Groups of routes from the same host to the same Services, built when the first client gets a cookie. */
-  let alike: Map<string, Route[]> | undefined;
-  for (const [name, untilMs] of absences) if (untilMs < pace.nowMs) absences.delete(name);
+  let alike: Map<string, IngressRoute[]> | undefined;
+  for (const [name, untilMs] of absences) if (untilMs < coarseClock.nowMs) absences.delete(name);
 
-  function sharesOf(route: Route): readonly Share[] {
+  function sharesOf(route: IngressRoute): readonly Share[] {
     const found = route.backends
       .map((backend): Share => ({ backend, pool: known.get(backend.pool) }))
       .filter(({ backend, pool }) => {
@@ -97,14 +101,18 @@ export function createBalancer(
     return found;
   }
 
-  function drawn(route: Route): Share | undefined {
+  function drawn(route: IngressRoute): Share | undefined {
     const usable = shares.get(route) ?? sharesOf(route);
     if (usable.length < 2) return usable[0];
     let left = draw() * usable.reduce((sum, { backend }) => sum + backend.weight, 0);
     return usable.find(({ backend }) => (left -= backend.weight) < 0) ?? usable[0];
   }
 
-  function marked(route: Route, sticky: readonly string[], tried: readonly string[]): Choice | undefined {
+  function marked(
+    route: IngressRoute,
+    sticky: readonly string[],
+    tried: readonly string[],
+  ): BalancerChoice | undefined {
     for (const mark of sticky)
       for (const { backend, pool } of shares.get(route) ?? sharesOf(route)) {
         if (pool === undefined) continue;
@@ -116,18 +124,18 @@ export function createBalancer(
     return undefined;
   }
 
-  function isPresent({ name }: Endpoint): boolean {
+  function isPresent({ name }: BalancedEndpoint): boolean {
     const untilMs = absences.size === 0 ? undefined : absences.get(name);
     if (untilMs === undefined) return true;
-    if (untilMs > pace.nowMs) return false;
+    if (untilMs > coarseClock.nowMs) return false;
     // This request probes the Pod, while other requests keep using the remaining Pods.
-    absences.set(name, pace.nowMs + ABSENT_MS);
+    absences.set(name, coarseClock.nowMs + ABSENT_MS);
     return true;
   }
 
-  function next(pool: Known, tried: readonly string[]): Endpoint | undefined {
+  function next(pool: Known, tried: readonly string[]): BalancedEndpoint | undefined {
     const { endpoints } = pool;
-    let absent: Endpoint | undefined;
+    let absent: BalancedEndpoint | undefined;
     for (let i = 0; i < endpoints.length; i += 1) {
       const endpoint = endpoints[pool.turn];
       pool.turn = (pool.turn + 1) % endpoints.length;
@@ -142,8 +150,8 @@ export function createBalancer(
    * Returns the path of the affinity cookie, which is normally the rule's path. If a rule for a shorter path leads to
    * the same Service, that path is used, so that both rules share a cookie.
    */
-  function cookiePathOf(route: Route): string {
-    const placeOf = ({ host, listener = '', backends }: Route): string =>
+  function cookiePathOf(route: IngressRoute): string {
+    const placeOf = ({ host, listener = '', backends }: IngressRoute): string =>
       `${host} ${listener} ${backends.map(({ pool }) => pool).join(' ')}`;
     alike ??= Map.groupBy(routes.values(), placeOf);
     const own = directoryOf(route);
@@ -172,10 +180,10 @@ export function createBalancer(
       const endpoint = pool && next(pool, []);
       return pool && endpoint && { pool, endpoint };
     },
-    missed: ({ name }) => void absences.set(name, pace.nowMs + ABSENT_MS),
+    missed: ({ name }) => void absences.set(name, coarseClock.nowMs + ABSENT_MS),
     hasOther: ({ pool, endpoint }, tried) =>
       pool.endpoints.some(
-        (one) => one !== endpoint && !tried.includes(one.name) && (absences.get(one.name) ?? 0) <= pace.nowMs,
+        (one) => one !== endpoint && !tried.includes(one.name) && (absences.get(one.name) ?? 0) <= coarseClock.nowMs,
       ),
     met({ name }) {
       if (absences.size > 0) absences.delete(name);
@@ -187,7 +195,7 @@ export function createBalancer(
 
 /** Prepares each pool on first use, because there may be thousands and every table change creates a new balancer. */
 function preparedPools(
-  pools: Pick<ReadonlyMap<string, Pool>, 'get'>,
+  pools: Pick<ReadonlyMap<string, BackendPool>, 'get'>,
   draw: () => number,
 ): { get: (id: string) => Known | undefined } {
   const prepared = new Map<string, Known>();
@@ -206,14 +214,14 @@ function preparedPools(
 }
 
 /** Builds the affinity cookie that brings a client back to its Pod. */
-export function cookieOf(
-  { cookie, maxAgeSeconds, sameSite, isSecure }: Affinity,
-  { mark, path }: NonNullable<Choice['cookie']>,
+export function buildAffinityCookie(
+  { cookie, maxAgeSeconds, sameSite, isSecure }: CookieAffinity,
+  { mark, path }: NonNullable<BalancerChoice['cookie']>,
   isOverTls: boolean,
-): Field {
+): HttpHeaderField {
   const age = maxAgeSeconds === undefined ? '' : `; Max-Age=${maxAgeSeconds}`;
   const secure = isSecure === true || isOverTls ? '; Secure' : '';
-  return field(
+  return headerField(
     'Set-Cookie',
     `${cookie}=${mark}; Path=${path}${age}${sameSite ? `; SameSite=${sameSite}` : ''}${secure}; HttpOnly`,
   );
@@ -223,8 +231,8 @@ export function cookieOf(
  * Converts a rule's path into a cookie path. Of a regular expression, only the whole segments before its first special
  * character are used.
  */
-function directoryOf({ path: { type, value } }: Route): string {
-  if (type !== 'regex') return encodedPath(value).replace(/\/[^/]*;.*$/, '') || '/';
+function directoryOf({ path: { type, value } }: IngressRoute): string {
+  if (type !== 'regex') return encodeDecodedPath(value).replace(/\/[^/]*;.*$/, '') || '/';
   const text = value.replaceAll(/^\^|\\(?=[./-])/g, '');
   const [plain = ''] = /^[\w/.~%-]*/.exec(text) ?? [];
   // `/app(/|$)(.*)` covers the segment `app` as a whole; `/app.*` also covers `/apple`.

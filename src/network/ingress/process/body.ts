@@ -1,6 +1,6 @@
 /** Reads HTTP/1 bodies up to their end, and writes them to the other side. */
 import type { Socket } from 'node:net';
-import type { Length } from '#src/network/ingress/head.ts';
+import type { HttpBodyLength } from '#src/network/ingress/head.ts';
 
 /** The maximum length of a chunk-size line, including chunk extensions. */
 const SIZE_LINE_BYTES_MAX = 256;
@@ -11,12 +11,12 @@ const TRAILER_LINE = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*)?\r$/;
 const CR = 13;
 const LF = 10;
 /** Up to this size it is cheaper to copy two pieces into one buffer than to write them one by one. */
-export const JOINED_BYTES_MAX = 16_384;
+export const WRITE_COALESCE_BYTES_MAX = 16_384;
 
-export class Body {
+export class Http1BodyReader {
   state: 'open' | 'done' | 'broken';
   bytes = 0;
-  readonly #length: Length;
+  readonly #length: HttpBodyLength;
   readonly #give: (slice: Buffer) => void;
   /** The bytes that are still missing from the body, or from the current chunk. */
   #left: number;
@@ -24,7 +24,7 @@ export class Body {
   #line = '';
   #trailerBytes = 0;
 
-  constructor(length: Length, give: (slice: Buffer) => void) {
+  constructor(length: HttpBodyLength, give: (slice: Buffer) => void) {
     this.#length = length;
     this.#give = give;
     this.#left = typeof length === 'number' ? length : 0;
@@ -94,10 +94,10 @@ export class Body {
   }
 }
 
-export const LAST_CHUNK = '0\r\n\r\n';
+export const LAST_HTTP_CHUNK = '0\r\n\r\n';
 
 /** Builds a chunk, with the text `before` in front of it. */
-export function chunkOf(before: string, slice: Buffer): Buffer {
+export function encodeHttpChunk(before: string, slice: Buffer): Buffer {
   const text = `${before}${slice.length.toString(16)}\r\n`;
   const whole = Buffer.allocUnsafe(text.length + slice.length + 2);
   whole.write(text, 0, 'latin1');
@@ -108,9 +108,9 @@ export function chunkOf(before: string, slice: Buffer): Buffer {
 }
 
 /** Writes a slice of a request body to a Pod. Returns false if the Pod's socket cannot accept more data now. */
-export function writeSlice(socket: Socket, slice: Buffer, isChunk: boolean): boolean {
+export function writeBodySlice(socket: Socket, slice: Buffer, isChunk: boolean): boolean {
   if (!isChunk) return socket.write(slice);
-  if (slice.length <= JOINED_BYTES_MAX) return socket.write(chunkOf('', slice));
+  if (slice.length <= WRITE_COALESCE_BYTES_MAX) return socket.write(encodeHttpChunk('', slice));
   socket.cork();
   socket.write(`${slice.length.toString(16)}\r\n`, 'latin1');
   const isTaken = socket.write(slice);

@@ -5,44 +5,44 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { createShelves } from '#src/network/ingress/match.ts';
-import { Ranked } from '#src/network/ingress/parts.ts';
-import type { Certificate, ClientTrust, Listener } from '#src/network/ingress/route.ts';
+import { createCertificateIndex } from '#src/network/ingress/match.ts';
+import { KeySortedParts } from '#src/network/ingress/parts.ts';
+import type { ClientTrust, IngressCertificate, RoutingListener } from '#src/network/ingress/route.ts';
 
 const MINIMUM = 'TLSv1.2';
 
-export interface Ready {
+export interface LoadedTlsCertificate {
   context: SecureContext;
   certificatePem: string;
   keyPem: string;
 }
 
-export interface Certificates {
+export interface ProxyCertificates {
   /**
    * Returns the certificate for a client. `name` is '' if the client names no host. `isForIngresses` is true if the
    * port serves Ingresses.
    */
-  certificateFor: (door: number, isForIngresses: boolean, name: string) => Ready | undefined;
+  certificateFor: (door: number, isForIngresses: boolean, name: string) => LoadedTlsCertificate | undefined;
   /** Returns the certificate for a TLS listener that terminates TLS before forwarding. */
-  certificateToOpen: (door: number, name: string) => Ready | undefined;
+  certificateToOpen: (door: number, name: string) => LoadedTlsCertificate | undefined;
   /** Returns true if any host requests client certificates. */
   asksAnybody: () => boolean;
   /** The CAs that a host's clients must present a certificate from; undefined if none is requested. */
   trustFor: (door: number, isForIngresses: boolean, name: string) => ClientTrust | undefined;
   /** Returns the TLS context for a host that requests client certificates. */
-  askingContext: (ready: Ready, trust: ClientTrust) => SecureContext;
+  askingContext: (ready: LoadedTlsCertificate, trust: ClientTrust) => SecureContext;
   /** Sets the client certificate requirement with this key; undefined removes it. */
   putTrust(key: string, now: ClientTrust | undefined): void;
   /** Sets the certificate with this key; undefined removes it. */
-  put(key: string, now: Certificate | undefined): void;
+  put(key: string, now: IngressCertificate | undefined): void;
   /** Sets the current listeners. */
-  serve(listeners: readonly Listener[]): void;
+  serve(listeners: readonly RoutingListener[]): void;
   /** Returns why certificates are unusable or will not be trusted by clients, keyed by Secret. */
   problems(nowMs: number): Record<string, string>;
 }
 
 /** A loaded certificate with its key, and the number of Ingresses and listeners that use it. */
-interface Loaded extends Ready {
+interface Loaded extends LoadedTlsCertificate {
   mark: string;
   uses: number;
   facts: X509Certificate;
@@ -50,7 +50,7 @@ interface Loaded extends Ready {
   held: string[];
 }
 
-interface Usable extends Omit<Certificate, 'certificatePem' | 'keyPem'> {
+interface Usable extends Omit<IngressCertificate, 'certificatePem' | 'keyPem'> {
   loaded: Loaded;
   /** The hosts for which the certificate is presented although it does not name them. */
   others: string[];
@@ -62,16 +62,16 @@ interface Useless {
   why: string;
 }
 
-export function createCertificates(): Certificates {
+export function createProxyCertificates(): ProxyCertificates {
   const all = new Map<string, Usable | Useless>();
   const byMark = new Map<string, Loaded>();
-  const shelves = createShelves<Usable>(({ loaded }) => loaded.held);
-  const fallbacks = new Ranked<Usable>();
-  const trusts = createShelves<ClientTrust & { secret: string }>(({ names }) => names);
+  const shelves = createCertificateIndex<Usable>(({ loaded }) => loaded.held);
+  const fallbacks = new KeySortedParts<Usable>();
+  const trusts = createCertificateIndex<ClientTrust & { secret: string }>(({ names }) => names);
   const shelved = new Map<string, ClientTrust & { secret: string }>();
-  const asking = new WeakMap<Ready, WeakMap<ClientTrust, SecureContext>>();
+  const asking = new WeakMap<LoadedTlsCertificate, WeakMap<ClientTrust, SecureContext>>();
 
-  function usableFrom({ certificatePem, keyPem, ...one }: Certificate): Usable | Useless {
+  function usableFrom({ certificatePem, keyPem, ...one }: IngressCertificate): Usable | Useless {
     try {
       const mark = createHash('sha256').update(certificatePem).update(keyPem).digest('base64');
       const loaded = byMark.get(mark) ?? load(certificatePem, keyPem, mark);
@@ -143,7 +143,7 @@ export function createCertificates(): Certificates {
 }
 
 /** Returns true if the certificate is presented when no other matches. */
-const isFallback = (one: Pick<Certificate, 'secret' | 'isDefault'> | undefined): boolean =>
+const isFallback = (one: Pick<IngressCertificate, 'secret' | 'isDefault'> | undefined): boolean =>
   one?.secret === '' || one?.isDefault === true;
 
 function load(certificatePem: string, keyPem: string, mark: string): Loaded {

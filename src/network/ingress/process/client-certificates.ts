@@ -4,16 +4,16 @@
  * same connection gets 421.
  */
 import type { TLSSocket } from 'node:tls';
-import type { ClientTrust, Handling } from '#src/network/ingress/route.ts';
-import type { Reply } from './answers.ts';
-import { field, type KnownClient, type Origin, type Request } from './downstream.ts';
+import type { ClientTrust, RouteHandling } from '#src/network/ingress/route.ts';
+import type { LocalProxyReply } from './answers.ts';
+import { type ClientCertificateInfo, type ConnectionOrigin, headerField, type ProxyRequest } from './downstream.ts';
 import { redirectTo } from './redirects.ts';
 
 /** Formats a distinguished name with its parts in reverse order, as nginx does (RFC 2253). */
 const nameOf = (lines: string): string => lines.split('\n').toReversed().join(',');
 
 /** Reads the result of a handshake in which the client was asked for a certificate. */
-export function knownClient(socket: TLSSocket, { id, depth = 1 }: ClientTrust): KnownClient {
+export function readClientCertificate(socket: TLSSocket, { id, depth = 1 }: ClientTrust): ClientCertificateInfo {
   const found = socket.getPeerX509Certificate();
   if (found === undefined) return { trust: id, verdict: 'NONE', subject: '', issuer: '', pem: '' };
   const why = socket.authorized ? undefined : String(socket.authorizationError ?? 'unknown');
@@ -40,7 +40,10 @@ function isDeeper(socket: TLSSocket, depth: number): boolean {
 }
 
 /** Returns the response for a client that the route rejects; undefined if the client may pass. */
-export function clientRefusal({ clients }: Handling, { client }: Origin): Reply | undefined {
+export function checkClientCertificate(
+  { clients }: RouteHandling,
+  { client }: ConnectionOrigin,
+): LocalProxyReply | undefined {
   if (clients === undefined) return undefined;
   if (client?.trust !== clients.trust) return client === undefined ? refuse(clients, 'without TLS') : { status: 421 };
   const { verdict } = client;
@@ -49,7 +52,7 @@ export function clientRefusal({ clients }: Handling, { client }: Origin): Reply 
   return refuse(clients, verdict);
 }
 
-function refuse({ errorPage }: NonNullable<Handling['clients']>, why: string): Reply {
+function refuse({ errorPage }: NonNullable<RouteHandling['clients']>, why: string): LocalProxyReply {
   if (errorPage !== undefined) return { ...redirectTo(errorPage, 302), why: `the client's certificate: ${why}` };
   return { status: 400, text: '400: this site needs a certificate of yours', why: `the client's certificate: ${why}` };
 }
@@ -57,13 +60,13 @@ function refuse({ errorPage }: NonNullable<Handling['clients']>, why: string): R
 const OURS = /^ssl-client-(?:verify|subject-dn|issuer-dn|cert)$/;
 
 /** Returns the request without the fields that only the proxy may set, and the client information for the Pod. */
-export function withClient(request: Request, { clients }: Handling, { client }: Origin) {
+export function withClientCertHeaders(request: ProxyRequest, { clients }: RouteHandling, { client }: ConnectionOrigin) {
   if (clients === undefined) return { request, headers: [] };
   const certificateHeaders = [
-    field('ssl-client-verify', client?.verdict ?? 'NONE'),
-    field('ssl-client-subject-dn', latin1Of(client?.subject)),
-    field('ssl-client-issuer-dn', latin1Of(client?.issuer)),
-    ...(clients.isPassedOn === true ? [field('ssl-client-cert', encodeURIComponent(client?.pem ?? ''))] : []),
+    headerField('ssl-client-verify', client?.verdict ?? 'NONE'),
+    headerField('ssl-client-subject-dn', latin1Of(client?.subject)),
+    headerField('ssl-client-issuer-dn', latin1Of(client?.issuer)),
+    ...(clients.isPassedOn === true ? [headerField('ssl-client-cert', encodeURIComponent(client?.pem ?? ''))] : []),
   ];
   return {
     request: { ...request, fields: request.fields.filter(({ key }) => !OURS.test(key)) },

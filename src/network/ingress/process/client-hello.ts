@@ -9,7 +9,7 @@ const HELLO_HEAD_BYTES = 4;
 const FIXED_BYTES = 34;
 
 /** Returns the server name, or '' if the client sends none; 'more' if bytes are still missing. */
-export function serverNameOf(bytes: Buffer): { name: string } | 'more' | 'broken' {
+export function parseTlsServerName(bytes: Buffer): { name: string } | 'more' | 'broken' {
   const hello = helloOf(bytes);
   if (typeof hello === 'string') return hello;
   try {

@@ -4,22 +4,30 @@
  */
 import type { Socket } from 'node:net';
 import {
-  hasBareBreak,
+  hasBareLineBreak,
   HeadFields,
-  isRefusal,
-  type Refusal,
+  type HeadParseError,
+  isHeadParseError,
   type RequestHead,
-  RequestReader,
+  RequestHeadReader,
 } from '#src/network/ingress/head.ts';
-import { type Answer, type Asker, type Exchange, field, type Handle, type Memo, type Origin } from './downstream.ts';
-import { Body } from './body.ts';
-import type { ReadOrigin } from './forwarded.ts';
-import { Outbox } from './outbox.ts';
-import { pace } from './pod-link.ts';
-import { readAccepted } from './read-buffer.ts';
-import type { Member } from './roster.ts';
+import {
+  type ConnectionOrigin,
+  type DownstreamClient,
+  type HandleProxyRequest,
+  headerField,
+  type ProxyExchange,
+  type ProxyResponseHead,
+  type RequestFieldMemo,
+} from './downstream.ts';
+import { Http1BodyReader } from './body.ts';
+import type { ReadForwardedOrigin } from './forwarded.ts';
+import { ResponseWriter } from './outbox.ts';
+import { coarseClock } from './pod-link.ts';
+import { readIntoSharedBuffer } from './read-buffer.ts';
+import type { ArraySetMember } from './roster.ts';
 
-export const HEAD_BYTES_MAX = 32_768;
+export const REQUEST_HEAD_BYTES_MAX = 32_768;
 /** The longest time from the first byte of a head to its end. */
 const HEAD_MS_MAX = 30_000;
 /** The longest idle time between two requests. */
@@ -35,34 +43,34 @@ const CR = 13;
 /** A client that uses HTTP/2 without negotiating it begins with these bytes (RFC 9113 §3.4). */
 const HTTP2_PREFACE = 'PRI * HTTP/2.0';
 
-export interface ClientOptions {
-  handle: Handle;
-  origin: Origin;
+export interface Http1ConnectionOptions {
+  handle: HandleProxyRequest;
+  origin: ConnectionOrigin;
   /** Whether nothing was read from the connection yet. */
   isNew: boolean;
   /** Set for a load balancer's connection, whose requests name the real client. */
-  readOrigin: ReadOrigin | undefined;
+  readOrigin: ReadForwardedOrigin | undefined;
   /** Called when the client speaks HTTP/2. The socket then belongs to the callee. */
   onHttp2: (socket: Socket, bytes: Buffer) => void;
 }
 
-export class Client implements Asker, Member {
+export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   position = 0;
-  origin: Origin;
-  readonly memo: Memo = {};
-  readonly #reader = new RequestReader();
+  origin: ConnectionOrigin;
+  readonly memo: RequestFieldMemo = {};
+  readonly #reader = new RequestHeadReader();
   readonly #socket: Socket;
-  readonly #outbox: Outbox;
-  readonly #handle: Handle;
-  readonly #onHttp2: ClientOptions['onHttp2'];
-  readonly #readOrigin: ReadOrigin | undefined;
+  readonly #outbox: ResponseWriter;
+  readonly #handle: HandleProxyRequest;
+  readonly #onHttp2: Http1ConnectionOptions['onHttp2'];
+  readonly #readOrigin: ReadForwardedOrigin | undefined;
   readonly #isSecure: boolean;
   #state: 'head' | 'body' | 'answer' | 'tunnel' | 'closing' = 'head';
   #rest: Buffer = EMPTY;
   #isTaking = false;
   #head: RequestHead | undefined;
-  #body = new Body(0, () => undefined);
-  #exchange: Exchange | undefined;
+  #body = new Http1BodyReader(0, () => undefined);
+  #exchange: ProxyExchange | undefined;
   #isLast = false;
   #isDraining = false;
   #hasBegun = false;
@@ -72,17 +80,17 @@ export class Client implements Asker, Member {
   /** The time at which the connection is closed if nothing arrives. */
   #dueMs: number;
 
-  constructor(socket: Socket, { handle, origin, isNew, readOrigin, onHttp2 }: ClientOptions) {
+  constructor(socket: Socket, { handle, origin, isNew, readOrigin, onHttp2 }: Http1ConnectionOptions) {
     this.#socket = socket;
-    this.#outbox = new Outbox(socket);
+    this.#outbox = new ResponseWriter(socket);
     this.#handle = handle;
     this.#onHttp2 = onHttp2;
     this.#readOrigin = readOrigin;
     this.origin = origin;
     this.#isSecure = origin.isSecure;
-    this.#dueMs = pace.nowMs + HEAD_MS_MAX;
+    this.#dueMs = coarseClock.nowMs + HEAD_MS_MAX;
     socket.setNoDelay(true);
-    if (isNew && !origin.isSecure) readAccepted(socket, (bytes) => this.#takeLent(bytes));
+    if (isNew && !origin.isSecure) readIntoSharedBuffer(socket, (bytes) => this.#takeLent(bytes));
     else socket.on('data', (chunk: Buffer) => this.take(chunk));
     socket.on('drain', () => {
       this.#outbox.settle();
@@ -120,14 +128,14 @@ export class Client implements Asker, Member {
     return this.#exchange !== undefined;
   }
 
-  begin({ status, reason, fields, length, upgrade }: Answer): void {
+  begin({ status, reason, fields, length, upgrade }: ProxyResponseHead): void {
     const head = this.#head;
     this.#hasBegun = true;
     let text = `HTTP/1.1 ${status} ${reason ?? REASONS[status] ?? ''}\r\n${fields.text}`;
     if (upgrade !== undefined) {
       this.#socket.write(`${text}Connection: upgrade\r\nUpgrade: ${upgrade}\r\n\r\n`, 'latin1');
       this.#state = 'tunnel';
-      this.#body = new Body('open', (slice) => this.#exchange?.body(slice));
+      this.#body = new Http1BodyReader('open', (slice) => this.#exchange?.body(slice));
       if (this.#rest.length > 0) this.take(EMPTY);
       return;
     }
@@ -165,7 +173,7 @@ export class Client implements Asker, Member {
       return;
     }
     this.#state = 'head';
-    this.#dueMs = pace.nowMs + IDLE_MS_MAX;
+    this.#dueMs = coarseClock.nowMs + IDLE_MS_MAX;
     this.#socket.resume();
     if (!this.#isTaking && this.#rest.length > 0) this.take(EMPTY);
   }
@@ -221,7 +229,7 @@ export class Client implements Asker, Member {
     }
     if (this.#state === 'answer') {
       // The remaining bytes belong to the next request. They wait, and if there are many, reading is paused.
-      if (this.#rest.length > HEAD_BYTES_MAX) this.#socket.pause();
+      if (this.#rest.length > REQUEST_HEAD_BYTES_MAX) this.#socket.pause();
       return false;
     }
     const chunk = this.#rest;
@@ -247,23 +255,23 @@ export class Client implements Asker, Member {
     // Older clients send an empty line after a body (RFC 9112 §2.2).
     if (this.#rest[0] === CR && this.#rest[1] === LF) from = 2;
     const end = this.#rest.indexOf('\r\n\r\n', from, 'latin1');
-    if (end < 0 || end > HEAD_BYTES_MAX) {
-      if (this.#rest.length > HEAD_BYTES_MAX)
-        this.#refuse({ status: 431, why: `the head has more than ${HEAD_BYTES_MAX} bytes` });
+    if (end < 0 || end > REQUEST_HEAD_BYTES_MAX) {
+      if (this.#rest.length > REQUEST_HEAD_BYTES_MAX)
+        this.#refuse({ status: 431, why: `the head has more than ${REQUEST_HEAD_BYTES_MAX} bytes` });
       // Without this check, the proxy would wait forever for the end of a head that uses other line endings.
-      else if (hasBareBreak(this.#rest)) this.#refuse({ status: 400, why: 'a line does not end with CR LF' });
+      else if (hasBareLineBreak(this.#rest)) this.#refuse({ status: 400, why: 'a line does not end with CR LF' });
       if (this.#rest.length === 0 || this.#state !== 'head') return false;
-      if (this.#dueMs - pace.nowMs > HEAD_MS_MAX) this.#dueMs = pace.nowMs + HEAD_MS_MAX;
+      if (this.#dueMs - coarseClock.nowMs > HEAD_MS_MAX) this.#dueMs = coarseClock.nowMs + HEAD_MS_MAX;
       return false;
     }
     const text = this.#rest.toString('latin1', from, end);
     const head = this.#reader.read(text);
-    if (isRefusal(head) && text === HTTP2_PREFACE && !this.#hasServed) {
+    if (isHeadParseError(head) && text === HTTP2_PREFACE && !this.#hasServed) {
       this.#becomeHttp2();
       return false;
     }
     this.#rest = this.#rest.length === end + 4 ? EMPTY : Buffer.from(this.#rest.subarray(end + 4));
-    if (isRefusal(head)) {
+    if (isHeadParseError(head)) {
       this.#refuse(head);
       return false;
     }
@@ -272,7 +280,7 @@ export class Client implements Asker, Member {
     if (this.#readOrigin !== undefined) this.origin = this.#readOrigin(head.fields);
     this.#isLast ||= head.isLast;
     this.#state = head.length === 0 ? 'answer' : 'body';
-    this.#body = new Body(head.length, (slice) => this.#exchange?.body(slice));
+    this.#body = new Http1BodyReader(head.length, (slice) => this.#exchange?.body(slice));
     const exchange = this.#handle(head, this);
     // The request may have been answered during `handle`.
     if (this.#isOpen()) this.#exchange = exchange;
@@ -293,7 +301,7 @@ export class Client implements Asker, Member {
     this.#onHttp2(this.#socket, bytes);
   }
 
-  #refuse({ status, why }: Refusal): void {
+  #refuse({ status, why }: HeadParseError): void {
     this.#exchange = undefined;
     if (this.#hasBegun) {
       this.#socket.destroy();
@@ -302,7 +310,7 @@ export class Client implements Asker, Member {
     this.#isLast = true;
     this.#head = undefined;
     const text = `${status} ${REASONS[status] ?? ''}: ${why}\n`;
-    const fields = new HeadFields([field('Content-Type', 'text/plain')]);
+    const fields = new HeadFields([headerField('Content-Type', 'text/plain')]);
     this.begin({ status, fields, length: text.length });
     this.write(Buffer.from(text));
     this.#close();
@@ -311,7 +319,7 @@ export class Client implements Asker, Member {
   #close(): void {
     this.#state = 'closing';
     this.#rest = EMPTY;
-    this.#dueMs = pace.nowMs + LINGER_MS_MAX;
+    this.#dueMs = coarseClock.nowMs + LINGER_MS_MAX;
     this.#socket.end();
     this.#socket.resume();
   }

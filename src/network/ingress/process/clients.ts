@@ -1,15 +1,15 @@
 /** The clients that are connected to a proxy, over HTTP/1 and HTTP/2. */
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import type { Handle, Origin } from './downstream.ts';
-import { Client } from './client.ts';
-import type { Forwarders } from './forwarded.ts';
-import type { Http2 } from './http2.ts';
-import { Roster } from './roster.ts';
+import type { ConnectionOrigin, HandleProxyRequest } from './downstream.ts';
+import { Http1ClientConnection } from './client.ts';
+import type { TrustedForwarders } from './forwarded.ts';
+import type { Http2Connections } from './http2.ts';
+import { ArraySet } from './roster.ts';
 
-export interface Clients {
+export interface ProxyClientConnections {
   /** Starts serving a new connection. `bytes` have already been read from it. */
-  welcome(socket: Socket, origin: Origin, bytes?: Buffer): void;
+  welcome(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): void;
   /** Enforces the timeouts of all connections. Called every second. */
   check(nowMs: number): void;
   /** Closes the connections of one port, or of all ports, once their current requests have finished. */
@@ -20,16 +20,19 @@ export interface Clients {
   readonly size: number;
 }
 
-export function createClients(handle: Handle, forwarders: Forwarders): Clients {
-  const clients = new Roster<Client>();
-  let http2: Http2 | undefined;
+export function createClientConnections(
+  handle: HandleProxyRequest,
+  forwarders: TrustedForwarders,
+): ProxyClientConnections {
+  const clients = new ArraySet<Http1ClientConnection>();
+  let http2: Http2Connections | undefined;
 
-  function welcome(socket: Socket, origin: Origin, bytes?: Buffer): void {
+  function welcome(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): void {
     if ((socket as TLSSocket).alpnProtocol === 'h2') {
       void welcomeHttp2(socket, origin);
       return;
     }
-    const client = new Client(socket, {
+    const client = new Http1ClientConnection(socket, {
       handle,
       origin,
       isNew: bytes === undefined,
@@ -47,9 +50,9 @@ export function createClients(handle: Handle, forwarders: Forwarders): Clients {
   }
 
   /** Node's HTTP/2 module is loaded for the first client that needs it. */
-  async function welcomeHttp2(socket: Socket, origin: Origin, bytes?: Buffer): Promise<void> {
+  async function welcomeHttp2(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): Promise<void> {
     socket.on('error', () => socket.destroy());
-    http2 ??= (await import('./http2.ts')).createHttp2(handle, forwarders);
+    http2 ??= (await import('./http2.ts')).createHttp2Connections(handle, forwarders);
     http2.welcome(socket, origin, bytes);
   }
 

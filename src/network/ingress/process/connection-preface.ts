@@ -1,14 +1,14 @@
 /** Reads the first bytes of a connection: the PROXY header, which names the client, and the server name of a TLS handshake. */
 import type { Socket } from 'node:net';
-import { serverNameOf } from './client-hello.ts';
-import { type Proxied, readProxied } from './proxy-protocol.ts';
+import { parseTlsServerName } from './client-hello.ts';
+import { parseProxyProtocolHeader, type ProxyProtocolHeader } from './proxy-protocol.ts';
 
 /** The size limit for the PROXY header and the ClientHello together. A ClientHello fits into one TLS record. */
 const BYTES_MAX = 20_000;
 const MS_MAX = 30_000;
 
 interface Opening {
-  client: Proxied['client'];
+  client: ProxyProtocolHeader['client'];
   /** The TLS server name; undefined if it was not requested. */
   serverName: string | undefined;
   /** The bytes after the PROXY header. */
@@ -19,7 +19,7 @@ interface Opening {
  * Reads the preface of a connection and calls `done` at most once, with the socket paused. A connection with an invalid
  * preface is closed.
  */
-export function readOpening(
+export function readConnectionPreface(
   socket: Socket,
   wanted: { proxied: boolean; serverName: boolean },
   done: (opening: Opening) => void,
@@ -54,11 +54,11 @@ export function readOpening(
 }
 
 function openingOf(bytes: Buffer, wanted: { proxied: boolean; serverName: boolean }): Opening | 'more' | 'broken' {
-  const proxied = wanted.proxied ? readProxied(bytes) : 'none';
+  const proxied = wanted.proxied ? parseProxyProtocolHeader(bytes) : 'none';
   if (proxied === 'more' || proxied === 'broken') return proxied;
   const client = proxied === 'none' ? undefined : proxied.client;
   const rest = proxied === 'none' ? bytes : bytes.subarray(proxied.end);
   if (!wanted.serverName) return { client, serverName: undefined, bytes: rest };
-  const hello = rest.length === 0 ? 'more' : serverNameOf(rest);
+  const hello = rest.length === 0 ? 'more' : parseTlsServerName(rest);
   return typeof hello === 'string' ? hello : { client, serverName: hello.name, bytes: rest };
 }

@@ -1,36 +1,37 @@
 /** The CORS headers: they tell browsers which pages of other origins may send requests here. */
-import type { Field } from '#src/network/ingress/head.ts';
-import type { Cors, Route } from '#src/network/ingress/route.ts';
-import { field, type Request, valueOf } from './downstream.ts';
+import type { HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { CorsSettings, IngressRoute } from '#src/network/ingress/route.ts';
+import { headerField, type ProxyRequest, requestFieldValue } from './downstream.ts';
 
 /** Whether a request is a CORS preflight. For Ingresses any OPTIONS request counts as one, as in ingress-nginx. */
-export function isPreflight(route: Route, request: Request): boolean {
+export function isCorsPreflight(route: IngressRoute, request: ProxyRequest): boolean {
   if (route.handling.cors === undefined || request.method !== 'OPTIONS') return false;
   return (
     route.listener === undefined ||
-    (valueOf(request, 'origin') !== undefined && valueOf(request, 'access-control-request-method') !== undefined)
+    (requestFieldValue(request, 'origin') !== undefined &&
+      requestFieldValue(request, 'access-control-request-method') !== undefined)
   );
 }
 
-export function corsFields(cors: Cors, request: Request, isGateway: boolean): Field[] {
-  const origin = valueOf(request, 'origin');
+export function corsResponseFields(cors: CorsSettings, request: ProxyRequest, isGateway: boolean): HttpHeaderField[] {
+  const origin = requestFieldValue(request, 'origin');
   if (origin === undefined) return [];
   const isAnybody = cors.origins.includes('*');
   if (!isAnybody && !cors.origins.some((one) => isOrigin(one, origin, isGateway))) return [];
   // Browsers do not accept `*` together with credentials.
   const isNamed = !isAnybody || cors.hasCredentials;
-  const fields = [field('Access-Control-Allow-Origin', isNamed ? origin : '*')];
-  if (isNamed) fields.push(field('Vary', 'Origin'));
-  if (cors.hasCredentials) fields.push(field('Access-Control-Allow-Credentials', 'true'));
-  if (cors.exposed !== undefined) fields.push(field('Access-Control-Expose-Headers', cors.exposed));
+  const fields = [headerField('Access-Control-Allow-Origin', isNamed ? origin : '*')];
+  if (isNamed) fields.push(headerField('Vary', 'Origin'));
+  if (cors.hasCredentials) fields.push(headerField('Access-Control-Allow-Credentials', 'true'));
+  if (cors.exposed !== undefined) fields.push(headerField('Access-Control-Expose-Headers', cors.exposed));
   if (request.method !== 'OPTIONS') return fields;
   const allow = (what: string, wanted: string | undefined, given: string): void => {
     if (wanted !== undefined)
-      fields.push(field(`Access-Control-Allow-${what}`, given === '*' && cors.hasCredentials ? wanted : given));
+      fields.push(headerField(`Access-Control-Allow-${what}`, given === '*' && cors.hasCredentials ? wanted : given));
   };
-  allow('Methods', valueOf(request, 'access-control-request-method'), cors.methods);
-  allow('Headers', valueOf(request, 'access-control-request-headers'), cors.headers);
-  fields.push(field('Access-Control-Max-Age', String(cors.maxAgeSeconds)));
+  allow('Methods', requestFieldValue(request, 'access-control-request-method'), cors.methods);
+  allow('Headers', requestFieldValue(request, 'access-control-request-headers'), cors.headers);
+  fields.push(headerField('Access-Control-Max-Age', String(cors.maxAgeSeconds)));
   return fields;
 }
 

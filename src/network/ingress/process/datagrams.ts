@@ -4,8 +4,8 @@
  */
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
-import type { Listener } from '#src/network/ingress/route.ts';
-import type { Endpoint } from './balance.ts';
+import type { RoutingListener } from '#src/network/ingress/route.ts';
+import type { BalancedEndpoint } from './balance.ts';
 
 /** The maximum number of concurrent clients on one port. Each needs a socket. */
 const CLIENTS_MAX = 10_000;
@@ -24,7 +24,7 @@ interface Port {
 
 interface Datagrams {
   /** Opens and closes ports until they match the listeners. Returns the reason for each port that is not open. */
-  follow(listeners: readonly Listener[], host: string): Promise<Record<string, string>>;
+  follow(listeners: readonly RoutingListener[], host: string): Promise<Record<string, string>>;
   /** Forgets idle clients. Called every second. */
   check(): void;
   close(): void;
@@ -35,7 +35,7 @@ const typeFor = (host: string): 'udp4' | 'udp6' => (isIPv6(host) ? 'udp6' : 'udp
 /**
  * Creates the UDP listeners. `podFor` chooses a Pod for a new client on a port, or returns undefined if there is none.
  */
-export function createDatagrams(podFor: (door: number) => Endpoint | undefined): Datagrams {
+export function createUdpListeners(podFor: (door: number) => BalancedEndpoint | undefined): Datagrams {
   const ports = new Map<number, Port>();
 
   function enter(port: Port, door: number, { address, port: from }: { address: string; port: number }) {

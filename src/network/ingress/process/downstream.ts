@@ -1,16 +1,16 @@
 /** The client of a request, over HTTP/1 or HTTP/2, and the request in flight. Each side signals backpressure to the other. */
-import type { Field, HeadFields, Length } from '#src/network/ingress/head.ts';
-import type { Handling } from '#src/network/ingress/route.ts';
+import type { HeadFields, HttpBodyLength, HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { RouteHandling } from '#src/network/ingress/route.ts';
 
-export interface Request {
+export interface ProxyRequest {
   method: string;
   /** The path and the query. */
   target: string;
   /** The host in lower case, without a port. */
   host: string;
   authority: string;
-  fields: readonly Field[];
-  underscored?: readonly Field[] | undefined;
+  fields: readonly HttpHeaderField[];
+  underscored?: readonly HttpHeaderField[] | undefined;
   length: number | 'chunked';
   upgrade?: string | undefined;
   isHttp10?: boolean;
@@ -18,11 +18,11 @@ export interface Request {
   takesTrailers?: boolean;
 }
 
-export interface Answer {
+export interface ProxyResponseHead {
   status: number;
   reason?: string;
   fields: HeadFields;
-  length: Length;
+  length: HttpBodyLength;
   /**
    * If set, the connection becomes a tunnel for this protocol after the response, and bytes pass unchanged in both
    * directions.
@@ -32,7 +32,7 @@ export interface Answer {
   mayHaveTrailers?: boolean;
 }
 
-export interface KnownClient {
+export interface ClientCertificateInfo {
   /** The `id` of the ClientTrust under which the certificate was requested. */
   trust: string;
   /** The verification result, as in nginx: `SUCCESS`, `NONE`, or `FAILED:` and the reason. */
@@ -43,7 +43,7 @@ export interface KnownClient {
 }
 
 /** The addresses and TLS details of a client's connection to the proxy. */
-export interface Origin {
+export interface ConnectionOrigin {
   /** The client's address. A load balancer in front may have supplied it. */
   address: string;
   /** The port that the client used. A load balancer in front may have supplied it. */
@@ -56,14 +56,14 @@ export interface Origin {
   /** The server name that the client sent in the TLS handshake, in lower case. */
   serverName?: string;
   /** The client's certificate details; set if a certificate was requested. */
-  client?: KnownClient;
+  client?: ClientCertificateInfo;
   /** Set if a load balancer's request headers name the real client and what it requested. */
-  forwarded?: Forwarded;
+  forwarded?: ForwardedClientInfo;
 }
 
-export interface Forwarded {
+export interface ForwardedClientInfo {
   /** The connection of the balancer itself. */
-  connection: Origin;
+  connection: ConnectionOrigin;
   port: number | undefined;
   /** The host, with its port if that is not the default. */
   authority: string | undefined;
@@ -73,18 +73,18 @@ export interface Forwarded {
  * Values computed from the fields of a connection's last request. Clients repeat most fields, so these can often be
  * reused.
  */
-export interface Memo {
-  fields?: readonly Field[];
+export interface RequestFieldMemo {
+  fields?: readonly HttpHeaderField[];
   /** The parts of an access log line that depend on the fields. */
   logged?: { browser: string; trace: string };
   /** The fields that were built for the Pod. */
-  sent?: { handling: Handling; port: number; host: string; fields: HeadFields };
+  sent?: { handling: RouteHandling; port: number; host: string; fields: HeadFields };
 }
 
-export interface Asker {
-  readonly origin: Origin;
-  readonly memo: Memo;
-  begin(answer: Answer): void;
+export interface DownstreamClient {
+  readonly origin: ConnectionOrigin;
+  readonly memo: RequestFieldMemo;
+  begin(answer: ProxyResponseHead): void;
   /**
    * Writes a slice of the response body, copying the bytes because they are valid only during the call. Returns false
    * if the caller must wait for the exchange's `drained`.
@@ -92,7 +92,7 @@ export interface Asker {
   write(slice: Buffer): boolean;
   /** Sends what was written without waiting for more. Returns false as `write` does. */
   flush(): boolean;
-  end(trailers?: readonly Field[]): void;
+  end(trailers?: readonly HttpHeaderField[]): void;
   /** Sends an informational response, such as 103 Early Hints. The final response follows. */
   inform(status: number, fields: HeadFields): void;
   /** Aborts a response that has begun and cannot be finished, so that the client notices. */
@@ -105,16 +105,16 @@ export interface Asker {
 }
 
 /** A request in flight. */
-export interface Exchange {
+export interface ProxyExchange {
   body(slice: Buffer): void;
-  bodyDone(trailers?: readonly Field[]): void;
+  bodyDone(trailers?: readonly HttpHeaderField[]): void;
   drained(): void;
   /** Called when the client has disconnected or has sent an unreadable body. */
   gone(): void;
 }
 
 /** Returns a connection's memo, cleared if this request has different fields than the previous one. */
-export function memoFor({ memo }: Asker, { fields }: Request): Memo {
+export function memoForRequest({ memo }: DownstreamClient, { fields }: ProxyRequest): RequestFieldMemo {
   if (memo.fields !== fields) {
     memo.fields = fields;
     delete memo.logged;
@@ -123,11 +123,11 @@ export function memoFor({ memo }: Asker, { fields }: Request): Memo {
   return memo;
 }
 
-export type Handle = (request: Request, asker: Asker) => Exchange;
+export type HandleProxyRequest = (request: ProxyRequest, asker: DownstreamClient) => ProxyExchange;
 
-export const field = (name: string, value: string): Field => ({ name, key: name.toLowerCase(), value });
+export const headerField = (name: string, value: string): HttpHeaderField => ({ name, key: name.toLowerCase(), value });
 
-export const valueOf = ({ fields }: Pick<Request, 'fields'>, name: string): string | undefined => {
+export const requestFieldValue = ({ fields }: Pick<ProxyRequest, 'fields'>, name: string): string | undefined => {
   for (const one of fields) if (one.key === name) return one.value;
   return undefined;
 };

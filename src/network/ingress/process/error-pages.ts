@@ -4,54 +4,62 @@
  * annotation.
  */
 import { HeadFields } from '#src/network/ingress/head.ts';
-import type { ErrorPages, Route } from '#src/network/ingress/route.ts';
-import { field, valueOf, type Answer, type Asker, type Exchange, type Memo, type Origin } from './downstream.ts';
-import { Forward, type Ground, type Order } from './forward.ts';
+import type { ErrorPages, IngressRoute } from '#src/network/ingress/route.ts';
+import {
+  headerField,
+  requestFieldValue,
+  type ProxyResponseHead,
+  type DownstreamClient,
+  type ProxyExchange,
+  type RequestFieldMemo,
+  type ConnectionOrigin,
+} from './downstream.ts';
+import { type ForwardContext, ForwardedExchange, type ForwardRequestOptions } from './forward.ts';
 
 /** The routes to the error page Services. Each is created once, because the balancer caches by route. */
-const routes = new WeakMap<ErrorPages, Route>();
+const routes = new WeakMap<ErrorPages, IngressRoute>();
 
-export class Paged implements Asker, Exchange {
-  readonly #ground: Ground;
-  readonly #order: Order;
+export class CustomErrorPageExchange implements DownstreamClient, ProxyExchange {
+  readonly #ground: ForwardContext;
+  readonly #order: ForwardRequestOptions;
   readonly #pages: ErrorPages;
-  readonly #asker: Asker;
-  readonly #first: Exchange;
+  readonly #asker: DownstreamClient;
+  readonly #first: ProxyExchange;
   /** The exchange with the error page Service. Once it exists, the Pod's output is dropped. */
-  #page: Exchange | undefined;
+  #page: ProxyExchange | undefined;
 
-  constructor(ground: Ground, order: Order, pages: ErrorPages) {
+  constructor(ground: ForwardContext, order: ForwardRequestOptions, pages: ErrorPages) {
     this.#ground = ground;
     this.#order = order;
     this.#pages = pages;
     this.#asker = order.asker;
-    this.#first = new Forward(ground, { ...order, asker: this });
+    this.#first = new ForwardedExchange(ground, { ...order, asker: this });
   }
 
-  get origin(): Origin {
+  get origin(): ConnectionOrigin {
     return this.#asker.origin;
   }
 
-  get memo(): Memo {
+  get memo(): RequestFieldMemo {
     return this.#asker.memo;
   }
 
-  begin(answer: Answer): void {
+  begin(answer: ProxyResponseHead): void {
     if (!this.#pages.statuses.includes(answer.status)) {
       this.#asker.begin(answer);
       return;
     }
     const { request, sent, route } = this.#order;
     const more = [
-      field('X-Code', String(answer.status)),
-      field('X-Format', valueOf(request, 'accept') ?? ''),
-      field('X-Original-URI', request.target),
-      ...this.#pages.fields.map(({ name, value }) => field(name, value)),
+      headerField('X-Code', String(answer.status)),
+      headerField('X-Format', requestFieldValue(request, 'accept') ?? ''),
+      headerField('X-Original-URI', request.target),
+      ...this.#pages.fields.map(({ name, value }) => headerField(name, value)),
     ];
     const names = new Set(more.map(({ key }) => key));
     // Drop the `content-` fields, because the original Pod has consumed any body.
     const kept = sent.fields.list.filter(({ key }) => !names.has(key) && !key.startsWith('content-'));
-    this.#page = new Forward(this.#ground, {
+    this.#page = new ForwardedExchange(this.#ground, {
       ...this.#order,
       request: { ...request, method: request.method === 'HEAD' ? 'HEAD' : 'GET', length: 0, upgrade: undefined },
       route: routeTo(this.#pages, route),
@@ -76,12 +84,12 @@ export class Paged implements Asker, Exchange {
     return this.#page !== undefined || this.#asker.flush();
   }
 
-  end(...trailers: Parameters<Asker['end']>): void {
+  end(...trailers: Parameters<DownstreamClient['end']>): void {
     if (this.#page === undefined) this.#asker.end(...trailers);
   }
 
   inform(status: number, fields: HeadFields): void {
-    const { inform } = this.#asker as Partial<Pick<Paged, 'inform'>>;
+    const { inform } = this.#asker as Partial<Pick<CustomErrorPageExchange, 'inform'>>;
     if (this.#page === undefined) inform?.call(this.#asker, status, fields);
   }
 
@@ -105,7 +113,7 @@ export class Paged implements Asker, Exchange {
     this.#first.body(slice);
   }
 
-  bodyDone(...trailers: Parameters<Exchange['bodyDone']>): void {
+  bodyDone(...trailers: Parameters<ProxyExchange['bodyDone']>): void {
     this.#first.bodyDone(...trailers);
   }
 
@@ -119,7 +127,7 @@ export class Paged implements Asker, Exchange {
   }
 }
 
-function routeTo(pages: ErrorPages, { from, host, path, handling }: Route): Route {
+function routeTo(pages: ErrorPages, { from, host, path, handling }: IngressRoute): IngressRoute {
   const { strictTransport } = handling;
   const made = routes.get(pages) ?? {
     from,

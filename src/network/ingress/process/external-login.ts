@@ -6,14 +6,14 @@ import type { ClientRequest, IncomingMessage } from 'node:http';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { createEgressAgents, EgressRoute, OutgoingOptions } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
-import type { Field } from '#src/network/ingress/head.ts';
+import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import type { ExternalAuth } from '#src/network/ingress/route.ts';
-import type { Reply } from './answers.ts';
-import { type Asker, field, type Request } from './downstream.ts';
-import type { Balancer } from './balance.ts';
-import type { Ports } from './listen.ts';
-import { withVariables } from './redirects.ts';
-import type { Pass, Verdict } from './verdict.ts';
+import type { LocalProxyReply } from './answers.ts';
+import { type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
+import type { PodBalancer } from './balance.ts';
+import type { IngressPorts } from './listen.ts';
+import { expandNginxVariables } from './redirects.ts';
+import type { AccessGranted, ProxyAccessDecision } from './verdict.ts';
 
 const ASK_MS_MAX = 10_000;
 const CONNECT_MS_MAX = 5000;
@@ -26,20 +26,29 @@ const SOCKETS_MAX = 64;
  */
 const HERE = /^https?:\/\/\$(?:http_)?host(?:\/|$)/;
 
-export type AskElsewhere = (external: ExternalAuth, request: Request, asker: Asker) => Promise<Verdict>;
+export type ExternalAuthCheck = (
+  external: ExternalAuth,
+  request: ProxyRequest,
+  asker: DownstreamClient,
+) => Promise<ProxyAccessDecision>;
 
-export function createExternalLogin({
+export function createExternalAuthCheck({
   balancer,
   ports,
 }: {
-  balancer: () => Balancer;
+  balancer: () => PodBalancer;
   /** Returns the ports at which this proxy serves Ingresses. */
-  ports: () => Ports;
-}): AskElsewhere {
-  const ask = createAsk();
+  ports: () => IngressPorts;
+}): ExternalAuthCheck {
+  const ask = createAuthRequester();
 
   /** Returns the connection options that differ from what the URL names, or the reason why the URL cannot be used. */
-  function placeOf(url: URL, external: ExternalAuth, request: Request, asker: Asker): AskOptions | string {
+  function placeOf(
+    url: URL,
+    external: ExternalAuth,
+    request: ProxyRequest,
+    asker: DownstreamClient,
+  ): AskOptions | string {
     if (!HERE.test(external.url)) {
       const refusal = (): Error => new Error(`${url.hostname} is a local address of the node, which is not asked`);
       return { route: { guard: { refusal } } };
@@ -72,7 +81,12 @@ export function createExternalLogin({
     }
   }
 
-  async function answerFor(url: URL, external: ExternalAuth, request: Request, asker: Asker): Promise<Answer | string> {
+  async function answerFor(
+    url: URL,
+    external: ExternalAuth,
+    request: ProxyRequest,
+    asker: DownstreamClient,
+  ): Promise<Answer | string> {
     const options = { method: external.method, headers: headersFor(url, request, asker) };
     if (external.pool !== undefined) return await askPod(url, external.pool, options);
     const place = placeOf(url, external, request, asker);
@@ -81,24 +95,24 @@ export function createExternalLogin({
   }
 
   return async (external, request, asker) => {
-    const fill = (text: string): string => withVariables(text, request, asker);
+    const fill = (text: string): string => expandNginxVariables(text, request, asker);
     const url = new URL(fill(external.url));
     const answer = await answerFor(url, external, request, asker);
     if (typeof answer === 'string')
       return { status: 500, text: '500: who decides about logins does not answer', why: `auth-url: ${answer}` };
-    const cookies = answer['set-cookie'].map((value) => field('Set-Cookie', value));
+    const cookies = answer['set-cookie'].map((value) => headerField('Set-Cookie', value));
     if (answer.status >= 200 && answer.status < 300) {
       const toPod = external.responseHeaders.flatMap((name) => {
         const value = answer.headers[name];
-        return typeof value === 'string' ? [field(name, value)] : [];
+        return typeof value === 'string' ? [headerField(name, value)] : [];
       });
-      return { toPod, toClient: cookies } satisfies Pass;
+      return { toPod, toClient: cookies } satisfies AccessGranted;
     }
     return refusalOf(answer, external.signInUrl && fill(external.signInUrl), cookies);
   };
 }
 
-function headersFor(url: URL, request: Request, { origin }: Asker): Record<string, string> {
+function headersFor(url: URL, request: ProxyRequest, { origin }: DownstreamClient): Record<string, string> {
   const headers: Record<string, string> = {};
   for (const { key, value } of request.fields)
     if (!/^(?:content-.*|range|if-.*|accept-encoding)$/.test(key)) headers[key] = value;
@@ -124,12 +138,19 @@ interface Answer {
   'set-cookie': string[];
 }
 
-function refusalOf({ status, headers }: Answer, signInUrl: string | undefined, cookies: readonly Field[]): Reply {
+function refusalOf(
+  { status, headers }: Answer,
+  signInUrl: string | undefined,
+  cookies: readonly HttpHeaderField[],
+): LocalProxyReply {
   if (status === 401 && signInUrl)
-    return { status: 302, text: signInUrl, fields: [field('Location', signInUrl), ...cookies] };
+    return { status: 302, text: signInUrl, fields: [headerField('Location', signInUrl), ...cookies] };
   if (status !== 401 && status !== 403) return { status: 500, text: '500: who decides about logins has a problem' };
   const challenge = headers['www-authenticate'];
-  return { status, fields: [...(challenge === undefined ? [] : [field('WWW-Authenticate', challenge)]), ...cookies] };
+  return {
+    status,
+    fields: [...(challenge === undefined ? [] : [headerField('WWW-Authenticate', challenge)]), ...cookies],
+  };
 }
 
 interface Silence {
@@ -143,7 +164,7 @@ type AskOptions = OutgoingOptions & { route?: EgressRoute };
 type Ask = (url: URL, options: AskOptions) => Promise<Answer | Silence>;
 
 /** Creates the function that requests the external URL. Node's HTTP module is loaded at the first call. */
-function createAsk(): Ask {
+function createAuthRequester(): Ask {
   let agents: ReturnType<typeof createEgressAgents> | undefined;
   return async (url, { route, ...given }) => {
     const isSecure = url.protocol === 'https:';

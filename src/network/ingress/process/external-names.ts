@@ -6,15 +6,16 @@
 import { lookup } from 'node:dns/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
-import type { Pool } from '#src/network/ingress/route.ts';
+import type { BackendPool } from '#src/network/ingress/route.ts';
 
 const AGAIN_MS = 30_000;
 /** The retry delay after a failed lookup. The previous addresses are used meanwhile. */
 const RETRY_MS = 5000;
 
-export type Resolve = (name: string) => Promise<string[]>;
+export type ResolveHostName = (name: string) => Promise<string[]>;
 
-const ask: Resolve = async (name) => (await lookup(name, { all: true })).map(({ address }) => address);
+const resolveWithSystemDns: ResolveHostName = async (name) =>
+  (await lookup(name, { all: true })).map(({ address }) => address);
 
 interface Name {
   /** The resolved addresses, sorted; empty until the first successful lookup. */
@@ -25,16 +26,20 @@ interface Name {
   said: string;
 }
 
-export interface Names {
+export interface ExternalNameCache {
   /** Returns the pool with the addresses that are known now. */
-  fill(pool: Pool): Pool;
+  fill(pool: BackendPool): BackendPool;
   /** Resolves the names of these pools that are due. Called every second. */
-  check(pools: Iterable<Pool>, nowMs: number): void;
+  check(pools: Iterable<BackendPool>, nowMs: number): void;
 }
 
 /** Creates the resolver cache. `changed` is called when the addresses of a name have changed. */
-export function createNames(options: { changed: () => void; warn: (text: string) => void; resolve?: Resolve }): Names {
-  const { changed, warn, resolve = ask } = options;
+export function createExternalNameCache(options: {
+  changed: () => void;
+  warn: (text: string) => void;
+  resolve?: ResolveHostName;
+}): ExternalNameCache {
+  const { changed, warn, resolve = resolveWithSystemDns } = options;
   const known = new Map<string, Name>();
 
   async function update(host: string, name: Name): Promise<void> {

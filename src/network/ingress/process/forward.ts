@@ -2,18 +2,18 @@
  * Forwards one request to a Pod, and its response back. Bodies are streamed from socket to socket, with backpressure
  * from the slower side. A request is retried only if no Pod can have acted on it, or if it is idempotent.
  */
-import { type Field, HeadFields } from '#src/network/ingress/head.ts';
-import { changedFields } from '#src/network/ingress/header-changes.ts';
-import type { Retry, Route } from '#src/network/ingress/route.ts';
+import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
+import type { IngressRoute, RouteRetryPolicy } from '#src/network/ingress/route.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { answerWith } from './answers.ts';
-import type { Answer, Asker, Exchange, Request } from './downstream.ts';
-import { cookieOf, type Balancer, type Choice } from './balance.ts';
-import type { Copies, Copy } from './mirrored-requests.ts';
-import { type Caller, type Link, pace, type PodRequest, TICK_MS } from './pod-link.ts';
-import { changedRequest } from './pod-request.ts';
-import type { Pods } from './pods.ts';
-import type { Member, Roster } from './roster.ts';
+import { sendLocalReply } from './answers.ts';
+import type { DownstreamClient, ProxyExchange, ProxyRequest, ProxyResponseHead } from './downstream.ts';
+import { buildAffinityCookie, type PodBalancer, type BalancerChoice } from './balance.ts';
+import type { MirroredRequest, RequestMirror } from './mirrored-requests.ts';
+import { coarseClock, type PodRequest, PROXY_TICK_MS, type UpstreamEvents, type UpstreamLink } from './pod-link.ts';
+import { applyRequestHeaderChange } from './pod-request.ts';
+import type { PodConnectionPool } from './pods.ts';
+import type { ArraySet, ArraySetMember } from './roster.ts';
 import { withStrictTransport } from './strict-transport.ts';
 
 const CONNECT_MS_DEFAULT = 5000;
@@ -21,7 +21,7 @@ const PAUSE_MS_DEFAULT = 60_000;
 /** The default idle timeout for WebSockets and gRPC calls, which may be idle for a long time. */
 const STREAM_PAUSE_MS_DEFAULT = 3_600_000;
 /** The default retry policy: try another Pod after a connection error, but not after a timeout. */
-const RETRY_DEFAULT: Retry = { retriesMax: 3, onError: true, onTimeout: false, statuses: [] };
+const RETRY_DEFAULT: RouteRetryPolicy = { retriesMax: 3, onError: true, onTimeout: false, statuses: [] };
 const NONE: readonly string[] = [];
 const BODY_BYTES_DEFAULT = 1024 ** 2;
 /** Requests with these methods have the same effect however often they are sent (RFC 9110 §9.2.2). */
@@ -48,14 +48,14 @@ const SLOW_CONNECT_MS = 1000;
 
 let heldBytes = 0;
 
-export interface Ground {
-  pods: Pods;
-  balancer: Balancer;
-  copies: Copies;
-  under: Roster<Forward>;
+export interface ForwardContext {
+  pods: PodConnectionPool;
+  balancer: PodBalancer;
+  copies: RequestMirror;
+  under: ArraySet<ForwardedExchange>;
 }
 
-export interface Outcome {
+export interface ForwardOutcome {
   status: number;
   pool: string;
   endpoint: string;
@@ -64,39 +64,39 @@ export interface Outcome {
   why?: string;
 }
 
-export interface Order {
-  request: Request;
-  asker: Asker;
-  route: Route;
+export interface ForwardRequestOptions {
+  request: ProxyRequest;
+  asker: DownstreamClient;
+  route: IngressRoute;
   /** The request for the Pod, without the header changes of a single backend. */
   sent: PodRequest;
   beganMs: number;
   /** The values of the client's cookies that name a Pod. */
   sticky: readonly string[];
   /** The fields that are added to the response. */
-  fields: readonly Field[];
-  done: (outcome: Outcome) => void;
+  fields: readonly HttpHeaderField[];
+  done: (outcome: ForwardOutcome) => void;
 }
 
 /**
  * Returns a route's request body limit; 0 allows any size. Gateway and gRPC routes have no limit by default, because
  * they have no field to set one.
  */
-export function bodyBytesMaxOf({ listener, handling }: Route): number {
+export function requestBodyBytesMaxOf({ listener, handling }: IngressRoute): number {
   return handling.bodyBytesMax ?? (listener === undefined && handling.isGrpc !== true ? BODY_BYTES_DEFAULT : 0);
 }
 
-export class Forward implements Exchange, Caller, Member {
+export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySetMember {
   position = 0;
   readonly method: string;
-  readonly #ground: Ground;
-  readonly #order: Order;
+  readonly #ground: ForwardContext;
+  readonly #order: ForwardRequestOptions;
   readonly #bodyBytesMax: number;
   /** The names of the Pods that did not accept the connection. */
   #tried: readonly string[] = NONE;
   #retries = 0;
-  #choice: Choice | undefined;
-  #link: Link | undefined;
+  #choice: BalancerChoice | undefined;
+  #link: UpstreamLink | undefined;
   /**
    * The state of the exchange. In `holding`, no Pod has been contacted yet, because the body's length is still unknown.
    */
@@ -106,11 +106,11 @@ export class Forward implements Exchange, Caller, Member {
   /** True if `#held` has the whole body so far and no response has begun. */
   #mayRepeat = true;
   #isBodyDone: boolean;
-  #trailers: readonly Field[] | undefined;
+  #trailers: readonly HttpHeaderField[] | undefined;
   #wasSent = false;
-  #sinceMs = pace.nowMs;
-  #outcome: Outcome = { status: 0, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0 };
-  #copies: Copy[] | undefined;
+  #sinceMs = coarseClock.nowMs;
+  #outcome: ForwardOutcome = { status: 0, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0 };
+  #copies: MirroredRequest[] | undefined;
   /** The request for the Pod. */
   #sent: PodRequest;
   #informed = 0;
@@ -122,12 +122,12 @@ export class Forward implements Exchange, Caller, Member {
   #requestTimer: NodeJS.Timeout | undefined;
   #tryTimer: NodeJS.Timeout | undefined;
 
-  constructor(ground: Ground, order: Order) {
+  constructor(ground: ForwardContext, order: ForwardRequestOptions) {
     this.#ground = ground;
     this.#order = order;
     this.method = order.request.method;
     this.#isBodyDone = order.request.length === 0;
-    this.#bodyBytesMax = bodyBytesMaxOf(order.route);
+    this.#bodyBytesMax = requestBodyBytesMaxOf(order.route);
     this.#sent = order.sent;
     ground.under.add(this);
     const { requestTimeoutMs, isBodyStreamed } = order.route.handling;
@@ -168,7 +168,7 @@ export class Forward implements Exchange, Caller, Member {
 
   body(slice: Buffer): void {
     if (this.#state === 'over') return;
-    this.#sinceMs = pace.nowMs;
+    this.#sinceMs = coarseClock.nowMs;
     this.#outcome.bytesIn += slice.length;
     if (this.#state !== 'tunnel' && this.#bodyBytesMax > 0 && this.#outcome.bytesIn > this.#bodyBytesMax) {
       this.#refuse(413, 'the body is too large');
@@ -191,10 +191,10 @@ export class Forward implements Exchange, Caller, Member {
     if (!link.write(slice)) this.#order.asker.pause();
   }
 
-  bodyDone(trailers?: readonly Field[]): void {
+  bodyDone(trailers?: readonly HttpHeaderField[]): void {
     this.#isBodyDone = true;
     this.#trailers = trailers;
-    this.#sinceMs = pace.nowMs;
+    this.#sinceMs = coarseClock.nowMs;
     if (this.#state === 'holding') {
       this.#letGo(this.#outcome.bytesIn);
       return;
@@ -216,7 +216,7 @@ export class Forward implements Exchange, Caller, Member {
   // The following methods are called from the Pod's side.
 
   connected(): void {
-    this.#sinceMs = pace.nowMs;
+    this.#sinceMs = coarseClock.nowMs;
     const link = this.#link;
     if (link === undefined) return;
     if (this.#choice !== undefined) this.#ground.balancer.met(this.#choice.endpoint);
@@ -233,9 +233,9 @@ export class Forward implements Exchange, Caller, Member {
     this.#order.asker.resume();
   }
 
-  head(given: Answer): void {
+  head(given: ProxyResponseHead): void {
     const { status, upgrade } = given;
-    this.#sinceMs = pace.nowMs;
+    this.#sinceMs = coarseClock.nowMs;
     if (this.#retry.statuses.includes(status) && this.#askAnother(`it answered ${status}`)) return;
     clearTimeout(this.#tryTimer);
     const { asker, request } = this.#order;
@@ -257,14 +257,14 @@ export class Forward implements Exchange, Caller, Member {
   }
 
   informed(status: number, fields: HeadFields): void {
-    this.#sinceMs = pace.nowMs;
+    this.#sinceMs = coarseClock.nowMs;
     this.#informed += 1;
     // A 100 is not forwarded, because the proxy itself has answered a client that waited for `100 Continue`.
     if (status !== 100 && this.#informed <= INFORMED_MAX) this.#order.asker.inform(status, fields);
   }
 
   slice(slice: Buffer): void {
-    this.#sinceMs = pace.nowMs;
+    this.#sinceMs = coarseClock.nowMs;
     this.#outcome.bytesOut += slice.length;
     if (!this.#order.asker.write(slice)) this.#link?.pause();
   }
@@ -273,7 +273,7 @@ export class Forward implements Exchange, Caller, Member {
     if (!this.#order.asker.flush()) this.#link?.pause();
   }
 
-  done(trailers?: readonly Field[]): void {
+  done(trailers?: readonly HttpHeaderField[]): void {
     if (this.#state === 'over') return;
     const { asker } = this.#order;
     this.#finish(this.#isBodyDone);
@@ -306,7 +306,7 @@ export class Forward implements Exchange, Caller, Member {
     const usualMs = this.#state === 'tunnel' || isGrpc === true ? STREAM_PAUSE_MS_DEFAULT : PAUSE_MS_DEFAULT;
     const silenceMs = this.#state === 'tunnel' && this.#isBodyDone ? FAREWELL_MS_MAX : pauseMs || usualMs;
     const mostMs = isConnecting ? (connectTimeoutMs ?? CONNECT_MS_DEFAULT) : silenceMs;
-    if (isConnecting && this.#choice !== undefined && nowMs - this.#sinceMs > SLOW_CONNECT_MS + TICK_MS) {
+    if (isConnecting && this.#choice !== undefined && nowMs - this.#sinceMs > SLOW_CONNECT_MS + PROXY_TICK_MS) {
       const { balancer } = this.#ground;
       balancer.missed(this.#choice.endpoint);
       if (this.#retry.onError && this.#mayRetry(true) && balancer.hasOther(this.#choice, this.#tried)) {
@@ -321,14 +321,14 @@ export class Forward implements Exchange, Caller, Member {
       performance.now() - this.#order.beganMs > HELD_MS_MAX
     )
       this.#letGo('chunked');
-    if (nowMs - this.#sinceMs <= mostMs + TICK_MS) return;
+    if (nowMs - this.#sinceMs <= mostMs + PROXY_TICK_MS) return;
     if (isConnecting) this.#link?.fail('it did not take the connection in time');
     else if (this.#state === 'holding') this.#refuse(408, 'the client sent no more of its body');
     else if (!this.#retry.onTimeout || !this.#askAnother('it was silent for too long'))
       this.#refuse(504, 'it was silent for too long');
   }
 
-  get #retry(): Retry {
+  get #retry(): RouteRetryPolicy {
     return this.#order.route.handling.retry ?? RETRY_DEFAULT;
   }
 
@@ -371,11 +371,11 @@ export class Forward implements Exchange, Caller, Member {
       return;
     }
     this.#choice = choice;
-    this.#sinceMs = pace.nowMs;
+    this.#sinceMs = coarseClock.nowMs;
     const { pool, endpoint, backend } = choice;
     this.#outcome.pool = pool.name;
     this.#outcome.endpoint = endpoint.name;
-    let link: Link;
+    let link: UpstreamLink;
     try {
       link = this.#ground.pods.take(endpoint, pool, route.handling.upstreamHost ?? request.host, isFresh);
     } catch (error) {
@@ -392,7 +392,7 @@ export class Forward implements Exchange, Caller, Member {
         if (!this.#retry.onTimeout || !this.#askAnother(late)) this.#refuse(504, late);
       }, tryTimeoutMs);
     }
-    link.ask(backend.requestHeaders === undefined ? sent : changedRequest(sent, backend.requestHeaders));
+    link.ask(backend.requestHeaders === undefined ? sent : applyRequestHeaderChange(sent, backend.requestHeaders));
     // Send the buffered slices to this Pod.
     const mayHold = request.length !== 0 && (this.#retries > 0 || this.#held.length > 0 || this.#isBodyDone);
     if (link.isConnected && mayHold) this.connected();
@@ -404,10 +404,12 @@ export class Forward implements Exchange, Caller, Member {
     const changes = this.#choice?.backend.responseHeaders;
     const mark = this.#choice?.cookie;
     if (more.length === 0 && mark === undefined && changes === undefined && responseHeaders === undefined) return given;
-    const fields = changedFields(changedFields(given.list, changes), responseHeaders);
+    const fields = applyHeaderChange(applyHeaderChange(given.list, changes), responseHeaders);
     const names = new Set(more.map(({ key }) => key));
     const cookies =
-      affinity === undefined || mark === undefined ? [] : [cookieOf(affinity, mark, this.#order.asker.origin.isSecure)];
+      affinity === undefined || mark === undefined
+        ? []
+        : [buildAffinityCookie(affinity, mark, this.#order.asker.origin.isSecure)];
     return new HeadFields([...fields.filter(({ key }) => !names.has(key)), ...more, ...cookies]);
   }
 
@@ -429,7 +431,7 @@ export class Forward implements Exchange, Caller, Member {
     if (!hasBegun) this.#outcome.status = status;
     this.#finish(false);
     if (hasBegun) asker.break();
-    else answerWith(asker, request, { status }, route.handling.isGrpc);
+    else sendLocalReply(asker, request, { status }, route.handling.isGrpc);
   }
 
   #finish(mayServe: boolean): void {

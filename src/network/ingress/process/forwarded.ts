@@ -3,19 +3,19 @@
  * addresses, since anyone else could fake an allowed address.
  */
 import { BlockList, isIP, isIPv6 } from 'node:net';
-import type { Field } from '#src/network/ingress/head.ts';
-import type { Origin } from './downstream.ts';
+import type { HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { ConnectionOrigin } from './downstream.ts';
 
 /** Derives a request's origin from its `X-Forwarded-*` fields. */
-export type ReadOrigin = (fields: readonly Field[]) => Origin;
+export type ReadForwardedOrigin = (fields: readonly HttpHeaderField[]) => ConnectionOrigin;
 
-export interface Forwarders {
+export interface TrustedForwarders {
   trust(ranges: readonly string[]): void;
   /** Returns the origin reader for a connection; undefined if its fields are not trusted. */
-  readerFor(connection: Origin): ReadOrigin | undefined;
+  readerFor(connection: ConnectionOrigin): ReadForwardedOrigin | undefined;
 }
 
-export function createForwarders(): Forwarders {
+export function createTrustedForwarders(): TrustedForwarders {
   const trusted = new BlockList();
   let hasAny = false;
   const isTrusted = (address: string): boolean => trusted.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
@@ -37,7 +37,7 @@ export function createForwarders(): Forwarders {
   return {
     trust(ranges) {
       hasAny ||= ranges.length > 0;
-      addRanges(trusted, ranges);
+      addCidrsToBlockList(trusted, ranges);
     },
     readerFor(connection) {
       if (!hasAny || !isTrusted(connection.address)) return undefined;
@@ -63,7 +63,7 @@ export function createForwarders(): Forwarders {
   };
 }
 
-export function addRanges(list: BlockList, ranges: readonly string[]): void {
+export function addCidrsToBlockList(list: BlockList, ranges: readonly string[]): void {
   for (const range of ranges) {
     const [address = '', prefix] = range.split('/');
     list.addSubnet(address, Number(prefix), isIPv6(address) ? 'ipv6' : 'ipv4');

@@ -4,44 +4,58 @@
  * Read next: answers.ts, logins.ts, workers.ts.
  */
 import { BlockList, isIPv6 } from 'node:net';
-import type { Pattern } from '#src/network/ingress/match.ts';
-import { readPath } from '#src/network/ingress/path.ts';
-import { CHALLENGE_PATH, type Handling, type Limits, type Route } from '#src/network/ingress/route.ts';
-import type { Reply } from './answers.ts';
-import { type Asker, field, type Request } from './downstream.ts';
-import { clientRefusal } from './client-certificates.ts';
-import { corsFields, isPreflight } from './cors.ts';
-import type { AskElsewhere } from './external-login.ts';
-import { bodyBytesMaxOf } from './forward.ts';
-import type { Logins } from './logins.ts';
-import type { Rates } from './rate-limits.ts';
-import { redirectTo, toChanged, toRewritten, toSecure } from './redirects.ts';
-import type { Pass, Verdict } from './verdict.ts';
+import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
+import { pathInterpretations } from '#src/network/ingress/path.ts';
+import {
+  ACME_CHALLENGE_PATH,
+  type ClientRateLimits,
+  type IngressRoute,
+  type RouteHandling,
+} from '#src/network/ingress/route.ts';
+import type { LocalProxyReply } from './answers.ts';
+import { type DownstreamClient, headerField, type ProxyRequest } from './downstream.ts';
+import { checkClientCertificate } from './client-certificates.ts';
+import { corsResponseFields, isCorsPreflight } from './cors.ts';
+import type { ExternalAuthCheck } from './external-login.ts';
+import { requestBodyBytesMaxOf } from './forward.ts';
+import type { BasicAuthChecker } from './logins.ts';
+import type { ClientRateLimiter } from './rate-limits.ts';
+import { gatewayRedirect, redirectTo, redirectToHttps, redirectToRewriteTarget } from './redirects.ts';
+import type { AccessGranted, ProxyAccessDecision } from './verdict.ts';
 
-export const isReply = (verdict: Verdict): verdict is Reply => 'status' in verdict;
+export const isLocalReply = (verdict: ProxyAccessDecision): verdict is LocalProxyReply => 'status' in verdict;
 
-const PASS: Pass = { toPod: [], toClient: [] };
+const PASS: AccessGranted = { toPod: [], toClient: [] };
 
-export interface Gate {
+export interface IngressRequestGate {
   /** Decides whether a request may pass. `port` is the port that the client used. */
-  judge(route: Route, request: Request, asker: Asker, port: number): Verdict | Promise<Verdict>;
+  judge(
+    route: IngressRoute,
+    request: ProxyRequest,
+    asker: DownstreamClient,
+    port: number,
+  ): ProxyAccessDecision | Promise<ProxyAccessDecision>;
 }
 
-const TOO_MANY: Reply = { status: 503, text: '503: too many requests', fields: [field('Retry-After', '1')] };
-const TOO_MANY_AT_ONCE: Reply = { status: 503, text: '503: too many requests at once' };
+const TOO_MANY: LocalProxyReply = {
+  status: 503,
+  text: '503: too many requests',
+  fields: [headerField('Retry-After', '1')],
+};
+const TOO_MANY_AT_ONCE: LocalProxyReply = { status: 503, text: '503: too many requests at once' };
 
 /** Calls `next` synchronously if the value is ready, as it is for most requests. */
 function after<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
   return value instanceof Promise ? value.then(next) : next(value);
 }
 
-export function createGate(options: {
-  logins: Logins;
-  askElsewhere: AskElsewhere;
-  rates: Rates;
+export function createIngressRequestGate(options: {
+  logins: BasicAuthChecker;
+  askElsewhere: ExternalAuthCheck;
+  rates: ClientRateLimiter;
   securePort: () => number;
-  compile: (pattern: string) => Pattern;
-}): Gate {
+  compile: (pattern: string) => CompiledRoutePattern;
+}): IngressRequestGate {
   const { logins, askElsewhere, rates, securePort, compile } = options;
   const lists = new WeakMap<readonly string[], BlockList>();
 
@@ -51,81 +65,105 @@ export function createGate(options: {
     return known.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
   }
 
-  function isAllowed({ allow, deny }: Handling, address: string): boolean {
+  function isAllowed({ allow, deny }: RouteHandling, address: string): boolean {
     if (deny !== undefined && has(deny, address)) return false;
     return allow === undefined || allow.length === 0 || has(allow, address);
   }
 
-  function isClosedPath({ closedPaths }: Handling, { target }: Request): boolean {
-    const readings = closedPaths === undefined ? [] : (readPath(target.split('?')[0] ?? '') ?? []);
+  function isClosedPath({ closedPaths }: RouteHandling, { target }: ProxyRequest): boolean {
+    const readings = closedPaths === undefined ? [] : (pathInterpretations(target.split('?')[0] ?? '') ?? []);
     return readings.some((path) => closedPaths?.some((pattern) => compile(pattern)(path) !== undefined));
   }
 
-  async function login(handling: Handling, request: Request, asker: Asker): Promise<Verdict> {
+  async function login(
+    handling: RouteHandling,
+    request: ProxyRequest,
+    asker: DownstreamClient,
+  ): Promise<ProxyAccessDecision> {
     if (handling.basic !== undefined && !(await logins.isKnown(handling.basic.users, request))) {
       const challenge = `Basic realm="${handling.basic.realm}"`;
-      return { status: 401, fields: [field('WWW-Authenticate', challenge)] };
+      return { status: 401, fields: [headerField('WWW-Authenticate', challenge)] };
     }
     return handling.external === undefined ? PASS : await askElsewhere(handling.external, request, asker);
   }
 
   /** Returns a response that does not count towards any limit, or undefined if the request continues. */
-  function uncounted({ handling }: Route, request: Request, { origin }: Asker): Reply | undefined {
+  function uncounted(
+    { handling }: IngressRoute,
+    request: ProxyRequest,
+    { origin }: DownstreamClient,
+  ): LocalProxyReply | undefined {
     if (handling.answer !== undefined) return handling.answer;
     if (handling.closed !== undefined || isClosedPath(handling, request)) return { status: 503 };
     // A certificate authority that checks a host without a certificate must not be redirected to TLS.
-    if (handling.httpsOnly === true && !origin.isSecure && !request.target.startsWith(CHALLENGE_PATH))
-      return toSecure(request, origin, securePort());
+    if (handling.httpsOnly === true && !origin.isSecure && !request.target.startsWith(ACME_CHALLENGE_PATH))
+      return redirectToHttps(request, origin, securePort());
     return undefined;
   }
 
   /** Returns a response that needs no login, or undefined if the request continues. */
-  function answered(route: Route, request: Request, asker: Asker, port: number): Reply | undefined {
+  function answered(
+    route: IngressRoute,
+    request: ProxyRequest,
+    asker: DownstreamClient,
+    port: number,
+  ): LocalProxyReply | undefined {
     const { handling } = route;
     const { target } = request;
-    if (handling.cors !== undefined && isPreflight(route, request))
-      return { status: 204, fields: corsFields(handling.cors, request, route.listener !== undefined) };
+    if (handling.cors !== undefined && isCorsPreflight(route, request))
+      return { status: 204, fields: corsResponseFields(handling.cors, request, route.listener !== undefined) };
     if (handling.redirect !== undefined) return redirectTo(handling.redirect.location, handling.redirect.status);
-    if (handling.redirectTo !== undefined) return toChanged(handling.redirectTo, request, { ...asker.origin, port });
+    if (handling.redirectTo !== undefined)
+      return gatewayRedirect(handling.redirectTo, request, { ...asker.origin, port });
     if (handling.appRoot !== undefined && /^\/(?:\?|$)/.test(target)) return redirectTo(handling.appRoot, 302);
-    const elsewhere = toRewritten(handling, request, asker, compile);
+    const elsewhere = redirectToRewriteTarget(handling, request, asker, compile);
     if (elsewhere !== undefined) return elsewhere;
-    const bytesMax = bodyBytesMaxOf(route);
+    const bytesMax = requestBodyBytesMaxOf(route);
     return typeof request.length === 'number' && bytesMax > 0 && request.length > bytesMax
       ? { status: 413 }
       : undefined;
   }
 
-  function admitted(route: Route, request: Request, asker: Asker, port: number): Verdict | Promise<Verdict> {
+  function admitted(
+    route: IngressRoute,
+    request: ProxyRequest,
+    asker: DownstreamClient,
+    port: number,
+  ): ProxyAccessDecision | Promise<ProxyAccessDecision> {
     const reply = answered(route, request, asker, port);
     if (reply !== undefined) return reply;
     const { handling } = route;
-    const shared = handling.cors === undefined ? [] : corsFields(handling.cors, request, route.listener !== undefined);
+    const shared =
+      handling.cors === undefined ? [] : corsResponseFields(handling.cors, request, route.listener !== undefined);
     const isNear = isAllowed(handling, asker.origin.address);
     const hasLogin = handling.basic !== undefined || handling.external !== undefined;
     const isAnyEnough = handling.isAnyEnough === true && hasLogin;
     if (!isNear && !isAnyEnough) return { status: 403, fields: shared };
-    const pass: Pass = shared.length === 0 ? PASS : { toPod: [], toClient: shared };
+    const pass: AccessGranted = shared.length === 0 ? PASS : { toPod: [], toClient: shared };
     // An empty allow list admits no address, so the login decides.
     const isListed = isNear && (handling.allow ?? []).length > 0;
     if (!hasLogin || (isListed && isAnyEnough)) return pass;
-    return login(handling, request, asker).then((verdict): Verdict => {
-      if (isReply(verdict)) return { ...verdict, fields: [...(verdict.fields ?? []), ...shared] };
+    return login(handling, request, asker).then((verdict): ProxyAccessDecision => {
+      if (isLocalReply(verdict)) return { ...verdict, fields: [...(verdict.fields ?? []), ...shared] };
       return { toPod: verdict.toPod, toClient: [...verdict.toClient, ...shared] };
     });
   }
 
   /** Counts an admitted request against the limit on concurrent requests. */
-  function entered(verdict: Verdict, limits: Limits, client: string): Verdict | Promise<Verdict> {
-    if (isReply(verdict) || limits.connections === undefined) return verdict;
-    return after(rates.enter(limits, client), (may): Verdict =>
+  function entered(
+    verdict: ProxyAccessDecision,
+    limits: ClientRateLimits,
+    client: string,
+  ): ProxyAccessDecision | Promise<ProxyAccessDecision> {
+    if (isLocalReply(verdict) || limits.connections === undefined) return verdict;
+    return after(rates.enter(limits, client), (may): ProxyAccessDecision =>
       may ? { ...verdict, leave: () => rates.leave(client) } : TOO_MANY_AT_ONCE,
     );
   }
 
   return {
     judge(route, request, asker, port) {
-      const reply = uncounted(route, request, asker) ?? clientRefusal(route.handling, asker.origin);
+      const reply = uncounted(route, request, asker) ?? checkClientCertificate(route.handling, asker.origin);
       if (reply !== undefined) return reply;
       const { limits } = route.handling;
       const { address } = asker.origin;

@@ -5,103 +5,108 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { HeadFields, type Field } from '#src/network/ingress/head.ts';
-import type { Asked, Pattern } from '#src/network/ingress/match.ts';
-import { createPlaces, type Place, type Places } from '#src/network/ingress/port-routing.ts';
-import { nothingHeld, type Held } from '#src/network/ingress/parts.ts';
-import type { Listener, Route } from '#src/network/ingress/route.ts';
-import { answerWith, type Reply } from './answers.ts';
+import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { CompiledRoutePattern, RouteMatchRequest } from '#src/network/ingress/match.ts';
+import { createPortRouter, type PortRouteMatch, type PortRouter } from '#src/network/ingress/port-routing.ts';
+import { emptyKeyedRoutingTable, type KeyedRoutingTable } from '#src/network/ingress/parts.ts';
+import type { IngressRoute, RoutingListener } from '#src/network/ingress/route.ts';
+import { type LocalProxyReply, sendLocalReply } from './answers.ts';
 import {
-  type Asker,
-  type Exchange,
-  type Handle,
-  type Memo,
-  memoFor,
-  type Origin,
-  type Request,
-  valueOf,
+  type ConnectionOrigin,
+  type DownstreamClient,
+  type HandleProxyRequest,
+  memoForRequest,
+  type ProxyExchange,
+  type ProxyRequest,
+  type RequestFieldMemo,
+  requestFieldValue,
 } from './downstream.ts';
-import { createBalancer, type Absences, type Endpoint } from './balance.ts';
-import type { Ready } from './certificates.ts';
-import { withClient } from './client-certificates.ts';
-import { Paged } from './error-pages.ts';
-import { createExternalLogin } from './external-login.ts';
-import { Forward, type Ground, type Order, type Outcome } from './forward.ts';
-import { createGate, isReply } from './gate.ts';
-import type { Ports } from './listen.ts';
-import { createLogins } from './logins.ts';
-import { createCopies } from './mirrored-requests.ts';
-import { createPassage, type Passed } from './passthrough.ts';
+import { createPodBalancer, type SkippedEndpoints, type BalancedEndpoint } from './balance.ts';
+import type { LoadedTlsCertificate } from './certificates.ts';
+import { withClientCertHeaders } from './client-certificates.ts';
+import { CustomErrorPageExchange } from './error-pages.ts';
+import { createExternalAuthCheck } from './external-login.ts';
+import { type ForwardContext, ForwardedExchange, type ForwardOutcome, type ForwardRequestOptions } from './forward.ts';
+import { createIngressRequestGate, isLocalReply } from './gate.ts';
+import type { IngressPorts } from './listen.ts';
+import { createBasicAuthChecker } from './logins.ts';
+import { createRequestMirror } from './mirrored-requests.ts';
+import { createPassthroughForwarder, type PassthroughLogEntry } from './passthrough.ts';
 import { podRequestFor } from './pod-request.ts';
-import type { Pods } from './pods.ts';
-import type { Rates } from './rate-limits.ts';
-import { Roster } from './roster.ts';
+import type { PodConnectionPool } from './pods.ts';
+import type { ClientRateLimiter } from './rate-limits.ts';
+import { ArraySet } from './roster.ts';
 import { withStrictTransport } from './strict-transport.ts';
-import type { Verdict } from './verdict.ts';
+import type { ProxyAccessDecision } from './verdict.ts';
 import { SELF_TEST_HOST } from '#src/network/ingress/route.ts';
 
 const COUNTER_LETTERS = 12;
 const NONE: readonly string[] = [];
 
-export interface Note extends Outcome {
-  request: Request;
+export interface AccessLogEntry extends ForwardOutcome {
+  request: ProxyRequest;
   address: string;
-  route: Route | undefined;
+  route: IngressRoute | undefined;
   id: string;
   durationMs: number;
-  memo: Memo;
+  memo: RequestFieldMemo;
 }
 
-export interface Handler {
-  handle: Handle;
+export interface ProxyRequestHandler {
+  handle: HandleProxyRequest;
   /** Returns true if a listener on this port forwards bytes without parsing them. */
   mayPassThrough(door: number): boolean;
   /** Chooses a Pod for a client on a UDP port. */
-  podFor(door: number): Endpoint | undefined;
+  podFor(door: number): BalancedEndpoint | undefined;
   /** Takes over a connection if it belongs to a passthrough listener, and returns whether it did. */
-  passThrough(socket: Socket, bytes: Buffer, origin: Origin): boolean;
+  passThrough(socket: Socket, bytes: Buffer, origin: ConnectionOrigin): boolean;
   /** True if any passthrough connection is open. */
   readonly isPassingThrough: boolean;
   /** Replaces a route, like the matcher's `put`. Requests in flight keep their routes. */
-  put: Places['put'];
+  put: PortRouter['put'];
   /** Sets the current listeners and pools. */
-  use(listeners: readonly Listener[], held: Held): void;
+  use(listeners: readonly RoutingListener[], held: KeyedRoutingTable): void;
   /** Called every second. */
   check(nowMs: number): void;
 }
 
 interface HandlerOptions {
-  pods: Pods;
-  rates: Rates;
-  compile: (pattern: string) => Pattern;
-  certificateToOpen: (door: number, name: string) => Ready | undefined;
+  pods: PodConnectionPool;
+  rates: ClientRateLimiter;
+  compile: (pattern: string) => CompiledRoutePattern;
+  certificateToOpen: (door: number, name: string) => LoadedTlsCertificate | undefined;
   /** Returns the ports at which Ingresses are served. */
-  ports: () => Ports;
+  ports: () => IngressPorts;
   /** Whether this port of the proxy serves Ingresses. */
   isForIngresses: (door: number) => boolean;
-  note: (note: Note) => void;
+  note: (note: AccessLogEntry) => void;
   /** Called when a passed-through connection has closed. */
-  notePassed: (passed: Passed) => void;
+  notePassed: (passed: PassthroughLogEntry) => void;
 }
 
-export function createHandler(options: HandlerOptions): Handler {
+export function createProxyRequestHandler(options: HandlerOptions): ProxyRequestHandler {
   const { pods, rates, ports, isForIngresses, note, notePassed, compile } = options;
-  const copies = createCopies(pods);
-  const absences: Absences = new Map();
-  const ground: Ground = { pods, copies, balancer: createBalancer(nothingHeld(), Math.random), under: new Roster() };
-  const gate = createGate({
-    logins: createLogins(),
-    askElsewhere: createExternalLogin({ balancer: () => ground.balancer, ports }),
+  const copies = createRequestMirror(pods);
+  const absences: SkippedEndpoints = new Map();
+  const ground: ForwardContext = {
+    pods,
+    copies,
+    balancer: createPodBalancer(emptyKeyedRoutingTable(), Math.random),
+    under: new ArraySet(),
+  };
+  const gate = createIngressRequestGate({
+    logins: createBasicAuthChecker(),
+    askElsewhere: createExternalAuthCheck({ balancer: () => ground.balancer, ports }),
     rates,
     securePort: () => ports().https,
     compile: (pattern) => compile(pattern),
   });
-  const places = createPlaces({ routes: [] }, compile);
-  const passage = createPassage(notePassed, options.certificateToOpen);
+  const places = createPortRouter({ routes: [] }, compile);
+  const passage = createPassthroughForwarder(notePassed, options.certificateToOpen);
   let closedDoors: ReadonlySet<number> = new Set();
   const idOf = createIds();
 
-  function placeOf(request: Request, origin: Origin): Place {
+  function placeOf(request: ProxyRequest, origin: ConnectionOrigin): PortRouteMatch {
     const question = new Question(request);
     const place = places.find(
       question,
@@ -116,41 +121,41 @@ export function createHandler(options: HandlerOptions): Handler {
     return (isEndless ? places.findBehindTls(question, place.listener) : undefined) ?? place;
   }
 
-  function handle(request: Request, asker: Asker): Exchange {
+  function handle(request: ProxyRequest, asker: DownstreamClient): ProxyExchange {
     if (request.host === SELF_TEST_HOST) {
-      answerWith(asker, request, { status: 204 });
+      sendLocalReply(asker, request, { status: 204 });
       return NOTHING;
     }
     const beganMs = performance.now();
     const id = idOf(request);
     const { origin } = asker;
     const { address } = origin;
-    const memo = memoFor(asker, request);
+    const memo = memoForRequest(asker, request);
     const place = placeOf(request, origin);
     const { route, listener } = place;
-    const done = (outcome: Outcome): void => {
+    const done = (outcome: ForwardOutcome): void => {
       const durationMs = performance.now() - beganMs;
       if (route?.handling.isUnlogged !== true || outcome.status >= 500)
         note({ ...outcome, request, address, route, id, durationMs, memo });
     };
-    const reply = (answer: Reply): Exchange => {
+    const reply = (answer: LocalProxyReply): ProxyExchange => {
       const { status, why } = answer;
       done({ status, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0, ...(why === undefined ? {} : { why }) });
       const fields = withStrictTransport(new HeadFields(answer.fields ?? []), route?.handling ?? {}, origin).list;
-      answerWith(asker, request, { ...answer, fields }, route?.handling.isGrpc);
+      sendLocalReply(asker, request, { ...answer, fields }, route?.handling.isGrpc);
       return NOTHING;
     };
     if (route === undefined) return reply(refusalOf(place));
     const { handling } = route;
     const port = origin.forwarded?.port ?? listener?.publicPort ?? origin.port;
 
-    const pass = (verdict: Verdict): Exchange => {
-      if (isReply(verdict)) return reply(verdict);
+    const pass = (verdict: ProxyAccessDecision): ProxyExchange => {
+      if (isLocalReply(verdict)) return reply(verdict);
       const { affinity } = handling;
       if (request.length !== 0) asker.goOn();
-      const known = withClient(request, handling, origin);
+      const known = withClientCertHeaders(request, handling, origin);
       const facts = { origin, memo, port, handling, id, more: [...verdict.toPod, ...known.headers], compile };
-      const order: Order = {
+      const order: ForwardRequestOptions = {
         request,
         asker,
         route,
@@ -164,7 +169,9 @@ export function createHandler(options: HandlerOptions): Handler {
         },
       };
       const { errorPages } = handling;
-      return errorPages === undefined ? new Forward(ground, order) : new Paged(ground, order, errorPages);
+      return errorPages === undefined
+        ? new ForwardedExchange(ground, order)
+        : new CustomErrorPageExchange(ground, order, errorPages);
     };
     const verdict = gate.judge(route, request, asker, port);
     return verdict instanceof Promise ? new Waiting(verdict, pass, asker) : pass(verdict);
@@ -194,7 +201,7 @@ export function createHandler(options: HandlerOptions): Handler {
       closedDoors = new Set(
         listeners.flatMap(({ protocol, port }) => (protocol === 'tls' || protocol === 'tcp' ? [port] : [])),
       );
-      ground.balancer = createBalancer(held, Math.random, absences);
+      ground.balancer = createPodBalancer(held, Math.random, absences);
     },
     check(nowMs) {
       pods.check(nowMs);
@@ -204,35 +211,35 @@ export function createHandler(options: HandlerOptions): Handler {
   };
 }
 
-const NOTHING: Exchange = {
+const NOTHING: ProxyExchange = {
   body: () => undefined,
   bodyDone: () => undefined,
   drained: () => undefined,
   gone: () => undefined,
 };
 
-const refusalOf = ({ refused = 404, why }: Place): Reply =>
+const refusalOf = ({ refused = 404, why }: PortRouteMatch): LocalProxyReply =>
   why === undefined ? { status: refused } : { status: refused, text: `${refused}: ${why}` };
 
 /** Creates a function that returns the client's id for a request, or generates a new one. */
-function createIds(): (request: Request) => string {
+function createIds(): (request: ProxyRequest) => string {
   const runMark = randomBytes(10).toString('hex');
   let count = 0;
   return (request) => {
-    const given = valueOf(request, 'x-request-id');
+    const given = requestFieldValue(request, 'x-request-id');
     if (given !== undefined && /^[\w.:-]{1,128}$/.test(given)) return given;
     count += 1;
     return runMark + count.toString(16).padStart(COUNTER_LETTERS, '0');
   };
 }
 
-class Question implements Asked {
+class Question implements RouteMatchRequest {
   readonly host: string;
   readonly method: string;
   readonly path: string;
-  readonly #request: Request;
+  readonly #request: ProxyRequest;
 
-  constructor(request: Request) {
+  constructor(request: ProxyRequest) {
     const { host, method, target } = request;
     const mark = target.indexOf('?');
     this.host = host;
@@ -243,7 +250,7 @@ class Question implements Asked {
 
   header(name: string): string | undefined {
     const { underscored } = this.#request;
-    return valueOf(this.#request, name) ?? (underscored && valueOf({ fields: underscored }, name));
+    return requestFieldValue(this.#request, name) ?? (underscored && requestFieldValue({ fields: underscored }, name));
   }
 
   cookie(name: string): string | undefined {
@@ -258,7 +265,7 @@ class Question implements Asked {
 }
 
 /** Returns the values of all cookies with this name: a client may have one for each path. */
-function cookiesOf(request: Request, name: string): readonly string[] {
+function cookiesOf(request: ProxyRequest, name: string): readonly string[] {
   return request.fields.flatMap(({ key, value }) => {
     if (key !== 'cookie') return NONE;
     return value.split(';').flatMap((pair) => {
@@ -269,19 +276,23 @@ function cookiesOf(request: Request, name: string): readonly string[] {
 }
 
 /** Holds a request until its login or a shared limit has been checked; the client's body is paused meanwhile. */
-class Waiting implements Exchange {
-  #next: Exchange | undefined;
+class Waiting implements ProxyExchange {
+  #next: ProxyExchange | undefined;
   #held: Buffer[] = [];
   #isDone = false;
-  #trailers: readonly Field[] | undefined;
+  #trailers: readonly HttpHeaderField[] | undefined;
   #isGone = false;
-  readonly #asker: Asker;
+  readonly #asker: DownstreamClient;
 
-  constructor(verdict: Promise<Verdict>, pass: (verdict: Verdict) => Exchange, asker: Asker) {
+  constructor(
+    verdict: Promise<ProxyAccessDecision>,
+    pass: (verdict: ProxyAccessDecision) => ProxyExchange,
+    asker: DownstreamClient,
+  ) {
     this.#asker = asker;
-    const go = (one: Verdict): void => {
+    const go = (one: ProxyAccessDecision): void => {
       if (this.#isGone) {
-        if (!isReply(one)) one.leave?.();
+        if (!isLocalReply(one)) one.leave?.();
         return;
       }
       const next = pass(one);
@@ -303,7 +314,7 @@ class Waiting implements Exchange {
     this.#asker.pause();
   }
 
-  bodyDone(trailers?: readonly Field[]): void {
+  bodyDone(trailers?: readonly HttpHeaderField[]): void {
     this.#isDone = true;
     this.#trailers = trailers;
     this.#next?.bodyDone(trailers);

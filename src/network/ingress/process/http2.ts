@@ -7,11 +7,18 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
-import { isRefusal, parseRequest, HeadFields, type Field } from '#src/network/ingress/head.ts';
-import { answerWith, fieldsOf, headersOf } from './answers.ts';
-import type { Answer, Asker, Exchange, Handle, Memo, Origin } from './downstream.ts';
-import type { Forwarders, ReadOrigin } from './forwarded.ts';
-import { pace } from './pod-link.ts';
+import { isHeadParseError, parseRequestHead, HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import { fromHttp2Headers, sendLocalReply, toHttp2Headers } from './answers.ts';
+import type {
+  ConnectionOrigin,
+  DownstreamClient,
+  HandleProxyRequest,
+  ProxyExchange,
+  ProxyResponseHead,
+  RequestFieldMemo,
+} from './downstream.ts';
+import type { ReadForwardedOrigin, TrustedForwarders } from './forwarded.ts';
+import { coarseClock } from './pod-link.ts';
 
 const CONTINUE = 100;
 const NO_FIELDS = new HeadFields([]);
@@ -33,24 +40,25 @@ const IDLE_MS_MAX = 75_000;
 /** The most bytes of one request body that wait in the proxy for a slow Pod. */
 const WINDOW_BYTES = 256 * 1024;
 
-class Stream implements Asker {
-  origin: Origin;
+class Stream implements DownstreamClient {
+  origin: ConnectionOrigin;
   /** Whether the client waits for `100 Continue` before it sends its body. */
   isWaiting = false;
-  readonly memo: Memo = {};
+  readonly memo: RequestFieldMemo = {};
   readonly #stream: ServerHttp2Stream;
-  #trailers: readonly Field[] = [];
+  #trailers: readonly HttpHeaderField[] = [];
 
-  constructor(stream: ServerHttp2Stream, origin: Origin) {
+  constructor(stream: ServerHttp2Stream, origin: ConnectionOrigin) {
     this.#stream = stream;
     this.origin = origin;
   }
 
-  begin({ status, fields, length, mayHaveTrailers = false }: Answer): void {
+  begin({ status, fields, length, mayHaveTrailers = false }: ProxyResponseHead): void {
     if (this.#isGone()) return;
-    const headers = headersOf(fields.list, { ':status': status });
+    const headers = toHttp2Headers(fields.list, { ':status': status });
     if (typeof length === 'number' && length > 0) headers['content-length'] = length;
-    if (mayHaveTrailers) this.#stream.once('wantTrailers', () => this.#stream.sendTrailers(headersOf(this.#trailers)));
+    if (mayHaveTrailers)
+      this.#stream.once('wantTrailers', () => this.#stream.sendTrailers(toHttp2Headers(this.#trailers)));
     this.#stream.respond(headers, { endStream: length === 0, waitForTrailers: mayHaveTrailers });
   }
 
@@ -62,7 +70,7 @@ class Stream implements Asker {
     return true;
   }
 
-  end(trailers: readonly Field[] = []): void {
+  end(trailers: readonly HttpHeaderField[] = []): void {
     if (this.#isGone()) return;
     this.#trailers = trailers;
     if (!this.#stream.writableEnded) this.#stream.end();
@@ -84,7 +92,7 @@ class Stream implements Asker {
 
   inform(status: number, fields: HeadFields): void {
     if (!this.#isGone() && !this.#stream.headersSent)
-      this.#stream.additionalHeaders(headersOf(fields.list, { ':status': status }));
+      this.#stream.additionalHeaders(toHttp2Headers(fields.list, { ':status': status }));
   }
 
   goOn(): void {
@@ -108,33 +116,37 @@ function reset(stream: ServerHttp2Stream): void {
 function textOf(headers: IncomingHttpHeaders): string {
   const { ':method': method = '', ':path': path = '', ':authority': authority = headers.host ?? '' } = headers;
   const lines = [`${method} ${path} HTTP/1.1`, `Host: ${authority}`];
-  for (const { name, value } of fieldsOf(headers)) if (name !== 'host') lines.push(`${name}: ${value}`);
+  for (const { name, value } of fromHttp2Headers(headers)) if (name !== 'host') lines.push(`${name}: ${value}`);
   return lines.join('\r\n');
 }
 
 function serve(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
-  { origin, readOrigin, handle }: { origin: Origin; readOrigin: ReadOrigin | undefined; handle: Handle },
+  {
+    origin,
+    readOrigin,
+    handle,
+  }: { origin: ConnectionOrigin; readOrigin: ReadForwardedOrigin | undefined; handle: HandleProxyRequest },
 ): void {
   const asker = new Stream(stream, origin);
   stream.on('error', () => undefined); // The `close` event follows.
-  const head = parseRequest(textOf(headers));
+  const head = parseRequestHead(textOf(headers));
   const method = headers[':method'] ?? '';
-  if (isRefusal(head)) {
-    answerWith(asker, { method }, { status: head.status, text: `${head.status}: ${head.why}` });
+  if (isHeadParseError(head)) {
+    sendLocalReply(asker, { method }, { status: head.status, text: `${head.status}: ${head.why}` });
     return;
   }
   if (readOrigin !== undefined) asker.origin = readOrigin(head.fields);
   asker.isWaiting = head.expectsContinue;
   const hasBody = !stream.endAfterHeaders;
   const length = hasBody && headers['content-length'] === undefined ? 'chunked' : head.length;
-  const exchange: Exchange = handle(
+  const exchange: ProxyExchange = handle(
     { ...head, fields: withOneCookie(head.fields), length, upgrade: undefined, isHttp2: true },
     asker,
   );
   let left = typeof length === 'number' ? length : undefined;
-  let trailers: Field[] | undefined;
+  let trailers: HttpHeaderField[] | undefined;
   stream.on('data', (slice: Buffer) => {
     if (left !== undefined) left -= slice.length;
     // Node does not compare the body with the stated length.
@@ -143,7 +155,7 @@ function serve(
       reset(stream);
     } else exchange.body(slice);
   });
-  stream.on('trailers', (sent) => (trailers = fieldsOf(sent)));
+  stream.on('trailers', (sent) => (trailers = fromHttp2Headers(sent)));
   stream.on('end', () => {
     // `end` is also emitted when the client resets the stream.
     if (stream.aborted || (left !== undefined && left !== 0)) exchange.gone();
@@ -154,24 +166,24 @@ function serve(
 }
 
 /** Joins the cookies, which HTTP/2 may send in several fields (RFC 9113 §8.2.3), into the single field of HTTP/1.1. */
-function withOneCookie(fields: readonly Field[]): readonly Field[] {
+function withOneCookie(fields: readonly HttpHeaderField[]): readonly HttpHeaderField[] {
   const cookies = fields.filter(({ key }) => key === 'cookie');
   if (cookies.length < 2) return fields;
   const value = cookies.map((one) => one.value).join('; ');
   return [...fields.filter(({ key }) => key !== 'cookie'), { name: 'cookie', key: 'cookie', value }];
 }
 
-export interface Http2 {
+export interface Http2Connections {
   /** Starts serving a new connection. `bytes` have already been read from it. */
-  welcome(socket: Socket, origin: Origin, bytes?: Buffer): void;
+  welcome(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): void;
   /** Closes the sessions of one port, or all, once their streams have finished. */
   finish(door?: number): void;
   readonly isBusy: boolean;
   readonly size: number;
 }
 
-export function createHttp2(handle: Handle, forwarders: Forwarders): Http2 {
-  const sessions = new Map<ServerHttp2Session, Origin>();
+export function createHttp2Connections(handle: HandleProxyRequest, forwarders: TrustedForwarders): Http2Connections {
+  const sessions = new Map<ServerHttp2Session, ConnectionOrigin>();
   const server: Http2Server = createServer({
     maxSessionInvalidFrames: 100,
     streamResetBurst: NO_LIMIT,
@@ -184,7 +196,7 @@ export function createHttp2(handle: Handle, forwarders: Forwarders): Http2 {
       enablePush: false,
     },
   });
-  let welcomed: Origin | undefined;
+  let welcomed: ConnectionOrigin | undefined;
   server.on('session', (session) => {
     const origin = welcomed;
     if (origin === undefined) return;
@@ -201,11 +213,11 @@ export function createHttp2(handle: Handle, forwarders: Forwarders): Http2 {
     session.on('stream', (stream, headers) => {
       streams += 1;
       served += 1;
-      const beganMs = pace.nowMs;
+      const beganMs = coarseClock.nowMs;
       stream.once('close', () => {
         streams -= 1;
         // The clock does not advance within a tick, so an equal time means that the reset was immediate.
-        if (stream.aborted && !stream.headersSent && pace.nowMs === beganMs) rushed += 1;
+        if (stream.aborted && !stream.headersSent && coarseClock.nowMs === beganMs) rushed += 1;
         // Closing the session still lets the requests in flight finish.
         if (rushed > RUSHED_MAX && rushed * 2 > served) session.close();
       });

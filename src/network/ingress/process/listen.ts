@@ -10,13 +10,13 @@ const USUAL = { http: 80, https: 443 };
 const HIGH = { http: 10_080, https: 10_443 };
 const PAIRS_MAX = 50;
 
-export interface OpenDoor {
+export interface OpenProxyPort {
   port: number;
   isSecure: boolean;
   server: Server;
 }
 
-export interface Ports {
+export interface IngressPorts {
   http: number;
   https: number;
 }
@@ -25,18 +25,18 @@ export interface Ports {
  * File descriptors of listening sockets inherited from the previous proxy, keyed by `socketName`. An entry is removed
  * when its socket is used.
  */
-export type Inherited = Map<string, number>;
+export type InheritedSockets = Map<string, number>;
 
 /** Opens the HTTP and HTTPS ports and returns their numbers, or undefined if every candidate pair is in use. */
-export async function listen(
-  servers: Record<keyof Ports, Server>,
+export async function listenOnIngressPorts(
+  servers: Record<keyof IngressPorts, Server>,
   host: string,
-  inherited?: Inherited,
-): Promise<Ports | undefined> {
+  inherited?: InheritedSockets,
+): Promise<IngressPorts | undefined> {
   for (let i = -1; i < PAIRS_MAX; i += 1) {
     const ports = i < 0 ? USUAL : { http: HIGH.http + i, https: HIGH.https + i };
-    if ((await open(servers.http, host, ports.http, inherited)) !== undefined) continue;
-    if ((await open(servers.https, host, ports.https, inherited)) === undefined) return ports;
+    if ((await listenOnPort(servers.http, host, ports.http, inherited)) !== undefined) continue;
+    if ((await listenOnPort(servers.https, host, ports.https, inherited)) === undefined) return ports;
     await new Promise((resolve) => servers.http.close(resolve));
   }
   return undefined;
@@ -51,11 +51,11 @@ const REASONS: Readonly<Record<string, string>> = {
 /**
  * Makes the server listen on a port. Returns the reason if the port could not be opened. Port 0 means any free port.
  */
-export async function open(
+export async function listenOnPort(
   server: Server,
   host: string,
   port: number,
-  inherited?: Inherited,
+  inherited?: InheritedSockets,
 ): Promise<string | undefined> {
   const fd = inherited?.get(socketName(host, port));
   inherited?.delete(socketName(host, port));

@@ -11,58 +11,58 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import type { ClientTrust } from '#src/network/ingress/route.ts';
-import type { Origin } from './downstream.ts';
-import type { Endpoint } from './balance.ts';
-import type { Ready } from './certificates.ts';
-import { knownClient } from './client-certificates.ts';
-import { readOpening } from './connection-preface.ts';
+import type { ConnectionOrigin } from './downstream.ts';
+import type { BalancedEndpoint } from './balance.ts';
+import type { LoadedTlsCertificate } from './certificates.ts';
+import { readClientCertificate } from './client-certificates.ts';
+import { readConnectionPreface } from './connection-preface.ts';
 
 const CONNECTIONS_MAX = 20_000;
 const HANDSHAKE_MS_MAX = 10_000;
 const EMPTY = Buffer.alloc(0);
 
-export interface DoorOptions {
+export interface ProxyPortOptions {
   isSecure: boolean;
   /** Addresses of load balancers that may begin a connection with a PROXY header. */
   balancers: BlockList;
-  certificateFor: (door: number, name: string) => Ready | undefined;
+  certificateFor: (door: number, name: string) => LoadedTlsCertificate | undefined;
   /** Whether any host requests client certificates. If so, the server name must be known before the TLS handshake. */
   asksAnybody: () => boolean;
   /** Returns the client certificate requirements of a host, if it has any. */
   trustFor: (door: number, name: string) => ClientTrust | undefined;
-  askingContext: (ready: Ready, trust: ClientTrust) => SecureContext;
+  askingContext: (ready: LoadedTlsCertificate, trust: ClientTrust) => SecureContext;
   /**
    * Whether a Gateway listener on this port passes connections through unread. With TLS, the ClientHello is read to
    * choose the listener.
    */
   mayPassThrough: (door: number) => boolean;
   /** Chooses a Pod for a client of a UDP port. */
-  podFor: (door: number) => Endpoint | undefined;
+  podFor: (door: number) => BalancedEndpoint | undefined;
   /** Tries to pass the connection through to a Pod. Returns whether it took over the connection. */
-  passThrough: (socket: Socket, bytes: Buffer, origin: Origin) => boolean;
+  passThrough: (socket: Socket, bytes: Buffer, origin: ConnectionOrigin) => boolean;
   /** Hands a connection to the HTTP layer. `bytes` are those already read from the connection. */
-  welcome: (socket: Socket, origin: Origin, bytes?: Buffer) => void;
+  welcome: (socket: Socket, origin: ConnectionOrigin, bytes?: Buffer) => void;
 }
 
-export class Door {
+export class ProxyPort {
   readonly server: Server;
   readonly isSecure: boolean;
-  readonly #options: DoorOptions;
+  readonly #options: ProxyPortOptions;
   #secure: SecureServer | undefined;
   /**
    * A second TLS server for hosts that request client certificates, because a server requests them either from all
    * clients or from none.
    */
   #asking: SecureServer | undefined;
-  #shown: Ready | undefined;
+  #shown: LoadedTlsCertificate | undefined;
   /**
    * The client addresses reported by load balancers in PROXY headers, kept until each client's TLS handshake is over.
    */
-  readonly #proxied = new Map<string, Origin>();
+  readonly #proxied = new Map<string, ConnectionOrigin>();
   /** The client certificate requirements that apply to each TLS handshake in progress. */
   readonly #asked = new Map<string, ClientTrust>();
 
-  constructor(options: DoorOptions) {
+  constructor(options: ProxyPortOptions) {
     this.#options = options;
     this.isSecure = options.isSecure;
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#enter(socket));
@@ -84,7 +84,7 @@ export class Door {
   }
 
   /** Sets the certificate for clients that send no server name (SNI). */
-  #show(server: SecureServer, { certificatePem, keyPem }: Ready): void {
+  #show(server: SecureServer, { certificatePem, keyPem }: LoadedTlsCertificate): void {
     const trust = server === this.#asking ? this.#options.trustFor(this.port, '') : undefined;
     const ca = trust === undefined ? {} : { ca: trust.authoritiesPem };
     server.setSecureContext({ cert: certificatePem, key: keyPem, minVersion: 'TLSv1.2', ...ca });
@@ -92,7 +92,7 @@ export class Door {
 
   #enter(socket: Socket): void {
     const { balancers, mayPassThrough, asksAnybody, trustFor } = this.#options;
-    const origin: Origin = {
+    const origin: ConnectionOrigin = {
       address: (socket.remoteAddress ?? '').replace(/^::ffff:/, ''),
       port: socket.localPort ?? 0,
       door: socket.localPort ?? 0,
@@ -108,8 +108,8 @@ export class Door {
       return;
     }
     socket.on('error', () => socket.destroy());
-    readOpening(socket, wanted, ({ client, serverName, bytes }) => {
-      const proxied: Origin = { ...origin, ...client };
+    readConnectionPreface(socket, wanted, ({ client, serverName, bytes }) => {
+      const proxied: ConnectionOrigin = { ...origin, ...client };
       const isKnown = serverName !== undefined;
       if (isKnown && this.#options.passThrough(socket, bytes, { ...proxied, isSecure: true, serverName })) return;
       if (client !== undefined && this.isSecure) {
@@ -127,7 +127,7 @@ export class Door {
     });
   }
 
-  #goOn(socket: Socket, origin: Origin, bytes?: Buffer, isAsked = false): void {
+  #goOn(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer, isAsked = false): void {
     if (!this.isSecure) {
       const { mayPassThrough, passThrough, welcome } = this.#options;
       if (!mayPassThrough(origin.door) || !passThrough(socket, bytes ?? EMPTY, origin)) welcome(socket, origin, bytes);
@@ -175,7 +175,7 @@ export class Door {
       };
       const serverName = typeof name === 'string' && name !== '' ? { serverName: name.toLowerCase() } : {};
       const trust = this.#asked.get(keyOf(socket));
-      const client = trust && { client: knownClient(socket, trust) };
+      const client = trust && { client: readClientCertificate(socket, trust) };
       // If the routing table changed during the handshake, it is unknown which CAs the client certificate was verified
       // against.
       const isOutdated = isAsking && trust !== trustFor(port, serverName.serverName ?? '');

@@ -3,48 +3,57 @@
  * opened and closed without interrupting connections.
  */
 import { closeSync } from 'node:fs';
-import type { Listener } from '#src/network/ingress/route.ts';
-import { createDatagrams } from './datagrams.ts';
-import { Door, type DoorOptions } from './listener.ts';
-import { type Inherited, listen, open, type OpenDoor, type Ports } from './listen.ts';
+import type { RoutingListener } from '#src/network/ingress/route.ts';
+import { createUdpListeners } from './datagrams.ts';
+import { ProxyPort, type ProxyPortOptions } from './listener.ts';
+import {
+  type IngressPorts,
+  type InheritedSockets,
+  listenOnIngressPorts,
+  listenOnPort,
+  type OpenProxyPort,
+} from './listen.ts';
 
-export interface Doors {
+export interface ProxyPortSet {
   /** Opens the ports for Ingresses; the result is undefined if none is free. `wanted` is for tests; port 0 there means any free port. */
-  open(host: string, wanted?: Ports): Promise<Ports | undefined>;
+  open(host: string, wanted?: IngressPorts): Promise<IngressPorts | undefined>;
   /** Opens and closes ports until they match the listeners. */
-  follow(listeners: readonly Listener[]): Promise<void>;
+  follow(listeners: readonly RoutingListener[]): Promise<void>;
   isForIngresses(port: number): boolean;
   /** The open ports, except those that another process has opened. */
-  all(): OpenDoor[];
-  readonly ports: Ports;
+  all(): OpenProxyPort[];
+  readonly ports: IngressPorts;
   /** Tries again to open the ports that failed. Called every second. */
   check(): void;
   /** Stops accepting clients. */
   close(): void;
 }
 
-export function createDoors(
-  options: Omit<DoorOptions, 'isSecure'> & {
+export function createProxyPortSet(
+  options: Omit<ProxyPortOptions, 'isSecure'> & {
     /** Called with the reason why each failed port is not open, keyed by port number. */
     onProblems: (problems: Record<string, string>) => void;
     /** Called when a port of a listener has been opened. */
-    onOpened: (door: OpenDoor) => void;
+    onOpened: (door: OpenProxyPort) => void;
     /** Called when a port accepts no more clients; the requests of connected clients may finish. */
     onClosed: (port: number) => void;
     /**
      * Sockets inherited from the previous proxy. The map is filled before `open`, which closes the sockets that the
      * routing table does not need.
      */
-    inherited: Inherited;
+    inherited: InheritedSockets;
   },
-): Doors {
-  const own = { http: new Door({ ...options, isSecure: false }), https: new Door({ ...options, isSecure: true }) };
+): ProxyPortSet {
+  const own = {
+    http: new ProxyPort({ ...options, isSecure: false }),
+    https: new ProxyPort({ ...options, isSecure: true }),
+  };
   const { inherited } = options;
-  const others = new Map<number, Door>();
-  const datagrams = createDatagrams(options.podFor);
-  let ports: Ports = { http: 0, https: 0 };
+  const others = new Map<number, ProxyPort>();
+  const datagrams = createUdpListeners(options.podFor);
+  let ports: IngressPorts = { http: 0, https: 0 };
   let host: string | undefined;
-  let wanted: readonly Listener[] = [];
+  let wanted: readonly RoutingListener[] = [];
   /** The port problems that were last reported; undefined until the first report. */
   let problems: Record<string, string> | undefined;
   /** The last pending change of the ports. Changes are chained so that they run one at a time. */
@@ -76,8 +85,8 @@ export function createDoors(
       }
     for (const [port, isSecure] of byPort) {
       if (others.has(port)) continue;
-      const door = new Door({ ...options, isSecure });
-      const problem = await open(door.server, host, port, inherited);
+      const door = new ProxyPort({ ...options, isSecure });
+      const problem = await listenOnPort(door.server, host, port, inherited);
       if (problem !== undefined) found[port] = problem;
       else {
         others.set(port, door);
@@ -100,9 +109,9 @@ export function createDoors(
     },
     async open(at, exact) {
       if (exact === undefined) {
-        const found = await listen({ http: own.http.server, https: own.https.server }, at, inherited);
+        const found = await listenOnIngressPorts({ http: own.http.server, https: own.https.server }, at, inherited);
         if (found === undefined) return undefined;
-      } else for (const name of ['http', 'https'] as const) await open(own[name].server, at, exact[name]);
+      } else for (const name of ['http', 'https'] as const) await listenOnPort(own[name].server, at, exact[name]);
       ports = { http: own.http.port, https: own.https.port };
       host = at;
       await change(settle);

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import type { Ports } from './listen.ts';
+import type { IngressPorts } from './listen.ts';
 
 const CONNECTIONS_MAX = 10_000;
 
@@ -15,7 +15,10 @@ export interface LocalhostRelay {
   close(): void;
 }
 
-export async function relayFromLocalhost(from: Ports, to: { host: string; ports: Ports }): Promise<LocalhostRelay> {
+export async function relayFromLocalhost(
+  from: IngressPorts,
+  to: { host: string; ports: IngressPorts },
+): Promise<LocalhostRelay> {
   const relays = (['http', 'https'] as const).map((name) => ({
     port: from[name],
     server: relayServer(to.host, to.ports[name]),

@@ -1,17 +1,17 @@
 /** Checks clients' basic authentication user names and passwords against those in a Secret. */
 import { createHash } from 'node:crypto';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { type Request, valueOf } from './downstream.ts';
-import { isPassword } from './passwords.ts';
+import { type ProxyRequest, requestFieldValue } from './downstream.ts';
+import { matchesPasswordHash } from './passwords.ts';
 
 /** The maximum number of concurrent password checks, since each one uses a lot of CPU time. */
 const CHECKS_MAX = 8;
 
-export interface Logins {
-  isKnown(users: Readonly<Record<string, string>>, request: Request): Promise<boolean>;
+export interface BasicAuthChecker {
+  isKnown(users: Readonly<Record<string, string>>, request: ProxyRequest): Promise<boolean>;
 }
 
-export function createLogins(): Logins {
+export function createBasicAuthChecker(): BasicAuthChecker {
   /** A cache of valid logins, so that a page with many images does not cost one password hash per request. */
   const known = new BoundedCache<string, true>({ bytesMax: MIB / 2 });
   /**
@@ -22,7 +22,7 @@ export function createLogins(): Logins {
 
   return {
     async isKnown(users, request) {
-      const [, encoded = ''] = /^basic ([\w+/=-]+)$/i.exec(valueOf(request, 'authorization') ?? '') ?? [];
+      const [, encoded = ''] = /^basic ([\w+/=-]+)$/i.exec(requestFieldValue(request, 'authorization') ?? '') ?? [];
       const given = Buffer.from(encoded, 'base64').toString();
       const colon = given.indexOf(':');
       const user = given.slice(0, Math.max(colon, 0));
@@ -34,7 +34,7 @@ export function createLogins(): Logins {
       if (check === undefined) {
         // A client that guesses passwords must not use up the processor.
         if (checks.size >= CHECKS_MAX) return false;
-        check = isPassword(given.slice(colon + 1), hash).finally(() => checks.delete(mark));
+        check = matchesPasswordHash(given.slice(colon + 1), hash).finally(() => checks.delete(mark));
         checks.set(mark, check);
       }
       if (!(await check)) return false;

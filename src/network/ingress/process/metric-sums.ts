@@ -10,7 +10,7 @@ interface Family {
  * Sums the series that have the same name and labels. With `withGauges: false` gauges are left out, as is needed for
  * processes that have exited.
  */
-export function summed(texts: readonly string[], { withGauges = true } = {}): string {
+export function sumMetricTexts(texts: readonly string[], { withGauges = true } = {}): string {
   const families = new Map<string, Family>();
   for (const text of texts) {
     let family: Family | undefined;

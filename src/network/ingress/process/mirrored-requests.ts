@@ -2,35 +2,35 @@
  * Request mirroring: sends copies of requests to other Services. Their responses are discarded, and a copy never delays
  * the original request.
  */
-import type { Balancer } from './balance.ts';
-import type { Caller, Link, PodRequest } from './pod-link.ts';
-import type { Pods } from './pods.ts';
+import type { PodBalancer } from './balance.ts';
+import type { PodRequest, UpstreamEvents, UpstreamLink } from './pod-link.ts';
+import type { PodConnectionPool } from './pods.ts';
 
-export interface Copy {
+export interface MirroredRequest {
   write(slice: Buffer): void;
   end(): void;
   /** Aborts the mirrored request, because the original request was not sent completely. */
   drop(): void;
 }
 
-export interface Copies {
+export interface RequestMirror {
   /**
    * Starts a mirrored request. Returns undefined if the pool has no Pod, or if too many mirrored requests are in
    * progress.
    */
-  send(balancer: Balancer, pool: string, request: PodRequest): Copy | undefined;
+  send(balancer: PodBalancer, pool: string, request: PodRequest): MirroredRequest | undefined;
   /** Aborts mirrored requests that have taken too long. Called every second. */
   check(nowMs: number): void;
 }
 
-export function createCopies(pods: Pods): Copies {
-  const under = new Map<Copy, number>();
+export function createRequestMirror(pods: PodConnectionPool): RequestMirror {
+  const under = new Map<MirroredRequest, number>();
 
   return {
     send(balancer, pool, request) {
       const target = under.size < COPIES_MAX ? balancer.any(pool) : undefined;
       if (target === undefined) return undefined;
-      let link: Link | undefined;
+      let link: UpstreamLink | undefined;
       try {
         link = pods.take(target.endpoint, target.pool, request.host, true);
       } catch {
@@ -53,7 +53,7 @@ const COPY_MS_MAX = 60_000;
 /** The maximum number of body bytes buffered for a slow Pod; beyond that the mirrored request is aborted. */
 const WAITING_BYTES_MAX = 1024 ** 2;
 
-function follow(link: Link, request: PodRequest, over: () => void): Copy {
+function follow(link: UpstreamLink, request: PodRequest, over: () => void): MirroredRequest {
   let waitingBytes = 0;
   let isSent = request.length === 0;
   let isOpen = true;
@@ -63,7 +63,7 @@ function follow(link: Link, request: PodRequest, over: () => void): Copy {
     link.release(mayServe);
     over();
   };
-  const caller: Caller = {
+  const caller: UpstreamEvents = {
     method: request.method,
     connected: () => undefined,
     head: () => undefined,

@@ -4,7 +4,7 @@
  * would pile up in memory between garbage collections.
  */
 import type { Socket } from 'node:net';
-import { chunkOf, JOINED_BYTES_MAX, LAST_CHUNK } from './body.ts';
+import { encodeHttpChunk, LAST_HTTP_CHUNK, WRITE_COALESCE_BYTES_MAX } from './body.ts';
 
 /** The size of a copy buffer: the maximum number of bytes that one read returns. */
 const COPY_BYTES = 65_536;
@@ -14,7 +14,7 @@ const NONE: readonly Buffer[] = [];
 
 const free: Buffer[] = [];
 
-export class Outbox {
+export class ResponseWriter {
   readonly #socket: Socket;
   /** The buffers that the socket may still be reading from. */
   #lent: readonly Buffer[] = NONE;
@@ -43,7 +43,7 @@ export class Outbox {
     this.#head = '';
     if (!this.#isChunked) return this.#send(before, slice, false);
     const isTaken = this.#chunk === undefined || this.#socket.write(this.#chunk);
-    this.#chunk = slice.length <= JOINED_BYTES_MAX ? chunkOf(before, slice) : undefined;
+    this.#chunk = slice.length <= WRITE_COALESCE_BYTES_MAX ? encodeHttpChunk(before, slice) : undefined;
     return this.#chunk === undefined ? this.#send(before, slice, true) : isTaken;
   }
 
@@ -60,7 +60,7 @@ export class Outbox {
   /** Ends the response. */
   end(): void {
     const chunk = this.#chunk;
-    const text = `${this.#head}${this.#isChunked ? LAST_CHUNK : ''}`;
+    const text = `${this.#head}${this.#isChunked ? LAST_HTTP_CHUNK : ''}`;
     this.#head = '';
     this.#chunk = undefined;
     this.#isChunked = false;
@@ -70,7 +70,7 @@ export class Outbox {
 
   #send(before: string, slice: Buffer, isChunk: boolean): boolean {
     const socket = this.#socket;
-    if (slice.length <= JOINED_BYTES_MAX) {
+    if (slice.length <= WRITE_COALESCE_BYTES_MAX) {
       const whole = Buffer.allocUnsafe(before.length + slice.length);
       if (before !== '') whole.write(before, 0, 'latin1');
       slice.copy(whole, before.length);

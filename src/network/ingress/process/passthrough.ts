@@ -4,12 +4,12 @@
  */
 import { connect, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Places } from '#src/network/ingress/port-routing.ts';
-import type { Route } from '#src/network/ingress/route.ts';
-import type { Origin } from './downstream.ts';
-import type { Balancer } from './balance.ts';
-import type { Ready } from './certificates.ts';
-import type { Outcome } from './forward.ts';
+import type { PortRouter } from '#src/network/ingress/port-routing.ts';
+import type { IngressRoute } from '#src/network/ingress/route.ts';
+import type { ConnectionOrigin } from './downstream.ts';
+import type { PodBalancer } from './balance.ts';
+import type { LoadedTlsCertificate } from './certificates.ts';
+import type { ForwardOutcome } from './forward.ts';
 
 const TRIES_MAX = 3;
 const CONNECT_MS_MAX = 5000;
@@ -18,7 +18,7 @@ const HANDSHAKE_MS_MAX = 10_000;
 const EMPTY = Buffer.alloc(0);
 
 /** A connection that was forwarded, for the access log. */
-export interface Passed extends Outcome {
+export interface PassthroughLogEntry extends ForwardOutcome {
   /** The protocol of the connection; TLS if absent. */
   protocol?: 'TCP';
   address: string;
@@ -26,27 +26,27 @@ export interface Passed extends Outcome {
   serverName: string;
   /** The port that the client used. */
   port: number;
-  route: Route | undefined;
+  route: IngressRoute | undefined;
   durationMs: number;
 }
 
-export interface Passage {
+export interface PassthroughForwarder {
   /** Takes over the connection if it belongs to a passthrough listener, and returns whether it did. */
   take(
     socket: Socket,
     bytes: Buffer,
-    origin: Origin,
-    by: { places: Places; balancer: Balancer; isForIngresses: boolean },
+    origin: ConnectionOrigin,
+    by: { places: PortRouter; balancer: PodBalancer; isForIngresses: boolean },
   ): boolean;
   /** Whether any passthrough connection is open. */
   readonly isBusy: boolean;
 }
 
 /** Creates the forwarder for passthrough connections. `note` is called when a connection has closed. */
-export function createPassage(
-  note: (passed: Passed) => void,
-  certificateToOpen: (door: number, name: string) => Ready | undefined,
-): Passage {
+export function createPassthroughForwarder(
+  note: (passed: PassthroughLogEntry) => void,
+  certificateToOpen: (door: number, name: string) => LoadedTlsCertificate | undefined,
+): PassthroughForwarder {
   const open = new Set<Socket>();
   return {
     get isBusy() {
@@ -58,7 +58,7 @@ export function createPassage(
       const { route, listener } = found;
       const { address, serverName = '' } = origin;
       const beganMs = performance.now();
-      const done = (outcome: Outcome): void => {
+      const done = (outcome: ForwardOutcome): void => {
         open.delete(socket);
         const durationMs = performance.now() - beganMs;
         const at = { address, serverName, port: listener?.publicPort ?? origin.port };
@@ -79,7 +79,7 @@ export function createPassage(
 }
 
 /** Terminates TLS on the connection. `bytes` are those already read from it. */
-function openedFrom(socket: Socket, bytes: Buffer, ready: Ready | undefined): TLSSocket {
+function openedFrom(socket: Socket, bytes: Buffer, ready: LoadedTlsCertificate | undefined): TLSSocket {
   socket.unshift(bytes);
   const opened = new TLSSocket(socket, {
     isServer: true,
@@ -103,10 +103,17 @@ function openedFrom(socket: Socket, bytes: Buffer, ready: Ready | undefined): TL
 function passThrough(
   client: Socket,
   bytes: Buffer,
-  { route, balancer, done }: { route: Route; balancer: Balancer; done: (outcome: Outcome) => void },
+  { route, balancer, done }: { route: IngressRoute; balancer: PodBalancer; done: (outcome: ForwardOutcome) => void },
 ): void {
   const tried: string[] = [];
-  const outcome: Outcome = { status: 503, pool: '', endpoint: '', bytesIn: 0, bytesOut: 0, why: 'no Pod is ready' };
+  const outcome: ForwardOutcome = {
+    status: 503,
+    pool: '',
+    endpoint: '',
+    bytesIn: 0,
+    bytesOut: 0,
+    why: 'no Pod is ready',
+  };
   let taker: Socket | undefined;
   client.on('error', () => client.destroy());
   client.once('close', () => {

@@ -5,7 +5,7 @@ import { matchesBcrypt } from './bcrypt.ts';
 const ALPHABET = './0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 const SHA_BYTES = 20;
 
-export async function isPassword(password: string, hash: string): Promise<boolean> {
+export async function matchesPasswordHash(password: string, hash: string): Promise<boolean> {
   if (hash.startsWith('{SHA}')) return isSame(`{SHA}${createHash('sha1').update(password).digest('base64')}`, hash);
   if (hash.startsWith('{PLAIN}')) return isSame(`{PLAIN}${password}`, hash);
   if (hash.startsWith('{SSHA}')) {

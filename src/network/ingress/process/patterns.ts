@@ -1,20 +1,20 @@
 /** Compiles the regular expressions of the routing table. The regex engine is loaded when the first route needs it. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Regexp } from '#src/base/re2.ts';
-import type { Pattern } from '#src/network/ingress/match.ts';
-import type { Route } from '#src/network/ingress/route.ts';
+import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
+import type { IngressRoute } from '#src/network/ingress/route.ts';
 
 /** An estimate of the memory of a compiled expression. */
 const compiledBytes = (pattern: string): number => 2048 + 128 * pattern.length;
 
 interface Patterns {
   /** Prepares the patterns of new routes. Must be called before requests are matched against those routes. */
-  prepare(routes: Iterable<Route | null>): Promise<void>;
-  compile: (pattern: string) => Pattern;
+  prepare(routes: Iterable<IngressRoute | null>): Promise<void>;
+  compile: (pattern: string) => CompiledRoutePattern;
 }
 
-export function createPatterns(): Patterns {
-  const known = new BoundedCache<string, Pattern>({ bytesMax: 128 * MIB, entriesMax: 20_000 });
+export function createRoutePatterns(): Patterns {
+  const known = new BoundedCache<string, CompiledRoutePattern>({ bytesMax: 128 * MIB, entriesMax: 20_000 });
   let parsePattern: ((pattern: string) => Regexp | undefined) | undefined;
   return {
     async prepare(routes) {
@@ -29,7 +29,7 @@ export function createPatterns(): Patterns {
       const found = known.get(pattern);
       if (found !== undefined) return found;
       const regexp = parsePattern?.(`(?i)${pattern}`);
-      const made: Pattern = (text) => {
+      const made: CompiledRoutePattern = (text) => {
         try {
           return regexp?.groups(text);
         } catch {
@@ -42,7 +42,7 @@ export function createPatterns(): Patterns {
   };
 }
 
-const hasPattern = ({ path, conditions, handling }: Route): boolean =>
+const hasPattern = ({ path, conditions, handling }: IngressRoute): boolean =>
   path.type === 'regex' ||
   handling.rewrite !== undefined ||
   handling.closedPaths !== undefined ||

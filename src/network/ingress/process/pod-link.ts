@@ -1,6 +1,6 @@
 /** The interface of the connection that carries one request to a Pod, over HTTP/1 or HTTP/2. */
-import type { Field, HeadFields } from '#src/network/ingress/head.ts';
-import type { Answer } from './downstream.ts';
+import type { HeadFields, HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { ProxyResponseHead } from './downstream.ts';
 
 /** A request in the form in which the Pod gets it. */
 export interface PodRequest {
@@ -18,26 +18,26 @@ export interface PodRequest {
 }
 
 /** The receiver of the events on a connection to a Pod, such as the response head and body. */
-export interface Caller {
+export interface UpstreamEvents {
   readonly method: string;
   /** The Pod has accepted the connection. This is not called for a link that is connected from the start. */
   connected(): void;
-  head(answer: Answer): void;
+  head(answer: ProxyResponseHead): void;
   /** Called for an informational (1xx) response, such as 103 Early Hints; the final response follows. */
   informed(status: number, fields: HeadFields): void;
   /** Called with a slice of the response body. The bytes are valid only during this call. */
   slice(slice: Buffer): void;
   /** Called when all bytes received so far have been delivered. */
   pausing(): void;
-  done(trailers?: readonly Field[]): void;
+  done(trailers?: readonly HttpHeaderField[]): void;
   /** Called when the response cannot be completed. `why` is the reason, for logs. */
   failed(why: string): void;
   /** Called when the Pod's connection can accept more bytes. */
   podDrained(): void;
 }
 
-export interface Link {
-  caller: Caller | undefined;
+export interface UpstreamLink {
+  caller: UpstreamEvents | undefined;
   readonly isConnected: boolean;
   /** True if it is certain that the Pod has not acted on the request. */
   readonly isUnseen: boolean;
@@ -47,7 +47,7 @@ export interface Link {
   /** Writes a slice of the request body. Returns false if the caller must wait for `podDrained`. */
   write(slice: Buffer): boolean;
   /** Ends the body of the request. */
-  end(trailers?: readonly Field[]): void;
+  end(trailers?: readonly HttpHeaderField[]): void;
   pause(): void;
   resume(): void;
   /** Turns the connection into a tunnel, in which bytes pass unchanged in both directions. */
@@ -64,7 +64,7 @@ export interface Link {
  * The tick interval of the coarse clock used for timeouts of whole seconds. Reading the system clock would cost more
  * than forwarding a slice of a body.
  */
-export const TICK_MS = 1000;
+export const PROXY_TICK_MS = 1000;
 
 /** The coarse clock. `nowMs` is up to one tick old, or older after the process was paused. */
-export const pace = { nowMs: performance.now() };
+export const coarseClock = { nowMs: performance.now() };

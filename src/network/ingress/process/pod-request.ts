@@ -1,12 +1,12 @@
 /**
  * Builds the request that is sent to the Pod: path, host and header fields, with all changes that the route specifies.
  */
-import { type Field, HeadFields, isAboutConnection } from '#src/network/ingress/head.ts';
-import { changedFields } from '#src/network/ingress/header-changes.ts';
-import type { Pattern } from '#src/network/ingress/match.ts';
-import { changedPath, encodedPath, readPath } from '#src/network/ingress/path.ts';
-import { isWholeUrl, type Handling, type HeaderChange } from '#src/network/ingress/route.ts';
-import { field, type Memo, type Origin, type Request } from './downstream.ts';
+import { HeadFields, type HttpHeaderField, isHopByHopField } from '#src/network/ingress/head.ts';
+import { applyHeaderChange } from '#src/network/ingress/header-changes.ts';
+import type { CompiledRoutePattern } from '#src/network/ingress/match.ts';
+import { applyPathChange, encodeDecodedPath, pathInterpretations } from '#src/network/ingress/path.ts';
+import { isAbsoluteRewriteUrl, type RouteHandling, type HeaderChange } from '#src/network/ingress/route.ts';
+import { type ConnectionOrigin, headerField, type ProxyRequest, type RequestFieldMemo } from './downstream.ts';
 import type { PodRequest } from './pod-link.ts';
 
 /**
@@ -20,18 +20,18 @@ const OURS = new Set([
 ]);
 
 interface Facts {
-  origin: Origin;
-  memo: Memo;
+  origin: ConnectionOrigin;
+  memo: RequestFieldMemo;
   /** The port that the client used. */
   port: number;
-  handling: Handling;
+  handling: RouteHandling;
   id: string;
   /** Header fields returned by the external authentication service. */
-  more: readonly Field[];
-  compile: (pattern: string) => Pattern;
+  more: readonly HttpHeaderField[];
+  compile: (pattern: string) => CompiledRoutePattern;
 }
 
-export function podRequestFor(request: Request, facts: Facts): PodRequest {
+export function podRequestFor(request: ProxyRequest, facts: Facts): PodRequest {
   const { memo, port, handling, id, more, compile } = facts;
   const { method, authority, host, length, upgrade, takesTrailers = false } = request;
   let { sent } = memo;
@@ -48,7 +48,7 @@ export function podRequestFor(request: Request, facts: Facts): PodRequest {
   }
   const made: PodRequest = {
     method,
-    target: targetFor(request.target, handling, compile),
+    target: upstreamTargetFor(request.target, handling, compile),
     host: sent.host,
     fields: sent.fields,
     id,
@@ -56,13 +56,13 @@ export function podRequestFor(request: Request, facts: Facts): PodRequest {
     upgrade,
     takesTrailers,
   };
-  return handling.requestHeaders === undefined ? made : changedRequest(made, handling.requestHeaders);
+  return handling.requestHeaders === undefined ? made : applyRequestHeaderChange(made, handling.requestHeaders);
 }
 
-export function changedRequest(request: PodRequest, change: HeaderChange): PodRequest {
+export function applyRequestHeaderChange(request: PodRequest, change: HeaderChange): PodRequest {
   const { id, host, fields } = request;
-  const all = id === undefined ? fields.list : [...fields.list, field('X-Request-ID', id)];
-  const changed = changedFields(all, change);
+  const all = id === undefined ? fields.list : [...fields.list, headerField('X-Request-ID', id)];
+  const changed = applyHeaderChange(all, change);
   const named = changed.findLast(({ key }) => key === 'host')?.value;
   const kept = named === undefined ? changed : changed.filter(({ key }) => key !== 'host');
   return { ...request, id: undefined, host: named ?? host, fields: new HeadFields(kept) };
@@ -72,15 +72,15 @@ export function changedRequest(request: PodRequest, change: HeaderChange): PodRe
  * The memo key for all routes that do not change header fields, so that requests for different such routes share one
  * memo.
  */
-const UNCHANGED: Handling = {};
+const UNCHANGED: RouteHandling = {};
 
-const changesFields = ({ upstreamHost, external, basic, forwardedPrefix }: Handling): boolean =>
+const changesFields = ({ upstreamHost, external, basic, forwardedPrefix }: RouteHandling): boolean =>
   upstreamHost !== undefined || external !== undefined || basic !== undefined || forwardedPrefix !== undefined;
 
-function fieldsFor(request: Request, { origin, port, handling, more }: Facts): HeadFields {
+function fieldsFor(request: ProxyRequest, { origin, port, handling, more }: Facts): HeadFields {
   const scheme = origin.isSecure ? 'https' : 'http';
   const hidden = handling.external?.responseHeaders;
-  const fields: Field[] = [];
+  const fields: HttpHeaderField[] = [];
   const isKept = (key: string): boolean =>
     !OURS.has(key) && (key !== 'authorization' || handling.basic === undefined) && hidden?.includes(key) !== true;
   for (const one of request.fields) if (isKept(one.key)) fields.push(one);
@@ -88,19 +88,19 @@ function fieldsFor(request: Request, { origin, port, handling, more }: Facts): H
   if (request.underscored !== undefined && (handling.keepsUnderscores === true || handling.isGrpc === true))
     for (const one of request.underscored) {
       const alike = one.key.replaceAll('_', '-');
-      if (isKept(one.key) && isKept(alike) && !isAboutConnection(alike)) fields.push(one);
+      if (isKept(one.key) && isKept(alike) && !isHopByHopField(alike)) fields.push(one);
     }
   fields.push(...more);
   if (handling.forwardedPrefix !== undefined && handling.rewrite !== undefined)
-    fields.push(field('X-Forwarded-Prefix', handling.forwardedPrefix));
+    fields.push(headerField('X-Forwarded-Prefix', handling.forwardedPrefix));
   fields.push(
-    field('X-Real-IP', origin.address),
-    field('X-Forwarded-For', origin.address),
-    field('X-Forwarded-Host', origin.forwarded?.authority ?? request.authority),
-    field('X-Forwarded-Port', String(port)),
-    field('X-Forwarded-Proto', scheme),
-    field('X-Forwarded-Scheme', scheme),
-    field('X-Scheme', scheme),
+    headerField('X-Real-IP', origin.address),
+    headerField('X-Forwarded-For', origin.address),
+    headerField('X-Forwarded-Host', origin.forwarded?.authority ?? request.authority),
+    headerField('X-Forwarded-Port', String(port)),
+    headerField('X-Forwarded-Proto', scheme),
+    headerField('X-Forwarded-Scheme', scheme),
+    headerField('X-Scheme', scheme),
   );
   return new HeadFields(fields);
 }
@@ -109,26 +109,30 @@ function fieldsFor(request: Request, { origin, port, handling, more }: Facts): H
  * Returns the path and query to send to the Pod. A rewritten target may be an absolute URL, to which the client is
  * redirected.
  */
-export function targetFor(target: string, handling: Handling, compile: (pattern: string) => Pattern): string {
+export function upstreamTargetFor(
+  target: string,
+  handling: RouteHandling,
+  compile: (pattern: string) => CompiledRoutePattern,
+): string {
   const { rewrite, pathChange } = handling;
   if (rewrite === undefined && pathChange === undefined) return target;
   const at = target.indexOf('?');
   const [path, query] = at < 0 ? [target, ''] : [target.slice(0, at), target.slice(at + 1)];
   const made = rewrite === undefined ? path : rewritten(path, rewrite, compile);
-  const changed = pathChange === undefined ? made : changedPath(made, pathChange);
+  const changed = pathChange === undefined ? made : applyPathChange(made, pathChange);
   return query === '' ? changed : `${changed}${changed.includes('?') ? '&' : '?'}${query}`;
 }
 
 /** Replaces the whole path, as nginx does. */
 function rewritten(
   path: string,
-  { pattern, replacement }: NonNullable<Handling['rewrite']>,
-  compile: (pattern: string) => Pattern,
+  { pattern, replacement }: NonNullable<RouteHandling['rewrite']>,
+  compile: (pattern: string) => CompiledRoutePattern,
 ): string {
   const fits = compile(pattern);
   // The path is first matched as it was written, since some names contain an encoded slash.
-  const groups = fits(path) ?? fits(readPath(path)?.[0] ?? path)?.map(encodedPath);
+  const groups = fits(path) ?? fits(pathInterpretations(path)?.[0] ?? path)?.map(encodeDecodedPath);
   if (groups === undefined) return path;
   const replaced = replacement.replaceAll(/\$(\d)/g, (_, digit: string) => groups[Number(digit)] ?? '');
-  return replaced.startsWith('/') || isWholeUrl(replaced) ? replaced : `/${replaced}`;
+  return replaced.startsWith('/') || isAbsoluteRewriteUrl(replaced) ? replaced : `/${replaced}`;
 }

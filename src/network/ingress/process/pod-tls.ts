@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { checkServerIdentity, type ConnectionOptions, createSecureContext, type PeerCertificate } from 'node:tls';
 import { tlsServerNameOptions, tlsTrustOptions } from '#src/drivers/trust.ts';
-import type { Trust } from '#src/network/ingress/route.ts';
+import type { BackendTlsTrust } from '#src/network/ingress/route.ts';
 
 export interface PodTls {
   /**
@@ -13,14 +13,14 @@ export interface PodTls {
   options: ConnectionOptions;
 }
 
-const known = new WeakMap<Trust, PodTls>();
+const known = new WeakMap<BackendTlsTrust, PodTls>();
 const ALT_NAME = /([A-Za-z][\w ]*):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/g;
 
 /**
  * Returns the TLS settings for a connection to a Pod. `host` is sent as the server name, since a Pod may have several
  * certificates. @throws if the CA certificates are invalid
  */
-export function podTlsOf(trust: Trust | undefined, host: string): PodTls {
+export function podTlsOf(trust: BackendTlsTrust | undefined, host: string): PodTls {
   if (trust === undefined) {
     // No public authority signs the certificates of Pods, so without a `trust` they are not checked.
     const isName = /[a-z]/i.test(host) && !host.includes(':');

@@ -3,10 +3,10 @@ import { connect as connectHttp2, constants, type ClientHttp2Session, type Clien
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { HeadFields, type Field } from '#src/network/ingress/head.ts';
-import type { Endpoint } from './balance.ts';
-import { fieldsOf, headersOf } from './answers.ts';
-import type { Caller, Link, PodRequest } from './pod-link.ts';
+import { HeadFields, type HttpHeaderField } from '#src/network/ingress/head.ts';
+import type { BalancedEndpoint } from './balance.ts';
+import { fromHttp2Headers, toHttp2Headers } from './answers.ts';
+import type { PodRequest, UpstreamEvents, UpstreamLink } from './pod-link.ts';
 import type { PodTls } from './pod-tls.ts';
 
 /** The maximum number of concurrent requests on a session; the Pod may allow fewer. */
@@ -29,7 +29,7 @@ class Session {
   heardMs = performance.now();
   #fault = 'it closed the connection';
 
-  constructor({ host, port }: Endpoint, tls: PodTls | undefined) {
+  constructor({ host, port }: BalancedEndpoint, tls: PodTls | undefined) {
     this.isSecure = tls !== undefined;
     const open = (): Socket =>
       tls === undefined
@@ -61,13 +61,13 @@ class Session {
   }
 }
 
-class StreamLink implements Link {
-  caller: Caller | undefined;
+class StreamLink implements UpstreamLink {
+  caller: UpstreamEvents | undefined;
   readonly isUsed: boolean;
   readonly #session: Session;
   #stream: ClientHttp2Stream | undefined;
-  #trailers: Field[] | undefined;
-  #sentTrailers: readonly Field[] = [];
+  #trailers: HttpHeaderField[] | undefined;
+  #sentTrailers: readonly HttpHeaderField[] = [];
   #isRefused = false;
 
   constructor(session: Session) {
@@ -86,7 +86,7 @@ class StreamLink implements Link {
   }
 
   ask({ method, target, host, fields, id, length, takesTrailers }: PodRequest): void {
-    const headers = headersOf(fields.list, {
+    const headers = toHttp2Headers(fields.list, {
       ':method': method,
       ':path': target,
       ':scheme': this.#session.isSecure ? 'https' : 'http',
@@ -114,7 +114,7 @@ class StreamLink implements Link {
     const heard = (): void => void (session.heardMs = performance.now());
     stream.on('response', (headers, flags) => {
       heard();
-      const fields = fieldsOf(headers);
+      const fields = fromHttp2Headers(headers);
       const isOver = (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0;
       const given = headers['content-length'];
       const isBare = isOver || this.caller?.method === 'HEAD';
@@ -126,15 +126,15 @@ class StreamLink implements Link {
     });
     stream.on('headers', (headers) => {
       heard();
-      this.caller?.informed(headers[':status'] ?? 0, new HeadFields(fieldsOf(headers)));
+      this.caller?.informed(headers[':status'] ?? 0, new HeadFields(fromHttp2Headers(headers)));
     });
     stream.on('data', (slice: Buffer) => {
       heard();
       this.caller?.slice(slice);
       if (stream.readableLength === 0) this.caller?.pausing();
     });
-    stream.on('trailers', (headers) => (this.#trailers = fieldsOf(headers)));
-    stream.on('wantTrailers', () => stream.sendTrailers(headersOf(this.#sentTrailers)));
+    stream.on('trailers', (headers) => (this.#trailers = fromHttp2Headers(headers)));
+    stream.on('wantTrailers', () => stream.sendTrailers(toHttp2Headers(this.#sentTrailers)));
     stream.on('drain', () => this.caller?.podDrained());
     stream.on('end', () => {
       // `end` is also emitted when the stream is reset.
@@ -155,7 +155,7 @@ class StreamLink implements Link {
     return this.#stream?.write(slice) ?? true;
   }
 
-  end(trailers: readonly Field[] = []): void {
+  end(trailers: readonly HttpHeaderField[] = []): void {
     this.#sentTrailers = trailers;
     this.#stream?.end();
   }
@@ -189,10 +189,10 @@ class StreamLink implements Link {
   }
 }
 
-export class Sessions {
+export class PodHttp2Sessions {
   readonly #all = new Map<string, Session[]>();
 
-  take(endpoint: Endpoint, key: string, tls: PodTls | undefined): Link {
+  take(endpoint: BalancedEndpoint, key: string, tls: PodTls | undefined): UpstreamLink {
     const those = this.#all.get(key) ?? [];
     this.#all.set(key, those);
     let session = those.find((one) => one.hasRoom);

@@ -1,15 +1,15 @@
 /** HTTP/1 connections to Pods: each serves one request at a time, and is kept for the next one. Read next: pods-http2.ts. */
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
-import { HeadFields, isRefusal, parseResponse, type Refusal } from '#src/network/ingress/head.ts';
-import type { Pool } from '#src/network/ingress/route.ts';
-import type { Answer } from './downstream.ts';
-import type { Endpoint } from './balance.ts';
-import { Body, LAST_CHUNK, writeSlice } from './body.ts';
-import { type Caller, type Link, pace, type PodRequest } from './pod-link.ts';
+import { HeadFields, type HeadParseError, isHeadParseError, parseResponseHead } from '#src/network/ingress/head.ts';
+import type { BackendPool } from '#src/network/ingress/route.ts';
+import type { ProxyResponseHead } from './downstream.ts';
+import type { BalancedEndpoint } from './balance.ts';
+import { Http1BodyReader, LAST_HTTP_CHUNK, writeBodySlice } from './body.ts';
+import { coarseClock, type PodRequest, type UpstreamEvents, type UpstreamLink } from './pod-link.ts';
 import { type PodTls, podTlsOf } from './pod-tls.ts';
-import type { Sessions } from './pods-http2.ts';
-import { readingTo } from './read-buffer.ts';
+import type { PodHttp2Sessions } from './pods-http2.ts';
+import { sharedBufferOnRead } from './read-buffer.ts';
 
 /**
  * Many servers close a connection after 5 idle seconds, possibly while the next request is in flight, so the proxy closes it
@@ -23,7 +23,7 @@ const CR = 13;
 const LF = 10;
 const WITH_BODY = new Set(['POST', 'PUT', 'PATCH']);
 
-type Head = Answer & { isLast: boolean };
+type Head = ProxyResponseHead & { isLast: boolean };
 
 /** The cached head of an earlier response. */
 interface Known {
@@ -47,26 +47,26 @@ function endOfHead(bytes: Buffer): number {
   return found === null ? -1 : found.index + found[0].length;
 }
 
-export class PodLink implements Link {
+export class PodHttp1Link implements UpstreamLink {
   readonly key: string;
   isConnected = false;
   isUsed = false;
   idleSinceMs = 0;
-  caller: Caller | undefined;
+  caller: UpstreamEvents | undefined;
   readonly #socket: Socket;
-  readonly #pods: Pods;
+  readonly #pods: PodConnectionPool;
   #rest: Buffer = EMPTY;
-  #body: Body | undefined;
+  #body: Http1BodyReader | undefined;
   #isLast = false;
   #isChunked = false;
   #isTunnel = false;
   #last: Known | undefined;
 
   /** `tls` is undefined for Pods without TLS. */
-  constructor(pods: Pods, key: string, { host, port }: Endpoint, tls: PodTls | undefined) {
+  constructor(pods: PodConnectionPool, key: string, { host, port }: BalancedEndpoint, tls: PodTls | undefined) {
     this.#pods = pods;
     this.key = key;
-    const onread = readingTo((bytes) => this.#take(bytes));
+    const onread = sharedBufferOnRead((bytes) => this.#take(bytes));
     const socket =
       tls === undefined ? connect({ host, port, onread }) : connectSecurely({ host, port, ...tls.options });
     this.#socket = socket;
@@ -101,12 +101,12 @@ export class PodLink implements Link {
   }
 
   write(slice: Buffer): boolean {
-    return writeSlice(this.#socket, slice, this.#isChunked && !this.#isTunnel);
+    return writeBodySlice(this.#socket, slice, this.#isChunked && !this.#isTunnel);
   }
 
   end(): void {
     if (this.#isTunnel) this.#socket.end();
-    else if (this.#isChunked) this.#socket.write(LAST_CHUNK);
+    else if (this.#isChunked) this.#socket.write(LAST_HTTP_CHUNK);
   }
 
   pause(): void {
@@ -118,7 +118,7 @@ export class PodLink implements Link {
   }
 
   openTunnel(): void {
-    this.#body = new Body('open', (slice) => this.caller?.slice(slice));
+    this.#body = new Http1BodyReader('open', (slice) => this.caller?.slice(slice));
     this.#isLast = true;
     this.#isTunnel = true;
   }
@@ -147,7 +147,7 @@ export class PodLink implements Link {
       }
       const head = this.#read(rest.subarray(0, end), this.caller.method);
       rest = rest.subarray(end);
-      if (isRefusal(head)) {
+      if (isHeadParseError(head)) {
         this.fail(`its answer cannot be read: ${head.why}`);
         return;
       }
@@ -172,11 +172,11 @@ export class PodLink implements Link {
   }
 
   /** Parses a response head. `bytes` include the empty line at its end. */
-  #read(bytes: Buffer, method: string): Head | Refusal {
+  #read(bytes: Buffer, method: string): Head | HeadParseError {
     const text = bytes.toString('latin1');
     const lines = hasBareFeeds(bytes) ? text.replaceAll(/\r?\n/g, '\r\n') : text;
-    const head = parseResponse(lines.slice(0, -4), method);
-    if (isRefusal(head)) return head;
+    const head = parseResponseHead(lines.slice(0, -4), method);
+    if (isHeadParseError(head)) return head;
     const made = { ...head, fields: new HeadFields(head.fields) };
     // Only the head of a final response is cached, not that of an informational one.
     if (head.status >= 200) this.#last = { bytes: Buffer.from(bytes), method, head: made };
@@ -185,7 +185,7 @@ export class PodLink implements Link {
 
   #begin(head: Head): void {
     this.#isLast = head.isLast;
-    this.#body = new Body(head.length, (slice) => this.caller?.slice(slice));
+    this.#body = new Http1BodyReader(head.length, (slice) => this.caller?.slice(slice));
     this.caller?.head(head);
   }
 
@@ -232,20 +232,25 @@ export class PodLink implements Link {
   }
 }
 
-export class Pods {
-  readonly #idle = new Map<string, PodLink[]>();
-  #sessions: Sessions | undefined;
+export class PodConnectionPool {
+  readonly #idle = new Map<string, PodHttp1Link[]>();
+  #sessions: PodHttp2Sessions | undefined;
 
   /** Loads HTTP/2 support. Call this before the first request to a pool that uses HTTP/2. */
   async prepareHttp2(): Promise<void> {
-    this.#sessions ??= new (await import('./pods-http2.ts')).Sessions();
+    this.#sessions ??= new (await import('./pods-http2.ts')).PodHttp2Sessions();
   }
 
   /**
    * Returns an idle connection or a new one; with `isFresh`, an HTTP/1 connection is always new. @throws if the pool's
    * CA certificates cannot be parsed
    */
-  take(endpoint: Endpoint, pool: Pick<Pool, 'protocol' | 'trust'>, host: string, isFresh: boolean): Link {
+  take(
+    endpoint: BalancedEndpoint,
+    pool: Pick<BackendPool, 'protocol' | 'trust'>,
+    host: string,
+    isFresh: boolean,
+  ): UpstreamLink {
     const isSecure = pool.protocol === 'https' || pool.protocol === 'h2';
     const tls = isSecure ? podTlsOf(pool.trust, host) : undefined;
     const key = tls === undefined ? endpoint.name : `${endpoint.name} ${tls.key}`;
@@ -253,14 +258,14 @@ export class Pods {
       return this.#sessions.take(endpoint, key, tls);
     const idle = isFresh ? undefined : this.#idle.get(key);
     for (let link = idle?.pop(); link !== undefined; link = idle?.pop()) if (!link.isGone) return link;
-    return new PodLink(this, key, endpoint, tls);
+    return new PodHttp1Link(this, key, endpoint, tls);
   }
 
-  keep(link: PodLink): void {
+  keep(link: PodHttp1Link): void {
     const those = this.#idle.get(link.key) ?? [];
     this.#idle.set(link.key, those);
     link.isUsed = true;
-    link.idleSinceMs = pace.nowMs;
+    link.idleSinceMs = coarseClock.nowMs;
     link.resume();
     if (those.length >= IDLE_PER_POD_MAX) link.close();
     else those.push(link);

@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net';
 
-export interface Proxied {
+export interface ProxyProtocolHeader {
   /** The client's address; undefined if the load balancer connects on its own behalf, as for a health check. */
   client: { address: string; port: number } | undefined;
   /** The index of the first byte after the header. */
@@ -22,7 +22,7 @@ const IPV6_TCP = 0x21;
  * Parses a PROXY header. Returns 'none' if the connection starts with something else, and 'more' if more bytes are
  * needed to decide.
  */
-export function readProxied(bytes: Buffer): Proxied | 'none' | 'more' | 'broken' {
+export function parseProxyProtocolHeader(bytes: Buffer): ProxyProtocolHeader | 'none' | 'more' | 'broken' {
   for (const [start, read] of [
     [V1_START, readText],
     [V2_START, readBinary],
@@ -34,7 +34,7 @@ export function readProxied(bytes: Buffer): Proxied | 'none' | 'more' | 'broken'
   return 'none';
 }
 
-function readText(bytes: Buffer): Proxied | 'more' | 'broken' {
+function readText(bytes: Buffer): ProxyProtocolHeader | 'more' | 'broken' {
   const end = bytes.subarray(0, V1_BYTES_MAX).indexOf('\r\n');
   if (end < 0) return bytes.length < V1_BYTES_MAX ? 'more' : 'broken';
   const [, family, address = '', , , port, ...rest] = bytes.toString('latin1', 0, end).split(' ');
@@ -46,7 +46,7 @@ function readText(bytes: Buffer): Proxied | 'more' | 'broken' {
 
 const isPort = (text: string | undefined): boolean => /^\d{1,5}$/.test(text ?? '') && Number(text) < 65_536;
 
-function readBinary(bytes: Buffer): Proxied | 'more' | 'broken' {
+function readBinary(bytes: Buffer): ProxyProtocolHeader | 'more' | 'broken' {
   if (bytes.length < V2_HEAD_BYTES) return 'more';
   const command = bytes[12] ?? 0;
   const family = bytes[13];

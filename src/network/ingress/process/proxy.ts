@@ -10,16 +10,16 @@
 import type { Server } from 'node:net';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { type SocketHandover, socketName, type SocketOffer } from '#src/base/ports/socket-handover.ts';
-import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/messages.ts';
-import { changeTo, type Change } from '#src/network/ingress/parts.ts';
-import type { Crew } from './workers.ts';
-import { createDoors } from './listeners.ts';
-import type { Inherited, Ports } from './listen.ts';
+import type { MessageFromProxy, MessageToProxy, ProxySettings } from '#src/network/ingress/messages.ts';
+import { changeReplacingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
+import type { ProxyWorkerPool } from './workers.ts';
+import { createProxyPortSet } from './listeners.ts';
+import type { IngressPorts, InheritedSockets } from './listen.ts';
 import { type LocalhostRelay, relayFromLocalhost } from './localhost-relay.ts';
-import { createRates } from './rate-limits.ts';
-import { createServing } from './serving.ts';
+import { createClientRateLimiter } from './rate-limits.ts';
+import { createProxyServer } from './serving.ts';
 
-type Listen = Extract<ToProxy, { type: 'listen' }>;
+type Listen = Extract<MessageToProxy, { type: 'listen' }>;
 
 const METRICS_EVERY_TICKS = 5;
 /**
@@ -29,32 +29,32 @@ const METRICS_EVERY_TICKS = 5;
 const ALONE_TICKS_MAX = 120;
 
 export interface IngressProxy {
-  take(message: ToProxy): Promise<void>;
+  take(message: MessageToProxy): Promise<void>;
   /** Called when the node has exited without stopping this proxy, and will probably be restarted. */
   nodeExited(): void;
   /** Opens the given ports, for tests. Port 0 means any free port. */
-  listenOn(ports: Ports, host: string, settings?: ProxySettings & { logFile?: string }): Promise<Ports>;
+  listenOn(ports: IngressPorts, host: string, settings?: ProxySettings & { logFile?: string }): Promise<IngressPorts>;
 }
 
 export function createIngressProxy(
-  send: (message: FromProxy) => void,
+  send: (message: MessageFromProxy) => void,
   ended: () => void,
   handover?: SocketHandover<Server>,
 ): IngressProxy {
-  const rates = createRates(() => performance.now());
-  let crew: Crew | undefined;
+  const rates = createClientRateLimiter(() => performance.now());
+  let crew: ProxyWorkerPool | undefined;
   let relay: LocalhostRelay | undefined;
   let offer: SocketOffer | undefined;
-  const inherited: Inherited = new Map();
+  const inherited: InheritedSockets = new Map();
   let ticks = 0;
   let aloneSinceTick: number | undefined;
   let hasEnded = false;
-  const serving = createServing({
+  const serving = createProxyServer({
     send,
     rates,
     ended,
     doorsWith: (options, clients) =>
-      createDoors({
+      createProxyPortSet({
         ...options,
         inherited,
         onProblems: (problems) => send({ type: 'listeners', problems }),
@@ -75,7 +75,7 @@ export function createIngressProxy(
   });
   const { doors } = serving;
 
-  async function use(change: Change): Promise<void> {
+  async function use(change: RoutingTableChange): Promise<void> {
     const others = crew?.use(change);
     await serving.use(change);
     // The node sends the next change only after all workers have applied this one; until then it merges its changes
@@ -112,8 +112,8 @@ export function createIngressProxy(
     const found = await doors.open(host);
     if (found === undefined) throw new Error(`no port for traffic from outside is free at ${host}`);
     if (workers > 1) {
-      const { createCrew } = await import('./workers.ts');
-      crew = createCrew({ count: workers - 1, settings, ports: found, rates, send, held: serving.held });
+      const { createProxyWorkerPool } = await import('./workers.ts');
+      crew = createProxyWorkerPool({ count: workers - 1, settings, ports: found, rates, send, held: serving.held });
       for (const door of doors.all()) crew.open(door);
     }
     if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
@@ -140,7 +140,7 @@ export function createIngressProxy(
           else await listen(message);
           return;
         }
-        await use(message.type === 'table' ? changeTo(message.table, serving.held) : message.change);
+        await use(message.type === 'table' ? changeReplacingTable(message.table, serving.held) : message.change);
         const first = waiting;
         waiting = undefined;
         if (first !== undefined) await listen(first);

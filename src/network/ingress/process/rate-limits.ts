@@ -1,20 +1,20 @@
 /** Limits how often a client may send requests: each has a token bucket, which allows a burst and refills with time. */
 import { MIB } from '#src/base/bounded-cache.ts';
 import { RateLimiter } from '#src/base/rate-limiter.ts';
-import type { Limits } from '#src/network/ingress/route.ts';
+import type { ClientRateLimits } from '#src/network/ingress/route.ts';
 
 /** The cache size, which is enough for the 50,000 most recently seen clients. */
 const CLIENTS_BYTES_MAX = 32 * MIB;
 
 /** Per-client rate and concurrency limits. If several workers share the limits, the methods return promises. */
-export interface Rates {
-  mayPass(limits: Limits, client: string): boolean | Promise<boolean>;
+export interface ClientRateLimiter {
+  mayPass(limits: ClientRateLimits, client: string): boolean | Promise<boolean>;
   /** Counts a request as in progress. Returns whether the concurrency limit allows it. */
-  enter(limits: Limits, client: string): boolean | Promise<boolean>;
+  enter(limits: ClientRateLimits, client: string): boolean | Promise<boolean>;
   leave(client: string): void;
 }
 
-export function createRates(nowMs: () => number): Rates {
+export function createClientRateLimiter(nowMs: () => number): ClientRateLimiter {
   const limiter = new RateLimiter(nowMs, { bytesMax: CLIENTS_BYTES_MAX });
   const under = new Map<string, number>();
 

@@ -7,7 +7,7 @@ import { type OnReadOpts, Socket } from 'node:net';
 const READ = Buffer.allocUnsafeSlow(65_536);
 
 /** Returns the `onread` option that makes a new outgoing connection read into the shared buffer. */
-export const readingTo = (take: (bytes: Buffer) => void): Reading => ({
+export const sharedBufferOnRead = (take: (bytes: Buffer) => void): Reading => ({
   buffer: READ,
   callback: (bytes) => {
     take(READ.subarray(0, bytes));
@@ -34,13 +34,13 @@ type Inner = Record<symbol, unknown> & { _handle?: { useUserBuffer?: (buffer: Ui
  * Makes an accepted non-TLS connection read into the shared buffer. Call this right after the accept, before anything
  * has been read.
  */
-export function readAccepted(socket: Socket, take: (bytes: Buffer) => void): void {
+export function readIntoSharedBuffer(socket: Socket, take: (bytes: Buffer) => void): void {
   const inner = socket as unknown as Inner;
   if (BUFFER === undefined || CALLBACK === undefined || inner._handle?.useUserBuffer === undefined) {
     socket.on('data', take);
     return;
   }
-  const reading = readingTo(take);
+  const reading = sharedBufferOnRead(take);
   inner[BUFFER] = reading.buffer;
   inner[CALLBACK] = reading.callback;
   inner._handle.useUserBuffer(READ);

@@ -2,8 +2,8 @@
  * Counts requests under the metric names of ingress-nginx, since existing dashboards use them. The counters of each
  * label combination are kept in one object, so that counting a request needs no lookup by string.
  */
-import type { Held } from '#src/network/ingress/parts.ts';
-import type { Route } from '#src/network/ingress/route.ts';
+import type { KeyedRoutingTable } from '#src/network/ingress/parts.ts';
+import type { IngressRoute } from '#src/network/ingress/route.ts';
 
 /** The upper bounds of the histogram's buckets. */
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
@@ -22,8 +22,8 @@ interface Tally {
   bytes: number;
 }
 
-export interface Counted {
-  route: Route | undefined;
+export interface CountedRequest {
+  route: IngressRoute | undefined;
   /** `SERVICE:PORT`, or '' if no pool was chosen. */
   pool: string;
   method: string;
@@ -32,10 +32,10 @@ export interface Counted {
   durationMs: number;
 }
 
-type Routes = Pick<Held, 'routes' | 'pools'>;
+type Routes = Pick<KeyedRoutingTable, 'routes' | 'pools'>;
 
-export interface Tallies {
-  count(counted: Counted): void;
+export interface IngressMetrics {
+  count(counted: CountedRequest): void;
   /** Call this when the routes or pools have changed. */
   use(table: Routes): void;
   /**
@@ -49,19 +49,19 @@ export interface Tallies {
   text(connections: number): string;
 }
 
-export function createTallies(): Tallies {
+export function createIngressMetrics(): IngressMetrics {
   const byLabels = new Map<string, Tally>();
   /**
    * The counters of each route, keyed by pool. The map is weak, so that the routes of old tables can be garbage
    * collected.
    */
-  let byRoute = new WeakMap<Route, Map<string, Tally>>();
+  let byRoute = new WeakMap<IngressRoute, Map<string, Tally>>();
   const nowhere = new Map<string, Tally>();
   /** The label sets that the current routes can produce; undefined between a change and the next pruning. */
   let current: ReadonlySet<string> | undefined;
   let routes: Routes | undefined;
 
-  function tallyOf(route: Route | undefined, pool: string): Tally {
+  function tallyOf(route: IngressRoute | undefined, pool: string): Tally {
     let byPool = route === undefined ? nowhere : byRoute.get(route);
     if (byPool === undefined && route !== undefined) byRoute.set(route, (byPool = new Map()));
     const known = byPool?.get(pool);

@@ -1,8 +1,8 @@
 /** Records each request: a line in the access log, and counters. */
-import { lineOf, type LogFile, openLogFile, passedLineOf } from './access-log.ts';
-import type { Note } from './handler.ts';
-import type { Passed } from './passthrough.ts';
-import { createTallies, type Tallies } from './request-metrics.ts';
+import { type AccessLogFile, formatAccessLogLine, formatPassthroughLogLine, openAccessLogFile } from './access-log.ts';
+import type { AccessLogEntry } from './handler.ts';
+import type { PassthroughLogEntry } from './passthrough.ts';
+import { createIngressMetrics, type IngressMetrics } from './request-metrics.ts';
 
 /**
  * The size of the buffer for access log lines. Lines are buffered as bytes: as strings they would outlive the young
@@ -11,10 +11,10 @@ import { createTallies, type Tallies } from './request-metrics.ts';
 const WAITING_BYTES = 65_536;
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
-export interface Notes extends Pick<Tallies, 'use' | 'isCurrent'> {
-  note(note: Note): void;
+export interface RequestRecorder extends Pick<IngressMetrics, 'use' | 'isCurrent'> {
+  note(note: AccessLogEntry): void;
   /** Logs a passthrough connection. It is not counted as a request in the metrics. */
-  notePassed(passed: Passed): void;
+  notePassed(passed: PassthroughLogEntry): void;
   /** Writes the buffered log lines. Called every second. */
   flush(): void;
   /** Opens the access log. `mayMove` is false if another process rotates the file when it is full. */
@@ -24,11 +24,11 @@ export interface Notes extends Pick<Tallies, 'use' | 'isCurrent'> {
   hasNews: () => boolean;
 }
 
-export function createNotes(): Notes {
-  const tallies = createTallies();
+export function createRequestRecorder(): RequestRecorder {
+  const tallies = createIngressMetrics();
   const waiting = Buffer.alloc(WAITING_BYTES);
   let waitingBytes = 0;
-  let log: LogFile | undefined;
+  let log: AccessLogFile | undefined;
   let isNew = false;
 
   function flush(): void {
@@ -49,10 +49,10 @@ export function createNotes(): Notes {
       isNew = true;
       const { route, pool, status, bytesOut, durationMs } = note;
       tallies.count({ route, pool, status, bytesOut, durationMs, method: note.request.method });
-      if (log !== undefined) keep(lineOf(note, Date.now()));
+      if (log !== undefined) keep(formatAccessLogLine(note, Date.now()));
     },
     notePassed(passed) {
-      if (log !== undefined) keep(passedLineOf(passed, Date.now()));
+      if (log !== undefined) keep(formatPassthroughLogLine(passed, Date.now()));
     },
     flush() {
       flush();
@@ -60,7 +60,7 @@ export function createNotes(): Notes {
       if (tallies.prune()) isNew = true;
     },
     openLog(file, mayMove) {
-      log = openLogFile(file, mayMove ? FILE_BYTES_MAX : undefined);
+      log = openAccessLogFile(file, mayMove ? FILE_BYTES_MAX : undefined);
     },
     text(connections) {
       isNew = false;

@@ -1,6 +1,6 @@
 /** A set of the objects of one kind that are currently in use, such as the requests in progress. */
 
-export interface Member {
+export interface ArraySetMember {
   /** The object's index in the set's array. Only the set uses it. */
   position: number;
 }
@@ -10,7 +10,7 @@ export interface Member {
  * hash table after every few changes, and each old table refers to the next. Once V8 has promoted one table to its old
  * generation, all later tables and their contents stay alive until the next full collection.
  */
-export class Roster<M extends Member> {
+export class ArraySet<M extends ArraySetMember> {
   readonly #members: M[] = [];
 
   get size(): number {

@@ -5,33 +5,39 @@
  */
 import { BlockList } from 'node:net';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { END_MS_MAX, type FromProxy, type ProxySettings } from '#src/network/ingress/messages.ts';
-import { type Change, exchange, type Held, inOrder, nothingHeld } from '#src/network/ingress/parts.ts';
-import { createCertificates } from './certificates.ts';
-import { type Clients, createClients } from './clients.ts';
-import type { DoorOptions } from './listener.ts';
-import type { Doors } from './listeners.ts';
-import { createNames } from './external-names.ts';
-import { addRanges, createForwarders } from './forwarded.ts';
-import { createHandler } from './handler.ts';
-import { createNotes, type Notes } from './request-records.ts';
-import { createPatterns } from './patterns.ts';
-import { pace, TICK_MS } from './pod-link.ts';
-import { Pods } from './pods.ts';
-import type { Rates } from './rate-limits.ts';
+import { type MessageFromProxy, PROXY_DRAIN_MS_MAX, type ProxySettings } from '#src/network/ingress/messages.ts';
+import {
+  applyPartChanges,
+  emptyKeyedRoutingTable,
+  type KeyedRoutingTable,
+  partsSortedByKey,
+  type RoutingTableChange,
+} from '#src/network/ingress/parts.ts';
+import { createProxyCertificates } from './certificates.ts';
+import { createClientConnections, type ProxyClientConnections } from './clients.ts';
+import type { ProxyPortOptions } from './listener.ts';
+import type { ProxyPortSet } from './listeners.ts';
+import { createExternalNameCache } from './external-names.ts';
+import { addCidrsToBlockList, createTrustedForwarders } from './forwarded.ts';
+import { createProxyRequestHandler } from './handler.ts';
+import { createRequestRecorder, type RequestRecorder } from './request-records.ts';
+import { createRoutePatterns } from './patterns.ts';
+import { coarseClock, PROXY_TICK_MS } from './pod-link.ts';
+import { PodConnectionPool } from './pods.ts';
+import type { ClientRateLimiter } from './rate-limits.ts';
 
 const DOUBTS_EVERY_TICKS = 600;
 /** After a handover, idle connections stay open for this long: their clients may be sending a request just now. */
 const DRAIN_MS = 5000;
 
-export interface Serving<D extends Doors> {
+export interface ProxyServer<D extends ProxyPortSet> {
   readonly doors: D;
-  readonly notes: Notes;
-  readonly clients: Clients;
+  readonly notes: RequestRecorder;
+  readonly clients: ProxyClientConnections;
   /** This worker's copy of the routing table. */
-  readonly held: Held;
+  readonly held: KeyedRoutingTable;
   /** Applies a change to the routing table, after all earlier changes. */
-  use(change: Change): Promise<void>;
+  use(change: RoutingTableChange): Promise<void>;
   /** Applies the settings. `mayMoveLog` is false if another process rotates the log file when it is full. */
   heed(settings: ProxySettings & { logFile?: string | undefined }, mayMoveLog: boolean): void;
   /**
@@ -43,28 +49,28 @@ export interface Serving<D extends Doors> {
   stopDraining(): void;
 }
 
-export function createServing<D extends Doors>(options: {
-  send: (message: FromProxy) => void;
-  rates: Rates;
-  doorsWith: (options: Omit<DoorOptions, 'isSecure'>, clients: Clients) => D;
+export function createProxyServer<D extends ProxyPortSet>(options: {
+  send: (message: MessageFromProxy) => void;
+  rates: ClientRateLimiter;
+  doorsWith: (options: Omit<ProxyPortOptions, 'isSecure'>, clients: ProxyClientConnections) => D;
   /** Called every second. */
   onTick: () => void;
   ended: () => void;
-}): Serving<D> {
+}): ProxyServer<D> {
   const { send, rates } = options;
-  const notes = createNotes();
-  const held = nothingHeld();
-  const certificates = createCertificates();
-  const patterns = createPatterns();
+  const notes = createRequestRecorder();
+  const held = emptyKeyedRoutingTable();
+  const certificates = createProxyCertificates();
+  const patterns = createRoutePatterns();
   const balancers = new BlockList();
-  const forwarders = createForwarders();
+  const forwarders = createTrustedForwarders();
   /** Whether any pool has ever pointed to a DNS name outside the cluster. */
   let hasNames = false;
   let ticks = 0;
   /** The certificate problems that were last reported. */
   let doubts = '';
-  const pods = new Pods();
-  const handler = createHandler({
+  const pods = new PodConnectionPool();
+  const handler = createProxyRequestHandler({
     pods,
     rates,
     compile: patterns.compile,
@@ -74,7 +80,7 @@ export function createServing<D extends Doors>(options: {
     note: (note) => notes.note(note),
     notePassed: (passed) => notes.notePassed(passed),
   });
-  const clients = createClients(handler.handle, forwarders);
+  const clients = createClientConnections(handler.handle, forwarders);
   const doors: D = options.doorsWith(
     {
       balancers,
@@ -89,44 +95,45 @@ export function createServing<D extends Doors>(options: {
     },
     clients,
   );
-  const names = createNames({
+  const names = createExternalNameCache({
     changed() {
       for (const [id, pool] of held.pools) if (pool.external !== undefined) held.pools.set(id, names.fill(pool));
-      handler.use(inOrder(held.listeners), held);
+      handler.use(partsSortedByKey(held.listeners), held);
     },
     warn: (message) => send({ type: 'log', level: 'warn', message }),
   });
   const timer = setInterval(() => {
     // If this process was paused, it could not read from Pods and clients, so the pause does not count toward their
     // timeouts.
-    pace.nowMs = Math.min(performance.now(), pace.nowMs + 2 * TICK_MS);
+    coarseClock.nowMs = Math.min(performance.now(), coarseClock.nowMs + 2 * PROXY_TICK_MS);
     if (hasNames) names.check(held.pools.values(), performance.now());
-    clients.check(pace.nowMs);
-    handler.check(pace.nowMs);
+    clients.check(coarseClock.nowMs);
+    handler.check(coarseClock.nowMs);
     doors.check();
     notes.flush();
     ticks += 1;
     // Certificates can expire without any change to the routing table, so they are checked periodically.
     if (ticks % DOUBTS_EVERY_TICKS === 0) reportDoubts();
     options.onTick();
-  }, TICK_MS);
+  }, PROXY_TICK_MS);
 
-  async function apply(change: Change): Promise<void> {
+  async function apply(change: RoutingTableChange): Promise<void> {
     await patterns.prepare(Object.values(change.routes ?? {}));
     if (Object.values(change.pools ?? {}).some((pool) => pool?.protocol === 'h2' || pool?.protocol === 'h2c'))
       await pods.prepareHttp2();
-    for (const { key, now, before } of exchange(held.routes, change.routes)) handler.put(key, now, before);
-    for (const { key, now } of exchange(held.certificates, change.certificates)) certificates.put(key, now);
-    for (const { key, now } of exchange(held.clientTrusts, change.clientTrusts)) certificates.putTrust(key, now);
-    for (const { key, now } of exchange(held.pools, change.pools)) {
+    for (const { key, now, before } of applyPartChanges(held.routes, change.routes)) handler.put(key, now, before);
+    for (const { key, now } of applyPartChanges(held.certificates, change.certificates)) certificates.put(key, now);
+    for (const { key, now } of applyPartChanges(held.clientTrusts, change.clientTrusts))
+      certificates.putTrust(key, now);
+    for (const { key, now } of applyPartChanges(held.pools, change.pools)) {
       if (now?.external === undefined) continue;
       hasNames = true;
       held.pools.set(key, names.fill(now));
     }
     if (hasNames) names.check(held.pools.values(), performance.now());
-    exchange(held.listeners, change.listeners);
+    applyPartChanges(held.listeners, change.listeners);
     notes.use(held);
-    const listeners = inOrder(held.listeners);
+    const listeners = partsSortedByKey(held.listeners);
     handler.use(listeners, held);
     certificates.serve(listeners);
     reportDoubts();
@@ -154,7 +161,7 @@ export function createServing<D extends Doors>(options: {
       return used;
     },
     heed({ proxyProtocolFrom = [], forwardedFrom = [], logFile }, mayMoveLog) {
-      addRanges(balancers, proxyProtocolFrom);
+      addCidrsToBlockList(balancers, proxyProtocolFrom);
       forwarders.trust(forwardedFrom);
       try {
         if (logFile !== undefined) notes.openLog(logFile, mayMoveLog);
@@ -173,7 +180,7 @@ export function createServing<D extends Doors>(options: {
         if (isDraining && performance.now() - began < DRAIN_MS) return clients.drain();
         clients.finish();
         const isBusy = clients.isBusy || handler.isPassingThrough;
-        if (isBusy && performance.now() - began < END_MS_MAX) return;
+        if (isBusy && performance.now() - began < PROXY_DRAIN_MS_MAX) return;
         clearInterval(wait);
         clearInterval(timer);
         notes.flush();

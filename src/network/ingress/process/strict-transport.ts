@@ -1,7 +1,7 @@
 /** Adds `Strict-Transport-Security` to responses (RFC 6797), as ingress-nginx does for hosts with a certificate. */
 import { HeadFields } from '#src/network/ingress/head.ts';
-import type { Handling } from '#src/network/ingress/route.ts';
-import { field, type Origin } from './downstream.ts';
+import type { RouteHandling } from '#src/network/ingress/route.ts';
+import { type ConnectionOrigin, headerField } from './downstream.ts';
 
 const NAME = 'strict-transport-security';
 /**
@@ -16,14 +16,16 @@ const made = new WeakMap<HeadFields, { value: string; fields: HeadFields }>();
  */
 export function withStrictTransport(
   fields: HeadFields,
-  { strictTransport }: Handling,
-  { isSecure }: Pick<Origin, 'isSecure'>,
+  { strictTransport }: RouteHandling,
+  { isSecure }: Pick<ConnectionOrigin, 'isSecure'>,
 ): HeadFields {
   if (strictTransport === undefined || !isSecure) return fields;
   const known = made.get(fields);
   if (known?.value === strictTransport) return known.fields;
   const isThere = fields.list.some(({ key }) => key === NAME);
-  const next = isThere ? fields : new HeadFields([...fields.list, field('Strict-Transport-Security', strictTransport)]);
+  const next = isThere
+    ? fields
+    : new HeadFields([...fields.list, headerField('Strict-Transport-Security', strictTransport)]);
   made.set(fields, { value: strictTransport, fields: next });
   return next;
 }

@@ -5,31 +5,31 @@
  */
 import type { Server } from 'node:net';
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import type { Limits } from '#src/network/ingress/route.ts';
-import type { FromHelper, ToHelper } from './workers.ts';
-import { Door, type DoorOptions } from './listener.ts';
-import type { Doors } from './listeners.ts';
-import type { Ports } from './listen.ts';
-import type { Rates } from './rate-limits.ts';
-import { createServing } from './serving.ts';
+import type { ClientRateLimits } from '#src/network/ingress/route.ts';
+import type { FromProxyWorker, ToProxyWorker } from './workers.ts';
+import { ProxyPort, type ProxyPortOptions } from './listener.ts';
+import type { ProxyPortSet } from './listeners.ts';
+import type { IngressPorts } from './listen.ts';
+import type { ClientRateLimiter } from './rate-limits.ts';
+import { createProxyServer } from './serving.ts';
 
 const METRICS_EVERY_TICKS = 5;
 
-export interface Helper {
-  take(message: ToHelper, server?: Server): Promise<void>;
+export interface ExtraProxyWorker {
+  take(message: ToProxyWorker, server?: Server): Promise<void>;
   /** Stops accepting clients. Called when the first worker has exited. */
   end(): void;
 }
 
-export function createHelper(
-  { settings, ports }: Extract<ToHelper, { type: 'help' }>,
-  send: (message: FromHelper) => void,
+export function createExtraProxyWorker(
+  { settings, ports }: Extract<ToProxyWorker, { type: 'help' }>,
+  send: (message: FromProxyWorker) => void,
   ended: () => void,
-): Helper {
+): ExtraProxyWorker {
   const rates = createAskedRates(send);
   let ticks = 0;
   let isHandedOver = false;
-  const serving = createServing({
+  const serving = createProxyServer({
     rates,
     ended,
     send(message) {
@@ -66,14 +66,14 @@ export function createHelper(
   };
 }
 
-interface GivenDoors extends Doors {
+interface GivenDoors extends ProxyPortSet {
   adopt(port: number, isSecure: boolean, server: Server): void;
   drop(port: number): void;
 }
 
 /** Creates a port set from listening sockets that another process has opened. */
-function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports): GivenDoors {
-  const doors = new Map<number, Door>();
+function createGivenDoors(options: Omit<ProxyPortOptions, 'isSecure'>, ports: IngressPorts): GivenDoors {
+  const doors = new Map<number, ProxyPort>();
   return {
     ports,
     open: async () => ports,
@@ -87,7 +87,7 @@ function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports):
       for (const { server } of doors.values()) server.close();
     },
     adopt(port, isSecure, server) {
-      const door = new Door({ ...options, isSecure });
+      const door = new ProxyPort({ ...options, isSecure });
       // From now on this port's own server accepts the connections, not the server that came with the message.
       door.server.listen(server);
       doors.set(port, door);
@@ -102,16 +102,20 @@ function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports):
 
 /** Creates a rate limiter that queries the first worker, because the limits apply to all workers together. */
 function createAskedRates(
-  send: (message: FromHelper) => void,
-): Rates & { answer(id: number, may: boolean): void; giveUp(): void } {
+  send: (message: FromProxyWorker) => void,
+): ClientRateLimiter & { answer(id: number, may: boolean): void; giveUp(): void } {
   const pending = new PendingCalls<boolean>();
   let isAlone = false;
   /** Without the first worker nobody counts, and every request may pass. */
-  const ask = (what: 'mayPass' | 'enter', limits: Limits, client: string): boolean | Promise<boolean> =>
+  const queryLimit = (
+    what: 'mayPass' | 'enter',
+    limits: ClientRateLimits,
+    client: string,
+  ): boolean | Promise<boolean> =>
     isAlone || pending.call((id) => send({ type: 'ask', id, what, limits, client })).catch(() => true);
   return {
-    mayPass: (limits, client) => ask('mayPass', limits, client),
-    enter: (limits, client) => ask('enter', limits, client),
+    mayPass: (limits, client) => queryLimit('mayPass', limits, client),
+    enter: (limits, client) => queryLimit('enter', limits, client),
     leave: (client) => send({ type: 'leave', client }),
     answer: (id, may) => pending.resolve(id, may),
     giveUp() {

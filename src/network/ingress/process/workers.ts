@@ -7,12 +7,12 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Server } from 'node:net';
 import { onChildEnd } from '#src/base/child-process.ts';
-import type { FromProxy, ProxySettings } from '#src/network/ingress/messages.ts';
-import { type Change, type Held, wholeChange } from '#src/network/ingress/parts.ts';
-import type { Limits } from '#src/network/ingress/route.ts';
-import type { OpenDoor, Ports } from './listen.ts';
-import { summed } from './metric-sums.ts';
-import type { Rates } from './rate-limits.ts';
+import type { MessageFromProxy, ProxySettings } from '#src/network/ingress/messages.ts';
+import { fullRoutingTableChange, type KeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
+import type { ClientRateLimits } from '#src/network/ingress/route.ts';
+import type { IngressPorts, OpenProxyPort } from './listen.ts';
+import { sumMetricTexts } from './metric-sums.ts';
+import type { ClientRateLimiter } from './rate-limits.ts';
 
 /** The time after which a worker that died is started again. */
 const RESTART_MS = 1000;
@@ -21,10 +21,10 @@ const USE_MS_MAX = 10_000;
 /** The maximum number of characters kept of a worker's error output. */
 const SAID_CHARS_MAX = 300;
 
-export type ToHelper =
+export type ToProxyWorker =
   /** The first message that a worker receives. */
-  | { type: 'help'; settings: ProxySettings & { logFile?: string }; ports: Ports }
-  | { type: 'change'; change: Change }
+  | { type: 'help'; settings: ProxySettings & { logFile?: string }; ports: IngressPorts }
+  | { type: 'change'; change: RoutingTableChange }
   /** Opens a port. Its listening server is passed along with the message. */
   | { type: 'open'; port: number; isSecure: boolean }
   | { type: 'close'; port: number }
@@ -32,20 +32,20 @@ export type ToHelper =
   | { type: 'handedOver' }
   | { type: 'may'; id: number; may: boolean };
 
-export type FromHelper =
-  | Extract<FromProxy, { type: 'log' | 'metrics' }>
+export type FromProxyWorker =
+  | Extract<MessageFromProxy, { type: 'log' | 'metrics' }>
   /** The worker has applied the last change, so ports that depend on it may be opened. */
   | { type: 'used' }
-  | { type: 'ask'; id: number; what: 'mayPass' | 'enter'; limits: Limits; client: string }
+  | { type: 'ask'; id: number; what: 'mayPass' | 'enter'; limits: ClientRateLimits; client: string }
   | { type: 'leave'; client: string };
 
-export interface Crew {
+export interface ProxyWorkerPool {
   /**
    * Sends a change to all workers, and resolves when they have applied it. Call this before the change is applied to
    * `held`.
    */
-  use(change: Change): Promise<void>;
-  open(door: OpenDoor): void;
+  use(change: RoutingTableChange): Promise<void>;
+  open(door: OpenProxyPort): void;
   close(port: number): void;
   hasNews(): boolean;
   /**
@@ -68,40 +68,40 @@ interface Helper {
   entered: string[];
 }
 
-function sendTo({ child }: Helper, message: ToHelper, server?: Server): void {
+function sendTo({ child }: Helper, message: ToProxyWorker, server?: Server): void {
   // If the worker no longer listens, its `close` event reports that.
   if (child.connected) child.send(message, server, () => undefined);
 }
 
-type Asked = Extract<FromHelper, { type: 'ask' }>;
+type Asked = Extract<FromProxyWorker, { type: 'ask' }>;
 
-async function answer(helper: Helper, { id, what, limits, client }: Asked, rates: Rates): Promise<void> {
+async function answer(helper: Helper, { id, what, limits, client }: Asked, rates: ClientRateLimiter): Promise<void> {
   const may = await rates[what](limits, client);
   if (what === 'enter' && may) helper.entered.push(client);
   sendTo(helper, { type: 'may', id, may });
 }
 
-function leave({ entered }: Helper, client: string, rates: Rates): void {
+function leave({ entered }: Helper, client: string, rates: ClientRateLimiter): void {
   const at = entered.indexOf(client);
   if (at < 0) return;
   entered.splice(at, 1);
   rates.leave(client);
 }
 
-export function createCrew(options: {
+export function createProxyWorkerPool(options: {
   count: number;
   settings: ProxySettings & { logFile?: string };
-  ports: Ports;
-  rates: Rates;
-  send: (message: FromProxy) => void;
+  ports: IngressPorts;
+  rates: ClientRateLimiter;
+  send: (message: MessageFromProxy) => void;
   /** The first worker's copy of the routing table. */
-  held: Held;
-}): Crew {
+  held: KeyedRoutingTable;
+}): ProxyWorkerPool {
   const { settings, ports, rates, send, held } = options;
   const helpers = new Set<Helper>();
-  const doors = new Map<number, OpenDoor>();
+  const doors = new Map<number, OpenProxyPort>();
   /** The last change, which may not be in `held` yet; undefined while there is no table. */
-  let last: Change | undefined = held.routes.size + held.listeners.size > 0 ? {} : undefined;
+  let last: RoutingTableChange | undefined = held.routes.size + held.listeners.size > 0 ? {} : undefined;
   let waiting: (() => void)[] = [];
   /** The metrics of workers that have died, retained because counters must never decrease. */
   let past = '';
@@ -117,19 +117,19 @@ export function createCrew(options: {
     }
   }
 
-  function give(helper: Helper, change: Change): void {
+  function give(helper: Helper, change: RoutingTableChange): void {
     helper.changesDue += 1;
     sendTo(helper, { type: 'change', change });
   }
 
   /** Wakes the waiting callers once every worker has applied all changes. */
-  function look(): void {
+  function wakeWaitersIfApplied(): void {
     if ([...helpers].some(({ changesDue }) => changesDue > 0)) return;
     for (const goOn of waiting) goOn();
     waiting = [];
   }
 
-  function take(helper: Helper, message: FromHelper): void {
+  function take(helper: Helper, message: FromProxyWorker): void {
     if (message.type === 'ask') void answer(helper, message, rates);
     else if (message.type === 'leave') leave(helper, message.client, rates);
     else if (message.type === 'log') send(message);
@@ -139,7 +139,7 @@ export function createCrew(options: {
     } else {
       helper.changesDue -= 1;
       openDoors(helper);
-      look();
+      wakeWaitersIfApplied();
     }
   }
 
@@ -151,16 +151,16 @@ export function createCrew(options: {
     const helper: Helper = { child, doors: new Set(), changesDue: 0, metrics: '', entered: [] };
     helpers.add(helper);
     sendTo(helper, { type: 'help', settings, ports });
-    if (last !== undefined) for (const change of [wholeChange(held), last]) give(helper, change);
-    child.on('message', (message) => take(helper, message as FromHelper));
+    if (last !== undefined) for (const change of [fullRoutingTableChange(held), last]) give(helper, change);
+    child.on('message', (message) => take(helper, message as FromProxyWorker));
     onChildEnd(child, SAID_CHARS_MAX, ({ message, status }) => over(helper, message || status));
   }
 
   function over(helper: Helper, why: string): void {
     helpers.delete(helper);
-    look();
+    wakeWaitersIfApplied();
     for (const client of helper.entered) rates.leave(client);
-    past = summed([past, helper.metrics], { withGauges: false });
+    past = sumMetricTexts([past, helper.metrics], { withGauges: false });
     if (isOver) return;
     send({ type: 'log', level: 'warn', message: `a worker of the proxy ended, and is started again: ${why}` });
     setTimeout(start, RESTART_MS);
@@ -177,7 +177,7 @@ export function createCrew(options: {
           clearTimeout(late);
           resolve();
         });
-        look();
+        wakeWaitersIfApplied();
       });
     },
     open(door) {
@@ -192,7 +192,7 @@ export function createCrew(options: {
     summedWith(own, isCurrent) {
       isNew = false;
       past = past.split('\n').filter(isCurrent).join('\n');
-      return summed([own, past, ...[...helpers].map(({ metrics }) => metrics)]);
+      return sumMetricTexts([own, past, ...[...helpers].map(({ metrics }) => metrics)]);
     },
     end(isHandedOver) {
       isOver = true;

@@ -1,7 +1,7 @@
 /** Explains which certificate the proxy presents for a host name, and whether browsers accept it. */
 import { formatTime } from '#src/api/object.ts';
 import { createCertificateChooser } from '#src/network/ingress/match.ts';
-import type { Certificate, Table } from '#src/network/ingress/route.ts';
+import type { IngressCertificate, RoutingTable } from '#src/network/ingress/route.ts';
 
 export interface Described {
   dnsNames: string[];
@@ -25,10 +25,10 @@ export function timeTrouble(
 export function explainCertificate(
   host: string,
   way: { door: number; isForIngresses: boolean },
-  facts: { table: Table; nowMs: number; describe: (certificatePem: string) => Described | undefined },
+  facts: { table: RoutingTable; nowMs: number; describe: (certificatePem: string) => Described | undefined },
 ): { step: string; trouble?: string } {
   const { certificates, listeners } = facts.table;
-  const held = ({ certificatePem }: Certificate): string[] => facts.describe(certificatePem)?.dnsNames ?? [];
+  const held = ({ certificatePem }: IngressCertificate): string[] => facts.describe(certificatePem)?.dnsNames ?? [];
   const choose = createCertificateChooser(certificates, listeners, held);
   const shown = choose({ port: way.door, isForIngresses: way.isForIngresses, name: host });
   if (shown === undefined) {

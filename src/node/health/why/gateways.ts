@@ -6,16 +6,16 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { isAsking } from '#src/network/ingress/acme/wanted.ts';
+import { requestsAcmeCertificate } from '#src/network/ingress/acme/wanted.ts';
 import {
-  type AnyRoute,
+  type AnyGatewayRoute,
   type BackendReference,
-  CLASS_NAME,
-  type Condition,
-  CONTROLLER,
   type Gateway,
+  GATEWAY_API_GROUP,
+  GATEWAY_CLASS_NAME,
+  GATEWAY_CONTROLLER_NAME,
+  type GatewayApiCondition,
   type GatewayClass,
-  GROUP,
 } from '#src/network/ingress/gateway/objects.ts';
 import type { Explainer, Finding } from './finding.ts';
 import { explainEmpty } from './ingresses.ts';
@@ -35,7 +35,7 @@ async function explainGateway(gateway: Gateway, look: Look): Promise<Finding> {
   const stranger = await otherController(gateway, look);
   if (stranger !== undefined) return stranger;
   const { status, spec } = gateway;
-  const uncertified = isAsking(gateway) ? certificateProblem(gateway) : undefined;
+  const uncertified = requestsAcmeCertificate(gateway) ? certificateProblem(gateway) : undefined;
   if (uncertified !== undefined) return uncertified;
   const problem = problemIn(status?.conditions);
   if (problem !== undefined) return problem;
@@ -76,28 +76,28 @@ async function otherController({ spec }: Gateway, look: Look): Promise<Finding |
   const name = spec.gatewayClassName;
   let found: GatewayClass | undefined;
   try {
-    found = (await look.find(`gatewayclasses.${GROUP}`, name, ''))?.object as GatewayClass | undefined;
+    found = (await look.find(`gatewayclasses.${GATEWAY_API_GROUP}`, name, ''))?.object as GatewayClass | undefined;
   } catch (error) {
     // A user limited to one namespace may not read GatewayClasses; then only the class name is known.
     if (!isApiError(error) || error.status !== 403) throw error;
-    if (name === CLASS_NAME) return undefined;
+    if (name === GATEWAY_CLASS_NAME) return undefined;
   }
-  if (found?.spec.controllerName === CONTROLLER) return undefined;
+  if (found?.spec.controllerName === GATEWAY_CONTROLLER_NAME) return undefined;
   return {
     state: 'not handled by Kontiki',
     waitsFor:
       found === undefined ? `GatewayClass ${name}` : `${found.spec.controllerName}, the controller of its class`,
-    remedy: `\`gatewayClassName: ${CLASS_NAME}\` selects the built-in proxy`,
+    remedy: `\`gatewayClassName: ${GATEWAY_CLASS_NAME}\` selects the built-in proxy`,
   };
 }
 
-async function explainRoute(route: AnyRoute, look: Look): Promise<Finding> {
+async function explainRoute(route: AnyGatewayRoute, look: Look): Promise<Finding> {
   const { parentRefs = [] } = route.spec;
   const own = route.metadata.namespace ?? '';
   if (parentRefs.length === 0)
     return { state: 'not attached', waitsFor: 'a parent', remedy: 'name a Gateway in its `parentRefs`' };
   for (const { name, namespace = own, kind = 'Gateway' } of parentRefs) {
-    const found = kind === 'Gateway' ? await look.find(`gateways.${GROUP}`, name, namespace) : undefined;
+    const found = kind === 'Gateway' ? await look.find(`gateways.${GATEWAY_API_GROUP}`, name, namespace) : undefined;
     if (kind === 'Gateway' && found === undefined)
       return { state: 'not attached', waitsFor: `Gateway ${namespace}/${name}, which does not exist` };
     const gateway = found?.object as Gateway | undefined;
@@ -124,7 +124,7 @@ async function explainRoute(route: AnyRoute, look: Look): Promise<Finding> {
   return { state: `served by ${parentRefs.map(({ name }) => `Gateway ${name}`).join(', ')}` };
 }
 
-function problemIn(conditions: readonly Condition[] | undefined): Finding | undefined {
+function problemIn(conditions: readonly GatewayApiCondition[] | undefined): Finding | undefined {
   const bad = (conditions ?? []).filter(
     ({ type, status }) => status !== 'True' && ['Accepted', 'Programmed', 'ResolvedRefs'].includes(type),
   );

@@ -1,5 +1,10 @@
 /** Explains how the proxy handles a request before it reaches a Pod, in the order of the proxy's checks. */
-import { CHALLENGE_PATH, type Handling, isWholeUrl, type Limits } from '#src/network/ingress/route.ts';
+import {
+  ACME_CHALLENGE_PATH,
+  type ClientRateLimits,
+  isAbsoluteRewriteUrl,
+  type RouteHandling,
+} from '#src/network/ingress/route.ts';
 
 interface Handled {
   steps: string[];
@@ -11,10 +16,10 @@ interface Handled {
   isSentToTls: boolean;
 }
 
-export function explainHandling(url: URL, handling: Handling): Handled {
+export function explainHandling(url: URL, handling: RouteHandling): Handled {
   const steps: string[] = [];
   const isSentToTls =
-    handling.httpsOnly === true && url.protocol === 'http:' && !url.pathname.startsWith(CHALLENGE_PATH);
+    handling.httpsOnly === true && url.protocol === 'http:' && !url.pathname.startsWith(ACME_CHALLENGE_PATH);
   const ends = (answer: string, passes = true): Handled => ({ steps, answer, passes, isSentToTls });
   if (handling.answer !== undefined)
     return ends(`${handling.answer.status} from the proxy itself: the challenge of a certificate authority`);
@@ -30,7 +35,7 @@ export function explainHandling(url: URL, handling: Handling): Handled {
     return ends(`${status}: redirected with ${parts.map((part) => part.join(' ')).join(', ')}`);
   }
   if (handling.appRoot !== undefined && url.pathname === '/') return ends(`302: sent to ${handling.appRoot}`);
-  if (handling.rewrite !== undefined && isWholeUrl(handling.rewrite.replacement))
+  if (handling.rewrite !== undefined && isAbsoluteRewriteUrl(handling.rewrite.replacement))
     return ends(`302: sent to ${handling.rewrite.replacement}`);
   if (handling.deny !== undefined) steps.push(`refused (403) for addresses in ${handling.deny.join(', ')}`);
   if (handling.allow !== undefined && handling.allow.length > 0)
@@ -44,7 +49,7 @@ export function explainHandling(url: URL, handling: Handling): Handled {
   return { steps, passes: true, isSentToTls };
 }
 
-function limitsOf({ perSecond, perMinute, connections, burstMultiplier, free }: Limits): string {
+function limitsOf({ perSecond, perMinute, connections, burstMultiplier, free }: ClientRateLimits): string {
   const parts = [
     ...(perSecond === undefined ? [] : [`${perSecond} requests a second`]),
     ...(perMinute === undefined ? [] : [`${perMinute} requests a minute`]),

@@ -8,9 +8,9 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { ACME_ANNOTATION, isAsking } from '#src/network/ingress/acme/wanted.ts';
-import { CLASS_NAME, classNameOf, isOurs } from '#src/network/ingress/classes.ts';
-import { spoiledIn, tableOf } from '#src/network/ingress/table.ts';
+import { ACME_ANNOTATION, requestsAcmeCertificate } from '#src/network/ingress/acme/wanted.ts';
+import { INGRESS_CLASS_NAME, ingressClassNameOf, isOwnIngress } from '#src/network/ingress/classes.ts';
+import { buildRoutingTable, certificateProblemIn } from '#src/network/ingress/table.ts';
 import type { ActorSaid, Finding, Sources } from './finding.ts';
 import type { Look } from './read-objects.ts';
 
@@ -23,7 +23,7 @@ export async function explainIngress(
   { refusal }: Pick<Sources, 'refusal'>,
 ): Promise<Finding> {
   const classes = await classesFor(look);
-  if (!isOurs(ingress, classes)) return explainOthers(ingress, classes);
+  if (!isOwnIngress(ingress, classes)) return explainOthers(ingress, classes);
   const { namespace = '' } = ingress.metadata;
   const [services, slices, all] = await Promise.all([
     look.list<Service>('services', namespace),
@@ -31,13 +31,13 @@ export async function explainIngress(
     look.list<Ingress>('ingresses', namespace),
   ]);
   const secrets = await secretsFor(ingress, look);
-  const { table, reports } = tableOf({
+  const { table, reports } = buildRoutingTable({
     ingresses: all,
     classes,
     service: (_, name) => services.find(({ metadata }) => metadata.name === name),
     slices: (_, name) => slices.filter(({ metadata }) => metadata.labels?.[SERVICE_NAME_LABEL] === name),
     secret: (_, name) => secrets.get(name),
-    spoiled: (_, name) => spoiledIn(secrets.get(name)),
+    spoiled: (_, name) => certificateProblemIn(secrets.get(name)),
   });
   const problem = reports
     .find((one) => one.ingress.metadata.uid === ingress.metadata.uid)
@@ -53,7 +53,7 @@ export async function explainIngress(
   const name = table.pools[empty?.pool ?? '']?.name.split(':', 1)[0];
   const service = services.find(({ metadata }) => metadata.name === name);
   if (service !== undefined) return await explainEmpty(service, look);
-  const missing = isAsking(ingress)
+  const missing = requestsAcmeCertificate(ingress)
     ? (ingress.spec?.tls ?? []).find(({ secretName = '' }) => !secrets.has(secretName))
     : undefined;
   if (missing !== undefined)
@@ -79,8 +79,8 @@ export async function explainIngress(
 }
 
 function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): Finding {
-  const name = classNameOf(ingress);
-  const remedy = `\`ingressClassName: ${CLASS_NAME}\` selects the built-in proxy`;
+  const name = ingressClassNameOf(ingress);
+  const remedy = `\`ingressClassName: ${INGRESS_CLASS_NAME}\` selects the built-in proxy`;
   if (name === undefined)
     return { state: 'not handled by Kontiki', waitsFor: 'the controller of the default IngressClass', remedy };
   const isThere = classes.some(({ metadata }) => metadata.name === name);

@@ -9,18 +9,18 @@ import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { tryCompileRegexp } from '#src/base/re2.ts';
-import { type Asked, createMatcher, type Pattern } from '#src/network/ingress/match.ts';
-import { createPlaces, type Place } from '#src/network/ingress/port-routing.ts';
-import type { Route, Table } from '#src/network/ingress/route.ts';
-import type { Way } from '#src/network/ingress/entry-points.ts';
+import { type CompiledRoutePattern, createRouteMatcher, type RouteMatchRequest } from '#src/network/ingress/match.ts';
+import { createPortRouter, type PortRouteMatch } from '#src/network/ingress/port-routing.ts';
+import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
+import type { IngressEntryPoint } from '#src/network/ingress/entry-points.ts';
 import { type Described, explainCertificate } from './certificates.ts';
 import { explainHandling } from './handling.ts';
 
 export interface UrlFacts {
-  table: Table;
+  table: RoutingTable;
   services: readonly Service[];
   pods: readonly Pod[];
-  ways: readonly Way[];
+  ways: readonly IngressEntryPoint[];
   /** The problems of the objects that routes are built from, keyed by `KIND NAMESPACE/NAME`. */
   problems: Readonly<Record<string, readonly string[]>>;
   /** The objects for this host name that Kontiki does not serve, each with the reason. */
@@ -42,8 +42,8 @@ const LISTED_MAX = 5;
 
 /** One or more entry points that share the same routes, and how their proxies handle the request. */
 interface Door {
-  ways: readonly Way[];
-  place: Place;
+  ways: readonly IngressEntryPoint[];
+  place: PortRouteMatch;
   /** Whether the TLS connection is passed through without being decrypted. */
   isClosed: boolean;
 }
@@ -91,7 +91,7 @@ export function explainUrl(url: URL, facts: UrlFacts): UrlVerdict {
 const portOf = ({ port, protocol }: URL): number => Number(port || (protocol === 'https:' ? 443 : 80));
 
 /** Returns the entry points that a client with this URL can reach, or the reason why there are none. */
-function waysFor(url: URL, all: readonly Way[]): readonly Way[] | string {
+function waysFor(url: URL, all: readonly IngressEntryPoint[]): readonly IngressEntryPoint[] | string {
   if (all.length === 0) return 'no node accepts external traffic: no Ingress or Gateway is served here';
   const port = portOf(url);
   const isSecure = url.protocol === 'https:';
@@ -107,8 +107,8 @@ function waysFor(url: URL, all: readonly Way[]): readonly Way[] | string {
   return usual.length > 0 ? usual : `no proxy listens at port ${port}`;
 }
 
-function doorsOf(url: URL, ways: readonly Way[], table: Table): Door[] {
-  const places = createPlaces(table, compile);
+function doorsOf(url: URL, ways: readonly IngressEntryPoint[], table: RoutingTable): Door[] {
+  const places = createPortRouter(table, compile);
   const asked = askedFor(url);
   return [...Map.groupBy(ways, ({ door, of }) => `${door} ${of}`).values()].flatMap((those): Door[] => {
     const [way] = those;
@@ -129,12 +129,12 @@ function whoTakes(door: Door, all: readonly Door[]): string {
   return `proxies accept it for ${owner} at ${placesOf(door)}${hint}`;
 }
 
-const compile = (pattern: string): Pattern => {
+const compile = (pattern: string): CompiledRoutePattern => {
   const regexp = tryCompileRegexp(`(?i)${pattern}`);
   return (text) => regexp?.groups(text);
 };
 
-const askedFor = ({ hostname, pathname, searchParams }: URL): Asked => ({
+const askedFor = ({ hostname, pathname, searchParams }: URL): RouteMatchRequest => ({
   host: hostname.replace(/^\[|\]$/g, ''),
   path: pathname,
   method: 'GET',
@@ -143,8 +143,8 @@ const askedFor = ({ hostname, pathname, searchParams }: URL): Asked => ({
   query: (name) => searchParams.get(name) ?? undefined,
 });
 
-function fits(url: URL, route: Route): boolean {
-  const found = createMatcher({ routes: [route] }, compile).find(askedFor(url), route.listener);
+function fits(url: URL, route: IngressRoute): boolean {
+  const found = createRouteMatcher({ routes: [route] }, compile).find(askedFor(url), route.listener);
   return found !== undefined && 'route' in found;
 }
 
@@ -152,7 +152,7 @@ function fits(url: URL, route: Route): boolean {
  * Describes the rules that would match the URL if the chosen rule did not exist, or if the request had more headers or
  * parameters.
  */
-function passedOver(url: URL, chosen: Route, routes: readonly Route[]): string[] {
+function passedOver(url: URL, chosen: IngressRoute, routes: readonly IngressRoute[]): string[] {
   const lines = routes.flatMap((route) => {
     if (route === chosen) return [];
     const { conditions = [], ...plain } = route;
@@ -168,7 +168,7 @@ function passedOver(url: URL, chosen: Route, routes: readonly Route[]): string[]
   return more > 0 ? [...lines.slice(0, LISTED_MAX), `skipped: ${more} more`] : lines;
 }
 
-function nearest({ hostname }: URL, doors: readonly Door[], table: Table): string {
+function nearest({ hostname }: URL, doors: readonly Door[], table: RoutingTable): string {
   const ways = doors.flatMap((door) => door.ways);
   const listeners = (table.listeners ?? []).filter(({ port }) => ways.some(({ door }) => door === port));
   const routes = table.routes.filter(({ listener }) =>
@@ -180,9 +180,9 @@ function nearest({ hostname }: URL, doors: readonly Door[], table: Table): strin
   return `no rule is for ${hostname}${hosts.length === 0 ? '' : `; there are rules for ${some(hosts)}`}`;
 }
 
-const ownerOf = ({ from: { kind, namespace, name } }: Route): string => `${kind} ${namespace}/${name}`;
+const ownerOf = ({ from: { kind, namespace, name } }: IngressRoute): string => `${kind} ${namespace}/${name}`;
 
-function ruleOf(route: Route): string {
+function ruleOf(route: IngressRoute): string {
   const { host, path } = route;
   const type = { exact: 'exactly ', prefix: '', regex: 'the pattern ' }[path.type];
   return `${ownerOf(route)}, rule for ${host || 'any host'} and ${type}${path.value || '/'}`;

@@ -10,7 +10,7 @@ import { localClusterView } from '#src/api/local-share.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
-import { GROUP } from '#src/network/ingress/gateway/objects.ts';
+import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
 import type { ActorSaid, Explainer, Finding, Sources } from './finding.ts';
 import { GATEWAYS } from './gateways.ts';
 import { createLook, type Explanation, type Link, type Look, type Named, type Step } from './read-objects.ts';
@@ -26,7 +26,7 @@ export type { Placement } from './read-objects.ts';
 
 /** The explainers for custom resources, keyed by API group and kind. */
 const CUSTOM: Readonly<Record<string, Readonly<Record<string, Explainer>>>> = {
-  [GROUP]: GATEWAYS,
+  [GATEWAY_API_GROUP]: GATEWAYS,
   [SNAPSHOT_GROUP]: SNAPSHOT_KINDS,
 };
 

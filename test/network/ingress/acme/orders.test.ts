@@ -6,7 +6,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
-import { waitAfter } from '#src/network/ingress/acme/orders.ts';
+import { acmeRetryDelayMs } from '#src/network/ingress/acme/orders.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import { OBJECTS } from '#test/scripts/settings-kind.ts';
 import { CONFIG_MAPS, INGRESSES, ingressLab, LIFE_MS, SECRETS } from '#test/support/ingress-lab.ts';
@@ -144,7 +144,7 @@ test('a failing ACME challenge is retried with back-off, and at once when its or
   const [message = ''] = await c.events('CertificateFailed');
   t.regex(message, /^no certificate for shop\.example: shop\.example: no such name; each name must lead to port 80/);
   const [, order = ''] = /when Secret (\S+) in kube-system is deleted$/.exec(message) ?? [];
-  t.is(waitAfter(20), 12 * 3_600_000);
+  t.is(acmeRetryDelayMs(20), 12 * 3_600_000);
   c.authority.lost.clear();
   await c.run(c.admin.delete(SECRETS, order, { namespace: 'kube-system' }));
   await c.pass(30_000);

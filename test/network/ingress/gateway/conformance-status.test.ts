@@ -4,10 +4,15 @@
  * send requests are in conformance.test.ts.
  */
 import test from 'ava';
-import { pooledAddressing } from '#src/network/ingress/gateway/addresses.ts';
+import { pooledGatewayAddressing } from '#src/network/ingress/gateway/addresses.ts';
 import type { BackendTlsPolicy, Gateway, GatewayListener } from '#src/network/ingress/gateway/objects.ts';
-import { classStatus, gatewayStatus, policyStatus, routeStatus } from '#src/network/ingress/gateway/status.ts';
-import { gatewayTableOf } from '#src/network/ingress/gateway/table.ts';
+import {
+  buildGatewayClassStatus,
+  buildGatewayStatus,
+  buildRouteStatus,
+  buildTlsPolicyStatus,
+} from '#src/network/ingress/gateway/status.ts';
+import { buildGatewayTable } from '#src/network/ingress/gateway/table.ts';
 import { factsOf, gateway, grant, httpRoute, service, tlsPolicy, type Objects } from '#test/support/gateways.ts';
 
 const NOW = '2027-01-01T00:00:00Z';
@@ -21,8 +26,8 @@ const find = (conditions: Conditions | undefined, type: string): string => {
   return `${found?.status} ${found?.reason}`;
 };
 const statusOf = (objects: Objects): NonNullable<Gateway['status']> => {
-  const [state] = gatewayTableOf(factsOf(objects)).gateways;
-  return gatewayStatus(state!, { addresses: [] }, NOW);
+  const [state] = buildGatewayTable(factsOf(objects)).gateways;
+  return buildGatewayStatus(state!, { addresses: [] }, NOW);
 };
 
 type Reference = NonNullable<NonNullable<GatewayListener['tls']>['certificateRefs']>[number];
@@ -115,14 +120,14 @@ test('GatewayClass-, Gateway-, HTTPRoute- and BackendTLSPolicyObservedGeneration
   };
   const one = { metadata: { name: 'kontiki', generation: 1 }, spec: { controllerName: 'kontiki/gateway' } };
   const all = (): Conditions => {
-    const table = gatewayTableOf(factsOf(objects));
-    const { conditions = [], listeners = [] } = gatewayStatus(table.gateways[0]!, { addresses: [] }, NOW);
+    const table = buildGatewayTable(factsOf(objects));
+    const { conditions = [], listeners = [] } = buildGatewayStatus(table.gateways[0]!, { addresses: [] }, NOW);
     return [
-      ...(classStatus(one, { features: [], bundle: 'v1.6.1', now: NOW }).conditions ?? []),
+      ...(buildGatewayClassStatus(one, { features: [], bundle: 'v1.6.1', now: NOW }).conditions ?? []),
       ...conditions,
       ...listeners.flatMap((listener) => listener.conditions),
-      ...routeStatus(objects.routes[0]!, table.routes[0], NOW).flatMap((parent) => parent.conditions),
-      ...policyStatus(table.policies[0]!, NOW).flatMap((ancestor) => ancestor.conditions),
+      ...buildRouteStatus(objects.routes[0]!, table.routes[0], NOW).flatMap((parent) => parent.conditions),
+      ...buildTlsPolicyStatus(table.policies[0]!, NOW).flatMap((ancestor) => ancestor.conditions),
     ];
   };
   t.is(all().length, 2 + 3 + 4 + 2 + 2);
@@ -149,7 +154,7 @@ const POLICIES: [title: string, validation: object, accepted: string, resolved: 
 ];
 for (const [title, validation, accepted, resolved] of POLICIES)
   test(title, (t) => {
-    const { policies } = gatewayTableOf(
+    const { policies } = buildGatewayTable(
       factsOf({
         services,
         configMaps: { 'web/ca': { 'ca.crt': PEM('CERTIFICATE') } },
@@ -157,7 +162,7 @@ for (const [title, validation, accepted, resolved] of POLICIES)
         routes: [httpRoute('r', { rules: [{ backendRefs: [web] }] })],
       }),
     );
-    const [ancestor] = policyStatus(policies[0]!, NOW);
+    const [ancestor] = buildTlsPolicyStatus(policies[0]!, NOW);
     t.is(find(ancestor?.conditions, 'Accepted'), accepted);
     t.is(find(ancestor?.conditions, 'ResolvedRefs'), resolved);
   });
@@ -173,7 +178,7 @@ test('BackendTLSPolicyConflictResolution: a policy for one port does not conflic
     { name: 'one', port: 80 },
     { name: 'two', port: 81 },
   ];
-  const { policies, part } = gatewayTableOf(
+  const { policies, part } = buildGatewayTable(
     factsOf({
       services: [named],
       policies: [policy('whole'), policy('port', 'one'), policy('late', 'one')],
@@ -181,7 +186,7 @@ test('BackendTLSPolicyConflictResolution: a policy for one port does not conflic
     }),
   );
   t.deepEqual(
-    policies.map((one) => find(policyStatus(one, NOW)[0]?.conditions, 'Accepted')),
+    policies.map((one) => find(buildTlsPolicyStatus(one, NOW)[0]?.conditions, 'Accepted')),
     ['True Accepted', 'True Accepted', 'False Conflicted'],
   );
   t.deepEqual(
@@ -205,7 +210,7 @@ for (const [title, addresses, ip, want] of ADDRESSES)
     const one = gateway('gate');
     one.spec.addresses = addresses;
     const own = { ...service('gate-gateway'), status: { loadBalancer: { ingress: [{ ip }] } } };
-    const found = pooledAddressing(one, own, ['198.51.100.10-198.51.100.20']);
+    const found = pooledGatewayAddressing(one, own, ['198.51.100.10-198.51.100.20']);
     t.is(
       [...found.addresses.map(({ value }) => value), ...(found.problem ? [found.problem.reason] : [])].join(' '),
       want,
@@ -218,7 +223,7 @@ test('HTTPRouteServiceTypes: a headless Service and a Service with manual Endpoi
   const manual = service('manual', { pods: [3002] });
   delete manual.spec!.selector;
   const backendRefs = ['headless', 'manual'].map((name) => ({ name, port: 80 }));
-  const { part } = gatewayTableOf(
+  const { part } = buildGatewayTable(
     factsOf({ services: [headless, manual], routes: [httpRoute('r', { rules: [{ backendRefs }] })] }),
   );
   t.deepEqual(

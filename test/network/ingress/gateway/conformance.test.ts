@@ -10,8 +10,8 @@ import { request as askSecurely } from 'node:https';
 import { connect, type AddressInfo } from 'node:net';
 import { connect as connectSecurely, createServer as createSecure } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
-import type { Filter, HttpMatch, RouteRule } from '#src/network/ingress/gateway/objects.ts';
-import { gatewayTableOf } from '#src/network/ingress/gateway/table.ts';
+import type { HttpMatch, RouteFilter, RouteRule } from '#src/network/ingress/gateway/objects.ts';
+import { buildGatewayTable } from '#src/network/ingress/gateway/table.ts';
 import {
   factsOf,
   gateway,
@@ -89,7 +89,7 @@ async function lab(t: ExecutionContext, objects: Objects): Promise<Lab> {
       proxyPort: (port) => portOf(metadata.name ?? '', port),
       problemOf: () => undefined,
     });
-    await proxy.use(gatewayTableOf(facts).part);
+    await proxy.use(buildGatewayTable(facts).part);
   };
   await use(objects);
   const ask: Lab['ask'] = async (
@@ -423,7 +423,7 @@ test('HTTPRouteWeight: requests are split by weight, and the share of a missing 
   t.deepEqual([...answers].toSorted(), ['500', 'v1']);
 });
 
-const filtered = (...filters: Filter[]) => route(rule('v1', [], { filters }));
+const filtered = (...filters: RouteFilter[]) => route(rule('v1', [], { filters }));
 
 test('HTTPRouteRequestHeaderModifier, HTTPRouteResponseHeaderModifier: filters set, add and remove headers', async (t) => {
   const change = {
@@ -459,13 +459,13 @@ test('HTTPRouteBackendRequestHeaderModifier, HTTPRouteRequestHeaderModifierBacke
   }
 });
 
-const redirect = (requestRedirect: Filter['requestRedirect'] & object): Filter => ({
+const redirect = (requestRedirect: RouteFilter['requestRedirect'] & object): RouteFilter => ({
   type: 'RequestRedirect',
   requestRedirect,
 });
 const REDIRECTS: [
   title: string,
-  redirect: Filter['requestRedirect'] & object,
+  redirect: RouteFilter['requestRedirect'] & object,
   status: number,
   location: string,
   asking?: Asking,
@@ -509,7 +509,9 @@ test('redirects', async (t) => {
 });
 
 test('HTTPRouteRewriteHost, HTTPRouteRewritePath: the Pod receives the rewritten host and path', async (t) => {
-  const rewrite = (urlRewrite: Filter['urlRewrite'] & object): Filter[] => [{ type: 'URLRewrite', urlRewrite }];
+  const rewrite = (urlRewrite: RouteFilter['urlRewrite'] & object): RouteFilter[] => [
+    { type: 'URLRewrite', urlRewrite },
+  ];
   const prefix = (replacePrefixMatch: string) => rewrite({ path: { type: 'ReplacePrefixMatch', replacePrefixMatch } });
   const objects = {
     routes: [
@@ -535,7 +537,7 @@ test('HTTPRouteRewriteHost, HTTPRouteRewritePath: the Pod receives the rewritten
 });
 
 test('HTTPRouteRequestMirror, HTTPRouteRequestMultipleMirrors, HTTPRouteRequestPercentageMirror: each mirror gets its share of requests', async (t) => {
-  const mirror = (name: string, more: object = {}): Filter => ({
+  const mirror = (name: string, more: object = {}): RouteFilter => ({
     type: 'RequestMirror',
     requestMirror: { backendRef: ref(name), ...more },
   });
@@ -565,7 +567,7 @@ test('HTTPRouteTimeoutRequest, HTTPRouteTimeoutBackendRequest: a slow Pod gives 
 });
 
 test('HTTPRouteCORS', async (t) => {
-  const cors = (more: Filter['cors'] & object): Filter => ({ type: 'CORS', cors: more });
+  const cors = (more: RouteFilter['cors'] & object): RouteFilter => ({ type: 'CORS', cors: more });
   const objects = {
     routes: [
       route(

@@ -8,9 +8,9 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Gateway, GatewayClass, HttpRoute } from '#src/network/ingress/gateway/objects.ts';
-import { createIngress } from '#src/network/ingress/ingress.ts';
-import type { ToProxy } from '#src/network/ingress/messages.ts';
-import type { Table } from '#src/network/ingress/route.ts';
+import { createIngressController } from '#src/network/ingress/ingress.ts';
+import type { MessageToProxy } from '#src/network/ingress/messages.ts';
+import type { RoutingTable } from '#src/network/ingress/route.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -36,7 +36,7 @@ async function lab(pool: string[] = []) {
   const { admin, clock, log, registry, run } = plane;
   plane.replica.setTerm(1);
   const random = createSimRandom(createPrng(3));
-  const proxy: { table: Table | undefined; say: (message: object) => void; isRunning: boolean } = {
+  const proxy: { table: RoutingTable | undefined; say: (message: object) => void; isRunning: boolean } = {
     table: undefined,
     say: () => undefined,
     isRunning: false,
@@ -49,7 +49,7 @@ async function lab(pool: string[] = []) {
       const table = playedTable(on.message);
       return {
         send(message) {
-          table.take(message as ToProxy);
+          table.take(message as MessageToProxy);
           proxy.table = table.now();
         },
         end: () => void (proxy.isRunning = false),
@@ -63,7 +63,7 @@ async function lab(pool: string[] = []) {
   await run(admin.create<KubeObject>(NODES, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } }));
   await run(admin.patch(NODES, 'n1', { type: 'merge', body: { status } }, { subresource: 'status' }));
   const make = () =>
-    createIngress({
+    createIngressController({
       clock,
       log,
       random,

@@ -4,7 +4,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { createObjectReader } from '#src/network/ingress/gateway/reader.ts';
+import { createReferencedObjectReader } from '#src/network/ingress/gateway/reader.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 test('the Secret reader reads a Secret again if it was created while the first read was in flight', async (t) => {
@@ -22,7 +22,7 @@ test('the Secret reader reads a Secret again if it was created while the first r
       await overtake();
     }
   };
-  const reader = createObjectReader<Secret>({ ...admin, get }, SECRETS);
+  const reader = createReferencedObjectReader<Secret>({ ...admin, get }, SECRETS);
   await run(reader.read(['default/tls']));
   t.is(reader.get('default', 'tls'), undefined);
   await run(reader.read(['default/tls']));
@@ -40,7 +40,7 @@ test('a Secret that cannot be decrypted is treated as missing until it can be, a
     isLost && name === 'lost'
       ? Promise.reject(new ApiError(500, 'InternalError', 'it is encrypted and cannot be read'))
       : admin.get(resource, name, ...more);
-  const reader = createObjectReader<Secret>({ ...admin, get }, SECRETS);
+  const reader = createReferencedObjectReader<Secret>({ ...admin, get }, SECRETS);
   const wanted = ['default/lost', 'default/tls'];
   await run(reader.read(wanted));
   t.is(reader.get('default', 'lost'), undefined);

@@ -3,15 +3,15 @@ import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { openLogFile } from '#src/network/ingress/process/access-log.ts';
-import { summed } from '#src/network/ingress/process/metric-sums.ts';
+import { openAccessLogFile } from '#src/network/ingress/process/access-log.ts';
+import { sumMetricTexts } from '#src/network/ingress/process/metric-sums.ts';
 
 test('one process rotates a full access log, and the other processes continue in the new file', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-log-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'access.log');
-  const first = openLogFile(path, 10);
-  const second = openLogFile(path, undefined);
+  const first = openAccessLogFile(path, 10);
+  const second = openAccessLogFile(path, undefined);
   const turn = (name: string): void => {
     first.write(Buffer.from(`first ${name}\n`));
     second.write(Buffer.from(`second ${name}\n`));
@@ -47,8 +47,8 @@ const page = (requests: string[], connections: number): string =>
 test('each metric series is summed over all workers, and a dead worker contributes only its counters', (t) => {
   const one = page(['requests{a="1 2"} 3'], 5);
   const other = page(['requests{a="1 2"} 4', 'requests{a="b"} 1'], 6);
-  t.is(summed([one, '', other]), page(['requests{a="1 2"} 7', 'requests{a="b"} 1'], 11));
-  const past = summed([one], { withGauges: false });
+  t.is(sumMetricTexts([one, '', other]), page(['requests{a="1 2"} 7', 'requests{a="b"} 1'], 11));
+  const past = sumMetricTexts([one], { withGauges: false });
   t.false(past.includes('connections'));
-  t.is(summed([other, past]), page(['requests{a="1 2"} 7', 'requests{a="b"} 1'], 6));
+  t.is(sumMetricTexts([other, past]), page(['requests{a="1 2"} 7', 'requests{a="b"} 1'], 6));
 });

@@ -16,7 +16,7 @@ import {
 } from 'node:http2';
 import { connect as connectTcp, type AddressInfo, type Server } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import type { Handling, Pool, Trust } from '#src/network/ingress/route.ts';
+import type { BackendPool, BackendTlsTrust, RouteHandling } from '#src/network/ingress/route.ts';
 import {
   echo,
   freePort,
@@ -88,7 +88,7 @@ async function wholeOf(stream: ClientHttp2Stream): Promise<Whole> {
   return { headers, body, trailers, isBare: (flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0 };
 }
 
-async function lab(t: ExecutionContext, pool: Pool, handling: Handling = {}) {
+async function lab(t: ExecutionContext, pool: BackendPool, handling: RouteHandling = {}) {
   const proxy = await proxyLab(t);
   await proxy.use({ pools: { pods: pool }, routes: [routeOf('/', 'pods', { handling })] });
   return { ...proxy, session: await client(t, proxy.http) };
@@ -152,7 +152,7 @@ test('the proxy passes a large HTTP/2 body intact in both directions when both s
   t.is(bytes, 16 * part.length);
 });
 
-const REFUSED: [title: string, pool: Pool, want: string][] = [
+const REFUSED: [title: string, pool: BackendPool, want: string][] = [
   ['no Pod is UNAVAILABLE', poolOf([], { protocol: 'h2c' }), '14'],
 ];
 for (const [title, pool, want] of REFUSED)
@@ -276,7 +276,7 @@ test('when an HTTP/2 client cancels its request, the proxy cancels the stream to
   t.is(await promise, constants.NGHTTP2_CANCEL);
 });
 
-const TRUSTED: [title: string, trust: (own: Signed, other: Signed) => Trust | undefined, want: string][] = [
+const TRUSTED: [title: string, trust: (own: Signed, other: Signed) => BackendTlsTrust | undefined, want: string][] = [
   ['without trust any certificate will do', () => undefined, '200'],
   ['its name and authority', (own) => ({ serverName: 'pod.example', authoritiesPem: own.authorityPem }), '200'],
   ['another name', (own) => ({ serverName: 'other.example', authoritiesPem: own.authorityPem }), '502'],
@@ -341,7 +341,7 @@ test('an HTTP/2 body that does not match its Content-Length never reaches the Po
 
 test('a response that the Pod aborts never looks complete to the client', async (t) => {
   const answer = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n';
-  const pods: [string, Pool][] = [
+  const pods: [string, BackendPool][] = [
     ['HTTP/1.1', poolOf([await rawPod(t, (socket) => socket.once('data', () => socket.end(answer)))])],
     [
       'HTTP/2',

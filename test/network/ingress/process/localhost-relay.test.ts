@@ -4,12 +4,12 @@ import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import type { Ports } from '#src/network/ingress/process/listen.ts';
+import type { IngressPorts } from '#src/network/ingress/process/listen.ts';
 import { type LocalhostRelay, relayFromLocalhost } from '#src/network/ingress/process/localhost-relay.ts';
 import { freePort, HOST, rawPod } from '#test/support/ingress-proxy.ts';
 
 /** Starts a relay to a fake node proxy that responds with the node's name. */
-async function relayOf(t: ExecutionContext, node: string, from: Ports): Promise<LocalhostRelay> {
+async function relayOf(t: ExecutionContext, node: string, from: IngressPorts): Promise<LocalhostRelay> {
   const http = await rawPod(t, (socket) => socket.end(`${node} http`));
   const https = await rawPod(t, (socket) => socket.end(`${node} https`));
   const relay = await relayFromLocalhost(from, { host: HOST, ports: { http, https } });

@@ -10,9 +10,9 @@ import { pipeline } from 'node:stream';
 import { connect as connectSecurely } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import type { ProxySettings } from '#src/network/ingress/messages.ts';
-import { readProxied } from '#src/network/ingress/process/proxy-protocol.ts';
+import { parseProxyProtocolHeader } from '#src/network/ingress/process/proxy-protocol.ts';
 import { createIngressProxy } from '#src/network/ingress/process/proxy.ts';
-import type { Handling, Pool, Table } from '#src/network/ingress/route.ts';
+import type { BackendPool, RouteHandling, RoutingTable } from '#src/network/ingress/route.ts';
 import { CHROMIUM, launchBrowser } from '#test/support/dashboard.ts';
 import { needs } from '#test/support/needs.ts';
 import {
@@ -58,8 +58,8 @@ const HEADERS: [title: string, text: string, want: unknown][] = [
 for (const [title, text, client] of HEADERS)
   test(`read: ${title}`, (t) => {
     const bytes = Buffer.from(`${text}GET`, 'latin1');
-    t.deepEqual(readProxied(bytes), { client, end: text.length });
-    for (let end = 1; end < text.length; end += 1) t.is(readProxied(bytes.subarray(0, end)), 'more');
+    t.deepEqual(parseProxyProtocolHeader(bytes), { client, end: text.length });
+    for (let end = 1; end < text.length; end += 1) t.is(parseProxyProtocolHeader(bytes.subarray(0, end)), 'more');
   });
 
 const BROKEN: [title: string, text: string][] = [
@@ -71,12 +71,12 @@ const BROKEN: [title: string, text: string][] = [
   ['addresses that are too short', v2('21', '11', 'c0000201')],
 ];
 for (const [title, text] of BROKEN)
-  test(`refused: ${title}`, (t) => t.is(readProxied(Buffer.from(text, 'latin1')), 'broken'));
+  test(`refused: ${title}`, (t) => t.is(parseProxyProtocolHeader(Buffer.from(text, 'latin1')), 'broken'));
 
 test('readProxied leaves input that is not a PROXY protocol header to the HTTP parser', (t) =>
-  t.is(readProxied(Buffer.from('PUT /')), 'none'));
+  t.is(parseProxyProtocolHeader(Buffer.from('PUT /')), 'none'));
 
-async function behindBalancer(t: ExecutionContext, settings: ProxySettings, given: Partial<Table> = {}) {
+async function behindBalancer(t: ExecutionContext, settings: ProxySettings, given: Partial<RoutingTable> = {}) {
   const proxy = createIngressProxy(
     () => undefined,
     () => undefined,
@@ -183,7 +183,7 @@ test("a request that a trusted balancer marks as HTTPS is served by the Gateway'
   t.is(seen(await say(plain, get('/a', 'X-Forwarded-Proto: https'))).url, '/a');
 });
 
-const GUARDED: [title: string, handling: Handling, fields: string[], want: RegExp][] = [
+const GUARDED: [title: string, handling: RouteHandling, fields: string[], want: RegExp][] = [
   ['no redirect to TLS for who has it', { httpsOnly: true }, ['X-Forwarded-Proto: https'], /^HTTP\/1\.1 200 /],
   [
     'a redirect to the port of the balancer',
@@ -208,9 +208,9 @@ for (const [title, handling, fields, want] of GUARDED)
 needs('Chromium', CHROMIUM !== undefined)(
   'behind a TLS-terminating balancer, a browser gets no redirect loop and one sticky Pod per Service, and its streams close with it',
   async (t) => {
-    const handling: Handling = { httpsOnly: true, affinity: { cookie: 'C' } };
+    const handling: RouteHandling = { httpsOnly: true, affinity: { cookie: 'C' } };
     const left = Promise.withResolvers<void>();
-    const podsOf = async (name: string): Promise<Pool> =>
+    const podsOf = async (name: string): Promise<BackendPool> =>
       poolOf(
         await Promise.all(
           [1, 2, 3].map((n) =>

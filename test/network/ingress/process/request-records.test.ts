@@ -1,21 +1,21 @@
 /** Tests of what the proxy records for each request: a machine-readable access log line, and counters. */
 import test from 'ava';
-import { lineOf, passedLineOf } from '#src/network/ingress/process/access-log.ts';
-import { field } from '#src/network/ingress/process/downstream.ts';
-import type { Note } from '#src/network/ingress/process/handler.ts';
-import { createTallies } from '#src/network/ingress/process/request-metrics.ts';
+import { formatAccessLogLine, formatPassthroughLogLine } from '#src/network/ingress/process/access-log.ts';
+import { headerField } from '#src/network/ingress/process/downstream.ts';
+import type { AccessLogEntry } from '#src/network/ingress/process/handler.ts';
+import { createIngressMetrics } from '#src/network/ingress/process/request-metrics.ts';
 import { poolOf, routeOf } from '#test/support/ingress-proxy.ts';
-import type { Route } from '#src/network/ingress/route.ts';
+import type { IngressRoute } from '#src/network/ingress/route.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
-const noteOf = (fields: Record<string, string>, more: Partial<Note> = {}): Note => ({
+const noteOf = (fields: Record<string, string>, more: Partial<AccessLogEntry> = {}): AccessLogEntry => ({
   request: {
     method: 'GET',
     target: '/a?b="c',
     host: 'x.example',
     authority: 'x.example',
     length: 0,
-    fields: Object.entries(fields).map(([name, value]) => field(name, value)),
+    fields: Object.entries(fields).map(([name, value]) => headerField(name, value)),
   },
   address: '192.0.2.1',
   route: routeOf('/', 'pods'),
@@ -31,7 +31,7 @@ const noteOf = (fields: Record<string, string>, more: Partial<Note> = {}): Note 
 });
 
 const AT = Date.UTC(2026, 0, 2, 3, 4, 5, 67);
-const LINES: [title: string, note: Note, want: string][] = [
+const LINES: [title: string, note: AccessLogEntry, want: string][] = [
   [
     'a plain one',
     noteOf({ 'User-Agent': 'curl', Referer: 'http://a/"' }),
@@ -43,13 +43,14 @@ const LINES: [title: string, note: Note, want: string][] = [
     `192.0.2.1 - - [2026-01-02T03:04:05.067Z] "GET /a?b=_c HTTP/1.1" 200 5 "-" "-" x.example 1.234 - - f00 ${TRACE} "a _b_"\n`,
   ],
 ];
-for (const [title, note, want] of LINES) test(`access log line: ${title}`, (t) => t.is(lineOf(note, AT), want));
+for (const [title, note, want] of LINES)
+  test(`access log line: ${title}`, (t) => t.is(formatAccessLogLine(note, AT), want));
 
 test('a TLS passthrough connection is logged as a CONNECT line', (t) => {
   const outcome = { status: 200, pool: 'web:443', endpoint: '10.0.0.1:443', bytesIn: 9, bytesOut: 5 };
   const connection = { address: '192.0.2.1', serverName: 'x.example', port: 443, durationMs: 60_001 };
   t.is(
-    passedLineOf({ ...outcome, ...connection, route: routeOf('/', 'pods') }, AT),
+    formatPassthroughLogLine({ ...outcome, ...connection, route: routeOf('/', 'pods') }, AT),
     '192.0.2.1 - - [2026-01-02T03:04:05.067Z] "CONNECT x.example:443 TLS" 200 5 "-" "-" x.example 60.001 default/web 10.0.0.1:443 - -\n',
   );
 });
@@ -61,7 +62,7 @@ for (const [name, value] of [
 ] as const)
   test(`the access log line takes a valid trace id from the header ${name}: ${value}`, (t) => {
     t.is(
-      lineOf(noteOf({ [name]: value }), AT)
+      formatAccessLogLine(noteOf({ [name]: value }), AT)
         .trim()
         .split(' ')
         .at(-1),
@@ -70,7 +71,7 @@ for (const [name, value] of [
   });
 
 test("the proxy's counters use the metric names and labels of ingress-nginx", (t) => {
-  const tallies = createTallies();
+  const tallies = createIngressMetrics();
   const route = routeOf('/', 'pods');
   const request = { route, pool: 'web:80', bytesOut: 5 };
   tallies.count({ ...request, method: 'GET', status: 200, durationMs: 7 });
@@ -94,10 +95,11 @@ test("the proxy's counters use the metric names and labels of ingress-nginx", (t
 });
 
 test('after more than 1,000 Ingresses were created and deleted, a new one gets its own counters and the old ones are dropped', (t) => {
-  const tallies = createTallies();
+  const tallies = createIngressMetrics();
   const pools = new Map([['pods', poolOf([], { name: 'web:80' })]]);
-  const named = (name: string): Route => routeOf('/', 'pods', { from: { kind: 'Ingress', namespace: 'shop', name } });
-  const visit = (route: Route): void =>
+  const named = (name: string): IngressRoute =>
+    routeOf('/', 'pods', { from: { kind: 'Ingress', namespace: 'shop', name } });
+  const visit = (route: IngressRoute): void =>
     tallies.count({ route, pool: 'web:80', method: 'GET', status: 200, bytesOut: 0, durationMs: 1 });
   const stays = named('stays');
   for (let index = 0; index <= 1100; index += 1) {

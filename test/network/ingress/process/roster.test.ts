@@ -1,8 +1,8 @@
 import test from 'ava';
-import { type Member, Roster } from '#src/network/ingress/process/roster.ts';
+import { ArraySet, type ArraySetMember } from '#src/network/ingress/process/roster.ts';
 
 test('a Roster contains exactly the members added and not removed, even when they are removed during iteration', (t) => {
-  const roster = new Roster<Member & { name: string }>();
+  const roster = new ArraySet<ArraySetMember & { name: string }>();
   const members = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ name, position: 0 }));
   const names = (): string => {
     const seen: string[] = [];
@@ -11,7 +11,7 @@ test('a Roster contains exactly the members added and not removed, even when the
   };
   for (const one of members) roster.add(one);
   t.is(names(), 'abcde');
-  const [a, b, c, d, e] = members as [Member & { name: string }, ...typeof members];
+  const [a, b, c, d, e] = members as [ArraySetMember & { name: string }, ...typeof members];
   roster.delete(a);
   roster.delete(a);
   if (e !== undefined) roster.delete(e);

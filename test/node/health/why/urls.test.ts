@@ -4,15 +4,15 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { tableOf } from '#src/network/ingress/table.ts';
+import { buildRoutingTable } from '#src/network/ingress/table.ts';
 import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
 import {
-  gatewayPart,
-  leftOut,
-  routeProblems,
-  waysOf,
+  buildEntryPointTable,
+  explainUnservedRoutes,
+  gatewayRouteProblems,
+  listIngressEntryPoints,
   type GatewayObjects,
-  type Surroundings,
+  type EntryPointInputs,
 } from '#src/network/ingress/entry-points.ts';
 
 const namespace = 'default';
@@ -89,7 +89,7 @@ const nodeOf = (address: string, ports: string, open = ''): Node => ({
 
 function explain(url: string): UrlVerdict {
   const data = (name: string): Record<string, string> => ({ 'tls.crt': btoa(name), 'tls.key': btoa('key') });
-  const { table } = tableOf({
+  const { table } = buildRoutingTable({
     ingresses,
     classes: [],
     service,
@@ -101,7 +101,7 @@ function explain(url: string): UrlVerdict {
     pods,
     services: SERVICES.map((name) => service('', name)),
     nowMs: 100 * DAY_MS,
-    ways: waysOf(undefined, { nodes: [nodeOf('192.0.2.1', '80,443')], services: [], service, slices }),
+    ways: listIngressEntryPoints(undefined, { nodes: [nodeOf('192.0.2.1', '80,443')], services: [], service, slices }),
     leftOut: url.includes('other') ? ['left to another controller: Ingress default/x, of class nginx'] : [],
     problems: { 'Ingress default/login': ['the Secret is gone'] },
     describe: (pem) => ({
@@ -219,7 +219,7 @@ GATEWAYS.httpRoutes[2]!.spec.parentRefs = [{ name: 'web', sectionName: 'l9' }];
  * addresses.
  */
 function explainWith(services: Service[], url: string): UrlVerdict {
-  const around: Surroundings = {
+  const around: EntryPointInputs = {
     services,
     slices,
     nodes: [nodeOf('192.0.2.1', '10080,10443', '8080,10080')],
@@ -235,16 +235,16 @@ function explainWith(services: Service[], url: string): UrlVerdict {
     secret: () => undefined,
     configMap: () => undefined,
   };
-  const made = gatewayPart(objects, around);
+  const made = buildEntryPointTable(objects, around);
   return explainUrl(new URL(url), {
     table: { ...made.part },
     pods,
     services,
     nowMs: 0,
     describe: () => undefined,
-    ways: waysOf(made, around),
-    leftOut: leftOut(new URL(url).hostname, made, objects),
-    problems: routeProblems(made),
+    ways: listIngressEntryPoints(made, around),
+    leftOut: explainUnservedRoutes(new URL(url).hostname, made, objects),
+    problems: gatewayRouteProblems(made),
   });
 }
 
