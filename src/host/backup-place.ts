@@ -5,10 +5,10 @@
 import { readFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { HostFacts } from '#src/node/options.ts';
+import type { HostInfo } from '#src/node/options.ts';
 
 export const createBackupDiskInspector =
-  (data: string): NonNullable<HostFacts['placeOf']> =>
+  (data: string): NonNullable<HostInfo['placeOf']> =>
   async (path) => {
     const unmounted = findUnmountedFstabEntry(textOf('/etc/fstab'), textOf('/proc/self/mounts'), path);
     const own = await stat(data);

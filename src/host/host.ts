@@ -12,7 +12,7 @@ import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
 import { apiAddressOf } from '#src/node/config.ts';
-import { createNode, type Node } from '#src/node/node.ts';
+import { createKontikiNode, type KontikiNode } from '#src/node/node.ts';
 import { KUBELET_PORT } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { writeClusterFile } from './cluster-files.ts';
 import { disableBytecodeFlushing } from './compiled.ts';
@@ -36,7 +36,7 @@ const SETTLED_SECONDS = 8;
 const isCalm = (): boolean => loadavg()[0]! < availableParallelism();
 
 /** Whether this node leads other voters, which would elect another leader if it paused for too long. */
-function isFollowed(node: Pick<Node, 'inspect'>): boolean {
+function isFollowed(node: Pick<KontikiNode, 'inspect'>): boolean {
   const status = node.inspect()?.members.status();
   return status?.role === 'leader' && status.voters.length > 1;
 }
@@ -48,7 +48,7 @@ export async function runServerProcess(options: NodeProcessOptions): Promise<nev
   return await runNodeUntilExit(log, async (onFatal) => {
     await announceSuccessor(data);
     const { ports, host, ...experiment } = await createHostDrivers(options, log);
-    const node = createNode({
+    const node = createKontikiNode({
       ...experiment,
       ports: {
         ...ports,

@@ -9,7 +9,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
-import type { Node } from '#src/node/node.ts';
+import type { KontikiNode } from '#src/node/node.ts';
 import { withKubeconfigNodes } from './kubeconfig-file.ts';
 import { createKubeconfigRenewal } from './kubeconfig-renewal.ts';
 import { writeOutputFile } from './output-file.ts';
@@ -22,7 +22,7 @@ const RENEWAL_CHECK_MS = 10_000;
 export function keepKubeconfig(options: {
   data: string;
   own: string;
-  node: Pick<Node, 'status' | 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;
+  node: Pick<KontikiNode, 'status' | 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;
   log: Log;
 }): void {
   const { data, own, node, log } = options;

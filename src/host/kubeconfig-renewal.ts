@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import type { Node } from '#src/node/node.ts';
+import type { KontikiNode } from '#src/node/node.ts';
 import { type KubeconfigAdminCredentials, parseKubeconfigAdmin, withKubeconfigCredentials } from './kubeconfig-file.ts';
 import { writeOutputFile } from './output-file.ts';
 
@@ -14,7 +14,7 @@ export function createKubeconfigRenewal({
   node,
 }: {
   data: string;
-  node: Pick<Node, 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;
+  node: Pick<KontikiNode, 'issueAdmin' | 'isOutdated' | 'noteKubeconfig'>;
 }): () => Promise<void> {
   const above = dirname(resolve(data));
   const own = join(data, 'kubeconfig');

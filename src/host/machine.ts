@@ -9,8 +9,8 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { eventLoopLagSeconds } from '#src/drivers/clock.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';
-import type { ProcessFacts } from '#src/node/metrics.ts';
-import type { HostFacts } from '#src/node/node.ts';
+import type { NodeProcessStats } from '#src/node/metrics.ts';
+import type { HostInfo } from '#src/node/node.ts';
 
 /** The ranges that the host already routes, so that the cluster can choose others. */
 export function hostRoutes(): string[] {
@@ -34,7 +34,7 @@ export function hostRoutes(): string[] {
 /** The cached open file limit; 0 if there is no limit or the system is not Linux. */
 let openFilesMax: number | undefined;
 
-export function readProcessStats(): ProcessFacts {
+export function readProcessStats(): NodeProcessStats {
   const { rss, heapUsed, heapTotal } = process.memoryUsage();
   const { user, system } = process.cpuUsage();
   let openFiles: number | undefined;
@@ -100,7 +100,7 @@ export async function resolveNodeHostIp({ api, peer }: NodeConfig): Promise<stri
 }
 
 /** The addresses at which Pods in the engine's own network reach this machine: on the engine's first bridge, and from outside. */
-export function ipsForEngine(): Pick<HostFacts, 'engineIp' | 'outsideIp'> {
+export function ipsForEngine(): Pick<HostInfo, 'engineIp' | 'outsideIp'> {
   const { docker0 = [], ...others } = networkInterfaces();
   const first = (all: readonly NetworkInterfaceInfo[]): string | undefined =>
     all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;

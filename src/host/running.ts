@@ -8,7 +8,7 @@ import { flushCompileCache } from 'node:module';
 import { errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { END_PODS_MS, endingOf } from '#src/node/shutdown-steps.ts';
+import { createShutdownStepRunner, TERMINATE_PODS_TIMEOUT_MS } from '#src/node/shutdown-steps.ts';
 import { lowerPriorityForShutdown } from './low-priority.ts';
 
 /**
@@ -95,7 +95,7 @@ function stopOnSignals(
     isStopping = true;
     const beganMs = performance.now();
     const usedBefore = process.cpuUsage();
-    const step = endingOf({ clock: createClock(), log });
+    const step = createShutdownStepRunner({ clock: createClock(), log });
     const giveUp = (): void => {
       log.error('a part of this node did not stop in time; exiting anyway');
       finish(1);
@@ -111,7 +111,7 @@ function stopOnSignals(
       log.info(`stopping on ${signal}${isDown ? ', with all Pods: this machine is going down' : ''}`);
       if (isDown) {
         clearTimeout(deadline);
-        deadline = setTimeout(giveUp, STOP_DEADLINE_MS + END_PODS_MS);
+        deadline = setTimeout(giveUp, STOP_DEADLINE_MS + TERMINATE_PODS_TIMEOUT_MS);
       }
       await node.stop({ isGoingDown: isDown });
       await step('keep compiled code', async () => await stopped?.(), KEEP_CODE_MS);

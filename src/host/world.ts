@@ -26,10 +26,10 @@ import { chooseRuntime } from '#src/drivers/runtime.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
 import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
-import { requireRoomForPods, type Resources } from '#src/node/capacity-settings.ts';
+import { type CpuAndMemory, requireCapacityForPods } from '#src/node/capacity-settings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import type { HostUsage } from '#src/node/node.ts';
-import type { HostFacts, NodeOptions } from '#src/node/options.ts';
+import type { HostInfo, NodeOptions } from '#src/node/options.ts';
 import { createBackupDiskInspector } from './backup-place.ts';
 import { findProgramCommit, programId } from './commit.ts';
 import type { SaveCodeCache } from './compiled.ts';
@@ -46,7 +46,7 @@ import { isInstalledNode, isStderrJournal, journalLine } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
 
 /** zstd compression, which runs in the thread pool and is fast enough for a whole disk. */
-const COMPRESSION: NonNullable<HostFacts['compression']> = {
+const COMPRESSION: NonNullable<HostInfo['compression']> = {
   pack: async (bytes) => await promisify(zstdCompress)(bytes),
   unpack: async (bytes, maxOutputLength) => await promisify(zstdDecompress)(bytes, { maxOutputLength }),
 };
@@ -73,7 +73,7 @@ export async function createHostDrivers(
   const { data, config } = options;
   // This is checked before the node asks to join, because a node that cannot start would become a member that never
   // responds.
-  requireRoomForPods(config, machineResources());
+  requireCapacityForPods(config, machineResources());
   const clock = createClock();
   const choice = await createDataplane({ log });
   const runtime = await chooseRuntime({
@@ -126,9 +126,9 @@ export async function createHostDrivers(
   };
 }
 
-const machineResources = (): Resources => ({ cpuMillis: cpus().length * 1000, memoryBytes: totalmem() });
+const machineResources = (): CpuAndMemory => ({ cpuMillis: cpus().length * 1000, memoryBytes: totalmem() });
 
-function hostFacts({ data, ip }: NodeProcessOptions, imageDirectory: () => Promise<string | undefined>): HostFacts {
+function hostFacts({ data, ip }: NodeProcessOptions, imageDirectory: () => Promise<string | undefined>): HostInfo {
   return {
     ...machineResources(),
     // Without a limit, `constrainedMemory` is 0 or more than the machine has.

@@ -19,14 +19,14 @@ import { ACCESS_GROUP_PREFIX, type AccessScope, type ClientCertificateView } fro
 
 const RBAC = 'rbac.authorization.k8s.io';
 
-export interface AccessRights {
+export interface KubeconfigPermissions {
   /** Checks that a scope can be granted. Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
   check(scope: AccessScope): Promise<void>;
   grant(scope: AccessScope, group: string): Promise<void>;
   revoke(withdrawn: readonly Pick<ClientCertificateView, 'scope' | 'group'>[]): Promise<void>;
 }
 
-export function createAccessRights(client: Client): AccessRights {
+export function createKubeconfigPermissions(client: Client): KubeconfigPermissions {
   const isThere = async (resource: ResourceRef, name: string, namespace?: string): Promise<boolean> =>
     await client.get(resource, name, namespace === undefined ? {} : { namespace }).then(
       () => true,

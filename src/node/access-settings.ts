@@ -13,7 +13,7 @@ const HOUR_SECONDS = 3600;
 /** The minimum cache time. A cached authorization must outlive the request that asked for it. */
 const CACHE_SECONDS_MIN = 5;
 
-export function accessOf(settings: Fields, fail: Fail): OutsideSettings {
+export function parseAuthSettings(settings: Fields, fail: Fail): OutsideSettings {
   const read = readerOf(fail);
   const authentication = read.fields(settings['authentication'] ?? {}, 'authentication', ['oidc', 'webhook']);
   const authorization = read.fields(settings['authorization'] ?? {}, 'authorization', ['webhook']);

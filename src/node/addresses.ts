@@ -2,7 +2,7 @@
 
 const HOST = /^[\w.-]{1,253}$/;
 /** Whether the value is a host name or an IPv4 address. */
-export const isHost = (value: unknown): value is string => typeof value === 'string' && HOST.test(value);
+export const isHostNameOrIpv4 = (value: unknown): value is string => typeof value === 'string' && HOST.test(value);
 
 /** The wildcard address, which makes a listener use all addresses of a machine. It cannot be dialed. */
 export const ALL_ADDRESSES = '0.0.0.0';

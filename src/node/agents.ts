@@ -28,8 +28,8 @@ import type { ClusterRecords, RegisteredAgent } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { serveCarried } from '#src/server/apiserver/carried.ts';
-import { type AgentReport, REPORT_METHOD, type Servers } from './agent-report.ts';
-import { heardNow } from './peer-liveness.ts';
+import { AGENT_REPORT_METHOD, type AgentReport, type ServerDirectory } from './agent-report.ts';
+import { reachablePeers } from './peer-liveness.ts';
 
 /** The status message for an agent that belonged to the cluster before a recovery or restore. */
 const AWAITED =
@@ -57,13 +57,13 @@ export interface AgentView {
   problems?: Problem[];
 }
 
-export interface AgentDoor {
+export interface AgentReportServer {
   start(): void;
   stop(): void;
   views(): AgentView[];
 }
 
-export function createAgentDoor(options: {
+export function createAgentReportServer(options: {
   crypto: Crypto;
   keys: NodeKeys;
   wire: Wire;
@@ -72,7 +72,7 @@ export function createAgentDoor(options: {
   clock: Clock;
   log: Log;
   volumesMark: () => string | undefined;
-}): AgentDoor {
+}): AgentReportServer {
   const { wire, records, membership, clock } = options;
   const log = options.log.scope('agents');
   /** The last report of each agent to this server, keyed by member name. */
@@ -81,7 +81,7 @@ export function createAgentDoor(options: {
   /** The agents whose certificate details are currently being written to the cluster records. */
   const noting = new Set<string>();
 
-  function servers(): Servers {
+  function servers(): ServerDirectory {
     const { voters, learners, addresses, leader } = membership.status();
     const members = [...voters, ...learners];
     const of = (find: (member: string) => string | undefined): Record<string, string> =>
@@ -95,7 +95,7 @@ export function createAgentDoor(options: {
     };
   }
 
-  wire.onRequest(REPORT_METHOD, async (from, payload): Promise<Servers> => {
+  wire.onRequest(AGENT_REPORT_METHOD, async (from, payload): Promise<ServerDirectory> => {
     const agent = records.localAgent(nodeNameOfMember(from));
     if (agent?.member !== from) throw new Fault('AGENT_UNKNOWN', `the cluster has no agent '${from}' (yet)`, 'later');
     const report = checkedReport(payload);
@@ -140,7 +140,7 @@ export function createAgentDoor(options: {
     }
   }
 
-  function look(): void {
+  function reconcileAgents(): void {
     const agents = records.localAgents();
     const here = new Set(agents.map(({ member }) => member));
     for (const { member, peerAddress, isAwaited } of agents) {
@@ -185,7 +185,7 @@ export function createAgentDoor(options: {
 
   const loop = createLoop({
     clock,
-    look,
+    look: reconcileAgents,
     pauseMs: LOOK_MS,
     failed: (error) => log.warn('failed to list the agents', { error: errorMessageOf(error) }),
     log,
@@ -198,7 +198,7 @@ export function createAgentDoor(options: {
     start: () => loop.start(0),
     stop: () => loop.stop(),
     views() {
-      const heard = heardNow(wire);
+      const heard = reachablePeers(wire);
       const versions = new Map(wire.states().map(({ name, version }) => [name, version]));
       return records.localAgents().map((agent) => viewOf(agent, heard.has(agent.member), versions.get(agent.member)));
     },

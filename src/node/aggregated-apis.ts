@@ -1,15 +1,15 @@
 /** How controllers reach the API servers behind APIServices. */
 import type { Aggregation } from '#src/server/registry/aggregation.ts';
 import type { ApiService } from '#src/server/registry/api-services.ts';
-import type { ServerServices } from './controller-manager.ts';
+import type { ControllerServerServices } from './controller-manager.ts';
 
 /**
  * Returns the functions that controllers use to call aggregated APIs. `readOwn` serves groups that have no APIService.
  */
-export function aggregatedApis(
+export function createAggregatedApiAccess(
   aggregation: Aggregation,
   readOwn?: (path: string) => unknown,
-): Pick<ServerServices, 'checkApiService' | 'readApi' | 'askApi'> {
+): Pick<ControllerServerServices, 'checkApiService' | 'readApi' | 'askApi'> {
   return {
     checkApiService: async (service) => await aggregation.check(service as ApiService),
     async readApi(group, version, path) {

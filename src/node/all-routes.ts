@@ -2,15 +2,15 @@
  * All paths of a node's API server that are not Kubernetes' own: /cluster/v1, /telemetry, /prometheus and the dashboard at /ui.
  * Read next: routes.ts (/cluster/v1), log-routes.ts, metrics-routes.ts; server/apiserver/route.ts says what a route is.
  */
-import { createAccessRights } from './access-rights.ts';
-import { createExamination } from './examination.ts';
-import { clientAddressOf } from './moving-addresses.ts';
+import { createKubeconfigPermissions } from './access-rights.ts';
+import { createDoctorService } from './examination.ts';
+import { sharedApiAddressOf } from './moving-addresses.ts';
 import type { ServerVolumes } from './volumes.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { LeaderDuties } from './duties.ts';
-import { timeTrouble } from '#src/node/health/why/certificates.ts';
+import { certificateValidityProblem } from '#src/node/health/why/certificates.ts';
 import type { Gate } from '#src/server/apiserver/gate.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import { createClusterProxy } from '#src/dashboard/clusters.ts';
@@ -27,21 +27,21 @@ import { createDashboardSessions } from '#src/dashboard/sessions.ts';
 import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { BACKUP_GAUGE } from './backups.ts';
-import { createOverview } from './overview.ts';
+import { createClusterOverview } from './overview.ts';
 import { imageRoutes } from './image-routes.ts';
 import { clusterRoutes } from './routes.ts';
 import { createLogRoutes } from './log-routes.ts';
 import { createMetricsRoutes } from './metrics-routes.ts';
-import { createWhy } from './why.ts';
-import { serversOf } from './companions.ts';
-import type { Allied } from './federation.ts';
-import { agentOf, type Ground } from './shared-parts.ts';
+import { createWhyService } from './why.ts';
+import { serverNodeNames } from './companions.ts';
+import type { WithFederation } from './federation.ts';
+import { agentPeerNameOf, type ServerContext } from './shared-parts.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { PolicyReport } from '#actors/scheduler/scheduler.ts';
 
 const BACKUP_CONFIRM_MS = 5000;
 
-type Overviewer = ReturnType<typeof createOverview>;
+type Overviewer = ReturnType<typeof createClusterOverview>;
 
 interface RoutedParts {
   duties: LeaderDuties;
@@ -53,12 +53,12 @@ interface RoutedParts {
   testNow: (waitMs: number) => Promise<void>;
 }
 
-export function routesOf(
-  ground: Allied<Ground>,
+export function createNodeRoutes(
+  ground: WithFederation<ServerContext>,
   { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => Gate },
 ): Route[] {
   const { replica, wire, status } = ground;
-  const overview = createOverview({ membership: replica.members, wire, status });
+  const overview = createClusterOverview({ membership: replica.members, wire, status });
   const { registry, options } = ground;
   return [
     ...(telemetry === undefined ? [] : createLogRoutes({ registry, telemetry, clock: options.ports.clock })),
@@ -70,23 +70,23 @@ export function routesOf(
 }
 
 function clusterRoutesOf(
-  ground: Allied<Ground>,
+  ground: WithFederation<ServerContext>,
   { duties, kubelet, rotator, volumes, backupRoutes, testNow, overview }: RoutedParts & { overview: Overviewer },
 ): Route[] {
   const { options, own, wire, replica, records, registry, status, metrics, federation } = ground;
   const { ports, config } = options;
-  const why = createWhy({
+  const why = createWhyService({
     registry,
     wire,
     membership: replica.members,
     controller: (of) => duties.views.viewActor(of),
     placement: (pod) => duties.views.explainPlacement(pod),
-    agentOf: (node) => agentOf(records, node),
+    agentOf: (node) => agentPeerNameOf(records, node),
     kubelet: () => kubelet.listActors(),
     copies: (volume) => volumes.copiesOf(volume),
     refusal(pem) {
       try {
-        return timeTrouble(ports.crypto.describeCertificate(pem), ports.clock.wallMs());
+        return certificateValidityProblem(ports.crypto.describeCertificate(pem), ports.clock.wallMs());
       } catch {
         // An invalid certificate is reported in the Events of its Ingress.
         return undefined;
@@ -103,7 +103,7 @@ function clusterRoutesOf(
     wire,
     status,
     overview,
-    examination: createExamination({ wire, status, testNow, examine: options.host.examine }),
+    examination: createDoctorService({ wire, status, testNow, examine: options.host.examine }),
     scheduling: createSchedulingView({
       membership: replica.members,
       wire,
@@ -114,7 +114,7 @@ function clusterRoutesOf(
     why: why.answer,
     name: config.name,
     clusterId: own.identity.clusterId,
-    clientAddress: clientAddressOf(config, own.identity)?.ip,
+    clientAddress: sharedApiAddressOf(config, own.identity)?.ip,
     store: () => replica.store,
     confirm: () => replica.reads.confirm({ type: 'linearizable' }, { deadlineMs: BACKUP_CONFIRM_MS }),
     imageRoutes: imageRoutes({
@@ -127,14 +127,14 @@ function clusterRoutesOf(
     rotator,
     volumes,
     backupRoutes,
-    rights: createAccessRights(ground.clientOf('system:apiserver', 'system:masters')),
+    rights: createKubeconfigPermissions(ground.clientOf('system:apiserver', 'system:masters')),
     backedUp: () => metrics.gauge(...BACKUP_GAUGE).set({}, ports.clock.wallMs() / 1000),
     removeContainers: () => kubelet.removeContainers().then(() => ports.dataplane.removeAll()),
   });
 }
 
 function dashboardOf(
-  ground: Allied<Ground>,
+  ground: WithFederation<ServerContext>,
   {
     members,
     volumes,
@@ -191,7 +191,7 @@ function dashboardOf(
         clock,
         nodeName: config.name,
         view: () => ground.sealing.reader.local(),
-        servers: () => serversOf(ground),
+        servers: () => serverNodeNames(ground),
         askAll: (question, body, how) => telemetry.askAll(question, body, how),
       }),
     moments: () =>

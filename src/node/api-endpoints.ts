@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Endpoints, EndpointSlice, EndpointSubset } from '#src/api/objects/service.ts';
-import { keepClientAddress, type ClientAddress } from './client-address.ts';
+import { reconcileSharedApiAddress, type SharedApiAddress } from './client-address.ts';
 import { isNodeReadyAndReachable, nodeApiAddressOf } from '#src/network/node-facts.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -34,7 +34,7 @@ export interface ApiEndpoints {
   stop(): void;
 }
 
-interface ServerPlace {
+interface ApiServerAddress {
   node: string;
   ip: string;
   port: number;
@@ -45,21 +45,21 @@ interface ServerPlace {
  * Groups the addresses by port, the most common port first. An EndpointSlice, like an Endpoints subset, has one port
  * for all its addresses.
  */
-function byPort(places: readonly ServerPlace[]): [port: number, places: ServerPlace[]][] {
-  const groups = new Map<number, Map<string, ServerPlace>>();
+function byPort(places: readonly ApiServerAddress[]): [port: number, places: ApiServerAddress[]][] {
+  const groups = new Map<number, Map<string, ApiServerAddress>>();
   for (const place of places.toSorted((a, b) => (a.ip < b.ip ? -1 : 1))) {
-    const group = groups.get(place.port) ?? new Map<string, ServerPlace>();
+    const group = groups.get(place.port) ?? new Map<string, ApiServerAddress>();
     groups.set(place.port, group);
     // Nodes without network privileges share their machine's address, which counts as ready if any of them is.
     if (group.get(place.ip)?.isReady !== true) group.set(place.ip, place);
   }
   return [...groups]
-    .map(([port, group]): [number, ServerPlace[]] => [port, [...group.values()]])
+    .map(([port, group]): [number, ApiServerAddress[]] => [port, [...group.values()]])
     .toSorted(([a, some], [b, others]) => others.length - some.length || a - b);
 }
 
 /** Returns the desired EndpointSlices of the `kubernetes` Service. */
-export function slicesOf(places: readonly ServerPlace[]): EndpointSlice[] {
+export function desiredApiEndpointSlices(places: readonly ApiServerAddress[]): EndpointSlice[] {
   return byPort(places).map(([port, all], i) => ({
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
@@ -79,7 +79,7 @@ export function slicesOf(places: readonly ServerPlace[]): EndpointSlice[] {
 }
 
 /** Returns the desired Endpoints subsets of the `kubernetes` Service, for older clients. */
-export function subsetsOf(places: readonly ServerPlace[]): EndpointSubset[] {
+export function desiredApiEndpointSubsets(places: readonly ApiServerAddress[]): EndpointSubset[] {
   return byPort(places).map(([port, all]) => {
     const addresses = (wanted: boolean): { ip: string }[] =>
       all.flatMap(({ ip, isReady }) => (isReady === wanted ? [{ ip }] : []));
@@ -93,7 +93,7 @@ export function subsetsOf(places: readonly ServerPlace[]): EndpointSubset[] {
   });
 }
 
-function placesOf(nodes: readonly Node[]): ServerPlace[] {
+function placesOf(nodes: readonly Node[]): ApiServerAddress[] {
   return nodes.flatMap((node) => {
     const api = nodeApiAddressOf(node);
     const isReady = isNodeReadyAndReachable(node);
@@ -119,7 +119,7 @@ export function createApiEndpointsKeeper(options: {
    * The address at which clients outside the cluster reach the API, whichever servers are up. Absent if there is no
    * such address.
    */
-  clientAddress?: ClientAddress | undefined;
+  clientAddress?: SharedApiAddress | undefined;
   /** The Node informer, which triggers an update at once. Without it, changes are picked up at the next poll. */
   nodes?: Informer<Node>;
 }): ApiEndpoints {
@@ -128,7 +128,7 @@ export function createApiEndpointsKeeper(options: {
   let isWithoutAddress = false;
   let leave: (() => void) | undefined;
 
-  async function look(term: number): Promise<void> {
+  async function reconcileEndpoints(term: number): Promise<void> {
     const nodes = await client.list<Node>(NODES, AS_APPLIED);
     const { items } = await client.list<EndpointSlice>(ENDPOINT_SLICES, {
       ...AS_APPLIED,
@@ -141,7 +141,7 @@ export function createApiEndpointsKeeper(options: {
       const node = nodes.items.find(({ metadata }) => metadata.name === slice.endpoints?.[0]?.nodeName);
       return isNodesOwn(slice) && node && !nodeApiAddressOf(node) && isConditionTrue(node.status?.conditions, 'Ready');
     });
-    const wanted = slicesOf(places);
+    const wanted = desiredApiEndpointSlices(places);
     for (const slice of wanted) {
       const found = items.find(({ metadata }) => metadata.name === slice.metadata.name);
       if (!found) await client.create(ENDPOINT_SLICES, slice, { namespace: NAMESPACE, term });
@@ -164,9 +164,9 @@ export function createApiEndpointsKeeper(options: {
       port: ports?.[0]?.port ?? 0,
       isReady: true,
     }));
-    await keepEndpoints(client, subsetsOf([...places, ...olderPlaces]), term);
+    await keepEndpoints(client, desiredApiEndpointSubsets([...places, ...olderPlaces]), term);
     if (options.clientAddress === undefined && isWithoutAddress) return;
-    await keepClientAddress(client, { address: options.clientAddress, servers: wanted }, term);
+    await reconcileSharedApiAddress(client, { address: options.clientAddress, servers: wanted }, term);
     isWithoutAddress = options.clientAddress === undefined;
   }
 
@@ -175,7 +175,7 @@ export function createApiEndpointsKeeper(options: {
     pauseMs: WATCH_OVER_MS,
     async look() {
       const term = options.term();
-      if (term !== undefined) await look(term);
+      if (term !== undefined) await reconcileEndpoints(term);
     },
     failed: (error) =>
       log.debug('failed to update the endpoints of the API; retrying', { error: errorMessageOf(error) }),

@@ -12,7 +12,7 @@ import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
 import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import { backupChunks } from '#src/backups/backup.ts';
 import { backupKeyId } from '#src/backups/backup-key.ts';
-import type { Ground } from './shared-parts.ts';
+import type { ServerContext } from './shared-parts.ts';
 import type { ServerVolumes } from './volumes.ts';
 import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverage.ts';
 import { rehearseRestore, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';
@@ -22,7 +22,7 @@ import { createVolumeBackupService } from '#src/backups/volume-work.ts';
 import { serveBackups } from '#src/backups/writer.ts';
 import { createS3BackupTarget } from '#src/backups/s3-target.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
-import { clusterRoute, jsonOf } from './cluster-route.ts';
+import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const CONFIRM_MS = 5000;
 /** The pause between two chunks of 1 MiB, so that heartbeats are on time. */
@@ -37,12 +37,12 @@ const NEXT_GAUGE = [
   'On the leader: when the next backup is due, seconds since 1970; 0 without a schedule, and when the last one failed',
 ] as const;
 
-export interface Backups {
+export interface ServerBackups {
   schedule: BackupSchedule;
   routes: Route[];
 }
 
-export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
+export function createServerBackups(ground: ServerContext, volumes: ServerVolumes): ServerBackups {
   const { options, own, wire, peers, cache, replica, metrics, clientOf } = ground;
   const { ports, config, host } = options;
   const { clock, log } = ports;
@@ -132,17 +132,17 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     clusterRoute(
       'POST restores/look',
       'administrator',
-      async ({ request }) => await restores.look(await jsonOf(request)),
+      async ({ request }) => await restores.look(await readJsonRequestBody(request)),
     ),
     clusterRoute(
       'POST restores',
       'administrator',
-      async ({ request }) => await restores.planOrRun(await jsonOf(request)),
+      async ({ request }) => await restores.planOrRun(await readJsonRequestBody(request)),
     ),
     clusterRoute(
       'POST restores/cluster',
       'administrator',
-      async ({ request }) => await restores.continueCluster(await jsonOf(request)),
+      async ({ request }) => await restores.continueCluster(await readJsonRequestBody(request)),
     ),
   ];
   return { schedule, routes };

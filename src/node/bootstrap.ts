@@ -21,7 +21,7 @@ import { joinCluster } from '#src/cluster/join.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from './config.ts';
-import { AWAITS_JOIN, MAY_FOUND, requireMayFound } from './founding.ts';
+import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE, requireBootstrapAllowed } from './founding.ts';
 import { type ClusterRanges, rangeConflicts } from './range-conflicts.ts';
 
 const RANGE_CONFLICT: ProblemKind = {
@@ -96,7 +96,7 @@ const lonelyAgent = (): Fault =>
 
 const subnetsOf = async ({ dataplane }: Ports): Promise<string[]> => (await dataplane.capabilities()).subnets ?? [];
 
-export const addressesOf = (config: NodeConfig): { dnsNames: string[]; ipAddresses: string[] } => {
+export const apiCertificateNamesOf = (config: NodeConfig): { dnsNames: string[]; ipAddresses: string[] } => {
   const host = apiHostOf(config);
   const isIp = /^\d+\.\d+\.\d+\.\d+$/.test(host);
   return isIp ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] };
@@ -122,7 +122,7 @@ async function bootstrap({
   routes,
   isInstalled = false,
 }: BootstrapOptions): Promise<NodeIdentity> {
-  await requireMayFound(ports.disk, isInstalled);
+  await requireBootstrapAllowed(ports.disk, isInstalled);
   const subnets = await subnetsOf(ports);
   const ranges = rangesFor(config.ranges, (taken) =>
     // The search starts at a random position, so that two clusters on one host rarely choose the same ranges.
@@ -143,7 +143,7 @@ async function bootstrap({
     nowMs: ports.clock.wallMs(),
     nodeName: config.name,
     peerAddress: config.peer.advertise,
-    addresses: addressesOf(config),
+    addresses: apiCertificateNamesOf(config),
     ranges,
   });
   // The cluster's initial data is kept in a file until the store has it, so that a crash in between loses nothing.
@@ -229,7 +229,8 @@ export async function finishBootstrap(
   server: string,
 ): Promise<void> {
   await writeClusterAccess(ports.disk, newCluster, server);
-  for (const name of [MAY_FOUND, AWAITS_JOIN]) if (await ports.disk.exists(name)) await ports.disk.remove(name);
+  for (const name of [MAY_BOOTSTRAP_FILE, AWAITS_JOIN_FILE])
+    if (await ports.disk.exists(name)) await ports.disk.remove(name);
   await ports.disk.remove('birth.json');
   await ports.disk.syncDirectory('');
 }
@@ -253,9 +254,9 @@ async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<str
 }
 
 /** Removes the record of the join. This must happen before the replica sends its first message. */
-export async function firstStartSucceeded(disk: Disk): Promise<void> {
+export async function removeJoinRecord(disk: Disk): Promise<void> {
   if (!(await disk.exists(JOINING))) return;
-  for (const name of [FORMER_INCARNATION_FILE, AWAITS_JOIN]) if (await disk.exists(name)) await disk.remove(name);
+  for (const name of [FORMER_INCARNATION_FILE, AWAITS_JOIN_FILE]) if (await disk.exists(name)) await disk.remove(name);
   await disk.remove(JOINING);
   await disk.syncDirectory('');
 }
@@ -302,7 +303,7 @@ async function join(
           nodeName: config.name,
           incarnation,
           peerAddress: config.peer.advertise,
-          apiAddresses: addressesOf(config),
+          apiAddresses: apiCertificateNamesOf(config),
           ...(config.role === undefined ? {} : { role: config.role }),
           ...(former === undefined ? {} : { former }),
         },

@@ -6,7 +6,7 @@ import {
   quantityMilliValue,
   quantityWholeValue,
 } from '#src/api/quantity.ts';
-import { fail, integer, known, record } from './setting-values.ts';
+import { failSetting, integerSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
 
 /** Kubernetes' default. */
 export const MAX_PODS_DEFAULT = 110;
@@ -17,54 +17,57 @@ export const MAX_PODS_DEFAULT = 110;
 const MAX_PODS_MOST = 250;
 const MIB = 1024 * 1024;
 
-export interface Resources {
+export interface CpuAndMemory {
   cpuMillis: number;
   memoryBytes: number;
 }
 
 /** Parses the setting `maxPods`. Faults: CONFIG_INVALID. */
-export const maxPodsOf = (input: unknown): number => integer(input, 'maxPods', 1, MAX_PODS_MOST);
+export const parseMaxPods = (input: unknown): number => integerSetting(input, 'maxPods', 1, MAX_PODS_MOST);
 
 /** Parses the setting `reserved`. Faults: CONFIG_INVALID. */
-export function reservedOf(input: unknown): Resources {
-  const given = record(input, 'reserved');
-  known(given, 'reserved', ['cpu', 'memory']);
+export function parseReservedResources(input: unknown): CpuAndMemory {
+  const given = mappingSetting(input, 'reserved');
+  rejectUnknownSettings(given, 'reserved', ['cpu', 'memory']);
   const quantityOf = (name: string, want: string) => {
     const value = given[name] ?? 0;
     const text = typeof value === 'number' ? String(value) : value;
-    if (typeof text !== 'string' || !isQuantity(text) || text.startsWith('-')) fail(`reserved.${name}`, value, want);
+    if (typeof text !== 'string' || !isQuantity(text) || text.startsWith('-'))
+      failSetting(`reserved.${name}`, value, want);
     return parseQuantity(text);
   };
   const memory = 'an amount of memory with its unit, such as 512Mi or 2Gi';
   const memoryBytes = quantityWholeValue(quantityOf('memory', memory));
   // Values below 1 MiB are rejected as mistakes: `512` would mean 512 bytes, and `512m` half a byte.
-  if (memoryBytes > 0 && memoryBytes < MIB) fail('reserved.memory', given['memory'], memory);
+  if (memoryBytes > 0 && memoryBytes < MIB) failSetting('reserved.memory', given['memory'], memory);
   return { cpuMillis: quantityMilliValue(quantityOf('cpu', 'a number of cores, such as 1 or 500m')), memoryBytes };
 }
 
 interface Share {
   hostShare: { count: number };
-  reserved?: Resources;
+  reserved?: CpuAndMemory;
 }
 
 /** Returns the node's share of the machine's CPU and memory. */
-export const capacityOf = ({ hostShare: { count } }: Share, machine: Resources): Resources => ({
+export const nodeCapacityOf = ({ hostShare: { count } }: Share, machine: CpuAndMemory): CpuAndMemory => ({
   cpuMillis: Math.floor(machine.cpuMillis / count),
   memoryBytes: Math.floor(machine.memoryBytes / count),
 });
 
 /** The memory that the node's own process can count on. */
-export const ownMemoryOf = ({ hostShare }: Share, host: { memoryBytes: number; memoryLimitBytes?: number }): number =>
-  Math.min(host.memoryBytes, host.memoryLimitBytes ?? Infinity) / hostShare.count;
+export const nodeProcessMemoryBytes = (
+  { hostShare }: Share,
+  host: { memoryBytes: number; memoryLimitBytes?: number },
+): number => Math.min(host.memoryBytes, host.memoryLimitBytes ?? Infinity) / hostShare.count;
 
 /** Checks that the reserved resources leave capacity for Pods. Faults: CONFIG_INVALID. */
-export function requireRoomForPods(settings: Share, machine: Resources): void {
-  const capacity = capacityOf(settings, machine);
+export function requireCapacityForPods(settings: Share, machine: CpuAndMemory): void {
+  const capacity = nodeCapacityOf(settings, machine);
   const { cpuMillis = 0, memoryBytes = 0 } = settings.reserved ?? {};
   if (cpuMillis > 0 && cpuMillis >= capacity.cpuMillis)
-    fail('reserved.cpu', `${cpuMillis}m`, `less than the ${capacity.cpuMillis}m that this node has`);
+    failSetting('reserved.cpu', `${cpuMillis}m`, `less than the ${capacity.cpuMillis}m that this node has`);
   if (memoryBytes > 0 && memoryBytes >= capacity.memoryBytes) {
     const has = `${Math.floor(capacity.memoryBytes / MIB)}Mi`;
-    fail('reserved.memory', formatBinaryQuantity(memoryBytes), `less than the ${has} that this node has`);
+    failSetting('reserved.memory', formatBinaryQuantity(memoryBytes), `less than the ${has} that this node has`);
   }
 }

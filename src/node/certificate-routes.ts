@@ -16,15 +16,15 @@ import { CLUSTER_KEY_NAME, ROTATION_TARGETS, type RotationTarget } from '#src/cl
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
-import type { AccessRights } from './access-rights.ts';
-import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
+import type { KubeconfigPermissions } from './access-rights.ts';
+import { clusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
 
 export function createCertificateRoutes(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'random'>;
   keys: NodeKeys;
   records: ClusterRecords;
   rotator: TrustRotator;
-  rights: AccessRights;
+  rights: KubeconfigPermissions;
 }): Route[] {
   const { ports, keys, records, rotator, rights } = options;
   const { clock, crypto } = ports;
@@ -57,10 +57,14 @@ export function createCertificateRoutes(options: {
 
   return [
     clusterRoute('GET certificates', 'administrator', () => rotator.view()),
-    clusterRoute('POST certificates', 'administrator', async ({ request }) => await act(await jsonOf(request))),
+    clusterRoute(
+      'POST certificates',
+      'administrator',
+      async ({ request }) => await act(await readJsonRequestBody(request)),
+    ),
     clusterRoute('GET access', 'administrator', async () => ({ access: await records.access.list() })),
-    clusterRoute('POST access', 'administrator', async ({ request }) => await give(await jsonOf(request))),
-    clusterRoute('DELETE access/*', 'administrator', ({ path }) => withdraw(lastPartOf(path))),
+    clusterRoute('POST access', 'administrator', async ({ request }) => await give(await readJsonRequestBody(request))),
+    clusterRoute('DELETE access/*', 'administrator', ({ path }) => withdraw(lastPathSegment(path))),
   ];
 }
 

@@ -18,8 +18,17 @@ import { createLoop, pause } from '#src/base/loop.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { apiHostOf } from './config.ts';
 import type { NodeAddresses } from './network-address.ts';
-import { DAY_MS, factsOf, isDue, issueDue, lifeMsOf, openOwn, type Own, renewalOf } from './own-certificates.ts';
-import type { FollowOwnKey } from './own-key.ts';
+import {
+  certificateLifetimeMs,
+  certificateRenewalTimeMs,
+  DAY_MS,
+  decryptAndExtendRoots,
+  describeNodeCertificates,
+  isCertificateRenewalDue,
+  issueDueCertificates,
+  type NodeCertificateContext,
+} from './own-certificates.ts';
+import type { SyncClusterKey } from './own-key.ts';
 
 const LOOK_MS = 1000;
 /** The delay before a failed renewal is retried. */
@@ -41,7 +50,7 @@ const comparable = (name: string): string =>
   name.includes(':') ? `${parseCidr(`${name}/128`)?.address ?? name}` : name;
 
 /** Updates the join token in the first node's data directory so that it names the CA that currently signs. */
-async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: Own): Promise<void> {
+async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: NodeCertificateContext): Promise<void> {
   const token = await readDiskTextFile(disk, JOIN_TOKEN_FILE);
   if (token === undefined) return;
   const next = replaceTokenAuthority(crypto, token.trim(), currentServingAuthority(keys));
@@ -64,12 +73,12 @@ export interface NodeCertificates {
 }
 
 export function createNodeCertificates(
-  options: Own & {
+  options: NodeCertificateContext & {
     addresses: NodeAddresses;
     records: Pick<ClusterRecords, 'localTrust' | 'localReports' | 'report'>;
     /** Further names and addresses at which clients find the API of this node. */
     otherNames: () => readonly string[];
-    followOwnKey: FollowOwnKey;
+    followOwnKey: SyncClusterKey;
     /** Called every second. */
     onLook: () => void;
   },
@@ -78,9 +87,9 @@ export function createNodeCertificates(
   const { clock, crypto, disk } = ports;
   const log = ports.log.scope('certificates');
   const { keys } = own;
-  const lifeMs = lifeMsOf(config);
+  const lifeMs = certificateLifetimeMs(config);
   const appliers: ((keys: NodeKeys) => void)[] = [];
-  let facts = factsOf(options);
+  let facts = describeNodeCertificates(options);
   let frontProxy: { leaf: LeafCertificate; renewMs: number; signedBy: string } | undefined;
   /** A version of the trust roots that is older than this node's own, seen in a store that is still catching up. */
   let outdated: string | undefined;
@@ -104,20 +113,24 @@ export function createNodeCertificates(
   function isAnyDue(): boolean {
     if (clock.monotonicMs() < quietUntilMs) return false;
     const nowMs = clock.wallMs();
-    return isDue(facts.peer, { nowMs, lifeMs }) || isDue(facts.serving, { nowMs, lifeMs }) || !isNamed();
+    return (
+      isCertificateRenewalDue(facts.peer, { nowMs, lifeMs }) ||
+      isCertificateRenewalDue(facts.serving, { nowMs, lifeMs }) ||
+      !isNamed()
+    );
   }
 
   /** Updates the keys to match the given encrypted trust roots, and issues the certificates that are due. */
   async function renew(sealed: string): Promise<void> {
-    const trust = await openOwn(options, sealed);
+    const trust = await decryptAndExtendRoots(options, sealed);
     if (keys.sealedTrust !== undefined && sealed !== keys.sealedTrust) {
-      const mine = await openOwn(options, keys.sealedTrust);
+      const mine = await decryptAndExtendRoots(options, keys.sealedTrust);
       if ((trust.changes ?? 0) < (mine.changes ?? 0)) {
         outdated = sealed;
         return;
       }
     }
-    const leaves = await issueDue(options, trust, facts, isNamed());
+    const leaves = await issueDueCertificates(options, trust, facts, isNamed());
     const isNew = leaves.peer !== undefined || leaves.serving !== undefined;
     if (!isNew && sealed === keys.sealedTrust) {
       quietUntilMs = clock.monotonicMs() + QUIET_MS;
@@ -125,7 +138,7 @@ export function createNodeCertificates(
     }
     const serving = withCrossSignedRoot(trust, leaves.serving ?? keys.serving);
     Object.assign(keys, { trust: publicTrust(trust), sealedTrust: sealed, ...leaves, serving });
-    facts = factsOf(options);
+    facts = describeNodeCertificates(options);
     // A certificate may spell a name differently from the settings, so pause instead of reissuing it over and over.
     if (isNew && !isNamed()) quietUntilMs = clock.monotonicMs() + QUIET_MS;
     isWritten = false;
@@ -155,7 +168,7 @@ export function createNodeCertificates(
     isReported = true;
   }
 
-  async function look(): Promise<void> {
+  async function reconcileCertificates(): Promise<void> {
     options.onLook();
     if (await options.followOwnKey()) {
       isWritten = false;
@@ -175,7 +188,7 @@ export function createNodeCertificates(
 
   const loop = createLoop({
     clock,
-    look,
+    look: reconcileCertificates,
     pauseMs: LOOK_MS,
     retryMs: RETRY_MS,
     failed(error) {
@@ -219,8 +232,12 @@ export function createNodeCertificates(
       if (frontProxy?.signedBy === signedBy && clock.wallMs() < frontProxy.renewMs) return frontProxy.leaf;
       const sealed = keys.sealedTrust ?? records.localTrust();
       if (sealed === undefined) throw new Error('the trust roots are not in the store yet');
-      const leaf = await issueFrontProxy(crypto, await openOwn(options, sealed), lifeMs / DAY_MS);
-      frontProxy = { leaf, signedBy, renewMs: renewalOf(crypto.describeCertificate(leaf.certificatePem), lifeMs) };
+      const leaf = await issueFrontProxy(crypto, await decryptAndExtendRoots(options, sealed), lifeMs / DAY_MS);
+      frontProxy = {
+        leaf,
+        signedBy,
+        renewMs: certificateRenewalTimeMs(crypto.describeCertificate(leaf.certificatePem), lifeMs),
+      };
       return leaf;
     },
     overdueMs: () => Math.max(0, clock.wallMs() - Math.min(facts.peer.renewMs, facts.serving.renewMs)),

@@ -18,12 +18,12 @@ const NAME = 'kubernetes-clients';
  */
 const CLASS = 'kontiki/api-address';
 
-export interface ClientAddress {
+export interface SharedApiAddress {
   ip: string;
   port: number;
 }
 
-function serviceOf({ port }: ClientAddress): Service {
+function serviceOf({ port }: SharedApiAddress): Service {
   return {
     apiVersion: 'v1',
     kind: 'Service',
@@ -49,9 +49,9 @@ async function find<T>(get: Promise<T>): Promise<T | undefined> {
  * Creates or updates the Service, or deletes it if there is no address. `servers` are the EndpointSlices of the Service
  * default/kubernetes. Runs on the leader, whose term fences each write.
  */
-export async function keepClientAddress(
+export async function reconcileSharedApiAddress(
   client: Client,
-  { address, servers }: { address: ClientAddress | undefined; servers: readonly EndpointSlice[] },
+  { address, servers }: { address: SharedApiAddress | undefined; servers: readonly EndpointSlice[] },
   term: number,
 ): Promise<void> {
   const found = await find(client.get<Service>(SERVICES, NAME, { namespace: ADDRESS_NAMESPACE }));
@@ -88,7 +88,7 @@ const nameOf = ({ metadata }: EndpointSlice): string => `${NAME}${(metadata.name
 /** Creates or updates the Service object. Its port follows the API's port, which may have changed. */
 async function keepService(
   client: Client,
-  { address, found }: { address: ClientAddress; found: Service | undefined },
+  { address, found }: { address: SharedApiAddress; found: Service | undefined },
   term: number,
 ): Promise<Service> {
   if (found === undefined)

@@ -24,14 +24,14 @@ export function createClockWatch(options: { wire: Pick<Peers, 'states'>; clock: 
   const log = options.log.scope('clock');
   let isReported = false;
 
-  function look(): void {
+  function checkClock(): void {
     const alarm = clockAlarm(clockAheadMs(wire));
     if (alarm !== undefined && !isReported) log.warn(alarm);
     if (alarm === undefined && isReported) log.info('the clock of this node agrees with the others again');
     isReported = alarm !== undefined;
   }
 
-  const loop = createLoop({ clock, look, pauseMs: CLOCK_LOOK_MS });
+  const loop = createLoop({ clock, look: checkClock, pauseMs: CLOCK_LOOK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

@@ -20,9 +20,9 @@ export function clusterRoute(what: `${string} ${string}`, needs: Need, answer: R
 }
 
 /** Returns the last path segment, which is the value of a route's `*`. */
-export const lastPartOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+export const lastPathSegment = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 
-export async function jsonOf(request: HttpRequest): Promise<unknown> {
+export async function readJsonRequestBody(request: HttpRequest): Promise<unknown> {
   try {
     return JSON.parse(new TextDecoder().decode(await request.body(BODY)));
   } catch (error) {

@@ -12,22 +12,22 @@ import { type ClusterRecords, createClusterRecords } from '#src/cluster/records.
 import { createSealing, type Sealing } from '#src/server/registry/encryption/encryption.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { NodeConfig } from './config.ts';
-import { type RegistryLinks, registryOf } from './shared-parts.ts';
+import { createServerRegistry, type RegistryLinks } from './shared-parts.ts';
 
 /** The keys that a helper process needs to serve the API and read the state. */
-export type CompanionKeys = Omit<NodeKeys, 'peer' | 'sealedTrust'>;
+export type HelperProcessKeys = Omit<NodeKeys, 'peer' | 'sealedTrust'>;
 
 export interface RegistrySettings {
   config: Pick<NodeConfig, 'access' | 'network' | 'podSecurity' | 'times' | 'logLevel'>;
   identity: Pick<StoredNodeIdentity, 'clusterId' | 'ranges'>;
 }
 
-export function companionKeysOf({ peer: _peer, sealedTrust: _sealed, ...keys }: NodeKeys): CompanionKeys {
+export function helperProcessKeysOf({ peer: _peer, sealedTrust: _sealed, ...keys }: NodeKeys): HelperProcessKeys {
   return keys;
 }
 
 /** Fills in an empty peer certificate, since a helper process has no peer links. */
-export const withoutPeer = (keys: CompanionKeys): NodeKeys => ({
+export const withEmptyPeerKey = (keys: HelperProcessKeys): NodeKeys => ({
   ...keys,
   peer: { certificatePem: '', privateKeyPem: '' },
 });
@@ -50,7 +50,7 @@ const NO_WRITES: Proposer = {
   propose: () => Promise.reject(new Fault('API_WORKER', 'this process writes nothing', 'elsewhere')),
 };
 
-export function companionRegistryOf(
+export function createHelperProcessRegistry(
   options: RegistrySettings & {
     ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
     keys: NodeKeys;
@@ -80,6 +80,6 @@ export function companionRegistryOf(
     forgetHistory: () => undefined,
   });
   const sealing = { reader: opened.reader, proposer: server?.proposer ?? NO_WRITES };
-  const registry = registryOf({ ports, config, identity, keys, records, sealing, links: server?.links });
+  const registry = createServerRegistry({ ports, config, identity, keys, records, sealing, links: server?.links });
   return { registry, records, isConfidential: opened.isWanted };
 }

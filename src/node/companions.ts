@@ -15,14 +15,14 @@ import { createPodAnswers } from '#src/telemetry/pods.ts';
 import { logSettingsWith } from '#src/telemetry/settings.ts';
 import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/telemetry.ts';
 import { apiAddressOf } from './config.ts';
-import type { Ground } from './shared-parts.ts';
+import type { ServerContext } from './shared-parts.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
-import { isLoopback } from './network-address.ts';
-import { createOwnMetricApis, type OwnMetricApis } from './own-metric-apis.ts';
+import { isLoopbackHost } from './network-address.ts';
+import { type BuiltInMetricApis, createMetricApiFallback } from './own-metric-apis.ts';
 import { versionInfo } from './version.ts';
 
-export function ingressOf(
-  { options, own, clientOf, cache, replica, addresses }: Ground,
+export function createNodeIngress(
+  { options, own, clientOf, cache, replica, addresses }: ServerContext,
   onPorts: () => void,
 ): IngressController | undefined {
   const { ports, config } = options;
@@ -43,15 +43,15 @@ export function ingressOf(
     pool: config.network.loadBalancer,
     settings: {
       workers: defaultProxyWorkerCount(cpuMillis / 1000),
-      localhost: isLoopback(config.api.host) ? localIngressPorts(config.api.sharedPort) : undefined,
+      localhost: isLoopbackHost(config.api.host) ? localIngressPorts(config.api.sharedPort) : undefined,
       ...config.ingress,
     },
     onLeadership: (handle) => replica.members.onLeadership(handle),
   });
 }
 
-export function telemetryOf(
-  ground: Ground,
+export function createServerTelemetry(
+  ground: ServerContext,
   { kubelet, ingress }: { kubelet: Kubelet; ingress: IngressController | undefined },
 ): Telemetry | undefined {
   const { options, own, replica, records, peers, cache, clientOf, metrics, addresses, sealing } = ground;
@@ -110,7 +110,7 @@ export function telemetryOf(
         apiAddress: apiAddressOf(config),
       };
     },
-    nodes: () => [...new Set([...serversOf(ground), ...records.localAgents().map(({ name }) => name)])],
+    nodes: () => [...new Set([...serverNodeNames(ground), ...records.localAgents().map(({ name }) => name)])],
   });
 }
 
@@ -126,13 +126,16 @@ const together = (follower: Follower, recorder: ObjectHistoryRecorder): Follower
   again: () => follower.again(),
 });
 
-export function serversOf({ replica }: Ground): string[] {
+export function serverNodeNames({ replica }: ServerContext): string[] {
   const { voters, votersOutgoing, learners } = replica.members.status();
   return [...new Set([...voters, ...votersOutgoing, ...learners].map((member) => nodeNameOfMember(member)))];
 }
 
-export function ownMetricApisOf({ options, registry, clientOf }: Ground, telemetry: Telemetry): OwnMetricApis {
+export function createBuiltInMetricApis(
+  { options, registry, clientOf }: ServerContext,
+  telemetry: Telemetry,
+): BuiltInMetricApis {
   const client = clientOf('system:apiserver', 'system:masters');
   const { clock } = options.ports;
-  return createOwnMetricApis({ registry, apis: createMetricApis({ telemetry, client, clock }) });
+  return createMetricApiFallback({ registry, apis: createMetricApis({ telemetry, client, clock }) });
 }

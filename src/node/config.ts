@@ -12,21 +12,28 @@ import { dns1123SubdomainErrors, isIpv4, isIpv6, labelValueErrors, qualifiedName
 import type { PolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
 import type { ContainerDefaults } from '#src/kubelet/spec/security.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
-import { accessOf } from './access-settings.ts';
-import { maxPodsOf, reservedOf, type Resources } from './capacity-settings.ts';
-import { ALL_ADDRESSES, isHost } from './addresses.ts';
-import { imageVerificationOf } from './image-settings.ts';
-import { ingressOf } from './ingress-settings.ts';
-import { podSecurityOf } from './pod-security-settings.ts';
-import { type DnsSettings, serverAt } from './resolvers.ts';
-import { fail, integer, known, oneOf, record, text } from './setting-values.ts';
-import { storeSettingsOf, type StoreSettings } from './store-settings.ts';
-import { type NodeTimes, parseTimes } from './times.ts';
+import { parseAuthSettings } from './access-settings.ts';
+import { type CpuAndMemory, parseMaxPods, parseReservedResources } from './capacity-settings.ts';
+import { ALL_ADDRESSES, isHostNameOrIpv4 } from './addresses.ts';
+import { parseImageVerification } from './image-settings.ts';
+import { parseIngressSettings } from './ingress-settings.ts';
+import { parsePodSecuritySettings } from './pod-security-settings.ts';
+import { type DnsSettings, parseResolverAddress } from './resolvers.ts';
+import {
+  enumSetting,
+  failSetting,
+  integerSetting,
+  mappingSetting,
+  rejectUnknownSettings,
+  textSetting,
+} from './setting-values.ts';
+import { parseStoreSettings, type StoreSettings } from './store-settings.ts';
+import { type NodeTimes, parseNodeTimes } from './times.ts';
 import { TELEMETRY_DEFAULTS, type TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { OutsideSettings } from '#src/server/registry/config.ts';
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 
-export { KUBERNETES_TIMES, type NodeTimes, parseTimes } from './times.ts';
+export { KUBERNETES_TIMES, type NodeTimes, parseNodeTimes } from './times.ts';
 
 export interface NodeConfig {
   /**
@@ -59,7 +66,7 @@ export interface NodeConfig {
   /** This node's share of the host: the host's capacity is divided by `count`. */
   hostShare: { index: number; count: number };
   /** CPU and memory that are not offered to Pods; none by default. */
-  reserved?: Resources;
+  reserved?: CpuAndMemory;
   /** The maximum number of Pods on this node; 110 by default. */
   maxPods?: number;
   store?: StoreSettings;
@@ -90,7 +97,7 @@ export interface NodeConfig {
   logLevel: 'debug' | 'info' | 'warn' | 'error';
   dns: DnsSettings;
   /** Whether the leader runs its controllers in a separate process; by default only in a large cluster. */
-  controllers?: { process: ProcessMode };
+  controllers?: { process: ControllerProcessMode };
   /** The files of the active and the shadow scheduling policy, and the settings of the built-in rules. */
   scheduler?: PolicyFiles & SchedulerSettings;
   /** The settings of the audit log. If absent, nothing is recorded. */
@@ -105,7 +112,7 @@ export interface NodeConfig {
   certificates?: { lifeMinutes: number };
 }
 
-export type ProcessMode = 'auto' | 'always' | 'never';
+export type ControllerProcessMode = 'auto' | 'always' | 'never';
 
 export interface AuditSettings extends Omit<AuditLogSettings, 'directory'> {
   policy: AuditPolicy;
@@ -132,14 +139,14 @@ export function apiHostOf({ api, peer }: Pick<NodeConfig, 'api' | 'peer'>): stri
 }
 
 /** The rule for node names, as text for error messages. */
-export const NODE_NAME = 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters';
+export const NODE_NAME_RULE = 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters';
 
 export function isNodeName(name: string): boolean {
   return LABEL.test(name);
 }
 
 function host(value: unknown, field: string): string {
-  if (!isHost(value)) fail(field, value, 'the name or IPv4 address of this host');
+  if (!isHostNameOrIpv4(value)) failSetting(field, value, 'the name or IPv4 address of this host');
   return value;
 }
 
@@ -150,14 +157,14 @@ function host(value: unknown, field: string): string {
 function peerAddress(value: unknown, field: string, want: string): string {
   const [, name, port] = (typeof value === 'string' && PEER_ADDRESS.exec(value)) || [];
   if (name === undefined || name === ALL_ADDRESSES || Number(port) < 1 || Number(port) > 65_535)
-    fail(field, value, want);
+    failSetting(field, value, want);
   return value as string;
 }
 
 /** Validates the settings from a configuration file or flags. Faults: CONFIG_INVALID. */
 export function parseNodeConfig(input: unknown): NodeConfig {
-  const given = record(input, 'the configuration');
-  known(given, '', [
+  const given = mappingSetting(input, 'the configuration');
+  rejectUnknownSettings(given, '', [
     'name',
     'role',
     'api',
@@ -187,23 +194,25 @@ export function parseNodeConfig(input: unknown): NodeConfig {
     'telemetry',
     'certificates',
   ]);
-  const name = text(given['name'], 'name');
-  if (!isNodeName(name)) fail('name', name, NODE_NAME);
-  const api = record(given['api'], 'api');
-  known(api, 'api', ['host', 'port', 'sharedPort', 'workers', 'names']);
-  const peer = record(given['peer'], 'peer');
-  known(peer, 'peer', ['host', 'port', 'advertise']);
+  const name = textSetting(given['name'], 'name');
+  if (!isNodeName(name)) failSetting('name', name, NODE_NAME_RULE);
+  const api = mappingSetting(given['api'], 'api');
+  rejectUnknownSettings(api, 'api', ['host', 'port', 'sharedPort', 'workers', 'names']);
+  const peer = mappingSetting(given['peer'], 'peer');
+  rejectUnknownSettings(peer, 'peer', ['host', 'port', 'advertise']);
   const peerHost = host(peer['host'] ?? '127.0.0.1', 'peer.host');
-  const peerPort = integer(peer['port'], 'peer.port', 1, 65_535);
-  const share = record(given['hostShare'] ?? { index: 0, count: 1 }, 'hostShare');
-  known(share, 'hostShare', ['index', 'count']);
+  const peerPort = integerSetting(peer['port'], 'peer.port', 1, 65_535);
+  const share = mappingSetting(given['hostShare'] ?? { index: 0, count: 1 }, 'hostShare');
+  rejectUnknownSettings(share, 'hostShare', ['index', 'count']);
   const config: NodeConfig = {
     name,
     api: {
       host: host(api['host'] ?? '127.0.0.1', 'api.host'),
-      port: integer(api['port'], 'api.port', 1, 65_535),
-      sharedPort: integer(api['sharedPort'] ?? 0, 'api.sharedPort', 0, 65_535),
-      ...(api['workers'] === undefined ? {} : { workers: integer(api['workers'], 'api.workers', 0, API_WORKERS_MAX) }),
+      port: integerSetting(api['port'], 'api.port', 1, 65_535),
+      sharedPort: integerSetting(api['sharedPort'] ?? 0, 'api.sharedPort', 0, 65_535),
+      ...(api['workers'] === undefined
+        ? {}
+        : { workers: integerSetting(api['workers'], 'api.workers', 0, API_WORKERS_MAX) }),
       ...(api['names'] === undefined ? {} : { names: apiNamesOf(api['names']) }),
     },
     peer: {
@@ -215,45 +224,46 @@ export function parseNodeConfig(input: unknown): NodeConfig {
         'HOST:PORT at which the other nodes reach this one',
       ),
     },
-    runtime: oneOf(given['runtime'] ?? 'auto', 'runtime', ['auto', 'docker', 'containerd', 'process']),
+    runtime: enumSetting(given['runtime'] ?? 'auto', 'runtime', ['auto', 'docker', 'containerd', 'process']),
     hostShare: {
-      index: integer(share['index'], 'hostShare.index', 0, 255),
-      count: integer(share['count'], 'hostShare.count', 1, 256),
+      index: integerSetting(share['index'], 'hostShare.index', 0, 255),
+      count: integerSetting(share['count'], 'hostShare.count', 1, 256),
     },
     containers: containersOf(given['containers']),
     peers: peersOf(given['peers']),
-    times: parseTimes(given['times']),
+    times: parseNodeTimes(given['times']),
     network: networkOf(given['network']),
     labels: labelsOf(given['labels']),
     dns: dnsOf(given['dns']),
-    logLevel: oneOf(given['logLevel'] ?? 'info', 'logLevel', ['debug', 'info', 'warn', 'error']),
+    logLevel: enumSetting(given['logLevel'] ?? 'info', 'logLevel', ['debug', 'info', 'warn', 'error']),
   };
   const { port, sharedPort } = config.api;
-  if (peerPort === port) fail('peer.port', peerPort, 'another port than that of the API (api.port)');
+  if (peerPort === port) failSetting('peer.port', peerPort, 'another port than that of the API (api.port)');
   if (sharedPort === port || sharedPort === peerPort)
-    fail('api.sharedPort', sharedPort, "another port than the node's own");
+    failSetting('api.sharedPort', sharedPort, "another port than the node's own");
   if (given['join'] !== undefined) {
-    const join = record(given['join'], 'join');
-    known(join, 'join', ['server', 'token'], ['tokenFile']);
+    const join = mappingSetting(given['join'], 'join');
+    rejectUnknownSettings(join, 'join', ['server', 'token'], ['tokenFile']);
     const server = join['server'];
     if (typeof server !== 'string' || !SERVER.test(server))
-      fail('join.server', server, 'https://HOST:PORT of the API of a node that runs');
-    config.join = { server: server.replace(/\/$/, ''), token: text(join['token'], 'join.token') };
+      failSetting('join.server', server, 'https://HOST:PORT of the API of a node that runs');
+    config.join = { server: server.replace(/\/$/, ''), token: textSetting(join['token'], 'join.token') };
   }
-  const role = oneOf(given['role'] ?? 'server', 'role', ['server', 'agent']);
+  const role = enumSetting(given['role'] ?? 'server', 'role', ['server', 'agent']);
   if (role === 'agent') config.role = role;
-  if (given['reserved'] !== undefined) config.reserved = reservedOf(given['reserved']);
-  if (given['maxPods'] !== undefined) config.maxPods = maxPodsOf(given['maxPods']);
-  if (given['store'] !== undefined) config.store = storeSettingsOf(given['store']);
-  if (given['controllers'] !== undefined) config.controllers = parseControllers(given['controllers']);
+  if (given['reserved'] !== undefined) config.reserved = parseReservedResources(given['reserved']);
+  if (given['maxPods'] !== undefined) config.maxPods = parseMaxPods(given['maxPods']);
+  if (given['store'] !== undefined) config.store = parseStoreSettings(given['store']);
+  if (given['controllers'] !== undefined) config.controllers = parseControllerSettings(given['controllers']);
   if (given['scheduler'] !== undefined) config.scheduler = schedulerOf(given['scheduler']);
-  if (given['images'] !== undefined) config.images = imageVerificationOf(given['images'], fail);
-  if (given['ingress'] !== undefined) config.ingress = ingressOf(given['ingress'], fail);
+  if (given['images'] !== undefined) config.images = parseImageVerification(given['images'], failSetting);
+  if (given['ingress'] !== undefined) config.ingress = parseIngressSettings(given['ingress'], failSetting);
   if (given['audit'] !== undefined) config.audit = auditOf(given['audit']);
-  if (given['podSecurity'] !== undefined) config.podSecurity = podSecurityOf(given['podSecurity'], fail);
+  if (given['podSecurity'] !== undefined)
+    config.podSecurity = parsePodSecuritySettings(given['podSecurity'], failSetting);
   if (given['authentication'] !== undefined || given['authorization'] !== undefined)
-    config.access = accessOf(given, fail);
-  const telemetry = parseTelemetry(given['telemetry']);
+    config.access = parseAuthSettings(given, failSetting);
+  const telemetry = parseTelemetrySettings(given['telemetry']);
   if (telemetry !== false) config.telemetry = telemetry;
   if (given['ranges'] !== undefined) config.ranges = rangesOf(given['ranges']);
   if (given['certificates'] !== undefined) config.certificates = certificatesOf(given['certificates']);
@@ -264,12 +274,16 @@ const API_NAMES_MAX = 100;
 
 function apiNamesOf(input: unknown): string[] {
   if (!Array.isArray(input) || input.length > API_NAMES_MAX)
-    fail('api.names', input, `a list of at most ${API_NAMES_MAX} names and addresses: [api.example.com, 192.0.2.10]`);
+    failSetting(
+      'api.names',
+      input,
+      `a list of at most ${API_NAMES_MAX} names and addresses: [api.example.com, 192.0.2.10]`,
+    );
   return input.map((value: unknown, i) => {
     const name = typeof value === 'string' ? value.toLowerCase().replace(/\.$/, '') : '';
     const isDnsName = /[^\d.]/.test(name) && dns1123SubdomainErrors(name.replace(/^\*\./, '')).length === 0;
     if (!isDnsName && !isIpv4(name) && !isIpv6(name))
-      fail(`api.names[${i}]`, value, 'a DNS name or an IP address, without https:// and without a port');
+      failSetting(`api.names[${i}]`, value, 'a DNS name or an IP address, without https:// and without a port');
     return name;
   });
 }
@@ -277,9 +291,9 @@ function apiNamesOf(input: unknown): string[] {
 const YEAR_MINUTES = 365 * 24 * 60;
 
 function certificatesOf(input: unknown): NonNullable<NodeConfig['certificates']> {
-  const given = record(input, 'certificates');
-  known(given, 'certificates', ['lifeMinutes']);
-  return { lifeMinutes: integer(given['lifeMinutes'], 'certificates.lifeMinutes', 1, YEAR_MINUTES) };
+  const given = mappingSetting(input, 'certificates');
+  rejectUnknownSettings(given, 'certificates', ['lifeMinutes']);
+  return { lifeMinutes: integerSetting(given['lifeMinutes'], 'certificates.lifeMinutes', 1, YEAR_MINUTES) };
 }
 
 /**
@@ -291,31 +305,31 @@ const PROCESSES_MAX = 16_384;
 const PROCESSES_OF_MACHINE_MAX = 4_194_304;
 
 function containersOf(input: unknown): ContainerDefaults {
-  const given = record(input ?? {}, 'containers');
-  known(given, 'containers', ['processesMax', 'seccompDefault']);
+  const given = mappingSetting(input ?? {}, 'containers');
+  rejectUnknownSettings(given, 'containers', ['processesMax', 'seccompDefault']);
   const { processesMax = PROCESSES_MAX, seccompDefault = 'RuntimeDefault' } = given;
   return {
-    processesMax: integer(processesMax, 'containers.processesMax', 100, PROCESSES_OF_MACHINE_MAX),
-    seccompDefault: oneOf(seccompDefault, 'containers.seccompDefault', ['RuntimeDefault', 'Unconfined']),
+    processesMax: integerSetting(processesMax, 'containers.processesMax', 100, PROCESSES_OF_MACHINE_MAX),
+    seccompDefault: enumSetting(seccompDefault, 'containers.seccompDefault', ['RuntimeDefault', 'Unconfined']),
   };
 }
 
 function peersOf(input: unknown): Record<string, string> {
   const peers: Record<string, string> = {};
-  for (const [name, address] of Object.entries(record(input ?? {}, 'peers'))) {
+  for (const [name, address] of Object.entries(mappingSetting(input ?? {}, 'peers'))) {
     peers[name] = peerAddress(address, `peers.${name}`, 'HOST:PORT of the peer link of that node');
   }
   return peers;
 }
 
 function networkOf(input: unknown): NodeConfig['network'] {
-  const given = record(input ?? {}, 'network');
-  known(given, 'network', ['tunnel', 'wireguardPort', 'loadBalancer', 'clientAddress', 'ipv6']);
+  const given = mappingSetting(input ?? {}, 'network');
+  rejectUnknownSettings(given, 'network', ['tunnel', 'wireguardPort', 'loadBalancer', 'clientAddress', 'ipv6']);
   const ranges = given['loadBalancer'] ?? [];
   const want = 'a list of IPv4 addresses and ranges such as 192.0.2.10-192.0.2.20 or 192.0.2.64/28';
-  if (!Array.isArray(ranges)) fail('network.loadBalancer', ranges, want);
+  if (!Array.isArray(ranges)) failSetting('network.loadBalancer', ranges, want);
   for (const [i, range] of ranges.entries())
-    if (typeof range !== 'string' || !parseAddressRange(range)) fail(`network.loadBalancer.${i}`, range, want);
+    if (typeof range !== 'string' || !parseAddressRange(range)) failSetting(`network.loadBalancer.${i}`, range, want);
   const clients = given['clientAddress'];
   const isFree = (ip: string): boolean =>
     !isInAddressPool(
@@ -323,55 +337,55 @@ function networkOf(input: unknown): NodeConfig['network'] {
       ip,
     );
   if (clients !== undefined && (typeof clients !== 'string' || !isIpv4(clients) || !isFree(clients)))
-    fail(
+    failSetting(
       'network.clientAddress',
       clients,
       'a free IPv4 address in the network of the servers, and none of network.loadBalancer',
     );
   return {
     ...(clients === undefined ? {} : { clientAddress: clients as string }),
-    tunnel: oneOf(given['tunnel'] ?? 'auto', 'network.tunnel', ['auto', 'always', 'wireguard']),
+    tunnel: enumSetting(given['tunnel'] ?? 'auto', 'network.tunnel', ['auto', 'always', 'wireguard']),
     ...(given['wireguardPort'] === undefined
       ? {}
-      : { wireguardPort: integer(given['wireguardPort'], 'network.wireguardPort', 1, 65_535) }),
+      : { wireguardPort: integerSetting(given['wireguardPort'], 'network.wireguardPort', 1, 65_535) }),
     loadBalancer: ranges as string[],
     ...(given['ipv6'] === undefined ? {} : { ipv6: ipv6Of(given['ipv6']) }),
   };
 }
 
 function ipv6Of(input: unknown): Ipv6Ranges {
-  const given = record(input, 'network.ipv6');
-  known(given, 'network.ipv6', ['pods', 'services']);
+  const given = mappingSetting(input, 'network.ipv6');
+  rejectUnknownSettings(given, 'network.ipv6', ['pods', 'services']);
   for (const name of ['pods', 'services'] as const) {
     const want = ipv6RangeFault(name, given[name]);
-    if (want !== undefined) fail(`network.ipv6.${name}`, given[name], want);
+    if (want !== undefined) failSetting(`network.ipv6.${name}`, given[name], want);
   }
   const { pods, services } = given as unknown as Ipv6Ranges;
   if (cidrsOverlap(pods, services))
-    fail('network.ipv6.services', services, `apart from the range of the Pods, ${pods}`);
+    failSetting('network.ipv6.services', services, `apart from the range of the Pods, ${pods}`);
   return { pods, services };
 }
 
 function labelsOf(input: unknown): Record<string, string> {
   const labels: Record<string, string> = {};
-  for (const [key, value] of Object.entries(record(input ?? {}, 'labels'))) {
+  for (const [key, value] of Object.entries(mappingSetting(input ?? {}, 'labels'))) {
     // Labels are validated here, because otherwise the API would keep rejecting the Node object and the node would
     // never become ready.
     const [wrong] = [
       ...qualifiedNameErrors(key),
       ...(typeof value === 'string' ? labelValueErrors(value) : ['must be text']),
     ];
-    if (wrong !== undefined) fail(`labels.${key}`, value, `a valid Kubernetes label: ${wrong}`);
+    if (wrong !== undefined) failSetting(`labels.${key}`, value, `a valid Kubernetes label: ${wrong}`);
     labels[key] = value as string;
   }
   return labels;
 }
 
 function serversOf(value: unknown, field: string): string[] {
-  if (!Array.isArray(value)) fail(field, value, 'a list of DNS servers');
+  if (!Array.isArray(value)) failSetting(field, value, 'a list of DNS servers');
   return value.map((server: unknown, i) => {
-    if (typeof server !== 'string' || serverAt(server) === undefined)
-      fail(
+    if (typeof server !== 'string' || parseResolverAddress(server) === undefined)
+      failSetting(
         `${field}[${i}]`,
         server,
         'the address of a DNS server, with a port if it is not 53: 10.0.0.2, [fd00::2]:5353',
@@ -381,13 +395,13 @@ function serversOf(value: unknown, field: string): string[] {
 }
 
 function dnsOf(input: unknown): DnsSettings {
-  const given = record(input ?? {}, 'dns');
-  known(given, 'dns', ['upstream', 'stubDomains']);
+  const given = mappingSetting(input ?? {}, 'dns');
+  rejectUnknownSettings(given, 'dns', ['upstream', 'stubDomains']);
   const stubDomains: DnsSettings['stubDomains'] = {};
-  for (const [name, servers] of Object.entries(record(given['stubDomains'] ?? {}, 'dns.stubDomains'))) {
+  for (const [name, servers] of Object.entries(mappingSetting(given['stubDomains'] ?? {}, 'dns.stubDomains'))) {
     const domain = name.toLowerCase().replace(/\.$/, '');
     const [wrong] = dns1123SubdomainErrors(domain);
-    if (wrong !== undefined) fail('dns.stubDomains', name, 'domains with a list of DNS servers each');
+    if (wrong !== undefined) failSetting('dns.stubDomains', name, 'domains with a list of DNS servers each');
     stubDomains[domain] = serversOf(servers, `dns.stubDomains.${name}`);
   }
   const { upstream } = given;
@@ -395,31 +409,36 @@ function dnsOf(input: unknown): DnsSettings {
 }
 
 /** Parses the setting `controllers`. Faults: CONFIG_INVALID. */
-export function parseControllers(input: unknown): NonNullable<NodeConfig['controllers']> {
-  const given = record(input, 'controllers');
-  known(given, 'controllers', ['process']);
-  return { process: oneOf(given['process'] ?? 'auto', 'controllers.process', ['auto', 'always', 'never']) };
+export function parseControllerSettings(input: unknown): NonNullable<NodeConfig['controllers']> {
+  const given = mappingSetting(input, 'controllers');
+  rejectUnknownSettings(given, 'controllers', ['process']);
+  return { process: enumSetting(given['process'] ?? 'auto', 'controllers.process', ['auto', 'always', 'never']) };
 }
 
 function schedulerOf(input: unknown): NonNullable<NodeConfig['scheduler']> {
-  const given = record(input, 'scheduler');
-  known(given, 'scheduler', ['policy', 'shadow', 'percentageOfNodesToScore', 'binPackingWeights']);
+  const given = mappingSetting(input, 'scheduler');
+  rejectUnknownSettings(given, 'scheduler', ['policy', 'shadow', 'percentageOfNodesToScore', 'binPackingWeights']);
   const settings: NonNullable<NodeConfig['scheduler']> = {};
   for (const name of ['policy', 'shadow'] as const) {
     if (given[name] === undefined) continue;
-    const file = text(given[name], `scheduler.${name}`);
-    if (!/\.[cm]?[jt]s$/.test(file)) fail(`scheduler.${name}`, file, 'the path of a TypeScript or JavaScript module');
+    const file = textSetting(given[name], `scheduler.${name}`);
+    if (!/\.[cm]?[jt]s$/.test(file))
+      failSetting(`scheduler.${name}`, file, 'the path of a TypeScript or JavaScript module');
     settings[name] = file;
   }
   const { percentageOfNodesToScore: percentage, binPackingWeights: weights } = given;
   if (percentage !== undefined)
-    settings.percentageOfNodesToScore = integer(percentage, 'scheduler.percentageOfNodesToScore', 0, 100);
+    settings.percentageOfNodesToScore = integerSetting(percentage, 'scheduler.percentageOfNodesToScore', 0, 100);
   if (weights !== undefined) {
-    const counted = Object.entries(record(weights, 'scheduler.binPackingWeights')).map(
-      ([name, weight]) => [name, integer(weight, `scheduler.binPackingWeights.${name}`, 0, 100)] as const,
+    const counted = Object.entries(mappingSetting(weights, 'scheduler.binPackingWeights')).map(
+      ([name, weight]) => [name, integerSetting(weight, `scheduler.binPackingWeights.${name}`, 0, 100)] as const,
     );
     if (!counted.some(([, weight]) => weight > 0))
-      fail('scheduler.binPackingWeights', weights, 'resources with their weights, as { cpu: 1, nvidia.com/gpu: 10 }');
+      failSetting(
+        'scheduler.binPackingWeights',
+        weights,
+        'resources with their weights, as { cpu: 1, nvidia.com/gpu: 10 }',
+      );
     settings.binPackingWeights = Object.fromEntries(counted);
   }
   return settings;
@@ -427,43 +446,43 @@ function schedulerOf(input: unknown): NonNullable<NodeConfig['scheduler']> {
 
 /** Parses the setting `audit`. The CLI has already read the policy file. */
 function auditOf(input: unknown): AuditSettings {
-  const given = record(input, 'audit');
-  known(given, 'audit', ['policy', 'maxSizeMb', 'maxBackups', 'maxAgeDays'], ['policyFile']);
+  const given = mappingSetting(input, 'audit');
+  rejectUnknownSettings(given, 'audit', ['policy', 'maxSizeMb', 'maxBackups', 'maxAgeDays'], ['policyFile']);
   const { maxSizeMb, maxBackups, maxAgeDays } = AUDIT_LOG_DEFAULTS;
   return {
     policy: parseAuditPolicy(given['policy']),
-    maxSizeMb: integer(given['maxSizeMb'] ?? maxSizeMb, 'audit.maxSizeMb', 1, 10_000),
-    maxBackups: integer(given['maxBackups'] ?? maxBackups, 'audit.maxBackups', 0, 1000),
-    maxAgeDays: integer(given['maxAgeDays'] ?? maxAgeDays, 'audit.maxAgeDays', 0, 3650),
+    maxSizeMb: integerSetting(given['maxSizeMb'] ?? maxSizeMb, 'audit.maxSizeMb', 1, 10_000),
+    maxBackups: integerSetting(given['maxBackups'] ?? maxBackups, 'audit.maxBackups', 0, 1000),
+    maxAgeDays: integerSetting(given['maxAgeDays'] ?? maxAgeDays, 'audit.maxAgeDays', 0, 3650),
   };
 }
 
 /**
  * Parses the setting `telemetry`. False means that the node keeps no metrics, logs or traces. Faults: CONFIG_INVALID.
  */
-export function parseTelemetry(input: unknown): TelemetrySettings | false {
+export function parseTelemetrySettings(input: unknown): TelemetrySettings | false {
   if (input === false) return false;
   if (input !== undefined && !isRecord(input))
-    fail('telemetry', input, 'false, or a mapping of maxSizeMb, maxAgeHours and maxObjectsMb');
-  const given = record(input ?? {}, 'telemetry');
-  known(given, 'telemetry', ['maxSizeMb', 'maxAgeHours', 'maxObjectsMb']);
+    failSetting('telemetry', input, 'false, or a mapping of maxSizeMb, maxAgeHours and maxObjectsMb');
+  const given = mappingSetting(input ?? {}, 'telemetry');
+  rejectUnknownSettings(given, 'telemetry', ['maxSizeMb', 'maxAgeHours', 'maxObjectsMb']);
   const { maxSizeMb, maxAgeHours, maxObjectsMb } = { ...TELEMETRY_DEFAULTS, ...given };
   return {
-    maxSizeMb: integer(maxSizeMb, 'telemetry.maxSizeMb', 16, 1_000_000),
-    maxAgeHours: integer(maxAgeHours, 'telemetry.maxAgeHours', 1, 24 * 366),
-    maxObjectsMb: integer(maxObjectsMb, 'telemetry.maxObjectsMb', 0, 100_000),
+    maxSizeMb: integerSetting(maxSizeMb, 'telemetry.maxSizeMb', 16, 1_000_000),
+    maxAgeHours: integerSetting(maxAgeHours, 'telemetry.maxAgeHours', 1, 24 * 366),
+    maxObjectsMb: integerSetting(maxObjectsMb, 'telemetry.maxObjectsMb', 0, 100_000),
   };
 }
 
 const CIDR = /^(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})\/(\d{1,2})$/;
 
 function rangesOf(input: unknown): { pods?: string; services?: string } {
-  const given = record(input, 'ranges');
-  known(given, 'ranges', ['pods', 'services']);
+  const given = mappingSetting(input, 'ranges');
+  rejectUnknownSettings(given, 'ranges', ['pods', 'services']);
   const ranges: { pods?: string; services?: string } = {};
   for (const name of ['pods', 'services'] as const) {
     if (given[name] === undefined) continue;
-    const value = text(given[name], `ranges.${name}`);
+    const value = textSetting(given[name], `ranges.${name}`);
     const match = CIDR.exec(value);
     if (
       !match ||
@@ -471,7 +490,7 @@ function rangesOf(input: unknown): { pods?: string; services?: string } {
       Number(match[5]) > 24 ||
       Number(match[5]) < 8
     ) {
-      fail(`ranges.${name}`, value, 'an IPv4 range such as 10.64.0.0/16, from /8 to /24');
+      failSetting(`ranges.${name}`, value, 'an IPv4 range such as 10.64.0.0/16, from /8 to /24');
     }
     ranges[name] = value;
   }

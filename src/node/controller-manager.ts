@@ -18,11 +18,11 @@ import type { Client } from '#src/client/client.ts';
 import { createWritePacer } from '#src/client/paced-writes.ts';
 import { recordIn } from '#src/volumes/records/records.ts';
 import type { NodeConfig } from './config.ts';
-import type { Placement } from './health/why/why.ts';
+import type { SchedulingExplanation } from './health/why/why.ts';
 import type { NodeTimes } from './times.ts';
 
 /** What controllers need from the server besides the store: its keys, its links and other API servers. */
-export interface ServerServices {
+export interface ControllerServerServices {
   checkApiService: NonNullable<ControllerContext['checkApiService']>;
   signRequest: NonNullable<ControllerContext['signRequest']>;
   readApi: NonNullable<ControllerContext['readApi']>;
@@ -39,7 +39,7 @@ export interface ControllerManagerSetup
   cache: ServerCache;
   /** Reads the records of replicated volumes, which are not API objects. */
   reader: Pick<StoreReader, 'local'>;
-  services: ServerServices;
+  services: ControllerServerServices;
   /** Returns the total busy time of the server's thread. Set only if the controllers run outside that thread. */
   serverBusyMs?: () => number;
   times: Pick<NodeTimes, 'nodeGraceMs' | 'podEvictionMs'>;
@@ -53,7 +53,7 @@ export interface ControllerManagerSetup
 export interface ControllerViews {
   listActors(): Promise<ActorView[]>;
   viewActor(of: { kind: string; namespace: string; name: string }): Promise<ActorView | undefined>;
-  explainPlacement(pod: { namespace: string; name: string }): Promise<Placement | undefined>;
+  explainPlacement(pod: { namespace: string; name: string }): Promise<SchedulingExplanation | undefined>;
   /** Returns the configured scheduling policies, both the active one and the shadow. */
   schedulingPolicies(): Promise<PolicyReport[]>;
 }

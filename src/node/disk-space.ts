@@ -12,28 +12,32 @@ const NEEDED_BYTES = 16 * 1024 * 1024;
 const ROOM_LOOK_MS = 5000;
 const MB = 1_000_000;
 
-export interface DiskRoom {
+export interface DiskSpaceMonitor {
   start(): void;
   stop(): void;
   /** Returns the alarm message while the disk is full. */
   alarm(): string | undefined;
 }
 
-export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: Clock; log: Log }): DiskRoom {
+export function createDiskSpaceMonitor(options: {
+  disk: Pick<Disk, 'freeBytes'>;
+  clock: Clock;
+  log: Log;
+}): DiskSpaceMonitor {
   const { disk, clock } = options;
   const log = options.log.scope('disk');
   let alarm: string | undefined;
 
-  async function look(): Promise<void> {
+  async function checkFreeSpace(): Promise<void> {
     // A failure to read the free space is ignored, because the next write will give a better error.
     const free = await disk.freeBytes().catch(() => Infinity);
-    const now = fullDisk(free);
+    const now = diskFullAlarm(free);
     if (now !== undefined && alarm === undefined) log.warn(now);
     if (now === undefined && alarm !== undefined) log.info('the data disk has free space again');
     alarm = now;
   }
 
-  const loop = createLoop({ clock, look, pauseMs: ROOM_LOOK_MS });
+  const loop = createLoop({ clock, look: checkFreeSpace, pauseMs: ROOM_LOOK_MS });
   return {
     start: () => loop.start(0),
     stop: () => loop.stop(),
@@ -42,7 +46,7 @@ export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: 
 }
 
 /** The alarm for this much free space; undefined if it is enough. */
-export function fullDisk(freeBytes: number): string | undefined {
+export function diskFullAlarm(freeBytes: number): string | undefined {
   if (freeBytes >= NEEDED_BYTES) return undefined;
   const left = `${Math.floor(freeBytes / MB)} MB are free on the data disk`;
   return `DISK_FULL: ${left}; this node keeps working only until its log needs a new segment, and does not lead while others can: free some space`;

@@ -7,7 +7,7 @@ import { NODES } from '#src/api/resources.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { createApiEndpointsKeeper } from './api-endpoints.ts';
 import type { ControllerManager, ControllerViews } from './controller-manager.ts';
-import { createFirstObjects, type DutiesOptions } from './leader-objects.ts';
+import { createDefaultObjectsWriter, type LeaderDutiesOptions } from './leader-objects.ts';
 
 /** The delay before a new leader starts its duties, so that the urgent writes that waited for a leader go first. */
 const DUTIES_LATER_MS = 50;
@@ -23,7 +23,7 @@ export interface LeaderDuties {
   views: ControllerViews;
 }
 
-export function createLeaderDuties(options: DutiesOptions, controllers: ControllerManager): LeaderDuties {
+export function createLeaderDuties(options: LeaderDutiesOptions, controllers: ControllerManager): LeaderDuties {
   const { clientOf, cache, clock } = options;
   const log = options.log.scope('duties');
   const admin = clientOf('system:apiserver', 'system:masters');
@@ -40,7 +40,7 @@ export function createLeaderDuties(options: DutiesOptions, controllers: Controll
     term: () => leading,
   });
 
-  const firstObjects = createFirstObjects(options, admin, () => leading);
+  const firstObjects = createDefaultObjectsWriter(options, admin, () => leading);
   options.onRenewal(({ trust }) => {
     controllers.setRootCa(trust.serving);
     if (leading !== undefined) firstObjects.publishTrust(leading);

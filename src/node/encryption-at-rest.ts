@@ -19,24 +19,24 @@ const LOOK_MS = 2000;
 const CLEANED = 'cleaned';
 const CLEANED_BYTES_MAX = 32;
 
-export interface SealingWork {
+export interface EncryptionAtRestWorker {
   start(): void;
   stop(): void;
 }
 
-export function createSealingWork(options: {
+export function createEncryptionAtRestWorker(options: {
   sealing: Pick<Sealing, 'keeper' | 'cleanIndex'>;
   replica: Replica;
   disk: Disk;
   clock: Clock;
   log: Log;
-}): SealingWork {
+}): EncryptionAtRestWorker {
   const { sealing, replica, disk, clock } = options;
   const log = options.log.scope('sealing');
   let unsubscribe: (() => void) | undefined;
   let cleaned: number | undefined;
 
-  async function look(): Promise<void> {
+  async function purgeOldVersions(): Promise<void> {
     const wanted = sealing.cleanIndex();
     cleaned ??= await readCleaned(disk);
     if (wanted <= cleaned || !(await replica.state.purge())) return;
@@ -47,7 +47,7 @@ export function createSealingWork(options: {
 
   const loop = createLoop({
     clock,
-    look,
+    look: purgeOldVersions,
     pauseMs: LOOK_MS,
     failed: (error) => log.warn('older logs are not removed yet', { why: errorMessageOf(error) }),
     log,

@@ -8,31 +8,31 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { clockFinding, type DiagnosticFinding, type ExaminedPeer } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { healthFindings } from './health/findings.ts';
-import type { NodeStatus } from './status.ts';
+import type { KontikiNodeStatus } from './status.ts';
 
 const METHOD = 'cluster.examine';
 /** The timeout for a member's examination: slightly longer than the timeouts of its individual checks. */
 const EXAMINATION_TIMEOUT_MS = 8000;
 const SELF_TEST_MS = 4000;
 
-export interface Examination {
+export interface DoctorReport {
   /** The findings of each node, keyed by node name. */
   nodes: Record<string, DiagnosticFinding[]>;
 }
 
-export interface Examiner {
-  own: () => Promise<Examination>;
-  all: () => Promise<Examination>;
+export interface DoctorService {
+  own: () => Promise<DoctorReport>;
+  all: () => Promise<DoctorReport>;
 }
 
-export function createExamination(options: {
+export function createDoctorService(options: {
   wire: Peers;
-  status: () => NodeStatus;
+  status: () => KontikiNodeStatus;
   /** Runs the self-tests, and waits for them no longer than this. */
   testNow: (waitMs: number) => Promise<void>;
   /** Runs the checks of the machine; undefined on a simulated machine. */
   examine: ((neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]>) | undefined;
-}): Examiner {
+}): DoctorService {
   const { wire, status, examine } = options;
 
   async function findings(): Promise<DiagnosticFinding[]> {
@@ -43,7 +43,7 @@ export function createExamination(options: {
     return [...stateFindings(now), ...healthFindings(now), clockFinding(now.clockAheadMs), ...others];
   }
 
-  const ask = async (member: string): Promise<DiagnosticFinding[]> =>
+  const examineMember = async (member: string): Promise<DiagnosticFinding[]> =>
     (await wire.request(member, METHOD, null, { timeoutMs: EXAMINATION_TIMEOUT_MS })) as DiagnosticFinding[];
 
   function silenceOf(member: string, error: unknown): DiagnosticFinding {
@@ -63,13 +63,13 @@ export function createExamination(options: {
 
   wire.onRequest(METHOD, () => findings());
 
-  const own = async (): Promise<Examination> => ({ nodes: { [status().name]: await findings() } });
+  const own = async (): Promise<DoctorReport> => ({ nodes: { [status().name]: await findings() } });
   return {
     own,
     async all() {
       const { self } = status().replica;
       const others = membersIn(status()).filter((id) => id !== self);
-      const [{ nodes }, { answers, away }] = await Promise.all([own(), fanOut(others, ask)]);
+      const [{ nodes }, { answers, away }] = await Promise.all([own(), fanOut(others, examineMember)]);
       for (const { node, answer } of answers) nodes[nodeNameOfMember(node)] = answer;
       for (const { node, error } of away) nodes[nodeNameOfMember(node)] = [silenceOf(node, error)];
       return { nodes };
@@ -78,11 +78,11 @@ export function createExamination(options: {
 }
 
 /** Lists the members with the voters first, since the cluster depends on them most. */
-const membersIn = ({ replica }: NodeStatus): string[] => [
+const membersIn = ({ replica }: KontikiNodeStatus): string[] => [
   ...new Set([...replica.voters, ...replica.votersOutgoing, ...replica.learners]),
 ];
 
-function neighboursIn(status: NodeStatus): ExaminedPeer[] {
+function neighboursIn(status: KontikiNodeStatus): ExaminedPeer[] {
   const { replica, apis } = status;
   return membersIn(status).flatMap((id) => {
     const peer = replica.addresses[id];
@@ -101,7 +101,7 @@ function neighboursIn(status: NodeStatus): ExaminedPeer[] {
 }
 
 /** Returns the findings about the node's state, which `kontiki status` also shows. */
-function stateFindings({ ready, unready, leaderless, replica }: NodeStatus): DiagnosticFinding[] {
+function stateFindings({ ready, unready, leaderless, replica }: KontikiNodeStatus): DiagnosticFinding[] {
   const alarms = replica.alarms.map((alarm): DiagnosticFinding => ({
     check: 'alarm',
     level: 'error',

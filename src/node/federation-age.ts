@@ -31,20 +31,20 @@ interface Binding extends KubeObject {
   status?: { conditions?: ConditionLike[] };
 }
 
-export interface AgeOptions extends Omit<EventRecorderSetup, 'component'> {
+export interface StalenessReportOptions extends Omit<EventRecorderSetup, 'component'> {
   client: Client;
   term: () => number | undefined;
 }
 
-export const reportAge =
-  (options: AgeOptions): FederationComponent =>
+export const reportFederationStaleness =
+  (options: StalenessReportOptions): FederationComponent =>
   (federation) => {
     const age = new Age(options, federation);
     return () => age.stop();
   };
 
 class Age {
-  readonly #options: AgeOptions;
+  readonly #options: StalenessReportOptions;
   readonly #federation: Federation;
   readonly #recorder: EventRecorder;
   readonly #beganMs: number;
@@ -52,7 +52,7 @@ class Age {
   /** Initially true, because an earlier leader may have left conditions on bindings. */
   #mayBeReported = true;
 
-  constructor(options: AgeOptions, federation: Federation) {
+  constructor(options: StalenessReportOptions, federation: Federation) {
     this.#options = options;
     this.#federation = federation;
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });

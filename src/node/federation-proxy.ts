@@ -30,7 +30,7 @@ import { describePodExtraAccess } from '#src/federation/workloads/acceptance.ts'
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from './config.ts';
-import type { Ground } from './shared-parts.ts';
+import type { ServerContext } from './shared-parts.ts';
 
 const PATH = 'proxy';
 const BY_LEADER = 'federation.proxy';
@@ -50,12 +50,12 @@ interface Passed {
 }
 
 export class FederationProxy implements FarClusters {
-  readonly #ground: Ground;
+  readonly #ground: ServerContext;
   readonly #current: () => Federation | undefined;
   #own: { untilMs: number; api: Promise<OwnApi> } | undefined;
 
   /** `current` returns the federation while this node is its cluster's leader. */
-  constructor(ground: Ground, current: () => Federation | undefined) {
+  constructor(ground: ServerContext, current: () => Federation | undefined) {
     this.#ground = ground;
     this.#current = current;
     ground.wire.onStream(BY_LEADER, async (_from, header, stream) => {

@@ -18,27 +18,27 @@ const PATH = 'reach';
 const TIMEOUT_MS = 5_000;
 
 /** A port of an exported Service, or of one of its endpoints (NAMESPACE/NAME/HOST). */
-export interface AskedPort {
+export interface TracedServicePort {
   service: string;
   port: number;
   protocol: string;
 }
 
 /** The trace result for one of the clusters that may receive the connection. */
-export interface FarFlow extends FlowVerdict {
+export interface RemoteClusterFlow extends FlowVerdict {
   cluster: string;
   /** The HOST:PORT addresses of that cluster's relays. */
   relays: string[];
 }
 
-export interface ReachOptions {
+export interface FederationTraceOptions {
   client: Client;
   table: () => RelayTable | undefined;
 }
 
 /** Validates a trace request. Faults: FEDERATION_REQUEST. */
-export function parseAskedPort(given: unknown): AskedPort {
-  const { service, port, protocol = 'TCP' } = (given ?? {}) as Partial<Record<keyof AskedPort, unknown>>;
+export function parseTracedServicePort(given: unknown): TracedServicePort {
+  const { service, port, protocol = 'TCP' } = (given ?? {}) as Partial<Record<keyof TracedServicePort, unknown>>;
   const isService = typeof service === 'string' && /^[^/]+(\/[^/]+){1,2}$/.test(service);
   if (isService && Number(port) > 0 && Number.isInteger(Number(port)) && (protocol === 'TCP' || protocol === 'UDP'))
     return { service, port: Number(port), protocol };
@@ -47,8 +47,11 @@ export function parseAskedPort(given: unknown): AskedPort {
 }
 
 /** Starts serving trace requests from other clusters, and returns the function that sends such requests to them. */
-export function answerReach(federation: Federation, options: ReachOptions): (asked: AskedPort) => Promise<FarFlow[]> {
-  federation.onAsk(PATH, async (_from, body) => await fromRelay(parseAskedPort(body), options));
+export function serveFederationTraces(
+  federation: Federation,
+  options: FederationTraceOptions,
+): (asked: TracedServicePort) => Promise<RemoteClusterFlow[]> {
+  federation.onAsk(PATH, async (_from, body) => await fromRelay(parseTracedServicePort(body), options));
   return async (asked) => await reach(federation, asked, options);
 }
 
@@ -56,16 +59,20 @@ export function answerReach(federation: Federation, options: ReachOptions): (ask
  * Traces the connection in each cluster to which this cluster's relays would send it; the relays use those clusters in
  * turn.
  */
-async function reach(federation: Federation, asked: AskedPort, { table }: ReachOptions): Promise<FarFlow[]> {
+async function reach(
+  federation: Federation,
+  asked: TracedServicePort,
+  { table }: FederationTraceOptions,
+): Promise<RemoteClusterFlow[]> {
   const { outlets = [], peers = {} } = table() ?? {};
   const outlet = outlets.find(
     ({ service, servicePort, protocol = 'TCP' }) =>
       service === asked.service && servicePort === asked.port && protocol === asked.protocol,
   );
   return await Promise.all(
-    (outlet?.clusters ?? []).map(async (cluster): Promise<FarFlow> => {
+    (outlet?.clusters ?? []).map(async (cluster): Promise<RemoteClusterFlow> => {
       const relays = peers[cluster]?.addresses ?? [];
-      const refused = (decides: string): FarFlow => ({ cluster, relays, passes: false, steps: [], decides });
+      const refused = (decides: string): RemoteClusterFlow => ({ cluster, relays, passes: false, steps: [], decides });
       if (relays.length === 0) return refused(`no node of cluster ${cluster} accepts connections from other clusters`);
       try {
         const verdict = (await federation.ask(cluster, PATH, asked, { timeoutMs: TIMEOUT_MS })) as FlowVerdict;
@@ -79,8 +86,8 @@ async function reach(federation: Federation, asked: AskedPort, { table }: ReachO
 
 /** Traces the second half of the path, from the relay to the Pods in the exporting cluster. */
 async function fromRelay(
-  { service, port, protocol }: AskedPort,
-  { client, table }: ReachOptions,
+  { service, port, protocol }: TracedServicePort,
+  { client, table }: FederationTraceOptions,
 ): Promise<FlowVerdict> {
   const exported = table()?.exported[service];
   const ports = protocol === 'UDP' ? exported?.udpPorts : exported?.ports;

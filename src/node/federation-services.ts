@@ -16,7 +16,7 @@ import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import type { Ground } from './shared-parts.ts';
+import type { ServerContext } from './shared-parts.ts';
 
 const TABLE_KEY = '/kontiki/federation/relay';
 const LOOK_MS = 1_000;
@@ -33,8 +33,8 @@ interface TableRecord {
 const membershipText = ({ federationId, member }: FederationSelfRecord): string => `${federationId}/${member}`;
 const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
-export class ServicesPart {
-  readonly #ground: Ground;
+export class NodeFederatedServices {
+  readonly #ground: ServerContext;
   readonly #keeper: RelaySupervisor | undefined;
   readonly #loop: PeriodicLoop;
   #seen = '';
@@ -44,7 +44,7 @@ export class ServicesPart {
   #hasMarks = false;
   #isLeaving = false;
 
-  constructor(ground: Ground) {
+  constructor(ground: ServerContext) {
     this.#ground = ground;
     const { options, own, addresses, replica, clientOf } = ground;
     const { ports, config } = options;

@@ -10,7 +10,7 @@ import type { FederationCoordinator } from '#src/federation/coordinator.ts';
 import { FEDERATION_LINK_STREAM, FEDERATION_SNI_SUFFIX } from '#src/federation/links/names.ts';
 import type { ForwardedLinkHeader } from '#src/federation/links/relay.ts';
 import type { ClusterCapacity, ClusterName, ClusterResourceTotals } from '#src/federation/shared-records.ts';
-import type { Explanation } from '#src/node/health/why/read-objects.ts';
+import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -23,13 +23,13 @@ import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { GuestServers, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { nodeApiAddressOf } from '#src/network/node-facts.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { FarFlow, AskedPort } from './federation-reach.ts';
+import type { RemoteClusterFlow, TracedServicePort } from './federation-reach.ts';
 import type { FederationProxy } from './federation-proxy.ts';
-import type { ServicesPart } from './federation-services.ts';
-import type { Ground } from './shared-parts.ts';
-import { clusterRoute, jsonOf } from './cluster-route.ts';
-import { versionOf } from './version.ts';
-import type { Asked, Why } from './why.ts';
+import type { NodeFederatedServices } from './federation-services.ts';
+import type { ServerContext } from './shared-parts.ts';
+import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
+import { formatKontikiVersion } from './version.ts';
+import type { WhyService, WhyTarget } from './why.ts';
 
 const ROUTE = '/cluster/v1/federation';
 const CALL = 'federation.call';
@@ -43,24 +43,24 @@ const CALL_TIMEOUT_MS = 60_000;
 const ADDRESSES_MAX = 5;
 
 /** Adds the node's federation component to a context type. */
-export type Allied<T> = T & { federation: FederationPart };
+export type WithFederation<T> = T & { federation: NodeFederation };
 
-export class FederationPart {
+export class NodeFederation {
   /** Links from other clusters arrive at the nodes' peer port. */
   readonly guests: GuestServers = {
     suffix: FEDERATION_SNI_SUFFIX,
     identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
     accept: (link, kind, serverName) => void this.#accept(link, kind, serverName),
   };
-  #ground: Ground | undefined;
+  #ground: ServerContext | undefined;
   #loaded: Promise<FederationCoordinator> | undefined;
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
   #federation: Federation | undefined;
-  #explain: Why['explain'] | undefined;
+  #explain: WhyService['explain'] | undefined;
   /** Traces a connection in other clusters; undefined until the federation is running. */
-  #reach: ((asked: AskedPort) => Promise<FarFlow[]>) | undefined;
-  #services: Promise<ServicesPart> | undefined;
+  #reach: ((asked: TracedServicePort) => Promise<RemoteClusterFlow[]>) | undefined;
+  #services: Promise<NodeFederatedServices> | undefined;
   #proxy: Promise<FederationProxy> | undefined;
   #looking: PeriodicLoop | undefined;
 
@@ -69,7 +69,7 @@ export class FederationPart {
     return this.#federation;
   }
 
-  explainWith(explain: Why['explain']): void {
+  explainWith(explain: WhyService['explain']): void {
     this.#explain = explain;
   }
 
@@ -77,15 +77,15 @@ export class FederationPart {
    * Returns another cluster's explanation of its copy of an object; undefined if `cluster` is this cluster or does not
    * respond.
    */
-  async whyIn(cluster: ClusterName, of: Asked): Promise<Explanation | undefined> {
+  async whyIn(cluster: ClusterName, of: WhyTarget): Promise<WhyExplanation | undefined> {
     try {
-      return (await this.#call(WHY, { cluster, of })) as Explanation | undefined;
+      return (await this.#call(WHY, { cluster, of })) as WhyExplanation | undefined;
     } catch {
       return undefined; // The caller falls back to what is stored in this cluster.
     }
   }
 
-  async #askWhy({ cluster, of }: { cluster: ClusterName; of: Asked }): Promise<unknown> {
+  async #askWhy({ cluster, of }: { cluster: ClusterName; of: WhyTarget }): Promise<unknown> {
     if (this.#federation === undefined || cluster === this.#federation.self) return undefined;
     return await this.#federation.ask(cluster, WHY, of, { timeoutMs: WHY_TIMEOUT_MS });
   }
@@ -104,14 +104,14 @@ export class FederationPart {
 
   readonly #answerWhy: FederationComponent = (federation) => {
     this.#federation = federation;
-    federation.onAsk(WHY, async (from, of) => await this.#explain?.(identityOf(federation, from), of as Asked));
+    federation.onAsk(WHY, async (from, of) => await this.#explain?.(identityOf(federation, from), of as WhyTarget));
     return () => {
       this.#federation = undefined;
     };
   };
 
   /** Call this once the node has all the dependencies that federation needs. */
-  open(ground: Ground): void {
+  open(ground: ServerContext): void {
     this.#ground = ground;
     const { wire, replica, options } = ground;
     const looking = createLoop({
@@ -145,8 +145,8 @@ export class FederationPart {
     });
   }
 
-  #openServices(): Promise<ServicesPart> {
-    this.#services ??= import('./federation-services.ts').then(({ ServicesPart: Loaded }) => {
+  #openServices(): Promise<NodeFederatedServices> {
+    this.#services ??= import('./federation-services.ts').then(({ NodeFederatedServices: Loaded }) => {
       const services = new Loaded(this.#ground!);
       services.start();
       return services;
@@ -181,12 +181,12 @@ export class FederationPart {
     clusterRoute(
       'POST federation/admit',
       'open',
-      async ({ request }) => await this.#call('admit', await jsonOf(request)),
+      async ({ request }) => await this.#call('admit', await readJsonRequestBody(request)),
     ),
     clusterRoute(
       'POST federation/*',
       'administrator',
-      async ({ request, path }) => await this.#call(path.slice(ROUTE.length + 1), await jsonOf(request)),
+      async ({ request, path }) => await this.#call(path.slice(ROUTE.length + 1), await readJsonRequestBody(request)),
     ),
   ];
 
@@ -201,12 +201,12 @@ export class FederationPart {
   }
 
   async #here(what: string, body: unknown): Promise<unknown> {
-    if (what === WHY) return await this.#askWhy(body as { cluster: ClusterName; of: Asked });
+    if (what === WHY) return await this.#askWhy(body as { cluster: ClusterName; of: WhyTarget });
     const coordinator = await this.#load();
     if (what === 'accept' || what === 'refuse' || what === 'accepts') return await this.#decide(what, body);
     if (what !== REACH) return await coordinator.call(what, body);
-    const { parseAskedPort } = await import('./federation-reach.ts');
-    return (await this.#reach?.(parseAskedPort(body))) ?? [];
+    const { parseTracedServicePort } = await import('./federation-reach.ts');
+    return (await this.#reach?.(parseTracedServicePort(body))) ?? [];
   }
 
   /**
@@ -262,8 +262,8 @@ export class FederationPart {
         { shareServices },
         services,
         proxy,
-        { answerReach },
-        { reportAge },
+        { serveFederationTraces },
+        { reportFederationStaleness },
       ]) => {
         const { options, own, replica, clientOf } = this.#ground!;
         const client = clientOf('system:federation', 'system:masters');
@@ -275,7 +275,7 @@ export class FederationPart {
           clusterId: own.identity.clusterId,
           clusterKeys: () => allClusterKeys(keyringForStoreState(own.keys, replica.reads.local())),
           servingAuthorityPem: own.keys.trust.serving,
-          release: versionOf(options.host.commit),
+          release: formatKontikiVersion(options.host.commit),
           times: options.config.times,
           nodeAddresses: () => addressesOf(this.#ground!),
           capacity: () => capacityOf(this.#ground!),
@@ -286,12 +286,12 @@ export class FederationPart {
               return () => undefined;
             },
             (federation) => {
-              this.#reach = answerReach(federation, { client, table: () => services.table() });
+              this.#reach = serveFederationTraces(federation, { client, table: () => services.table() });
               return () => {
                 this.#reach = undefined;
               };
             },
-            reportAge(leader),
+            reportFederationStaleness(leader),
             shareServices({
               ...leader,
               keepTable: (table) => services.keepTable(table),
@@ -319,13 +319,13 @@ function identityOf(federation: Federation, from: ClusterName): Identity {
 }
 
 /** Returns the addresses to give to other clusters. Voters are used because they are the longest-lived nodes. */
-function addressesOf({ replica }: Ground): string[] {
+function addressesOf({ replica }: ServerContext): string[] {
   const { voters, addresses } = replica.members.status();
   return voters.flatMap((id) => addresses[id] ?? []).slice(0, ADDRESSES_MAX);
 }
 
 /** Returns the capacity of the currently schedulable nodes. The leader's scheduler already caches these objects. */
-async function capacityOf({ cache }: Ground): Promise<ClusterCapacity> {
+async function capacityOf({ cache }: ServerContext): Promise<ClusterCapacity> {
   const nodes = cache.whole<Node>(NODES);
   const pods = cache.whole<Pod>(PODS);
   nodes.start();

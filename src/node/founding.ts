@@ -8,14 +8,14 @@ import { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 
 /** A file that `kontiki up` puts into the data directory. It is removed when the cluster exists. */
-export const MAY_FOUND = 'may-found';
+export const MAY_BOOTSTRAP_FILE = 'may-found';
 /** A file that exists from the moment a command empties the directory until its node has joined again. */
-export const AWAITS_JOIN = 'awaits-join';
+export const AWAITS_JOIN_FILE = 'awaits-join';
 
 /** Throws unless this node may create a new cluster. Faults: CLUSTER_EMPTY_DIRECTORY. */
-export async function requireMayFound(disk: Pick<Disk, 'exists'>, isInstalled: boolean): Promise<void> {
-  if (await disk.exists(MAY_FOUND)) return;
-  if (await disk.exists(AWAITS_JOIN))
+export async function requireBootstrapAllowed(disk: Pick<Disk, 'exists'>, isInstalled: boolean): Promise<void> {
+  if (await disk.exists(MAY_BOOTSTRAP_FILE)) return;
+  if (await disk.exists(AWAITS_JOIN_FILE))
     throw new Fault(
       'CLUSTER_EMPTY_DIRECTORY',
       "this data directory is waiting to rejoin its cluster, and the setting 'join' is missing; run 'kontiki join TOKEN@HOST:PORT'",

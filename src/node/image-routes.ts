@@ -18,7 +18,7 @@ import {
   readLoadedImages,
 } from '#src/client/loaded-images.ts';
 import type { Asked, Call, Need, Route } from '#src/server/apiserver/route.ts';
-import { clusterRoute, jsonOf } from './cluster-route.ts';
+import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const IMAGES = { group: 'kontiki.io', version: 'v1', resource: 'images' };
 const LOADS_AT_ONCE_MAX = 8;
@@ -107,7 +107,7 @@ export function imageRoutes({
     clusterRoute('POST images', inNamespace('create'), load),
     clusterRoute('DELETE images', inNamespace('delete'), remove),
     clusterRoute('POST images/push', everywhere, async ({ request }) => ({
-      deliveries: await images.push(imageOf(await jsonOf(request))),
+      deliveries: await images.push(imageOf(await readJsonRequestBody(request))),
     })),
   ];
   return routes.map((route) => ({ ...route, lasts: true }));

@@ -16,7 +16,7 @@ const isEntry = (value: unknown): boolean =>
   parseImageReference(value).version === '';
 
 /** Parses the setting. `fail` reports an invalid field. */
-export function imageVerificationOf(
+export function parseImageVerification(
   input: unknown,
   fail: (field: string, value: unknown, want: string) => never,
 ): ImageVerification {

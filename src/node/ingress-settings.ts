@@ -3,7 +3,7 @@ import { parseCidr } from '#src/api/cidr.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 
-export type Fail = (field: string, value: unknown, want: string) => never;
+export type FailInvalidSetting = (field: string, value: unknown, want: string) => never;
 
 const RANGES = 'a list of addresses and ranges of balancers, such as 192.0.2.10 or 192.0.2.64/28';
 
@@ -19,7 +19,7 @@ const rangeOf = (value: unknown): string | undefined => {
 };
 
 /** Parses the setting. `fail` reports an invalid field. */
-export function ingressOf(
+export function parseIngressSettings(
   input: unknown,
   fail: (field: string, value: unknown, want: string) => never,
 ): IngressSettings {

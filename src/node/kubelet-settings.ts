@@ -3,7 +3,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { KubeletConfig } from '#src/kubelet/kubelet.ts';
 import { presumedServices } from '#src/server/registry/first-objects.ts';
-import { capacityOf, MAX_PODS_DEFAULT } from './capacity-settings.ts';
+import { MAX_PODS_DEFAULT, nodeCapacityOf } from './capacity-settings.ts';
 import type { NodeAddresses } from './network-address.ts';
 import type { NodeOptions } from './options.ts';
 import { versionInfo } from './version.ts';
@@ -24,7 +24,7 @@ export function kubeletSettings(
     }) as Service[],
     hostIp: addresses.node,
     labels: config.labels,
-    ...capacityOf(config, host),
+    ...nodeCapacityOf(config, host),
     reserved: config.reserved,
     diskBytes: Math.floor((host.diskBytes ?? 0) / config.hostShare.count),
     podsMax: config.maxPods ?? MAX_PODS_DEFAULT,

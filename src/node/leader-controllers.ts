@@ -1,25 +1,28 @@
 /** Builds a server's controllers and scheduler, and connects them to its other components. */
 import { NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { createRequestSigner } from '#src/cluster/request-signer.ts';
-import { aggregatedApis } from './aggregated-apis.ts';
-import { companionKeysOf, registrySettingsOf } from './companion-registry.ts';
+import { createAggregatedApiAccess } from './aggregated-apis.ts';
+import { helperProcessKeysOf, registrySettingsOf } from './companion-registry.ts';
 import {
   type ControllerManager,
   type ControllerManagerSetup,
+  type ControllerServerServices,
   createControllerManager,
-  type ServerServices,
 } from './controller-manager.ts';
-import { createProcessLink, type LinkOptions } from './controller-process/link.ts';
-import { modeOf, placeControllers } from './controller-process/placement.ts';
+import { type ControllerLinkOptions, createControllerProcessLink } from './controller-process/link.ts';
+import { controllerProcessModeFor, placeControllers } from './controller-process/placement.ts';
 import { createWriteGate } from './controller-process/write-gate.ts';
-import type { OwnMetricApis } from './own-metric-apis.ts';
-import { isHeard } from './peer-liveness.ts';
-import { agentOf, type Ground } from './shared-parts.ts';
+import type { BuiltInMetricApis } from './own-metric-apis.ts';
+import { nodeReachabilityCheck } from './peer-liveness.ts';
+import { agentPeerNameOf, type ServerContext } from './shared-parts.ts';
 
 /** The timeout for a volume driver call on another node: slightly longer than that node itself waits for its driver. */
 const DRIVER_CALL_MS = 125_000;
 
-export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefined): ControllerManager {
+export function createServerControllers(
+  ground: ServerContext,
+  metricApis: BuiltInMetricApis | undefined,
+): ControllerManager {
   const { options, own, replica, registry, clientOf, cache, metrics } = ground;
   const { ports, config } = options;
   const { clock, random, log, policies, companions } = ports;
@@ -41,12 +44,15 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
     balancerAddresses: config.network.loadBalancer,
     rootCa: own.keys.trust.serving,
   };
-  const mode = modeOf(config.controllers?.process ?? 'auto', { ...options.host, nodes: config.hostShare.count });
+  const mode = controllerProcessModeFor(config.controllers?.process ?? 'auto', {
+    ...options.host,
+    nodes: config.hostShare.count,
+  });
   if (companions === undefined || mode === 'never') return createControllerManager(setup);
 
   const gate = createWriteGate(clock);
   const countOf = (resource: ResourceRef): number => registry.countOf(registry.kinds.find(resource)!);
-  const link: LinkOptions = {
+  const link: ControllerLinkOptions = {
     companions,
     clock,
     log,
@@ -56,7 +62,7 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
     reader: replica.reads,
     proposer: ground.sealing.proposer,
     settings: { ...registrySettingsOf(config, own.identity), scheduler },
-    keys: () => companionKeysOf(own.keys),
+    keys: () => helperProcessKeysOf(own.keys),
   };
   return placeControllers({
     clock,
@@ -64,20 +70,20 @@ export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefi
     mode,
     gate,
     thread: createControllerManager({ ...setup, clientOf: (user) => gate.guard(clientOf(user)) }),
-    linkOf: (changed) => createProcessLink(link, changed),
+    linkOf: (changed) => createControllerProcessLink(link, changed),
     size: () => ({ pods: countOf(PODS), nodes: countOf(NODES) }),
     proposer: replica.writes,
     revision: () => replica.store.revision,
   });
 }
 
-function servicesOf(ground: Ground, metricApis: OwnMetricApis | undefined): ServerServices {
+function servicesOf(ground: ServerContext, metricApis: BuiltInMetricApis | undefined): ControllerServerServices {
   const { options, own, wire, replica, records, peers } = ground;
   return {
-    ...aggregatedApis(ground.registry.aggregation, (path) => metricApis?.readPath(path)),
+    ...createAggregatedApiAccess(ground.registry.aggregation, (path) => metricApis?.readPath(path)),
     signRequest: createRequestSigner({ crypto: options.ports.crypto, keys: own.keys, records }),
     callDriver: async ({ node, ...call }) =>
       (await peers.request(node, 'kubelet.csi', call, { timeoutMs: DRIVER_CALL_MS })) as object,
-    isHeard: isHeard(replica.members, wire, (node) => agentOf(records, node)),
+    isHeard: nodeReachabilityCheck(replica.members, wire, (node) => agentPeerNameOf(records, node)),
   };
 }

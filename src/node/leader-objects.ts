@@ -25,10 +25,10 @@ import {
 import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
 import { finishBootstrap, type NodeIdentity } from './bootstrap.ts';
 import type { NodeCertificates } from './certificates.ts';
-import type { ClientAddress } from './client-address.ts';
+import type { SharedApiAddress } from './client-address.ts';
 import { followOmittedDefinitions } from './omitted-definitions.ts';
 
-export interface DutiesOptions {
+export interface LeaderDutiesOptions {
   clientOf: (user: string, ...groups: string[]) => Client;
   cache: ServerCache;
   clock: Clock;
@@ -40,7 +40,7 @@ export interface DutiesOptions {
   /** Registers a callback for when the certificates and trust roots in `own` change. */
   onRenewal: NodeCertificates['onRenewal'];
   own: NodeIdentity;
-  clientAddress: ClientAddress | undefined;
+  clientAddress: SharedApiAddress | undefined;
   manifests: Manifests;
   apiHost: string;
   apiPort: number;
@@ -57,7 +57,7 @@ const LATER_MS = 1000;
 const BOOTSTRAP_DEADLINE_MS = 10_000;
 const DNS_SERVICE = { apiVersion: 'v1', kind: 'Service', metadata: { namespace: 'kube-system', name: 'kube-dns' } };
 
-export interface FirstObjects {
+export interface DefaultObjectsWriter {
   /** Starts creating the default objects, immediately if the cluster is new. */
   start(): void;
   /** Publishes the trust roots after they have changed. */
@@ -66,11 +66,11 @@ export interface FirstObjects {
 }
 
 /** Creates the writer of the default objects. `leading` returns the term in which this node leads. */
-export function createFirstObjects(
-  options: DutiesOptions,
+export function createDefaultObjectsWriter(
+  options: LeaderDutiesOptions,
   admin: Client,
   leading: () => number | undefined,
-): FirstObjects {
+): DefaultObjectsWriter {
   const { clock, own } = options;
   const log = options.log.scope('duties');
   let isBootstrapped = own.newCluster === undefined;
@@ -82,7 +82,7 @@ export function createFirstObjects(
   }
 
   /** Creates the missing default objects. Idempotent. */
-  async function give(term: number): Promise<void> {
+  async function ensureDefaultObjects(term: number): Promise<void> {
     // The bootstrap transaction runs only once: its record is updated afterwards, and running it again would reset that
     // record.
     const newCluster = isBootstrapped ? undefined : own.newCluster;
@@ -107,7 +107,7 @@ export function createFirstObjects(
     pauseMs: RETRY_MS,
     async look() {
       const term = leading();
-      if (term !== undefined) await give(term);
+      if (term !== undefined) await ensureDefaultObjects(term);
       if (leading() !== undefined) omitted.start();
       giving.stop();
     },

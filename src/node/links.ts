@@ -16,8 +16,8 @@ import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
 import { bootstrapOrJoin, type NodeIdentity } from './bootstrap.ts';
-import { clientAddressOf } from './moving-addresses.ts';
-import { networkAddresses, type NodeAddresses } from './network-address.ts';
+import { sharedApiAddressOf } from './moving-addresses.ts';
+import { type NodeAddresses, resolveNodeAddresses } from './network-address.ts';
 import type { NodeOptions } from './options.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -30,7 +30,7 @@ const NO_CLIENT_ADDRESS: ExpiringProblemKind = {
 };
 
 /** A node's identity and peer links, which it has before it joins consensus. */
-export interface Links {
+export interface NodeIdentityAndLinks {
   own: NodeIdentity;
   wire: Wire;
   /** The record of this start of the node. */
@@ -43,7 +43,7 @@ export interface Links {
  * Obtains the node's identity (from its data directory, by creating a cluster, or by joining one), and opens its links
  * to other nodes.
  */
-export async function openLinks(
+export async function openNodeLinks(
   options: NodeOptions,
   {
     version,
@@ -54,7 +54,7 @@ export async function openLinks(
     /** Called before the first link is opened. */
     prepare?: (own: NodeIdentity) => Promise<void>;
   } & Pick<WireOptions, 'refusal' | 'isKin' | 'onAdmitted' | 'isWithdrawn' | 'guests' | 'dialTimeoutMs'>,
-): Promise<Links> {
+): Promise<NodeIdentityAndLinks> {
   const { ports, config } = options;
   await checkDirectoryUsable(ports.disk);
   const info = await ports.runtime.info();
@@ -103,10 +103,10 @@ export async function prepareNetwork(
   const { ports, config } = options;
   const { ipv6: canSecond, mode } = await ports.dataplane.capabilities();
   const second = canSecond ? config.network.ipv6 : undefined;
-  const addresses = networkAddresses(options, identity, podNetwork);
+  const addresses = resolveNodeAddresses(options, identity, podNetwork);
   await ports.dataplane.prepareNode(nodeNetworkOf(config, identity, { hostIp: addresses.machine, second }));
   const isRouted = mode !== 'userspace';
-  const moving = clientAddressOf(config, identity);
+  const moving = sharedApiAddressOf(config, identity);
   if (moving !== undefined && !isRouted)
     ports.log.warn(
       `this node cannot answer for ${moving.ip} (setting network.clientAddress): that needs root, ip and nft`,

@@ -26,10 +26,10 @@ import { type LogQuery, logQueryOf } from '#src/telemetry/log-query.ts';
 import type { Cursor, LogAnswer, LogFilter } from '#src/telemetry/log-questions.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { FoundSpan, TraceQuestion } from '#src/telemetry/traces/span.ts';
-import { ownHistory, WHOLE_HISTORY, type OwnHistory } from './own-history.ts';
+import { createNamespaceHistoryFilter, UNFILTERED_HISTORY, type NamespaceHistoryFilter } from './own-history.ts';
 
 const PATH = '/telemetry/v1/logs';
-export const SEARCH_MS_MAX = 30_000;
+export const LOG_SEARCH_MS_MAX = 30_000;
 /** The maximum number of concurrent searches, across all users. Each search may read all logs that a node has. */
 const SEARCHES_MAX = 20;
 const FOLLOWERS_MAX = 200;
@@ -73,12 +73,15 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     }
   }
 
-  async function historyFor(identity: Identity, namespaces: readonly string[] | undefined): Promise<OwnHistory> {
-    if (namespaces === undefined) return WHOLE_HISTORY;
+  async function historyFor(
+    identity: Identity,
+    namespaces: readonly string[] | undefined,
+  ): Promise<NamespaceHistoryFilter> {
+    if (namespaces === undefined) return UNFILTERED_HISTORY;
     const place = { subresource: 'log' };
     return await consulting(registry, () => registry.verbsFor(identity).require(pods, 'get', place)).then(
-      () => WHOLE_HISTORY,
-      () => ownHistory(registry, registry.clientFor(SELF), namespaces),
+      () => UNFILTERED_HISTORY,
+      () => createNamespaceHistoryFilter(registry, registry.clientFor(SELF), namespaces),
     );
   }
 
@@ -124,7 +127,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
       ...search,
       ...(namespaces === undefined ? {} : { namespaces }),
     };
-    const how = { timeoutMs: SEARCH_MS_MAX, nodes: node === undefined ? undefined : [node] };
+    const how = { timeoutMs: LOG_SEARCH_MS_MAX, nodes: node === undefined ? undefined : [node] };
     const [{ answers, away }, events, spans] = await Promise.all([
       telemetry.askAll('logs.search', filter, how),
       trace === undefined ? eventsFor(identity, filter) : [],
@@ -182,7 +185,10 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
   return [{ method: '*', path: PATH, needs: 'signed-in', lasts: true, answer }];
 }
 
-const ownAnswers = (own: OwnHistory, answers: readonly { node: string; answer: unknown }[]): Promise<NodeAnswer[]> =>
+const ownAnswers = (
+  own: NamespaceHistoryFilter,
+  answers: readonly { node: string; answer: unknown }[],
+): Promise<NodeAnswer[]> =>
   Promise.all(answers.map(async ({ node, answer }) => ({ node, answer: await own.lines(answer as LogAnswer) })));
 
 function kindOfPods(): ApiKind {
@@ -202,7 +208,7 @@ async function followLogs(options: {
   clock: Clock;
   response: HttpResponse;
   filter: LogFilter;
-  own: OwnHistory;
+  own: NamespaceHistoryFilter;
   nodes: readonly string[] | undefined;
   begin: { found: readonly NodeAnswer[]; entries: readonly LogEntry[]; away: readonly Away[] };
 }): Promise<void> {

@@ -9,7 +9,7 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
 
 /** Process statistics from the operating system, in the units of Prometheus' client libraries. */
-export interface ProcessFacts {
+export interface NodeProcessStats {
   cpuSeconds: number;
   residentBytes: number;
   virtualBytes?: number;
@@ -27,7 +27,7 @@ export function exportNodeMetrics(
   from: {
     replica: Replica;
     version: VersionInfo;
-    processFacts: (() => ProcessFacts) | undefined;
+    processFacts: (() => NodeProcessStats) | undefined;
     /** Returns how far this node's clock is ahead; undefined if no other clock was measured. */
     clockAheadMs: () => number | undefined;
   },
@@ -40,13 +40,13 @@ export function exportNodeMetrics(
 /** Exports the process and build metrics that every Kubernetes component has. */
 export function exportProgramMetrics(
   metrics: Metrics,
-  { version, processFacts }: { version: VersionInfo; processFacts: (() => ProcessFacts) | undefined },
+  { version, processFacts }: { version: VersionInfo; processFacts: (() => NodeProcessStats) | undefined },
 ): void {
   exportBuildMetrics(metrics, version);
   if (processFacts !== undefined) exportProcessMetrics(metrics, processFacts);
 }
 
-function exportProcessMetrics(metrics: Metrics, facts: () => ProcessFacts): void {
+function exportProcessMetrics(metrics: Metrics, facts: () => NodeProcessStats): void {
   const gauge = (name: string, help: string) => metrics.gauge(name, help);
   const cpu = metrics.counter('process_cpu_seconds_total', 'Processor time used');
   const resident = gauge('process_resident_memory_bytes', 'Resident memory');

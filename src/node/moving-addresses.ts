@@ -8,7 +8,7 @@ import type { NodeConfig } from './config.ts';
  * Returns the shared address at which clients reach the API whichever servers are up; undefined if clients use each
  * server's own address.
  */
-export function clientAddressOf(
+export function sharedApiAddressOf(
   { network, api }: Pick<NodeConfig, 'network' | 'api'>,
   settings: { clientAddress?: string },
 ): { ip: string; port: number } | undefined {
@@ -17,10 +17,10 @@ export function clientAddressOf(
 }
 
 /** Returns all floating addresses, which one machine at a time responds to in the local network. */
-export function movingAddresses(
+export function floatingAddresses(
   config: Pick<NodeConfig, 'network' | 'api'>,
   settings: { clientAddress?: string },
 ): string[] {
-  const clients = clientAddressOf(config, settings);
+  const clients = sharedApiAddressOf(config, settings);
   return clients === undefined ? config.network.loadBalancer : [...config.network.loadBalancer, clients.ip];
 }

@@ -20,16 +20,16 @@ export interface NodeAddresses {
   server: string;
 }
 
-export const isLoopback = (address: string): boolean => /^127\.|^localhost$/.test(address);
+export const isLoopbackHost = (address: string): boolean => /^127\.|^localhost$/.test(address);
 
 /**
  * Returns the API port for Pods. Nodes on one machine that have their own addresses use the shared port; without a
  * shared port a node uses its own.
  */
-export const servicePortOf = ({ sharedPort, port }: NodeConfig['api']): number =>
+export const apiPortForPods = ({ sharedPort, port }: NodeConfig['api']): number =>
   sharedPort === 0 ? port : sharedPort;
 
-export function networkAddresses(
+export function resolveNodeAddresses(
   { config, host }: Pick<NodeOptions, 'config' | 'host'>,
   { podCidr }: Pick<StoredNodeIdentity, 'podCidr'>,
   podNetwork: RuntimeInfo['network'],
@@ -39,8 +39,8 @@ export function networkAddresses(
   // Pods in the container engine's network can reach the node only at its machine's addresses.
   const isEngines = podNetwork === 'bridge';
   // The API of a local cluster is not exposed to other machines.
-  const api = { ip: (isEngines ? host.engineIp : undefined) ?? own, port: servicePortOf(config.api) };
-  const isLocal = isLoopback(machine);
+  const api = { ip: (isEngines ? host.engineIp : undefined) ?? own, port: apiPortForPods(config.api) };
+  const isLocal = isLoopbackHost(machine);
   const local = (isEngines ? (host.engineIp ?? host.outsideIp) : undefined) ?? own;
   return {
     machine,

@@ -19,24 +19,31 @@ import {
 } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { openAgentApi } from './agents.ts';
-import { firstStartSucceeded, type NodeIdentity } from './bootstrap.ts';
-import { ownMemoryOf } from './capacity-settings.ts';
-import { openClientDoor } from './store-clients.ts';
-import { announceStop, CLOSE_API_MS, CLOSE_LOG_MS, endingOf, type EndStep, SETTLE_API_MS } from './shutdown-steps.ts';
+import { type NodeIdentity, removeJoinRecord } from './bootstrap.ts';
+import { nodeProcessMemoryBytes } from './capacity-settings.ts';
+import { serveStoreClients } from './store-clients.ts';
+import {
+  announceStop,
+  CLOSE_API_TIMEOUT_MS,
+  CLOSE_LOG_TIMEOUT_MS,
+  createShutdownStepRunner,
+  DRAIN_API_TIMEOUT_MS,
+  type RunShutdownStep,
+} from './shutdown-steps.ts';
 import { startKubeletServer } from './kubelet-serving.ts';
 import { createMemberGuard, type MemberGuard } from './member-guard.ts';
-import { clientAddressOf } from './moving-addresses.ts';
+import { sharedApiAddressOf } from './moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
 import type { NodeAddresses } from './network-address.ts';
-import { createParts, type Parts } from './parts.ts';
-import { statusOf, type NodeStatus } from './status.ts';
+import { createNodeComponents, type NodeComponents } from './parts.ts';
+import { buildNodeStatus, type KontikiNodeStatus } from './status.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
 import { createReplicaLatencyMeter, type ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
-import { FederationPart, type Allied } from './federation.ts';
-import type { Beginning } from './shared-parts.ts';
-import { requireValidPeer } from './own-certificates.ts';
-import { openLinks, prepareNetwork } from './links.ts';
+import { NodeFederation, type WithFederation } from './federation.ts';
+import type { NodeBootContext } from './shared-parts.ts';
+import { ensureValidPeerCertificate } from './own-certificates.ts';
+import { openNodeLinks, prepareNetwork } from './links.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { ApiServer } from '#src/server/apiserver/apiserver.ts';
 import type { NodeCertificates } from './certificates.ts';
@@ -45,19 +52,19 @@ import type { NodeConfig, NodeTimes } from './config.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CONSENSUS_DIRECTORY } from './rebuild.ts';
-import { versionOf } from './version.ts';
+import { formatKontikiVersion } from './version.ts';
 
-export type { HostFacts, HostUsage, NodeOptions } from './options.ts';
-export type { NodeStatus } from './status.ts';
+export type { HostInfo, HostUsage, NodeOptions } from './options.ts';
+export type { KontikiNodeStatus } from './status.ts';
 
-export interface Node {
+export interface KontikiNode {
   /** Starts the node. Faults: those of its components, each with a remedy. */
   start(): Promise<void>;
   /** Transfers leadership to another node, if this one leads. No write is possible until there is a new leader. */
   handOver(): Promise<void>;
   /** A clean stop: leadership moves first, and containers keep running unless the machine is shutting down. */
   stop(options?: { isGoingDown: boolean }): Promise<void>;
-  status(): NodeStatus;
+  status(): KontikiNodeStatus;
   /** Whether a kubeconfig of this cluster was revoked, or depends on a certificate that is about to expire. */
   isOutdated(credentials: KubeconfigCertificates): boolean;
   /** Registers the kubeconfig in this node's data directory, if an earlier release created it. */
@@ -72,12 +79,12 @@ export interface Node {
   federation(): Federation | undefined;
 }
 
-export function createNode(options: NodeOptions): Node {
+export function createKontikiNode(options: NodeOptions): KontikiNode {
   const { ports, config } = options;
   const log = ports.log.scope('node');
-  const version = versionOf(options.host.commit);
-  const step = endingOf({ clock: ports.clock, log });
-  let parts: Parts | undefined;
+  const version = formatKontikiVersion(options.host.commit);
+  const step = createShutdownStepRunner({ clock: ports.clock, log });
+  let parts: NodeComponents | undefined;
   let sequence: Step[] = [];
   let stopping = false;
   let isRestart = true;
@@ -95,7 +102,7 @@ export function createNode(options: NodeOptions): Node {
   async function start(): Promise<void> {
     await ports.disk.lock(fatal);
     const beginning = await begin({ options, version, guard, status, onFatal: fatal });
-    parts = createParts(beginning);
+    parts = createNodeComponents(beginning);
     isRouted = beginning.isRouted;
     sequence = sequenceOf(parts, {
       options,
@@ -107,16 +114,16 @@ export function createNode(options: NodeOptions): Node {
     const { own, wire, replica } = beginning;
     const { identity } = own;
     wire.judgeAgain();
-    openClientDoor(wire, replica);
+    serveStoreClients(wire, replica);
     openAgentApi({ wire, clock: ports.clock }, parts.apiServer.handle);
-    await firstStartSucceeded(ports.disk);
+    await removeJoinRecord(ports.disk);
     await startInOrder(sequence);
     log.info('started', { node: config.name, cluster: identity.clusterId, version });
   }
 
-  function status(): NodeStatus {
+  function status(): KontikiNodeStatus {
     if (!parts) throw notStarted();
-    return statusOf({
+    return buildNodeStatus({
       ...parts,
       replica: parts.replica.members,
       name: config.name,
@@ -132,8 +139,8 @@ export function createNode(options: NodeOptions): Node {
    * Returns the shared API address, or undefined on a machine without network privileges, which cannot hold an
    * additional address.
    */
-  function clientsOf({ own }: Parts): string | undefined {
-    const address = clientAddressOf(config, own.identity);
+  function clientsOf({ own }: NodeComponents): string | undefined {
+    const address = sharedApiAddressOf(config, own.identity);
     return address && isRouted ? `${address.ip}:${address.port}` : undefined;
   }
 
@@ -208,7 +215,7 @@ interface Step {
 
 /** Lists all components of a node. They start from top to bottom and stop from bottom to top. */
 function sequenceOf(
-  parts: Parts,
+  parts: NodeComponents,
   {
     options,
     addresses,
@@ -218,7 +225,7 @@ function sequenceOf(
   }: {
     options: NodeOptions;
     addresses: NodeAddresses;
-    step: EndStep;
+    step: RunShutdownStep;
     isStopping: () => boolean;
     isRestart: () => boolean;
   },
@@ -238,7 +245,7 @@ function sequenceOf(
           step('close the DNS', () => dns.stop()),
           step('close the data plane', () => proxy.stop()),
           step('close the kubelet’s server', () => kubeletServer.stop()),
-          step('close the API', () => apiServer.stop(), CLOSE_API_MS),
+          step('close the API', () => apiServer.stop(), CLOSE_API_TIMEOUT_MS),
         ]);
       },
     },
@@ -246,9 +253,9 @@ function sequenceOf(
       start: () => replica.start(),
       async stop() {
         // Requests are drained first, because once the log is closed the outcome of their writes is unknown.
-        await step('answer the requests under way', () => apiServer.settle(), SETTLE_API_MS);
+        await step('answer the requests under way', () => apiServer.settle(), DRAIN_API_TIMEOUT_MS);
         // Leadership is transferred once more, in case this node was re-elected since the handover.
-        await step('close the log', () => replica.stop({ transfer: true }), CLOSE_LOG_MS);
+        await step('close the log', () => replica.stop({ transfer: true }), CLOSE_LOG_TIMEOUT_MS);
       },
     },
     { start: () => federation.start(), stop: () => step('end the part in the federation', () => federation.stop()) },
@@ -309,20 +316,20 @@ async function begin({
   guard,
   version,
   ...given
-}: Pick<Beginning, 'options' | 'status' | 'onFatal'> & { guard: MemberGuard; version: string }): Promise<
-  Allied<Beginning>
+}: Pick<NodeBootContext, 'options' | 'status' | 'onFatal'> & { guard: MemberGuard; version: string }): Promise<
+  WithFederation<NodeBootContext>
 > {
   const { options, onFatal } = given;
   const { ports, config } = options;
-  const federation = new FederationPart();
-  const { own, wire, begun, podNetwork } = await openLinks(options, {
+  const federation = new NodeFederation();
+  const { own, wire, begun, podNetwork } = await openNodeLinks(options, {
     version,
     refusal: (name, process) => guard.refusalOf(name, process),
     isKin: (relative) => guard.isKin(relative),
     onAdmitted: (name, process) => guard.admitted(name, process),
     isWithdrawn: (fingerprint) => guard.isWithdrawn(fingerprint),
     guests: federation.guests,
-    prepare: (own) => requireValidPeer({ ports, config, own }),
+    prepare: (own) => ensureValidPeerCertificate({ ports, config, own }),
   });
   const meter = createReplicaLatencyMeter(ports);
   const replica = await joinReplication({ options, own, wire, meter, onFatal });
@@ -395,7 +402,7 @@ async function joinReplication(from: {
     config: {
       settings: {
         ...paceOf(config.times),
-        ...settingsForMemory(ownMemoryOf(config, options.host)),
+        ...settingsForMemory(nodeProcessMemoryBytes(config, options.host)),
         ...options.replica,
       },
       rules: options.rules,

@@ -15,7 +15,7 @@ import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
 import type { NodeOwnUsage } from '#src/kubelet/stats/usage.ts';
 import type { CompressionCodec } from '#src/backups/volumes.ts';
 import type { NodeConfig } from './config.ts';
-import type { ProcessFacts } from './metrics.ts';
+import type { NodeProcessStats } from './metrics.ts';
 
 /**
  * Measures CPU time and memory: of the whole machine if the node has it to itself, or of the process if several nodes
@@ -23,7 +23,7 @@ import type { ProcessFacts } from './metrics.ts';
  */
 export type HostUsage = (options: { isAlone: boolean }) => NodeOwnUsage;
 
-export interface HostFacts {
+export interface HostInfo {
   cpuMillis: number;
   memoryBytes: number;
   /** The memory limit of this process's cgroup, if it has one. */
@@ -99,7 +99,7 @@ export interface SelfTestImage {
 export interface NodeOptions {
   ports: Ports;
   config: NodeConfig;
-  host: HostFacts;
+  host: HostInfo;
   /**
    * Returns the objects that every cluster starts with. Called when this node becomes leader. Objects that already
    * exist, as `isThere` reports by type and name, may be left out.
@@ -119,7 +119,7 @@ export interface NodeOptions {
   /** Notes that a branch was taken, for the simulator's coverage. */
   mark?: ((mark: string) => void) | undefined;
   /** Returns the process statistics for /metrics. */
-  processFacts?: (() => ProcessFacts) | undefined;
+  processFacts?: (() => NodeProcessStats) | undefined;
   /** Settings that differ from the replica's defaults; the simulator takes snapshots early. */
   replica?: Partial<ReplicaSettings>;
   /** Overrides of the current Raft rules, for experiments (docs/developers/laboratory.md). */

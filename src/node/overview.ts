@@ -14,9 +14,9 @@ import {
 } from '#src/cluster/survival.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import type { NodeStatus } from './status.ts';
+import type { KontikiNodeStatus } from './status.ts';
 
-export { leaderlessAt } from './status.ts';
+export { noLeaderReason } from './status.ts';
 
 const STATUS_METHOD = 'cluster.status';
 const OVERVIEW_METHOD = 'cluster.overview';
@@ -30,11 +30,11 @@ const LEADER_TIMEOUT_MS = 900;
 const UNKNOWN = 'WIRE_NO_METHOD';
 const SILENCE = ['WIRE_UNREACHABLE', 'WIRE_TIMEOUT', 'WIRE_LOST'];
 
-export interface Overview {
+export interface ClusterOverview {
   /** The member whose view this is. */
   by: string;
   /** The status of each member that responded. */
-  nodes: NodeStatus[];
+  nodes: KontikiNodeStatus[];
   /** Why each remaining member has no status, keyed by member. */
   silent: Record<string, string>;
   /** The nodes that run an older release, which does not support this request. */
@@ -49,16 +49,16 @@ export interface Overview {
 }
 
 /** Requests a member's status. Faults: those of the wire. */
-export const askStatus = async (wire: Peers, member: string): Promise<NodeStatus> =>
-  (await wire.request(member, STATUS_METHOD, null, { timeoutMs: MEMBER_TIMEOUT_MS })) as NodeStatus;
+export const requestMemberStatus = async (wire: Peers, member: string): Promise<KontikiNodeStatus> =>
+  (await wire.request(member, STATUS_METHOD, null, { timeoutMs: MEMBER_TIMEOUT_MS })) as KontikiNodeStatus;
 
 /**
  * Returns what is wrong with each voter, based on the leader's status, the reports of the members that responded, and
  * the names of those that did not.
  */
-export function troublesIn(
+export function voterProblemsIn(
   leader: ReplicaStatus,
-  nodes: readonly Pick<NodeStatus, 'replica' | 'peers'>[],
+  nodes: readonly Pick<KontikiNodeStatus, 'replica' | 'peers'>[],
   silent: readonly string[],
 ): Map<string, VoterUnavailableReason> {
   const statements = new Map<string, MemberSelfReport>([
@@ -67,30 +67,31 @@ export function troublesIn(
   ]);
   // Returns the peers that were heard from recently, because a dead machine appears connected for some seconds. Other
   // releases may lack `heardAgoMs`.
-  const linksOf = (peers: NodeStatus['peers']): Set<string> =>
+  const linksOf = (peers: KontikiNodeStatus['peers']): Set<string> =>
     new Set(
       peers
         .filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= MEMBER_LIVENESS_MS)
         .map(({ name }) => name),
     );
-  const links = nodes.flatMap(({ replica, peers }: Pick<NodeStatus, 'replica'> & Partial<Pick<NodeStatus, 'peers'>>) =>
-    peers === undefined ? [] : [[replica.self, linksOf(peers)] as const],
+  const links = nodes.flatMap(
+    ({ replica, peers }: Pick<KontikiNodeStatus, 'replica'> & Partial<Pick<KontikiNodeStatus, 'peers'>>) =>
+      peers === undefined ? [] : [[replica.self, linksOf(peers)] as const],
   );
   return findUnavailableVoters(leader, statements, new Map(links));
 }
 
-export function createOverview(options: {
+export function createClusterOverview(options: {
   membership: RaftMembership;
   wire: Peers;
-  status: () => NodeStatus;
-}): () => Promise<Overview> {
+  status: () => KontikiNodeStatus;
+}): () => Promise<ClusterOverview> {
   const { membership, wire, status } = options;
 
-  async function gather(): Promise<Overview> {
+  async function gather(): Promise<ClusterOverview> {
     const own = status();
     const { self, voters, votersOutgoing, learners } = own.replica;
     const others = [...new Set([...voters, ...votersOutgoing, ...learners])].filter((id) => id !== self);
-    const { answers, away } = await fanOut(others, (id) => askStatus(wire, id));
+    const { answers, away } = await fanOut(others, (id) => requestMemberStatus(wire, id));
     const nodes = [own, ...answers.map(({ answer }) => answer)];
     const silent: Record<string, string> = {};
     const older: string[] = [];
@@ -104,7 +105,7 @@ export function createOverview(options: {
     // This node may have lost leadership in the meantime.
     const now = membership.status();
     if (now.role !== 'leader') return { by: self, nodes, silent, older, survival: null };
-    const troubles = troublesIn(now, nodes, lost);
+    const troubles = voterProblemsIn(now, nodes, lost);
     const held = new Set(own.held);
     const without = (id: string): string =>
       describeCurrentFaultTolerance(now, new Map([...troubles, [id, 'silent']]), held);
@@ -119,7 +120,7 @@ export function createOverview(options: {
     const { leader, self } = membership.status();
     if (leader === undefined || leader === self) return await gather();
     try {
-      return (await wire.request(leader, OVERVIEW_METHOD, null, { timeoutMs: LEADER_TIMEOUT_MS })) as Overview;
+      return (await wire.request(leader, OVERVIEW_METHOD, null, { timeoutMs: LEADER_TIMEOUT_MS })) as ClusterOverview;
     } catch {
       // The leader has just failed, or runs an older release, so this node's own view is returned instead.
       return await gather();

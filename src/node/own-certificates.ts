@@ -17,7 +17,7 @@ import {
   type TrustBundle,
 } from '#src/cluster/pki.ts';
 import type { CertificateView } from '#src/cluster/rotation.ts';
-import { addressesOf, type NodeIdentity } from './bootstrap.ts';
+import { apiCertificateNamesOf, type NodeIdentity } from './bootstrap.ts';
 import type { NodeConfig } from './config.ts';
 import type { NodeAddresses } from './network-address.ts';
 
@@ -37,21 +37,21 @@ const JITTER = 1 / 15;
  */
 const LIVES_MAX = 1.5;
 
-export const lifeMsOf = ({ certificates }: Pick<NodeConfig, 'certificates'>): number =>
+export const certificateLifetimeMs = ({ certificates }: Pick<NodeConfig, 'certificates'>): number =>
   certificates === undefined ? NODE_CERTIFICATE_DAYS * DAY_MS : certificates.lifeMinutes * 60_000;
 
 /**
  * Returns the time at which to renew a certificate. The jitter is derived from the fingerprint, so a restart does not
  * change it.
  */
-export function renewalOf(
+export function certificateRenewalTimeMs(
   { notAfterMs, fingerprint }: { notAfterMs: number; fingerprint: string },
   lifeMs: number,
 ): number {
   return notAfterMs - lifeMs * (LEFT + JITTER * (parseInt(fingerprint.slice(0, 4), 16) / 0xffff));
 }
 
-export interface Own {
+export interface NodeCertificateContext {
   ports: Pick<Ports, 'clock' | 'crypto' | 'disk' | 'log'>;
   config: NodeConfig;
   own: Pick<NodeIdentity, 'identity' | 'keys'>;
@@ -61,7 +61,10 @@ export interface Own {
  * Decrypts the trust roots. A root that expired while all nodes were off is extended: every node derives the same name
  * and key, so they can connect, and their leader then rotates it.
  */
-export async function openOwn({ ports: { crypto, clock }, own: { keys } }: Own, sealed: string): Promise<TrustBundle> {
+export async function decryptAndExtendRoots(
+  { ports: { crypto, clock }, own: { keys } }: NodeCertificateContext,
+  sealed: string,
+): Promise<TrustBundle> {
   const trust = await decryptTrustBundle(crypto, keys, sealed);
   for (const root of TRUST_ROOT_NAMES)
     if (crypto.describeCertificate(trust[root].certificatePem).notAfterMs <= clock.wallMs() + DAY_MS)
@@ -73,39 +76,43 @@ export async function openOwn({ ports: { crypto, clock }, own: { keys } }: Own, 
  * Ensures a valid peer certificate before this node contacts any other. A node that was off for a long time issues
  * itself a new one.
  */
-export async function requireValidPeer(options: Own): Promise<void> {
+export async function ensureValidPeerCertificate(options: NodeCertificateContext): Promise<void> {
   const { ports, config, own } = options;
   const { crypto, clock } = ports;
   const { peer, sealedTrust } = own.keys;
   if (sealedTrust === undefined || clock.wallMs() < crypto.describeCertificate(peer.certificatePem).notAfterMs) return;
-  const trust = await openOwn(options, sealedTrust);
-  const lifeDays = lifeMsOf(config) / DAY_MS;
+  const trust = await decryptAndExtendRoots(options, sealedTrust);
+  const lifeDays = certificateLifetimeMs(config) / DAY_MS;
   own.keys.peer = await issuePeerCertificate(crypto, trust, memberNameOf(own.identity), lifeDays);
   own.keys.trust = publicTrust(trust);
   await writeKeys(ports.disk, own.keys);
   ports.log.info('the certificate of this node expired while it was down, and has been renewed');
 }
 
-export interface Facts {
+export interface NodeCertificateInfo {
   peer: CertificateView;
   serving: CertificateView;
   /** The names and addresses in the serving certificate. */
   names: string[];
 }
 
-export function factsOf({ ports: { crypto }, config, own: { keys } }: Own): Facts {
-  const lifeMs = lifeMsOf(config);
+export function describeNodeCertificates({
+  ports: { crypto },
+  config,
+  own: { keys },
+}: NodeCertificateContext): NodeCertificateInfo {
+  const lifeMs = certificateLifetimeMs(config);
   const view = (use: 'peer' | 'serving'): CertificateView => {
     const described = crypto.describeCertificate(keys[use].certificatePem);
     const { commonName: subject, issuerCommonName: authority, notAfterMs } = described;
-    return { use, subject, authority, notAfterMs, renewMs: Math.round(renewalOf(described, lifeMs)) };
+    return { use, subject, authority, notAfterMs, renewMs: Math.round(certificateRenewalTimeMs(described, lifeMs)) };
   };
   const { dnsNames, ipAddresses } = crypto.describeCertificate(keys.serving.certificatePem);
   return { peer: view('peer'), serving: view('serving'), names: [...dnsNames, ...ipAddresses] };
 }
 
 /** Whether a certificate's dates call for renewing it. */
-export function isDue(
+export function isCertificateRenewalDue(
   { notAfterMs, renewMs }: CertificateView,
   { nowMs, lifeMs }: { nowMs: number; lifeMs: number },
 ): boolean {
@@ -113,19 +120,19 @@ export function isDue(
 }
 
 /** Issues new certificates from the given roots to replace those that are due. */
-export async function issueDue(
+export async function issueDueCertificates(
   {
     ports: { crypto, clock },
     config,
     own: { identity },
     addresses,
     otherNames,
-  }: Own & { addresses: NodeAddresses; otherNames: () => readonly string[] },
+  }: NodeCertificateContext & { addresses: NodeAddresses; otherNames: () => readonly string[] },
   trust: TrustBundle,
-  facts: Facts,
+  facts: NodeCertificateInfo,
   isNamed: boolean,
 ): Promise<Partial<Pick<NodeKeys, 'peer' | 'serving'>>> {
-  const lifeMs = lifeMsOf(config);
+  const lifeMs = certificateLifetimeMs(config);
   const nowMs = clock.wallMs();
   const lifeDays = lifeMs / DAY_MS;
   const isToRenew = (view: CertificateView): boolean => {
@@ -138,12 +145,12 @@ export async function issueDue(
     if (nowMs < rootCreationMs(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
     // If the certificate already expires with its root, a new one would expire at the same time, so nothing is gained.
     const gainMs = Math.min(nowMs + lifeMs, root.notAfterMs) - view.notAfterMs;
-    return isDue(view, { nowMs, lifeMs }) && Math.abs(gainMs) > lifeMs * JITTER;
+    return isCertificateRenewalDue(view, { nowMs, lifeMs }) && Math.abs(gainMs) > lifeMs * JITTER;
   };
   const leaves: Partial<Pick<NodeKeys, 'peer' | 'serving'>> = {};
   if (isToRenew(facts.peer)) leaves.peer = await issuePeerCertificate(crypto, trust, memberNameOf(identity), lifeDays);
   if (isToRenew(facts.serving) || !isNamed) {
-    const host = addressesOf(config);
+    const host = apiCertificateNamesOf(config);
     const isIp = (name: string): boolean => /^[\d.]+$|:/.test(name);
     const others = [addresses.node, ...otherNames()];
     const names = servingNames(

@@ -9,7 +9,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import type { LogAnswer, LoggedRun } from '#src/telemetry/log-questions.ts';
 import type { FoundSpan } from '#src/telemetry/traces/span.ts';
 
-export interface OwnHistory {
+export interface NamespaceHistoryFilter {
   /** The time before which no data belongs to any of the current namespaces. */
   readonly sinceUs: number;
   lines(answer: LogAnswer): Promise<LogAnswer>;
@@ -17,14 +17,18 @@ export interface OwnHistory {
 }
 
 /** The filter that hides nothing, for a user with cluster-wide permission. */
-export const WHOLE_HISTORY: OwnHistory = { sinceUs: 0, lines: (answer) => Promise.resolve(answer), has: () => true };
+export const UNFILTERED_HISTORY: NamespaceHistoryFilter = {
+  sinceUs: 0,
+  lines: (answer) => Promise.resolve(answer),
+  has: () => true,
+};
 
 /** Creates the filter for the given namespaces. `client` must be allowed to read all Pods. */
-export function ownHistory(
+export function createNamespaceHistoryFilter(
   registry: Pick<Registry, 'lifeOf'>,
   client: Client,
   namespaces: readonly string[],
-): OwnHistory {
+): NamespaceHistoryFilter {
   const lives = new Map(namespaces.map((name) => [name, registry.lifeOf(name)]));
 
   /** A namespace may be deleted and recreated while its logs are being followed. */

@@ -17,7 +17,7 @@ import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
 import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
 
 /** The store records that the cluster key encrypts, besides the trust roots. */
-export const SEALED_PLACES: readonly EncryptedRecordGroup[] = [
+export const CLUSTER_KEY_ENCRYPTED_FIELDS: readonly EncryptedRecordGroup[] = [
   ...[SEALING_KEY, OLD_KEYS].map((prefix) => ({ prefix, field: 'secret', contextOf: keyContext, guard: SETTINGS })),
   {
     prefix: FEDERATION_SELF_KEY,
@@ -34,15 +34,15 @@ const TIMEOUT_MS = 3000;
  * Updates the node's cluster keys to match the local state. Returns true if they changed and still have to be written
  * to disk.
  */
-export type FollowOwnKey = () => Promise<boolean>;
+export type SyncClusterKey = () => Promise<boolean>;
 
-export function followOwnKey(options: {
+export function createClusterKeySync(options: {
   keys: ClusterKeyring;
   reader: Pick<StoreReader, 'local'>;
   membership: Pick<RaftMembership, 'status'>;
   wire: Pick<Wire, 'onRequest' | 'request'>;
   log: Log;
-}): FollowOwnKey {
+}): SyncClusterKey {
   const { keys, reader, membership, wire } = options;
   const log = options.log.scope('certificates');
   /** The cluster key record that the current keys match. */
@@ -66,7 +66,7 @@ export function followOwnKey(options: {
     return { key };
   });
 
-  async function ask(id: string): Promise<string | undefined> {
+  async function requestKey(id: string): Promise<string | undefined> {
     const { self, leader } = membership.status();
     const others = membersNow().filter((member) => member !== self);
     for (const member of others.toSorted((a, b) => Number(b === leader) - Number(a === leader))) {
@@ -85,7 +85,7 @@ export function followOwnKey(options: {
     const view = reader.local();
     const { id, next } = readClusterKeyRecord(view) ?? {};
     if (id !== undefined && find(id) === undefined) {
-      const present = await ask(id);
+      const present = await requestKey(id);
       if (present === undefined) return false;
       keys.formerClusterKeys = [...(keys.formerClusterKeys ?? []), present];
     }
@@ -94,7 +94,7 @@ export function followOwnKey(options: {
     // The leader generates the next key itself, so only followers fetch it.
     if (next === undefined || next.id === '' || find(next.id) !== undefined) return true;
     if (role === 'leader' || !next.members.includes(self)) return false;
-    const given = await ask(next.id);
+    const given = await requestKey(next.id);
     if (given !== undefined) keys.nextClusterKey = given;
     return given !== undefined;
   }

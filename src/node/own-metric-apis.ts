@@ -7,7 +7,7 @@ import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { CUSTOM_METRICS, EXTERNAL_METRICS, type MetricApis } from '#src/telemetry/metric-apis.ts';
 
-export interface OwnMetricApis extends ComputedApis {
+export interface BuiltInMetricApis extends ComputedApis {
   /**
    * Returns the response for a path with its query; undefined if this node does not serve the path. @throws ApiError.
    */
@@ -29,10 +29,10 @@ const GROUPS: readonly ComputedGroup[] = [
   },
 ];
 
-export function createOwnMetricApis(options: {
+export function createMetricApiFallback(options: {
   registry: { aggregation: Pick<Registry['aggregation'], 'all'> };
   apis: MetricApis;
-}): OwnMetricApis {
+}): BuiltInMetricApis {
   const { registry, apis } = options;
 
   /**

@@ -26,45 +26,51 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { NodeIdentity } from './bootstrap.ts';
-import { ownMemoryOf } from './capacity-settings.ts';
+import { nodeProcessMemoryBytes } from './capacity-settings.ts';
 import { createPressureWatch, type PressureWatch } from './pressure.ts';
 import type { NodeCertificates } from './certificates.ts';
 import { clockAheadMs, type ClockWatch, createClockWatch } from './clock-watch.ts';
-import { createDiskRoom, type DiskRoom } from './disk-space.ts';
+import { createDiskSpaceMonitor, type DiskSpaceMonitor } from './disk-space.ts';
 import { exportNodeMetrics, exportProgramMetrics } from './metrics.ts';
-import { clientAddressOf, movingAddresses } from './moving-addresses.ts';
-import { SEALED_PLACES } from './own-key.ts';
-import type { OwnMetricApis } from './own-metric-apis.ts';
-import { createSealingWork, type SealingWork } from './encryption-at-rest.ts';
-import { createSilenceWatch, type SilenceWatch } from './unreachable-nodes.ts';
-import { askStatus } from './overview.ts';
+import { floatingAddresses, sharedApiAddressOf } from './moving-addresses.ts';
+import { CLUSTER_KEY_ENCRYPTED_FIELDS } from './own-key.ts';
+import type { BuiltInMetricApis } from './own-metric-apis.ts';
+import { createEncryptionAtRestWorker, type EncryptionAtRestWorker } from './encryption-at-rest.ts';
+import { createUnreachableNodeMonitor, type UnreachableNodeMonitor } from './unreachable-nodes.ts';
+import { requestMemberStatus } from './overview.ts';
 import { apiAddressOf } from './config.ts';
-import { servicePortOf } from './network-address.ts';
+import { apiPortForPods } from './network-address.ts';
 import { createLeaderDuties, type LeaderDuties } from './duties.ts';
-import { controllersOf } from './leader-controllers.ts';
-import type { DutiesOptions } from './leader-objects.ts';
-import type { Allied, FederationPart } from './federation.ts';
-import { leaderlessAt, memberStateOf, unreadyReason } from './status.ts';
-import { createRegistration, type Registration } from './registration.ts';
+import { createServerControllers } from './leader-controllers.ts';
+import type { LeaderDutiesOptions } from './leader-objects.ts';
+import type { NodeFederation, WithFederation } from './federation.ts';
+import { memberHealthStateOf, noLeaderReason, unreadyReason } from './status.ts';
+import { createNodeRegistration, type NodeRegistration } from './registration.ts';
 import { versionInfo } from './version.ts';
-import { serverVolumesOf, type ServerVolumes } from './volumes.ts';
-import { routesOf } from './all-routes.ts';
-import { backupsOf } from './backups.ts';
+import { createServerVolumes, type ServerVolumes } from './volumes.ts';
+import { createNodeRoutes } from './all-routes.ts';
+import { createServerBackups } from './backups.ts';
 import type { BackupSchedule } from '#src/backups/schedule.ts';
-import { ingressOf, ownMetricApisOf, telemetryOf } from './companions.ts';
-import { createAgentDoor, type AgentDoor } from './agents.ts';
+import { createBuiltInMetricApis, createNodeIngress, createServerTelemetry } from './companions.ts';
+import { createAgentReportServer, type AgentReportServer } from './agents.ts';
 import { createApiWorkers, type ApiWorkers } from './api-workers/workers.ts';
-import { groundOf, type Beginning, type Ground } from './shared-parts.ts';
-import { dnsOf, healthOf, kubeletOf, podNetworkOf, proxyOf } from './pod-parts.ts';
+import { createServerContext, type NodeBootContext, type ServerContext } from './shared-parts.ts';
+import {
+  createNodeDns,
+  createNodeHealthChecks,
+  createNodeKubelet,
+  createNodePolicyEnforcer,
+  createNodeServiceProxy,
+} from './pod-parts.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Health } from './health/health.ts';
+import type { NodeHealthMonitor } from './health/health.ts';
 import { problemText } from '#src/base/problems.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 
-export interface Parts {
+export interface NodeComponents {
   own: NodeIdentity;
   wire: Wire;
   replica: Replica;
@@ -76,7 +82,7 @@ export interface Parts {
   network: NetworkPolicyEnforcer;
   proxy: ServiceProxy;
   dns: ClusterDns;
-  health: Health;
+  health: NodeHealthMonitor;
   /** The ingress proxy; undefined if this node cannot start one. */
   ingress: IngressController | undefined;
   /** The metrics and log history; undefined if this node keeps none. */
@@ -84,37 +90,37 @@ export interface Parts {
   duties: LeaderDuties;
   voters: VoterManager;
   records: ClusterRecords;
-  registration: Registration;
+  registration: NodeRegistration;
   /** The detector of unreachable nodes. It exists only if there are addresses that one node at a time holds. */
-  silence: SilenceWatch | undefined;
+  silence: UnreachableNodeMonitor | undefined;
   clockWatch: ClockWatch;
-  diskRoom: DiskRoom;
+  diskRoom: DiskSpaceMonitor;
   leaderWatch: SlowLeaderMonitor;
   pressure: PressureWatch;
   meter: ReplicaLatencyMeter;
   unstarted: UnstartedSweep;
-  federation: FederationPart;
-  sealing: SealingWork;
+  federation: NodeFederation;
+  sealing: EncryptionAtRestWorker;
   certificates: NodeCertificates;
   rotator: TrustRotator;
-  agents: AgentDoor;
+  agents: AgentReportServer;
   volumes: ServerVolumes;
   backups: BackupSchedule;
 }
 
-export function createParts(beginning: Allied<Beginning>): Parts {
+export function createNodeComponents(beginning: WithFederation<NodeBootContext>): NodeComponents {
   const { options, own, wire, replica } = beginning;
   const { ports, config } = options;
   const { clock } = ports;
-  const ground = groundOf(beginning);
+  const ground = createServerContext(beginning);
   const { metrics, records } = ground;
-  const network = podNetworkOf(ground);
-  const dns = dnsOf(ground);
-  const kubelet = kubeletOf(ground, { dns, network });
-  const ingress = ingressOf(ground, () => health.changed());
-  const telemetry = telemetryOf(ground, { kubelet, ingress });
-  const metricApis = telemetry && ownMetricApisOf(ground, telemetry);
-  const volumes = serverVolumesOf(ground);
+  const network = createNodePolicyEnforcer(ground);
+  const dns = createNodeDns(ground);
+  const kubelet = createNodeKubelet(ground, { dns, network });
+  const ingress = createNodeIngress(ground, () => health.changed());
+  const telemetry = createServerTelemetry(ground, { kubelet, ingress });
+  const metricApis = telemetry && createBuiltInMetricApis(ground, telemetry);
+  const volumes = createServerVolumes(ground);
   const duties = dutiesOf(ground, metricApis);
   ground.federation.open(ground);
   const { crypto, log } = ports;
@@ -135,12 +141,12 @@ export function createParts(beginning: Allied<Beginning>): Parts {
       proposer: replica.writes,
       reader: replica.reads,
       membership: replica.members,
-      places: SEALED_PLACES,
+      places: CLUSTER_KEY_ENCRYPTED_FIELDS,
     }),
     podsBefore: createPodsBefore({ client: ground.clientOf('system:apiserver', 'system:masters'), clock }),
   });
-  const backups = backupsOf(ground, volumes);
-  const routes = routesOf(ground, {
+  const backups = createServerBackups(ground, volumes);
+  const routes = createNodeRoutes(ground, {
     duties,
     kubelet,
     telemetry,
@@ -151,9 +157,9 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     gate: () => apiServer.gate,
   });
   const silence =
-    movingAddresses(config, own.identity).length === 0
+    floatingAddresses(config, own.identity).length === 0
       ? undefined
-      : createSilenceWatch({
+      : createUnreachableNodeMonitor({
           membership: replica.members,
           wire,
           client: ground.clientOf('system:apiserver', 'system:masters'),
@@ -171,14 +177,14 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     version: versionInfo(options.host.commit),
     processFacts: options.processFacts,
   });
-  const diskRoom = createDiskRoom(ports);
-  const proxy = proxyOf(ground, {
+  const diskRoom = createDiskSpaceMonitor(ports);
+  const proxy = createNodeServiceProxy(ground, {
     client: ground.clientOf('system:kube-proxy'),
     isCutOff: silence && (() => silence.isCutOff()),
     onApplied: () => health.changed(),
   });
-  const health: Health = healthOf(ground, { kubelet, proxy, dns, ingress, telemetry }, () =>
-    memberStateOf(replica.members, wire, diskRoom),
+  const health: NodeHealthMonitor = createNodeHealthChecks(ground, { kubelet, proxy, dns, ingress, telemetry }, () =>
+    memberHealthStateOf(replica.members, wire, diskRoom),
   );
   const auditLog = config.audit && createAuditLog({ ...ports, settings: config.audit });
   const apiServer: ApiServer = apiServerOf(ground, { routes, auditLog, ingress, metricApis });
@@ -215,12 +221,12 @@ export function createParts(beginning: Allied<Beginning>): Parts {
       facts: () => records.localFacts(),
       note: (reason) => records.note({ atMs: clock.wallMs(), reason }),
       replaceAfterMs: config.times.voterReplaceMs,
-      outage: () => leaderlessAt(replica.members, wire),
+      outage: () => noLeaderReason(replica.members, wire),
     }),
     registration: registrationOf(ground),
     backups: backups.schedule,
     unstarted: createUnstartedSweep({ membership: replica.members, records, clock, log: ports.log }),
-    sealing: createSealingWork({ ...ports, sealing: ground.sealing, replica }),
+    sealing: createEncryptionAtRestWorker({ ...ports, sealing: ground.sealing, replica }),
     clockWatch: createClockWatch({ wire, clock, log: ports.log }),
     diskRoom,
     meter: beginning.meter,
@@ -229,7 +235,7 @@ export function createParts(beginning: Allied<Beginning>): Parts {
       membership: replica.members,
       culprit: () => apiServer.gate.culprit(),
       isDiskFull: () => diskRoom.alarm() !== undefined,
-      ask: async (member) => (await askStatus(wire, member)).replica,
+      ask: async (member) => (await requestMemberStatus(wire, member)).replica,
       clock,
       log: ports.log,
       note: (reason) => records.note({ atMs: clock.wallMs(), reason }),
@@ -246,7 +252,7 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     federation: ground.federation,
     certificates: ground.certificates,
     rotator,
-    agents: createAgentDoor({
+    agents: createAgentReportServer({
       crypto: ports.crypto,
       keys: own.keys,
       wire,
@@ -260,11 +266,11 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   };
 }
 
-function dutiesOf(ground: Allied<Ground>, metricApis: OwnMetricApis | undefined): LeaderDuties {
+function dutiesOf(ground: WithFederation<ServerContext>, metricApis: BuiltInMetricApis | undefined): LeaderDuties {
   const { options, own, replica, registry, clientOf, cache, certificates } = ground;
   const { ports, config } = options;
   const { clock, log, disk } = ports;
-  const duties: DutiesOptions = {
+  const duties: LeaderDutiesOptions = {
     clientOf,
     cache,
     clock,
@@ -275,24 +281,35 @@ function dutiesOf(ground: Allied<Ground>, metricApis: OwnMetricApis | undefined)
     proposer: replica.writes,
     quotas: registry.quotas,
     onRenewal: (apply) => certificates.onRenewal(apply),
-    clientAddress: clientAddressOf(config, own.identity),
+    clientAddress: sharedApiAddressOf(config, own.identity),
     manifests: { read: options.manifests, version: options.manifestsVersion ?? '' },
     // This address always belongs to the node itself, and is in its certificate.
     apiHost: config.api.host === '0.0.0.0' ? '127.0.0.1' : config.api.host,
     apiPort: config.api.port,
-    servicePort: servicePortOf(config.api),
+    servicePort: apiPortForPods(config.api),
   };
-  return createLeaderDuties(duties, controllersOf(ground, metricApis));
+  return createLeaderDuties(duties, createServerControllers(ground, metricApis));
 }
 
 function apiServerOf(
-  { options, wire, replica, registry, sealing, metrics, peers, addresses, access, federation }: Allied<Ground>,
+  {
+    options,
+    wire,
+    replica,
+    registry,
+    sealing,
+    metrics,
+    peers,
+    addresses,
+    access,
+    federation,
+  }: WithFederation<ServerContext>,
   {
     routes,
     auditLog,
     ingress,
     metricApis,
-  }: Pick<Parts, 'auditLog' | 'ingress'> & { routes: Route[]; metricApis: OwnMetricApis | undefined },
+  }: Pick<NodeComponents, 'auditLog' | 'ingress'> & { routes: Route[]; metricApis: BuiltInMetricApis | undefined },
 ): ApiServer {
   const { ports, config } = options;
   const problemsText = (isMeant: (problem: Problem) => boolean): string | undefined =>
@@ -308,7 +325,7 @@ function apiServerOf(
       serverAddress: addresses.server,
       describe: options.describe,
     },
-    outage: () => leaderlessAt(replica.members, wire),
+    outage: () => noLeaderReason(replica.members, wire),
     readinessChecks: [
       { name: 'consensus', check: () => unreadyReason(replica.members, wire) },
       {
@@ -334,10 +351,10 @@ function apiServerOf(
   });
 }
 
-function registrationOf({ options, own, wire, replica, records, begun, onFatal }: Ground): Registration {
+function registrationOf({ options, own, wire, replica, records, begun, onFatal }: ServerContext): NodeRegistration {
   const { ports, config } = options;
   const { identity } = own;
-  return createRegistration({
+  return createNodeRegistration({
     membership: replica.members,
     records,
     wire,
@@ -352,7 +369,7 @@ function registrationOf({ options, own, wire, replica, records, begun, onFatal }
       zone: config.labels[ZONE_LABEL] ?? '',
       ...begun,
     },
-    storeQuotaBytes: config.store?.quotaBytes ?? defaultStoreQuotaBytes(ownMemoryOf(config, options.host)),
+    storeQuotaBytes: config.store?.quotaBytes ?? defaultStoreQuotaBytes(nodeProcessMemoryBytes(config, options.host)),
     onFatal,
   });
 }

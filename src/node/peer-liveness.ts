@@ -11,16 +11,16 @@ import type { RaftMembership } from '#src/consensus/replica/replica.ts';
  * The time without a message after which a member counts as unreachable. Members send one every second, and a busy
  * machine is sometimes late.
  */
-export const UNHEARD_MS = 2000;
+export const PEER_UNREACHABLE_MS = 2000;
 
 /** Returns the members from which this node has recently received a message. */
-export function heardNow(wire: Pick<Peers, 'states'>): Set<string> {
-  const heard = wire.states().filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= UNHEARD_MS);
+export function reachablePeers(wire: Pick<Peers, 'states'>): Set<string> {
+  const heard = wire.states().filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= PEER_UNREACHABLE_MS);
   return new Set(heard.map(({ name }) => name));
 }
 
 /** Returns a predicate that tells whether the named node is currently reachable. */
-export const isHeard =
+export const nodeReachabilityCheck =
   (
     membership: Pick<RaftMembership, 'status'>,
     wire: Pick<Peers, 'states'>,
@@ -30,5 +30,5 @@ export const isHeard =
   (node: string): boolean => {
     const members = membership.status();
     const member = agentOf(node) ?? findCurrentMember(members, node);
-    return member !== undefined && (member === members.self || heardNow(wire).has(member));
+    return member !== undefined && (member === members.self || reachablePeers(wire).has(member));
   };

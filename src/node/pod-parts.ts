@@ -13,15 +13,15 @@ import { createServiceProxy, type ServiceProxy } from '#src/network/proxy.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import { serveClaimFileBackups } from '#src/backups/claim-files.ts';
-import { movingAddresses } from './moving-addresses.ts';
+import { floatingAddresses } from './moving-addresses.ts';
 import type { NodeAddresses } from './network-address.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
-import type { Links } from './links.ts';
+import type { NodeIdentityAndLinks } from './links.ts';
 import type { NodeOptions } from './options.ts';
-import { createSurroundings } from './resolvers.ts';
+import { createUpstreamResolvers } from './resolvers.ts';
 import type { IngressController } from '#src/network/ingress/ingress.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import { createHealth, type Health, type MemberState } from './health/health.ts';
+import { createNodeHealthMonitor, type MemberHealthState, type NodeHealthMonitor } from './health/health.ts';
 import { containerProbe } from './health/container-probe.ts';
 import { machinesProbe } from './health/machines-probe.ts';
 import { ingressProbe, networkProbe, telemetryProbe } from './health/probes.ts';
@@ -29,7 +29,7 @@ import { ingressProbe, networkProbe, telemetryProbe } from './health/probes.ts';
 const NO_IPV6 = 'Pods here have no IPv6 addresses (setting network.ipv6): that needs root, and a kernel with IPv6';
 
 /** The context that the Pod components share. */
-export interface PodGround extends Pick<Links, 'own' | 'wire' | 'podNetwork'> {
+export interface PodComponentContext extends Pick<NodeIdentityAndLinks, 'own' | 'wire' | 'podNetwork'> {
   options: NodeOptions;
   cache: NodeCache;
   /** The API client with the node's own identity. */
@@ -44,12 +44,21 @@ export interface PodGround extends Pick<Links, 'own' | 'wire' | 'podNetwork'> {
   annotations?: () => Record<string, string>;
 }
 
-export function podNetworkOf({ options: { ports, config }, cache, secondPods }: PodGround): NetworkPolicyEnforcer {
+export function createNodePolicyEnforcer({
+  options: { ports, config },
+  cache,
+  secondPods,
+}: PodComponentContext): NetworkPolicyEnforcer {
   const { clock, log, dataplane } = ports;
   return createNetworkPolicyEnforcer({ cache, clock, log, dataplane, nodeName: config.name, secondPods });
 }
 
-export function dnsOf({ options: { ports, config, host }, own: { identity }, cache, metrics }: PodGround): ClusterDns {
+export function createNodeDns({
+  options: { ports, config, host },
+  own: { identity },
+  cache,
+  metrics,
+}: PodComponentContext): ClusterDns {
   const { clock, random } = ports;
   return createClusterDns({
     cache,
@@ -58,7 +67,7 @@ export function dnsOf({ options: { ports, config, host }, own: { identity }, cac
     log: ports.log,
     datagrams: ports.datagrams,
     claimAddress: (ip) => ports.dataplane.claimAddress(ip),
-    surroundings: createSurroundings({ clock, settings: config.dns, resolvers: host.resolvers }),
+    surroundings: createUpstreamResolvers({ clock, settings: config.dns, resolvers: host.resolvers }),
     metrics,
     config: {
       zone: CLUSTER_DOMAIN,
@@ -69,8 +78,8 @@ export function dnsOf({ options: { ports, config, host }, own: { identity }, cac
   });
 }
 
-export function kubeletOf(
-  ground: PodGround,
+export function createNodeKubelet(
+  ground: PodComponentContext,
   { dns, network }: { dns: ClusterDns; network: NetworkPolicyEnforcer },
 ): Kubelet {
   const { options, own, wire, cache, nodeClient, podNetwork, addresses, secondPods } = ground;
@@ -119,8 +128,8 @@ export function kubeletOf(
   });
 }
 
-export function proxyOf(
-  { options: { ports, config }, own, cache, peers, metrics }: PodGround,
+export function createNodeServiceProxy(
+  { options: { ports, config }, own, cache, peers, metrics }: PodComponentContext,
   given: { client: Client; isCutOff: (() => boolean) | undefined; onApplied: () => void },
 ): ServiceProxy {
   return createServiceProxy({
@@ -132,13 +141,13 @@ export function proxyOf(
     log: ports.log,
     dataplane: ports.dataplane,
     nodeName: config.name,
-    balancerAddresses: movingAddresses(config, own.identity),
+    balancerAddresses: floatingAddresses(config, own.identity),
     carrier: ({ node, ...place }, port) => peers.openStream(node, 'kubelet.dial', { ...place, port }),
   });
 }
 
-export function healthOf(
-  { options: { ports, config, host }, cache, metrics, podNetwork, nodeClient, isRouted }: PodGround,
+export function createNodeHealthChecks(
+  { options: { ports, config, host }, cache, metrics, podNetwork, nodeClient, isRouted }: PodComponentContext,
   parts: {
     kubelet: Kubelet;
     proxy: ServiceProxy;
@@ -146,14 +155,14 @@ export function healthOf(
     ingress?: IngressController | undefined;
     telemetry: Telemetry | undefined;
   },
-  member: () => MemberState,
-): Health {
+  member: () => MemberHealthState,
+): NodeHealthMonitor {
   const { clock, log, dataplane, prober } = ports;
   const { kubelet, proxy, dns, ingress, telemetry } = parts;
   // The nodes of a local cluster share an engine and a network, so only the first one runs the test container.
   const provideImage = config.hostShare.index === 0 ? host.selfTestImage : undefined;
   const isSimulated = isRouted && dataplane.cross === undefined;
-  return createHealth({
+  return createNodeHealthMonitor({
     clock,
     log,
     metrics,

@@ -12,11 +12,11 @@ import {
   LEVELS,
   POD_SECURITY_DEFAULTS,
 } from '#src/server/registry/admission/pod-security-policy.ts';
-import type { Fail } from './ingress-settings.ts';
+import type { FailInvalidSetting } from './ingress-settings.ts';
 
 const EXEMPTIONS = ['usernames', 'runtimeClasses', 'namespaces'] as const;
 
-export function podSecurityOf(input: unknown, fail: Fail): PodSecuritySettings {
+export function parsePodSecuritySettings(input: unknown, fail: FailInvalidSetting): PodSecuritySettings {
   const fields = (value: unknown, field: string, names: readonly string[]): Record<string, unknown> => {
     if (!isRecord(value)) return fail(field, value, 'a mapping');
     const given = value as Record<string, unknown>;

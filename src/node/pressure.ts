@@ -25,7 +25,7 @@ const FULL_PART = 0.95;
 const SHARE_KEPT_MS = 60_000;
 const STEP_PERCENT = 5;
 /** A problem is reported if this many leaders are lost within `ELECTIONS_WINDOW_MS`. */
-export const ELECTIONS_MIN = 5;
+export const FREQUENT_ELECTIONS_MIN = 5;
 export const ELECTIONS_WINDOW_MS = 10 * 60_000;
 
 const MORE_ROOM =
@@ -80,7 +80,7 @@ export function createPressureWatch(options: {
   /** False while this leader's store stays too small for any quota, so that an idle cluster reads no node records. */
   let mayHaveRaisedReserve = true;
 
-  async function look(): Promise<void> {
+  async function checkPressure(): Promise<void> {
     const leads = membership.status().role === 'leader';
     const busy = busyCause();
     const culprit = busy === undefined || leads ? undefined : options.culprit();
@@ -132,7 +132,7 @@ export function createPressureWatch(options: {
 
   const loop = createLoop({
     clock,
-    look,
+    look: checkPressure,
     pauseMs: LOOK_MS,
     log,
     problem: { part: 'store', effect: "A removed server's quota may still limit the store.", needsLeader: true },
@@ -160,7 +160,7 @@ function electionsCause(
   culprit: () => string | undefined,
 ): string | undefined {
   const recent = losses.filter(({ atMs }) => nowMs - atMs < ELECTIONS_WINDOW_MS);
-  if (recent.length < ELECTIONS_MIN) return undefined;
+  if (recent.length < FREQUENT_ELECTIONS_MIN) return undefined;
   const [usual] = [...Map.groupBy(recent, ({ cause }) => cause)].toSorted(([, a], [, b]) => b.length - a.length);
   const [cause, those] = usual!;
   const leaders = [...new Set(those.map(({ leader }) => nodeNameOfMember(leader)))].toSorted().join(', ');

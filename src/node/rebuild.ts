@@ -66,7 +66,7 @@ export interface RebuildOptions {
  * Writes the new data directory, which must be empty except for the files that are replaced. Faults:
  * REBUILD_NO_CLUSTER, SEAL_BROKEN, and those of the disk.
  */
-export async function rebuild(options: RebuildOptions): Promise<StoredNodeIdentity> {
+export async function rebuildDataDirectory(options: RebuildOptions): Promise<StoredNodeIdentity> {
   const { ports, store, nodeName, peerAddress } = options;
   const cluster = getClusterRecord<ClusterRecord>(store, CLUSTER_RECORD_KEY);
   const sealed = getClusterRecord<{ sealed: string }>(store, TRUST_RECORD_KEY);
@@ -99,7 +99,7 @@ export async function rebuild(options: RebuildOptions): Promise<StoredNodeIdenti
     madeMs: ports.clock.wallMs(),
     node: nodeName,
   });
-  applyAlone(store, options.term, [
+  applyWithoutConsensus(store, options.term, [
     { type: 'deleteRange', from: '/kontiki/nodes/', to: '/kontiki/nodes0', limit: RECORDS_MAX },
     { type: 'deleteRange', from: '/kontiki/held/', to: '/kontiki/held0', limit: RECORDS_MAX },
     putClusterRecord(CLUSTER_RECORD_KEY, {
@@ -189,7 +189,7 @@ function freePodIndex(store: KeyValueStore): number {
 }
 
 /** Applies operations without consensus, since no other node has this store. Each call needs its own session. */
-export function applyAlone(
+export function applyWithoutConsensus(
   store: KeyValueStore,
   term: number,
   operations: StoreOperation[],

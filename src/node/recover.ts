@@ -1,7 +1,7 @@
 /**
  * Forced recovery: the quorum is permanently lost, and one of the remaining data directories starts a new cluster with
  * one member. Every directory is examined first, and the most complete one is chosen; nothing is changed before
- * `beginAnew`.
+ * `recoverAsNewCluster`.
  * The command, which first makes a copy of the directory, is cli/commands/recover.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
@@ -10,14 +10,21 @@ import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
-import { endOf, type Leftover, type ReadLog, readLog, salvagedStoreOf, storeOf } from './stopped-node-data.ts';
-import { CONSENSUS_DIRECTORY, rebuild, type RebuildPorts } from './rebuild.ts';
+import {
+  lastLogEntryIdOf,
+  readStoppedNodeLog,
+  replayLogIntoStore,
+  salvageDamagedStore,
+  type StoppedNodeDirectory,
+  type StoppedNodeLog,
+} from './stopped-node-data.ts';
+import { CONSENSUS_DIRECTORY, rebuildDataDirectory, type RebuildPorts } from './rebuild.ts';
 
 /** A data directory with the log and state read from it. */
-export interface Held<L extends Leftover = Leftover> {
+export interface DataDirectoryState<L extends StoppedNodeDirectory = StoppedNodeDirectory> {
   opened: L;
   store: KeyValueStore;
-  found: ReadLog;
+  found: StoppedNodeLog;
   lastIndex: number;
   lastTerm: number;
   /** The damage found in the snapshot, if any; `store` holds what could be salvaged. */
@@ -29,25 +36,25 @@ const PEER_ADDRESS = '127.0.0.1:7443';
 
 /**
  * Reads a data directory, including the intact part of a damaged log and whatever is readable of a damaged snapshot.
- * Faults: those of `readLog`; WAL_CORRUPT if no state can be built from what is left.
+ * Faults: those of `readStoppedNodeLog`; WAL_CORRUPT if no state can be built from what is left.
  */
-export async function look<L extends Leftover>(opened: L): Promise<Held<L>> {
-  const found = await readLog(opened);
-  const { index: lastIndex, term: lastTerm } = endOf(found);
+export async function inspectDataDirectory<L extends StoppedNodeDirectory>(opened: L): Promise<DataDirectoryState<L>> {
+  const found = await readStoppedNodeLog(opened);
+  const { index: lastIndex, term: lastTerm } = lastLogEntryIdOf(found);
   if (lastIndex === 0)
     throw new Fault('WAL_CORRUPT', `nothing of it can be read: ${found.trouble ?? 'it is empty'}`, 'never');
   const held = { opened, found, lastIndex, lastTerm };
   try {
-    return { ...held, store: await storeOf(opened, found), damage: undefined };
+    return { ...held, store: await replayLogIntoStore(opened, found), damage: undefined };
   } catch (error) {
-    const salvaged = isFault(error, 'WAL_CORRUPT') ? await salvagedStoreOf(opened, found) : undefined;
+    const salvaged = isFault(error, 'WAL_CORRUPT') ? await salvageDamagedStore(opened, found) : undefined;
     if (salvaged === undefined) throw error;
     return { ...held, ...salvaged };
   }
 }
 
 /** Whether no acknowledged entry is missing and the state has not diverged from that of the other replicas. */
-export const isWhole = ({ found, damage }: Pick<Held, 'found' | 'damage'>): boolean =>
+export const isDataDirectoryIntact = ({ found, damage }: Pick<DataDirectoryState, 'found' | 'damage'>): boolean =>
   found.repairTo === undefined && found.diverged === undefined && damage === undefined;
 
 /**
@@ -55,8 +62,10 @@ export const isWhole = ({ found, damage }: Pick<Held, 'found' | 'damage'>): bool
  * intact part of a damaged log is a valid log and is compared like any other, because an old copy of a disk is
  * undamaged but lacks everything written since.
  */
-export function mostComplete<L extends Leftover>(held: readonly Held<L>[]): Held<L> | undefined {
-  const whole = (one: Held): number => (isWhole(one) ? 1 : 0);
+export function mostCompleteDirectory<L extends StoppedNodeDirectory>(
+  held: readonly DataDirectoryState<L>[],
+): DataDirectoryState<L> | undefined {
+  const whole = (one: DataDirectoryState): number => (isDataDirectoryIntact(one) ? 1 : 0);
   return held.toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || whole(b) - whole(a))[0];
 }
 
@@ -64,15 +73,18 @@ export function mostComplete<L extends Leftover>(held: readonly Held<L>[]): Held
  * Whether the operator has to choose the directory: the longest log is not intact, or damage in another log hides how
  * long it was.
  */
-export function isDisputed(best: Held, held: readonly Held[]): boolean {
+export function isRecoveryAmbiguous(best: DataDirectoryState, held: readonly DataDirectoryState[]): boolean {
   const others = held.filter((one) => one !== best);
-  return (others.length > 0 && !isWhole(best)) || others.some(({ found }) => (found.repairTo ?? 0) > best.lastIndex);
+  return (
+    (others.length > 0 && !isDataDirectoryIntact(best)) ||
+    others.some(({ found }) => (found.repairTo ?? 0) > best.lastIndex)
+  );
 }
 
-/** Makes `best` the only voter of a new cluster, with all its data. Faults: those of `rebuild`. */
-export async function beginAnew(
-  best: Held,
-  held: readonly Held[],
+/** Makes `best` the only voter of a new cluster, with all its data. Faults: those of `rebuildDataDirectory`. */
+export async function recoverAsNewCluster(
+  best: DataDirectoryState,
+  held: readonly DataDirectoryState[],
   ports: Omit<RebuildPorts, 'disk'>,
 ): Promise<StoredNodeIdentity> {
   const { disk, identity, keys } = best.opened;
@@ -80,7 +92,7 @@ export async function beginAnew(
   await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
   const peerAddress = identity.peers[memberNameOf(identity)] ?? PEER_ADDRESS;
   const host = peerAddress.slice(0, peerAddress.lastIndexOf(':'));
-  return await rebuild({
+  return await rebuildDataDirectory({
     ports: { ...ports, disk },
     store: best.store,
     nodeName: identity.nodeName,
@@ -88,7 +100,7 @@ export async function beginAnew(
     addresses: /^[\d.]+$/.test(host) ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] },
     clusterKey: keyringForStoreState(keys, best.store).clusterKey,
     // Later entries may not have been committed, and other nodes may have given clients different results.
-    knownRevision: isWhole(best) ? best.store.compactedRevision : 0,
+    knownRevision: isDataDirectoryIntact(best) ? best.store.compactedRevision : 0,
     // The new term is higher than any in these directories; the new cluster id keeps other nodes out.
     term: Math.max(...held.flatMap(({ found, lastTerm }) => [found.hardState.currentTerm, lastTerm])) + 1,
   });

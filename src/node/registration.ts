@@ -27,7 +27,7 @@ const LONELY_TURNS = 6;
 const LOST_TURNS = 20;
 const ADDRESS_TIMEOUT_MS = 5000;
 
-export interface Registration {
+export interface NodeRegistration {
   start(): void;
   stop(): void;
 }
@@ -55,7 +55,7 @@ interface RegistrationOptions {
   onFatal: (fault: Fault) => void;
 }
 
-export function createRegistration(options: RegistrationOptions): Registration {
+export function createNodeRegistration(options: RegistrationOptions): NodeRegistration {
   const { membership, records, wire, clock, name, member } = options;
   const log = options.log.scope('registration');
   let stopped = false;

@@ -17,14 +17,14 @@ import { objectOf } from '#src/server/registry/raw.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { applyAlone } from './rebuild.ts';
+import { applyWithoutConsensus } from './rebuild.ts';
 import { createBackupDecryptor, type StoreValueDecryptor } from '#src/backups/sealed-values.ts';
 
 /** A list limit that is higher than the number of objects in any cluster. */
 const OBJECTS_MAX = 10_000_000;
 const PROBLEMS_MAX = 20;
 
-export interface StoredState {
+export interface BackupStateSummary {
   /** The number of objects of built-in kinds that were decoded. */
   objects: number;
   /** The problems found in those objects, each as KEY: WHY. */
@@ -41,9 +41,9 @@ export interface StoredState {
 const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurations'];
 
 /** Reads and summarizes the stored objects. `crypto` and `clusterKey` are those of the real cluster. */
-export function readState(store: KeyValueStore, crypto: Crypto, clusterKey: string): StoredState {
+export function summarizeBackupState(store: KeyValueStore, crypto: Crypto, clusterKey: string): BackupStateSummary {
   const open = createBackupDecryptor(store, crypto, clusterKey);
-  const state: StoredState = {
+  const state: BackupStateSummary = {
     objects: 0,
     problems: [],
     ready: new Map(),
@@ -69,8 +69,8 @@ export function readState(store: KeyValueStore, crypto: Crypto, clusterKey: stri
   for (const pod of pods) {
     for (const { name, image = '', restartPolicy } of pod.spec?.initContainers ?? [])
       if (restartPolicy !== 'Always') state.ending.add(`${name} ${image}`);
-    if (!isServing(pod)) continue;
-    const workload = workloadOf(pod, (uid) => owners.get(uid));
+    if (!isReadyAndNotTerminating(pod)) continue;
+    const workload = owningWorkloadOf(pod, (uid) => owners.get(uid));
     state.ready.set(workload, (state.ready.get(workload) ?? 0) + 1);
   }
   return state;
@@ -78,7 +78,7 @@ export function readState(store: KeyValueStore, crypto: Crypto, clusterKey: stri
 
 function* objectsIn(
   { store, kind, open }: { store: KeyValueStore; kind: ApiKind; open: StoreValueDecryptor },
-  state: StoredState,
+  state: BackupStateSummary,
 ): Generator<KubeObject> {
   const { items } = store.range({ ...objectRange(kind, undefined), limit: OBJECTS_MAX, bytesMax: Infinity });
   for (const { key, value } of items) {
@@ -95,14 +95,14 @@ function* objectsIn(
   }
 }
 
-export const isServing = ({ metadata, status }: Pod): boolean =>
+export const isReadyAndNotTerminating = ({ metadata, status }: Pod): boolean =>
   metadata?.deletionTimestamp === undefined && isConditionTrue(status?.conditions, 'Ready');
 
 /**
  * Returns the workload that owns a Pod: the Deployment in the case of a ReplicaSet, or the Pod itself if it has no
  * owner.
  */
-export function workloadOf(pod: KubeObject, find: (uid: string) => KubeObject | undefined): string {
+export function owningWorkloadOf(pod: KubeObject, find: (uid: string) => KubeObject | undefined): string {
   const { namespace = '' } = pod.metadata ?? {};
   const owner = controllerOf(pod);
   if (owner === undefined) return `Pod ${namespace}/${pod.metadata?.name}`;
@@ -111,7 +111,7 @@ export function workloadOf(pod: KubeObject, find: (uid: string) => KubeObject | 
   return `${kind} ${namespace}/${name}`;
 }
 
-function machineIn({ metadata, status }: Node): StoredState['nodes'][number] {
+function machineIn({ metadata, status }: Node): BackupStateSummary['nodes'][number] {
   const { cpu = '8', memory = '16Gi' } = status?.capacity ?? {};
   return {
     name: metadata?.name ?? '',
@@ -157,7 +157,7 @@ export async function replaceTrust(options: {
   const hooks = BUILT_IN_KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) =>
     objectRange(kind, undefined),
   );
-  applyAlone(
+  applyWithoutConsensus(
     store,
     term,
     [

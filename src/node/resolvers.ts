@@ -25,7 +25,7 @@ const isServer6 = (text: string): boolean => isIpv6(text.replace(/^(fe[89ab][\da
  * Parses a resolver address: `10.0.0.2`, `10.0.0.2:5353`, `fd00::2` or `[fd00::2]:5353`. Returns undefined for anything
  * else.
  */
-export function serverAt(text: string): DatagramTarget | undefined {
+export function parseResolverAddress(text: string): DatagramTarget | undefined {
   if (isIpv4(text) || isServer6(text)) return { host: text, port: PORT };
   const [, six, four, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
@@ -33,9 +33,10 @@ export function serverAt(text: string): DatagramTarget | undefined {
   return isAddress && port > 0 && port < 65_536 ? { host: six ?? four ?? '', port } : undefined;
 }
 
-const serversOf = (texts: readonly string[]): DatagramTarget[] => texts.flatMap((text) => serverAt(text) ?? []);
+const serversOf = (texts: readonly string[]): DatagramTarget[] =>
+  texts.flatMap((text) => parseResolverAddress(text) ?? []);
 
-export function createSurroundings(options: {
+export function createUpstreamResolvers(options: {
   clock: Clock;
   settings: DnsSettings;
   resolvers: (() => { nameservers: string[]; searches: string[] }) | undefined;

@@ -17,8 +17,8 @@ import type { ClusterRecords } from '#src/cluster/records.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { parseJoinTokenTerms } from '#src/cluster/tokens.ts';
 import type { Call, Route } from '#src/server/apiserver/route.ts';
-import type { AccessRights } from './access-rights.ts';
-import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
+import type { KubeconfigPermissions } from './access-rights.ts';
+import { clusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
 import { pause } from '#src/base/loop.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -28,8 +28,8 @@ import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
 import { backupChunks, sendBackup } from '#src/backups/backup.ts';
-import type { Examiner } from './examination.ts';
-import { heardNow } from './peer-liveness.ts';
+import type { DoctorService } from './examination.ts';
+import { reachablePeers } from './peer-liveness.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
@@ -37,7 +37,7 @@ import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { checkPeerAddress, sha256HexOfText, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
 import { applyMemberRequest, parseMemberRequest } from '#src/cluster/operations.ts';
 import { createSecretsRoutes } from './secrets-routes.ts';
-import { leaderlessAt } from './status.ts';
+import { noLeaderReason } from './status.ts';
 import type { ServerVolumes } from './volumes.ts';
 
 /** The pause between two chunks of 1 MiB. */
@@ -51,7 +51,7 @@ interface RouteOptions {
   wire: Wire;
   status: () => unknown;
   overview: () => Promise<unknown>;
-  examination: Examiner;
+  examination: DoctorService;
   actors: () => Promise<unknown[]>;
   scheduling: () => Promise<unknown>;
   why: (call: Call) => Promise<unknown>;
@@ -64,7 +64,7 @@ interface RouteOptions {
   rotator: TrustRotator;
   volumes: Pick<ServerVolumes, 'view' | 'order' | 'beforeRemoval'>;
   backupRoutes: Route[];
-  rights: AccessRights;
+  rights: KubeconfigPermissions;
   name: string;
   clusterId: string;
   clientAddress: string | undefined;
@@ -82,15 +82,15 @@ export function clusterRoutes(options: RouteOptions): Route[] {
     // This route needs no authentication; the joining node verifies the CA against the hash in its join token.
     clusterRoute('GET ca', 'open', (call) => answerAuthority(call, options)),
     // The next two routes check the secret of a join token themselves.
-    clusterRoute('POST join', 'open', async ({ request }) => await members.join(await jsonOf(request))),
-    clusterRoute('POST reach', 'open', async ({ request }) => await reach(await jsonOf(request))),
+    clusterRoute('POST join', 'open', async ({ request }) => await members.join(await readJsonRequestBody(request))),
+    clusterRoute('POST reach', 'open', async ({ request }) => await reach(await readJsonRequestBody(request))),
     clusterRoute('GET why', 'signed-in', options.why),
     // The status of this node, and that of the cluster as its leader sees it.
     clusterRoute('GET status', 'administrator', () => options.status()),
     clusterRoute('GET overview', 'administrator', () => options.overview()),
     // Membership actions: promote, demote, remove, transfer, command-version.
     clusterRoute('POST members', 'administrator', async ({ request }) => {
-      const body = await jsonOf(request);
+      const body = await readJsonRequestBody(request);
       const { action, name } = parseMemberRequest(body);
       const isAccepted = (body as { leaveVolumes?: unknown }).leaveVolumes === true;
       const volumesLeft = action === 'remove' ? await volumes.beforeRemoval(nodeNameOfMember(name), isAccepted) : [];
@@ -100,7 +100,7 @@ export function clusterRoutes(options: RouteOptions): Route[] {
     clusterRoute('GET scheduling', 'administrator', () => options.scheduling()),
     clusterRoute('GET volumes', 'administrator', () => volumes.view()),
     clusterRoute('POST volumes', 'administrator', async ({ request }) => {
-      await volumes.order(await jsonOf(request));
+      await volumes.order(await readJsonRequestBody(request));
       return await volumes.view();
     }),
     clusterRoute('GET examination', 'administrator', ({ query }) =>
@@ -166,11 +166,11 @@ function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: NodeKeys; r
       async ({ request }) =>
         await createJoinToken(
           { crypto, random, keys, records },
-          parseJoinTokenTerms(await jsonOf(request), clock.wallMs()),
+          parseJoinTokenTerms(await readJsonRequestBody(request), clock.wallMs()),
         ),
     ),
     clusterRoute('DELETE join-tokens/*', 'administrator', async ({ path }) => {
-      await records.tokens.withdraw(lastPartOf(path));
+      await records.tokens.withdraw(lastPathSegment(path));
     }),
   ];
 }
@@ -239,7 +239,7 @@ function createMemberChanges(options: {
   async function byLeader(method: string, body: unknown, work: (body: unknown) => Promise<unknown>): Promise<unknown> {
     const { leader, self } = membership.status();
     if (leader === undefined) {
-      const why = leaderlessAt(membership, wire) ?? 'the leader has just changed; try again';
+      const why = noLeaderReason(membership, wire) ?? 'the leader has just changed; try again';
       throw new Fault('CLUSTER_NO_LEADER', why, 'later');
     }
     return leader === self ? await work(body) : await wire.request(leader, method, body, { timeoutMs: TIMEOUT_MS });
@@ -249,7 +249,7 @@ function createMemberChanges(options: {
     admitNode({ crypto, clock, keys, records, membership, clientAddress }, parseJoinRequest(body));
   const change = (body: unknown): Promise<unknown> =>
     applyMemberRequest(
-      { membership, records, clock, isHeard: (agent) => heardNow(wire).has(agent) },
+      { membership, records, clock, isHeard: (agent) => reachablePeers(wire).has(agent) },
       parseMemberRequest(body),
     );
 

@@ -9,7 +9,7 @@ import type { Route } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { SealingOrder } from '#src/server/registry/encryption/orders.ts';
 import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
-import { clusterRoute, jsonOf } from './cluster-route.ts';
+import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
 
@@ -25,7 +25,7 @@ export function createSecretsRoutes(options: {
     clusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
     clusterRoute('GET secrets/key', 'administrator', () => ({ clusterId, clusterKey: clusterKey() })),
     clusterRoute('POST secrets', 'administrator', async ({ request }) => ({
-      message: await sealing.orders.give(orderOf(await jsonOf(request), kinds)),
+      message: await sealing.orders.give(orderOf(await readJsonRequestBody(request), kinds)),
     })),
   ];
 }

@@ -2,7 +2,7 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { Fault } from '#src/base/fault.ts';
 
-export function fail(field: string, value: unknown, want: string): never {
+export function failSetting(field: string, value: unknown, want: string): never {
   throw new Fault(
     'CONFIG_INVALID',
     `setting '${field}' is ${JSON.stringify(value) ?? 'missing'}; it must be ${want}`,
@@ -10,19 +10,19 @@ export function fail(field: string, value: unknown, want: string): never {
   );
 }
 
-export function record(value: unknown, field: string): Record<string, unknown> {
-  if (!isRecord(value)) fail(field, value, 'a mapping');
+export function mappingSetting(value: unknown, field: string): Record<string, unknown> {
+  if (!isRecord(value)) failSetting(field, value, 'a mapping');
   return value as Record<string, unknown>;
 }
 
-export function text(value: unknown, field: string): string {
-  if (typeof value !== 'string' || value === '') fail(field, value, 'text');
+export function textSetting(value: unknown, field: string): string {
+  if (typeof value !== 'string' || value === '') failSetting(field, value, 'text');
   return value;
 }
 
-export function integer(value: unknown, field: string, min: number, max: number): number {
+export function integerSetting(value: unknown, field: string, min: number, max: number): number {
   if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max) {
-    fail(field, value, `a whole number from ${min} to ${max}`);
+    failSetting(field, value, `a whole number from ${min} to ${max}`);
   }
   return value;
 }
@@ -31,15 +31,20 @@ export function integer(value: unknown, field: string, min: number, max: number)
  * Rejects keys that are not in `names`. `files` are settings that name a file, which has already been read; they are
  * listed in the error too.
  */
-export function known(value: Record<string, unknown>, field: string, names: string[], files: string[] = []): void {
+export function rejectUnknownSettings(
+  value: Record<string, unknown>,
+  field: string,
+  names: string[],
+  files: string[] = [],
+): void {
   for (const name of Object.keys(value)) {
     if (names.includes(name)) continue;
     const all = [...names, ...files].join(', ');
-    fail(field === '' ? name : `${field}.${name}`, value[name], `left out; known settings here: ${all}`);
+    failSetting(field === '' ? name : `${field}.${name}`, value[name], `left out; known settings here: ${all}`);
   }
 }
 
-export function oneOf<T extends string>(value: unknown, field: string, choices: readonly T[]): T {
-  if (!choices.includes(value as T)) fail(field, value, `one of ${choices.join(', ')}`);
+export function enumSetting<T extends string>(value: unknown, field: string, choices: readonly T[]): T {
+  if (!choices.includes(value as T)) failSetting(field, value, `one of ${choices.join(', ')}`);
   return value as T;
 }

@@ -50,13 +50,13 @@ import { createNodeCertificates, type NodeCertificates } from './certificates.ts
 import type { NodeConfig } from './config.ts';
 import { cordonWarnings } from './cordon-warnings.ts';
 import type { PreparedNetwork } from './links.ts';
-import { clientAddressOf } from './moving-addresses.ts';
+import { sharedApiAddressOf } from './moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
-import { followOwnKey } from './own-key.ts';
-import type { NodeStatus } from './status.ts';
+import { createClusterKeySync } from './own-key.ts';
+import type { KontikiNodeStatus } from './status.ts';
 
 /** The context that exists before a node's components are created. */
-export interface Beginning extends PreparedNetwork {
+export interface NodeBootContext extends PreparedNetwork {
   options: NodeOptions;
   own: NodeIdentity;
   wire: Wire;
@@ -66,7 +66,7 @@ export interface Beginning extends PreparedNetwork {
   begun: NodeStartHistory & { run: string };
   /** The kind of network that the runtime gives to Pods. */
   podNetwork: RuntimeInfo['network'];
-  status: () => NodeStatus;
+  status: () => KontikiNodeStatus;
   onFatal: (fault: Fault) => void;
 }
 
@@ -77,7 +77,7 @@ export interface Beginning extends PreparedNetwork {
 export type RegistryLinks = Required<Pick<RegistryPorts, 'measureNode' | 'frontProxy'>>;
 
 /** The context that all components of a server share. */
-export interface Ground extends Beginning {
+export interface ServerContext extends NodeBootContext {
   records: ClusterRecords;
   registry: Registry;
   registryLinks: RegistryLinks;
@@ -94,7 +94,7 @@ export interface Ground extends Beginning {
   access: AccessGuard;
 }
 
-export function groundOf<B extends Beginning>(beginning: B): B & Ground {
+export function createServerContext<B extends NodeBootContext>(beginning: B): B & ServerContext {
   const { options, own, wire, replica } = beginning;
   const { ports, config } = options;
   const { clock, random, log } = ports;
@@ -102,7 +102,7 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
   const records = createClusterRecords({ proposer: replica.writes, reader: replica.reads, clock });
   const peers = byNodeNames(
     wire,
-    (node) => agentOf(records, node) ?? findCurrentMember(replica.members.status(), node) ?? node,
+    (node) => agentPeerNameOf(records, node) ?? findCurrentMember(replica.members.status(), node) ?? node,
   );
   const sealing = createSealing({
     clock,
@@ -130,7 +130,7 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
     config,
     records,
     otherNames: () => otherNames(config, own.identity, replica.store),
-    followOwnKey: followOwnKey({ keys, reader: replica.reads, membership: replica.members, wire, log }),
+    followOwnKey: createClusterKeySync({ keys, reader: replica.reads, membership: replica.members, wire, log }),
     onLook: () => access.look(),
   });
   certificates.onRenewal(({ peer, serving, trust }) => {
@@ -141,7 +141,7 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
     measureNode: createNodeMeasure({ peers, clock, log: log.scope('node') }),
     frontProxy: () => certificates.frontProxy(),
   };
-  const registry = registryOf({ ports, config, identity, keys, records, sealing, links: registryLinks });
+  const registry = createServerRegistry({ ports, config, identity, keys, records, sealing, links: registryLinks });
   const clientOf = (user: string, ...groups: string[]): Client =>
     registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
   // The node client is in system:masters, because node restrictions would protect nothing inside a server, which holds
@@ -163,7 +163,7 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
 }
 
 /** Creates the registry of a server, or of one of its helper processes. */
-export function registryOf({
+export function createServerRegistry({
   ports,
   config,
   identity,
@@ -227,7 +227,8 @@ export const SETTINGS_CHECKS: SettingsChecks = {
 };
 
 /** Returns the peer name of the agent that runs the given node; undefined if the node is a server. */
-export const agentOf = (records: ClusterRecords, node: string): string | undefined => records.localAgent(node)?.member;
+export const agentPeerNameOf = (records: ClusterRecords, node: string): string | undefined =>
+  records.localAgent(node)?.member;
 
 /** Wraps the wire for components that address peers by node name instead of Raft member name. */
 function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {
@@ -243,7 +244,7 @@ function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {
  * and the addresses of agents, which forward connections without decrypting them.
  */
 function otherNames(config: NodeConfig, identity: StoredNodeIdentity, store: StoreView): string[] {
-  const address = clientAddressOf(config, identity);
+  const address = sharedApiAddressOf(config, identity);
   const agents = [...listNodeRecords(store).values()].flatMap(({ role, left, apiAddress = '' }) =>
     role === 'agent' && left !== true && apiAddress !== '' ? [apiAddress.slice(0, apiAddress.lastIndexOf(':'))] : [],
   );
@@ -265,7 +266,7 @@ function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; 
     idle: { clock, ms: ANSWER_TIMEOUT_MS },
   });
 
-  async function ask(node: string): Promise<UsageReport | undefined> {
+  async function requestUsage(node: string): Promise<UsageReport | undefined> {
     try {
       return validateUsageReport(await peers.request(node, 'kubelet.usage', {}, { timeoutMs: ANSWER_TIMEOUT_MS }));
     } catch (error) {
@@ -277,7 +278,7 @@ function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; 
   return async (node) => {
     const known = asked.get(node);
     if (known !== undefined && clock.monotonicMs() < known.untilMs) return await known.answer;
-    const entry = { untilMs: Infinity, answer: ask(node) };
+    const entry = { untilMs: Infinity, answer: requestUsage(node) };
     asked.set(node, entry);
     const answer = await entry.answer;
     entry.untilMs = clock.monotonicMs() + REMEMBERED_MS;

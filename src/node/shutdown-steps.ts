@@ -14,22 +14,22 @@ import { SHUTDOWN_MS_MAX } from '#src/kubelet/shutdown.ts';
  */
 const STEP_MS = 1500;
 /** The longest time that requests waiting for a leader may delay the shutdown. */
-export const SETTLE_API_MS = 500;
+export const DRAIN_API_TIMEOUT_MS = 500;
 /** The timeout for closing the Raft log, which first transfers leadership and waits for the disk. */
-export const CLOSE_LOG_MS = 5000;
+export const CLOSE_LOG_TIMEOUT_MS = 5000;
 /** The timeout for closing the API, which lets requests in progress finish. */
-export const CLOSE_API_MS = 2500;
+export const CLOSE_API_TIMEOUT_MS = 2500;
 /**
  * The timeout for terminating Pods when the machine shuts down. The individual Pods have their own, shorter timeouts.
  */
-export const END_PODS_MS = SHUTDOWN_MS_MAX + 1000;
+export const TERMINATE_PODS_TIMEOUT_MS = SHUTDOWN_MS_MAX + 1000;
 /** The timeout for extending the Lease: enough for one write on a busy machine. */
 const EXTEND_LEASE_MS = 2500;
 
 /** Runs one shutdown step. A step that fails or times out never prevents the others from running. */
-export type EndStep = (what: string, end: () => Promise<void>, withinMs?: number) => Promise<void>;
+export type RunShutdownStep = (what: string, end: () => Promise<void>, withinMs?: number) => Promise<void>;
 
-export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
+export function createShutdownStepRunner({ clock, log }: { clock: Clock; log: Log }): RunShutdownStep {
   return async (what, end, withinMs = STEP_MS) => {
     const beganMs = clock.monotonicMs();
     const late = Promise.withResolvers<'late'>();
@@ -47,7 +47,7 @@ export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
  * The first shutdown step of servers and agents, run while the API still accepts their writes: it tells the cluster
  * what will happen to the node's Pods.
  */
-export async function announceStop(step: EndStep, kubelet: Kubelet, isGoingDown: boolean): Promise<void> {
-  if (isGoingDown) await step('hand the Pods and volumes over', () => kubelet.endPods(), END_PODS_MS);
+export async function announceStop(step: RunShutdownStep, kubelet: Kubelet, isGoingDown: boolean): Promise<void> {
+  if (isGoingDown) await step('hand the Pods and volumes over', () => kubelet.endPods(), TERMINATE_PODS_TIMEOUT_MS);
   else await step('extend the Lease', () => kubelet.extendLease(), EXTEND_LEASE_MS);
 }

@@ -11,16 +11,16 @@ import { describeAbsentMembers, formatMemberList, MEMBER_LIVENESS_MS, type Voter
 import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import type { AgentDoor, AgentView } from './agents.ts';
+import type { AgentReportServer, AgentView } from './agents.ts';
 import { clockAheadMs } from './clock-watch.ts';
-import type { DiskRoom } from './disk-space.ts';
-import type { Health, HealthReport, MemberState } from './health/health.ts';
+import type { DiskSpaceMonitor } from './disk-space.ts';
+import type { HealthReport, MemberHealthState, NodeHealthMonitor } from './health/health.ts';
 
 const READY_LAG_MAX_ENTRIES = 1000;
 const IMPAIRED = 'its log was damaged; it does not lead until the leader has refilled it';
 
 /** A node's status. Nodes of earlier releases report no problems and no self-tests. */
-export interface NodeStatus extends Partial<HealthReport> {
+export interface KontikiNodeStatus extends Partial<HealthReport> {
   name: string;
   pid: number;
   version: string;
@@ -72,19 +72,19 @@ interface StatusSources {
   wire: Wire;
   records: ClusterRecords;
   voters: VoterManager;
-  agents: AgentDoor;
-  diskRoom: DiskRoom;
+  agents: AgentReportServer;
+  diskRoom: DiskSpaceMonitor;
   meter: ReplicaLatencyMeter;
-  health: Pick<Health, 'report'>;
+  health: Pick<NodeHealthMonitor, 'report'>;
   clients: string | undefined;
   /** Members that belong to another cluster now (registration.ts). */
   estranged: readonly string[];
 }
 
-export function statusOf(of: StatusSources): NodeStatus {
+export function buildNodeStatus(of: StatusSources): KontikiNodeStatus {
   const { name, pid, version, clusterId, replica, kubelet, wire, records, voters, agents, clients } = of;
   const members = withRoom(withDiskTime(replica.status(), of.meter), of.diskRoom);
-  const outage = leaderlessAt(replica, wire);
+  const outage = noLeaderReason(replica, wire);
   const leaderless = outage === undefined ? undefined : `${outage}${estrangedFrom(of.estranged)}`;
   const waiting = voters.waiting();
   const { zones, held } = records.localFacts();
@@ -113,10 +113,10 @@ export function statusOf(of: StatusSources): NodeStatus {
   };
 }
 
-export function memberStateOf(membership: RaftMembership, wire: Wire, room: DiskRoom): MemberState {
+export function memberHealthStateOf(membership: RaftMembership, wire: Wire, room: DiskSpaceMonitor): MemberHealthState {
   const { leader, alarms, impaired } = withRoom(membership.status(), room);
   return {
-    cutOff: leader === undefined ? leaderlessAt(membership, wire) : undefined,
+    cutOff: leader === undefined ? noLeaderReason(membership, wire) : undefined,
     alarms: [...alarms, clockOf(wire).clockAlarm ?? [], impaired ? IMPAIRED : []].flat(),
   };
 }
@@ -125,7 +125,7 @@ export function memberStateOf(membership: RaftMembership, wire: Wire, room: Disk
  * Adds the full-disk alarm to a replica's status, unless a stalled log has already raised the same alarm in more
  * detail.
  */
-function withRoom(members: ReplicaStatus, room: DiskRoom): ReplicaStatus {
+function withRoom(members: ReplicaStatus, room: DiskSpaceMonitor): ReplicaStatus {
   const alarm = room.alarm();
   if (alarm === undefined) return members;
   const isReported = members.alarms.some((one) => one.startsWith('DISK_FULL'));
@@ -142,7 +142,7 @@ function estrangedFrom(names: readonly string[]): string {
   return `; ${cluster}: 'kontiki join TOKEN@HOST:PORT --anew' joins this node to it, with its volumes`;
 }
 
-function clockOf(wire: Wire): Pick<NodeStatus, 'clockAheadMs' | 'clockAlarm'> {
+function clockOf(wire: Wire): Pick<KontikiNodeStatus, 'clockAheadMs' | 'clockAlarm'> {
   const aheadMs = clockAheadMs(wire);
   const alarm = clockAlarm(aheadMs);
   return {
@@ -152,7 +152,7 @@ function clockOf(wire: Wire): Pick<NodeStatus, 'clockAheadMs' | 'clockAlarm'> {
 }
 
 /** The reason why there is no leader, as seen from this node; undefined when there is one. */
-export function leaderlessAt(
+export function noLeaderReason(
   membership: Pick<RaftMembership, 'status'>,
   wire: Pick<Peers, 'states'>,
 ): string | undefined {
@@ -170,7 +170,7 @@ export function unreadyReason(replica: RaftMembership, wire: Wire): string | und
     replica.status();
   if (diverged) return alarms[0] ?? 'the state of this node is in doubt';
   if (stalled !== undefined) return stalled;
-  if (leader === undefined) return leaderlessAt(replica, wire);
+  if (leader === undefined) return noLeaderReason(replica, wire);
   if (commitIndex - appliedIndex > READY_LAG_MAX_ENTRIES) return `${commitIndex - appliedIndex} entries behind`;
   if (removed.includes(self)) return 'removed from the cluster';
   if (!voters.includes(self) && !learners.includes(self)) return 'not a member of the cluster (yet)';

@@ -19,7 +19,7 @@ import { salvageLog } from '#src/consensus/wal/salvage.ts';
 import type { RecoveredWalContents } from '#src/consensus/wal/segments.ts';
 import { readSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 
-export interface Leftover {
+export interface StoppedNodeDirectory {
   /** The path of the directory, for messages. */
   path: string;
   disk: Disk;
@@ -28,7 +28,7 @@ export interface Leftover {
   place: WalContext;
 }
 
-export interface ReadLog extends ReplayedWalState {
+export interface StoppedNodeLog extends ReplayedWalState {
   /** The log files as a starting node would find them; undefined if they are damaged. */
   sound: RecoveredWalContents | undefined;
   /** What is wrong with the log: damage, or earlier damage that the leader had not repaired when the node stopped. */
@@ -47,7 +47,7 @@ export interface ReadLog extends ReplayedWalState {
 }
 
 /** Reads the log of a stopped node. Faults: WAL_FOREIGN, WAL_VERSION; WAL_REPAIRING in the middle of a repair. */
-export async function readLog({ place, disk, path }: Leftover): Promise<ReadLog> {
+export async function readStoppedNodeLog({ place, disk, path }: StoppedNodeDirectory): Promise<StoppedNodeLog> {
   const { repairTo, trouble } = await earlierRepair(place, path);
   const names = await disk.list(place.directory);
   const diverged = await readDivergenceMarker(disk, place.directory);
@@ -71,7 +71,7 @@ export async function readLog({ place, disk, path }: Leftover): Promise<ReadLog>
   }
 }
 
-async function earlierRepair(place: WalContext, path: string): Promise<Pick<ReadLog, 'repairTo' | 'trouble'>> {
+async function earlierRepair(place: WalContext, path: string): Promise<Pick<StoppedNodeLog, 'repairTo' | 'trouble'>> {
   try {
     const note = await readRepairMarker(place);
     if (note === undefined) return { repairTo: undefined, trouble: undefined };
@@ -95,7 +95,7 @@ async function earlierRepair(place: WalContext, path: string): Promise<Pick<Read
 }
 
 /** The id of the last entry, or that of the snapshot when no entry follows it. */
-export function endOf({ entries, snapshot }: ReplayedWalState): { index: number; term: number } {
+export function lastLogEntryIdOf({ entries, snapshot }: ReplayedWalState): { index: number; term: number } {
   return entries.at(-1) ?? snapshot?.meta ?? { index: 0, term: 0 };
 }
 
@@ -108,17 +108,21 @@ function configurationIn({ entries, snapshot }: ReplayedWalState): RaftConfigura
  * The index up to which all entries are certainly committed: the node's last known commit index, or everything if it is the
  * only voter.
  */
-export function committedIn(left: Leftover, log: ReadLog): number {
+export function certainCommitIndexOf(left: StoppedNodeDirectory, log: StoppedNodeLog): number {
   const { voters = [], votersOutgoing = [] } = log.configuration ?? {};
   const isAlone = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === left.place.nodeId;
-  return isAlone ? endOf(log).index : log.hardState.commitIndex;
+  return isAlone ? lastLogEntryIdOf(log).index : log.hardState.commitIndex;
 }
 
 /**
  * Returns the state after applying entries up to `upTo`, or all entries. Faults: WAL_CORRUPT if the snapshot cannot be
  * read.
  */
-export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Promise<KeyValueStore> {
+export async function replayLogIntoStore(
+  left: StoppedNodeDirectory,
+  log: StoppedNodeLog,
+  upTo = Infinity,
+): Promise<KeyValueStore> {
   const store = createStore();
   if (log.snapshot !== undefined) {
     const path = `${left.place.directory}/${log.snapshot.file}`;
@@ -144,9 +148,9 @@ export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Pr
  * Builds a state from the readable part of a damaged snapshot and the later entries. The entries' conditions are
  * evaluated again, so an entry that depends on a lost key fails.
  */
-export async function salvagedStoreOf(
-  left: Leftover,
-  log: ReadLog,
+export async function salvageDamagedStore(
+  left: StoppedNodeDirectory,
+  log: StoppedNodeLog,
 ): Promise<{ store: KeyValueStore; damage: SnapshotDamage } | undefined> {
   const { snapshot, entries } = log;
   if (snapshot === undefined || !(await left.disk.exists(`${left.place.directory}/${snapshot.file}`))) return undefined;

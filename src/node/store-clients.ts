@@ -9,8 +9,8 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import { checkTransactions } from '#src/consensus/store/codec.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 
-export const CLIENT_PROPOSE = 'client.propose';
-export const CLIENT_GET = 'client.get';
+export const CLIENT_PROPOSE_METHOD = 'client.propose';
+export const CLIENT_GET_METHOD = 'client.get';
 
 const DEADLINE_MS = 5000;
 /**
@@ -29,12 +29,12 @@ export type ClientResult = [number[], number[]] | Extract<TransactionResult, { o
  */
 export type ClientValue = [number, Uint8Array] | null;
 
-export function openClientDoor(wire: Wire, replica: Replica): void {
-  wire.onClientRequest(CLIENT_PROPOSE, (client, payload) => {
+export function serveStoreClients(wire: Wire, replica: Replica): void {
+  wire.onClientRequest(CLIENT_PROPOSE_METHOD, (client, payload) => {
     const [count, body] = checkedProposal(client, payload);
     return replica.writes.proposeEncoded(body, count, { deadlineMs: DEADLINE_MS }).then(answerOf);
   });
-  wire.onClientRequest(CLIENT_GET, async (client, what): Promise<ClientValue> => {
+  wire.onClientRequest(CLIENT_GET_METHOD, async (client, what): Promise<ClientValue> => {
     const [key, local] = Array.isArray(what) ? (what as unknown[]) : [what, undefined];
     if (typeof key !== 'string') throw malformed(client, 'a read names no key');
     const type = local === 'local' ? 'any' : 'linearizable';

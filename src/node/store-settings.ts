@@ -1,7 +1,7 @@
 /** The setting `store.quota`: the maximum size of the store on this server. Pure. */
 import { formatBinaryQuantity, isQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { QUOTA_BYTES_MAX, QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
-import { fail, known, record } from './setting-values.ts';
+import { failSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
 
 export interface StoreSettings {
   /** The maximum size of the store. By default it is derived from the server's memory. */
@@ -9,16 +9,16 @@ export interface StoreSettings {
 }
 
 /** Parses the setting `store`. Faults: CONFIG_INVALID. */
-export function storeSettingsOf(input: unknown): StoreSettings {
-  const given = record(input, 'store');
-  known(given, 'store', ['quota']);
+export function parseStoreSettings(input: unknown): StoreSettings {
+  const given = mappingSetting(input, 'store');
+  rejectUnknownSettings(given, 'store', ['quota']);
   const { quota } = given;
   if (quota === undefined) return {};
   const text = typeof quota === 'number' ? String(quota) : quota;
   const quotaBytes = typeof text === 'string' && isQuantity(text) ? quantityWholeValue(parseQuantity(text)) : NaN;
   if (!(quotaBytes >= QUOTA_BYTES_MIN && quotaBytes <= QUOTA_BYTES_MAX)) {
     const range = `${formatBinaryQuantity(QUOTA_BYTES_MIN)} to ${formatBinaryQuantity(QUOTA_BYTES_MAX)}`;
-    fail('store.quota', quota, `a size with its unit, from ${range}`);
+    failSetting('store.quota', quota, `a size with its unit, from ${range}`);
   }
   return { quotaBytes };
 }

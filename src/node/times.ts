@@ -1,6 +1,6 @@
 /** A node's timing settings: their defaults, and the constraints between them. */
 import { FEDERATION_TIMES, type FederationTimes } from '#src/federation/settings.ts';
-import { fail, integer, known, record } from './setting-values.ts';
+import { failSetting, integerSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
 
 export interface NodeTimes extends FederationTimes {
   heartbeatMs: number;
@@ -34,25 +34,29 @@ export const KUBERNETES_TIMES: NodeTimes = {
 };
 
 /** Parses the setting `times`, with defaults for the values that are not given. Faults: CONFIG_INVALID. */
-export function parseTimes(input: unknown): NodeTimes {
-  const given = record(input ?? {}, 'times');
-  known(given, 'times', Object.keys(KUBERNETES_TIMES));
+export function parseNodeTimes(input: unknown): NodeTimes {
+  const given = mappingSetting(input ?? {}, 'times');
+  rejectUnknownSettings(given, 'times', Object.keys(KUBERNETES_TIMES));
   const times = { ...KUBERNETES_TIMES };
   for (const name of Object.keys(times) as (keyof NodeTimes)[]) {
-    if (given[name] !== undefined) times[name] = integer(given[name], `times.${name}`, 10, 3_600_000);
+    if (given[name] !== undefined) times[name] = integerSetting(given[name], `times.${name}`, 10, 3_600_000);
   }
   /** Of two conflicting times, the error names the one that was set, not a default. */
   const requireTimes = (long: keyof NodeTimes, short: keyof NodeTimes, factor: number, many: string): void => {
     if (times[long] >= factor * times[short]) return;
     if (given[long] === undefined && given[short] !== undefined)
-      fail(`times.${short}`, times[short], `at most ${Math.floor(times[long] / factor)}, or ${long} longer: ${many}`);
-    fail(`times.${long}`, times[long], `at least ${many} (${factor * times[short]})`);
+      failSetting(
+        `times.${short}`,
+        times[short],
+        `at most ${Math.floor(times[long] / factor)}, or ${long} longer: ${many}`,
+      );
+    failSetting(`times.${long}`, times[long], `at least ${many} (${factor * times[short]})`);
   };
   requireTimes('electionMinMs', 'heartbeatMs', 3, 'three heartbeats');
   if (times.electionMaxMs <= times.electionMinMs) {
     if (given['electionMaxMs'] === undefined)
-      fail('times.electionMinMs', times.electionMinMs, `below electionMaxMs (${times.electionMaxMs})`);
-    fail('times.electionMaxMs', times.electionMaxMs, `above electionMinMs (${times.electionMinMs})`);
+      failSetting('times.electionMinMs', times.electionMinMs, `below electionMaxMs (${times.electionMaxMs})`);
+    failSetting('times.electionMaxMs', times.electionMaxMs, `above electionMinMs (${times.electionMinMs})`);
   }
   requireTimes('federationElectionMs', 'federationHeartbeatMs', 5, 'five heartbeats');
   requireTimes('nodeGraceMs', 'leaseRenewMs', 2, 'twice leaseRenewMs');

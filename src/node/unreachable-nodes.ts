@@ -17,7 +17,7 @@ import type { Client } from '#src/client/client.ts';
 import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { UNANSWERED_CONDITION } from '#src/network/node-facts.ts';
-import { heardNow } from './peer-liveness.ts';
+import { reachablePeers } from './peer-liveness.ts';
 
 const METHOD = 'cluster.hears';
 const LOOK_MS = 250;
@@ -28,7 +28,7 @@ const ANSWER_MS = 400;
  */
 const ARRIVAL_MS = 20_000;
 
-export interface SilenceWatch {
+export interface UnreachableNodeMonitor {
   start(): void;
   stop(): void;
   /** Whether this node itself cannot reach a majority. */
@@ -36,7 +36,7 @@ export interface SilenceWatch {
 }
 
 /** Creates the monitor. It runs on every node, but queries other voters and writes conditions only on the leader. */
-export function createSilenceWatch(options: {
+export function createUnreachableNodeMonitor(options: {
   membership: RaftMembership;
   wire: Peers;
   client: Client;
@@ -44,7 +44,7 @@ export function createSilenceWatch(options: {
   log: Log;
   /** Returns the peer names of the agents, which can hold floating addresses too. Absent if there are no agents. */
   agents?: () => readonly string[];
-}): SilenceWatch {
+}): UnreachableNodeMonitor {
   const { membership, wire, client, clock, agents = () => [] } = options;
   const log = options.log.scope('silence');
   /** The nodes that are marked as unreachable; undefined until the marks of earlier leaders have been read. */
@@ -54,7 +54,7 @@ export function createSilenceWatch(options: {
 
   const isMajority = (count: number, voters: readonly string[]): boolean => 2 * count > voters.length;
 
-  wire.onRequest(METHOD, () => Promise.resolve([...heardNow(wire)]));
+  wire.onRequest(METHOD, () => Promise.resolve([...reachablePeers(wire)]));
 
   /**
    * Returns the suspects that a majority of the voters cannot reach. A voter that does not respond has no vote about
@@ -65,7 +65,7 @@ export function createSilenceWatch(options: {
     const asked = voters.filter((id) => id !== self && !suspects.includes(id));
     const { answers } = await fanOut(asked, (id) => wire.request(id, METHOD, null, { timeoutMs: ANSWER_MS }));
     const views = answers.flatMap(({ answer }) => (Array.isArray(answer) ? [new Set<unknown>(answer)] : []));
-    if (voters.includes(self)) views.push(heardNow(wire));
+    if (voters.includes(self)) views.push(reachablePeers(wire));
     return suspects.filter((id) => isMajority(views.filter((view) => !view.has(id)).length, voters));
   }
 
@@ -80,7 +80,7 @@ export function createSilenceWatch(options: {
     return agents().filter((id) => arrived.has(id));
   }
 
-  async function look(): Promise<void> {
+  async function reconcileMarks(): Promise<void> {
     const status = membership.status();
     if (status.role !== 'leader') {
       marked = undefined;
@@ -88,12 +88,12 @@ export function createSilenceWatch(options: {
     }
     const { self, term, voters, learners } = status;
     marked ??= await markedBefore(client);
-    const heard = heardNow(wire);
+    const heard = reachablePeers(wire);
     const watched = [...voters, ...learners, ...watchedAgents()];
     const suspects = watched.filter((id) => id !== self && !heard.has(id) && !marked?.has(nodeNameOfMember(id)));
     for (const id of suspects.length === 0 ? [] : await unheardBy(suspects)) {
       // The node may have become reachable again while the others were being marked.
-      if (heardNow(wire).has(id)) continue;
+      if (reachablePeers(wire).has(id)) continue;
       await mark(nodeNameOfMember(id), true, term);
       marked.add(nodeNameOfMember(id));
     }
@@ -119,7 +119,7 @@ export function createSilenceWatch(options: {
 
   const loop = createLoop({
     clock,
-    look,
+    look: reconcileMarks,
     pauseMs: LOOK_MS,
     // The member may have no Node object yet, or this node may no longer be the leader.
     failed: (error) => log.debug('failed to check which nodes answer; retrying', { error: errorMessageOf(error) }),
@@ -139,7 +139,7 @@ export function createSilenceWatch(options: {
     stop: () => loop.stop(),
     isCutOff() {
       const { self, voters } = membership.status();
-      const heard = heardNow(wire);
+      const heard = reachablePeers(wire);
       return !isMajority(voters.filter((id) => id === self || heard.has(id)).length, voters);
     },
   };

@@ -2,7 +2,7 @@
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
 
 /** The version of the release, as in package.json. */
-export const VERSION = '0.3.0';
+export const KONTIKI_VERSION = '0.3.0';
 const KUBERNETES = { major: '1', minor: '36', patch: '0' };
 /** The number of digits that git shows of a commit. */
 const SHORT_DIGITS = 7;
@@ -10,14 +10,14 @@ const SHORT_DIGITS = 7;
 const shortOf = (commit: string | undefined): string[] => (commit === undefined ? [] : [commit.slice(0, SHORT_DIGITS)]);
 
 /** Returns the version string: `0.3.0+abc1234`, or `0.3.0` if the commit is unknown. */
-export const versionOf = (commit?: string): string => [VERSION, ...shortOf(commit)].join('+');
+export const formatKontikiVersion = (commit?: string): string => [KONTIKI_VERSION, ...shortOf(commit)].join('+');
 
 /**
  * Returns the body of /version. Clients parse `gitVersion` as a semantic version, which allows only one `+` (semver.org
  * §10): `v1.36.0+kontiki.0.3.0.abc1234`.
  */
 export function versionInfo(commit?: string): VersionInfo {
-  const build = ['kontiki', VERSION, ...shortOf(commit)].join('.');
+  const build = ['kontiki', KONTIKI_VERSION, ...shortOf(commit)].join('.');
   return {
     major: KUBERNETES.major,
     minor: KUBERNETES.minor,

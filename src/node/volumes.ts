@@ -40,7 +40,7 @@ import { volumeNamed } from '#src/volumes/names.ts';
 import { mismatchOf, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
 import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
-import type { Ground } from './shared-parts.ts';
+import type { ServerContext } from './shared-parts.ts';
 import type { NodeOptions } from './options.ts';
 import { createVolumeNotices } from './volume-notices.ts';
 
@@ -111,7 +111,7 @@ export interface ServerVolumes {
 }
 
 /** Creates the client of the volume process; undefined if this node has no such process. */
-export function carrierOf(
+export function createVolumeProcessClient(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
   { keys, incarnation, peers, cluster }: { keys: NodeKeys; incarnation: string; peers: Peers; cluster: VolumesCluster },
 ): ProcessClient | undefined {
@@ -134,7 +134,7 @@ export function carrierOf(
   return carrier;
 }
 
-export function serverVolumesOf(ground: Ground): ServerVolumes {
+export function createServerVolumes(ground: ServerContext): ServerVolumes {
   const { options, own, replica, cache, peers } = ground;
   const { clock, log } = options.ports;
   const nodes = cache.whole<Node>(NODES);
@@ -213,7 +213,12 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     ASK_METHOD,
     async (from, question) => (await keeper.answer(nodeNameOfMember(from), question as Question)) ?? null,
   );
-  const carrier = carrierOf(options, { keys: own.keys, incarnation: own.identity.incarnation, peers, cluster });
+  const carrier = createVolumeProcessClient(options, {
+    keys: own.keys,
+    incarnation: own.identity.incarnation,
+    peers,
+    cluster,
+  });
 
   function awayMs(name: string): number {
     const node = nodes.get(undefined, name);
@@ -258,7 +263,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   /**
    * If no node can host replicated volumes, records a ProvisioningFailed Event with the reason on each unbound claim.
    */
-  function exportClaimMetrics(): void {
+  function warnUnprovisionableClaims(): void {
     const places = [...records.local().places];
     const missing = places.flatMap(([node, place]) =>
       place.missing === undefined ? [] : [`${node}: ${place.missing}`],
@@ -279,7 +284,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   async function mend(): Promise<void> {
     if (!isLeading) return;
     const state = records.local();
-    if (isWanted(state)) exportClaimMetrics();
+    if (isWanted(state)) warnUnprovisionableClaims();
     for (const record of state.records) {
       const nodes = mismatchOf(record)?.nodes.join(' and ');
       reportOrClearProblem(log.problems, COPIES_DIFFER, nodes && `its copies on ${nodes} differ`, record.id);

@@ -5,14 +5,19 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
-import type { Explanation } from '#src/node/health/why/read-objects.ts';
+import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
 import type { Call } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import { explain, type ActorSaid, type Placement, type Sources } from '#src/node/health/why/why.ts';
+import {
+  explainWhyWaiting,
+  type ActorReport,
+  type SchedulingExplanation,
+  type ExplanationSources,
+} from '#src/node/health/why/why.ts';
 
 const TIMEOUT_MS = 1000;
 /** The kind of query that the Pod's kubelet answers; the leader answers all others. */
@@ -22,7 +27,7 @@ const ANSWERS_PER_USER_MAX = 32;
 /** The maximum number of concurrent requests across all users. */
 const ANSWERS_MAX = 1024;
 
-const NOTHING_SAID: ActorSaid = { state: '', waitsFor: '', transitions: [] };
+const NOTHING_SAID: ActorReport = { state: '', waitsFor: '', transitions: [] };
 
 interface Question {
   kind: string;
@@ -32,40 +37,40 @@ interface Question {
 }
 
 interface Said {
-  actor?: ActorSaid | undefined;
-  placement?: Placement | undefined;
+  actor?: ActorReport | undefined;
+  placement?: SchedulingExplanation | undefined;
 }
 
 /** Identifies the object to explain. */
-export interface Asked {
+export interface WhyTarget {
   type: string;
   namespace: string;
   name: string;
 }
 
-export interface Why {
+export interface WhyService {
   answer: (call: Pick<Call, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
   /** Explains an object for another component of the program. Faults: ApiError. */
-  explain: (identity: Identity, asked: Asked) => Promise<Explanation>;
+  explain: (identity: Identity, asked: WhyTarget) => Promise<WhyExplanation>;
 }
 
-export function createWhy(options: {
+export function createWhyService(options: {
   registry: Registry;
   wire: Peers;
   membership: RaftMembership;
   /** The controller's report on an object, if this node leads. */
-  controller: (of: Question) => Promise<ActorSaid | undefined>;
-  placement: (pod: Question) => Promise<Placement | undefined>;
+  controller: (of: Question) => Promise<ActorReport | undefined>;
+  placement: (pod: Question) => Promise<SchedulingExplanation | undefined>;
   /** Maps a node name to its agent's peer name. Absent if there are no agents. */
   agentOf?: (node: string) => string | undefined;
   /** The kubelet's reports on this node's Pods. */
-  kubelet: () => readonly (ActorSaid & { uid: string })[];
-  copies?: NonNullable<Sources['copies']>;
+  kubelet: () => readonly (ActorReport & { uid: string })[];
+  copies?: NonNullable<ExplanationSources['copies']>;
   /** Returns why browsers reject a certificate; undefined if they do not. */
   refusal?: (certificatePem: string) => string | undefined;
   /** Requests the explanation from another cluster of the federation; undefined if it does not respond. */
-  elsewhere: (cluster: string, of: Asked) => Promise<Explanation | undefined>;
-}): Why {
+  elsewhere: (cluster: string, of: WhyTarget) => Promise<WhyExplanation | undefined>;
+}): WhyService {
   const { registry, wire, membership } = options;
 
   async function answer(question: Question): Promise<Said> {
@@ -84,7 +89,7 @@ export function createWhy(options: {
     return heardMs > MEMBER_LIVENESS_MS ? heardMs : undefined;
   }
 
-  async function ask(member: string | undefined, question: Question): Promise<Said> {
+  async function queryMember(member: string | undefined, question: Question): Promise<Said> {
     if (member === undefined) return {};
     try {
       if (member === membership.status().self) return await answer(question);
@@ -105,19 +110,19 @@ export function createWhy(options: {
     return await explainAs(identity, { type, name, namespace: query.get('namespace') ?? 'default' });
   }
 
-  async function explainAs(identity: Identity, asked: Asked): Promise<Explanation> {
+  async function explainAs(identity: Identity, asked: WhyTarget): Promise<WhyExplanation> {
     const leader = () => membership.status().leader;
-    return await explain(
+    return await explainWhyWaiting(
       {
         elsewhere: options.elsewhere,
         ...(options.refusal === undefined ? {} : { refusal: options.refusal }),
         ...(options.copies && { copies: options.copies }),
         client: registry.clientFor(identity),
-        controller: async (of) => (await ask(leader(), of)).actor,
-        placement: async (pod) => (await ask(leader(), { ...pod, kind: 'Pod' })).placement,
+        controller: async (of) => (await queryMember(leader(), of)).actor,
+        placement: async (pod) => (await queryMember(leader(), { ...pod, kind: 'Pod' })).placement,
         kubelet: async (node, uid) => {
           const member = options.agentOf?.(node) ?? findCurrentMember(membership.status(), node);
-          return (await ask(member, { kind: KUBELET, namespace: '', name: '', uid })).actor;
+          return (await queryMember(member, { kind: KUBELET, namespace: '', name: '', uid })).actor;
         },
       },
       asked,

@@ -18,7 +18,7 @@ import { NOT_READY_TAINT, UNREACHABLE_TAINT } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { AgentsOptions } from './agents.ts';
 import { Machine, makeBridge, meanCpuSeconds, meanMemoryMb } from './agents-machines.ts';
 import { row, titles } from './load.ts';
@@ -92,7 +92,7 @@ function call<T>({ ip: host }: Machine, path: string, body?: object): Promise<T>
 }
 
 const list = async <T>(path: string, at = first): Promise<T[]> => (await call<{ items: T[] }>(at, path)).items;
-const replicaOf = async (server: Machine) => (await call<NodeStatus>(server, '/cluster/v1/status')).replica;
+const replicaOf = async (server: Machine) => (await call<KontikiNodeStatus>(server, '/cluster/v1/status')).replica;
 const statusOf = ({ data }: Machine): AgentStatus =>
   JSON.parse(readFileSync(join(data, AGENT_STATUS_FILE), 'utf8')) as AgentStatus;
 

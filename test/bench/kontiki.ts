@@ -20,7 +20,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import { CLIENT_GET, CLIENT_PROPOSE, type ClientResult } from '#src/node/store-clients.ts';
+import { CLIENT_GET_METHOD, CLIENT_PROPOSE_METHOD, type ClientResult } from '#src/node/store-clients.ts';
 
 const project = fileURLToPath(new URL('../../', import.meta.url));
 const exec = promisify(execFile);
@@ -97,12 +97,12 @@ export async function startKontiki(
         const body = encodeTransactions([
           { conditions: [], operations: [{ type: 'put', key, head: value, tail: NO_BYTES }] },
         ]);
-        const [result] = (await wire.request(CLIENT_PROPOSE, [1, body], TIMEOUT_MS)) as ClientResult[];
+        const [result] = (await wire.request(CLIENT_PROPOSE_METHOD, [1, body], TIMEOUT_MS)) as ClientResult[];
         if (!Array.isArray(result)) throw new Error('the put was refused');
       },
       get: async (key, options) => {
         const what = options?.serializable ? [key, 'local'] : key;
-        if ((await wire.request(CLIENT_GET, what, TIMEOUT_MS)) === null) throw new Error(`${key} is not there`);
+        if ((await wire.request(CLIENT_GET_METHOD, what, TIMEOUT_MS)) === null) throw new Error(`${key} is not there`);
       },
       close: () => wire.close(),
     };

@@ -9,9 +9,9 @@ import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { describeFaultTolerance } from '#src/cluster/voters.ts';
 import type { RunningGroupNode } from '#src/lab/sim/consensus/group-state.ts';
-import { fullDisk } from '#src/node/disk-space.ts';
-import { createOverview, type Overview } from '#src/node/overview.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import { diskFullAlarm } from '#src/node/disk-space.ts';
+import { type ClusterOverview, createClusterOverview } from '#src/node/overview.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { SimHost } from '#src/lab/sim/engine.ts';
 import { SimGroup } from '#src/lab/sim/consensus/group.ts';
 import type { ConsensusKnobs } from '#src/lab/sim/consensus/knobs.ts';
@@ -98,17 +98,17 @@ class State {
   }
 
   /** Builds the status that the node reports to the overview, as src/node/status.ts does. */
-  #statusOf({ id, process }: RunningGroupNode): NodeStatus {
+  #statusOf({ id, process }: RunningGroupNode): KontikiNodeStatus {
     const { full, spaceBytes } = process.disk.faults;
-    const isDiskFull = fullDisk(full ? 0 : spaceBytes) !== undefined;
+    const isDiskFull = diskFullAlarm(full ? 0 : spaceBytes) !== undefined;
     const replica = { ...process.replica.members.status(), ...(isDiskFull ? { isDiskFull } : {}) };
     const peers = this.ids
       .filter((other) => other !== id)
       .map((name) => ({ name, address: '', connected: this.#isOpen(id, name) }));
-    return { name: id, replica, peers, held: [] as string[] } as unknown as NodeStatus;
+    return { name: id, replica, peers, held: [] as string[] } as unknown as KontikiNodeStatus;
   }
 
-  overview(): Overview | undefined {
+  overview(): ClusterOverview | undefined {
     const leader = this.group.leader();
     if (leader === undefined) return undefined;
     const request = (to: string): Promise<unknown> => {
@@ -117,12 +117,12 @@ class State {
         ? Promise.resolve(this.#statusOf(there as RunningGroupNode))
         : Promise.reject(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later'));
     };
-    const ask = createOverview({
+    const ask = createClusterOverview({
       membership: leader.process.replica.members,
       wire: { request, onRequest: () => undefined } as unknown as Peers,
       status: () => this.#statusOf(leader),
     });
-    let found: Overview | undefined;
+    let found: ClusterOverview | undefined;
     void ask().then((one) => (found = one));
     this.pass(5, () => found !== undefined);
     return found;

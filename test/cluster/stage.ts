@@ -3,7 +3,7 @@ import type { SimAdminClient } from '#src/lab/sim/api-client.ts';
 import { describeSimNodes, simApiPort, type SimNode } from '#src/lab/sim/node.ts';
 import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/lab/sim/cluster.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -38,12 +38,12 @@ export class Stage {
   }
 
   /** Returns a node's status, or undefined while it is down or starting. */
-  status(name: string): NodeStatus | undefined {
+  status(name: string): KontikiNodeStatus | undefined {
     const { process } = this.cluster.node(name);
     return process?.stage === 'running' ? process.node.status() : undefined;
   }
 
-  get leader(): NodeStatus | undefined {
+  get leader(): KontikiNodeStatus | undefined {
     const leading = this.#leading;
     return leading && this.status(leading.name);
   }

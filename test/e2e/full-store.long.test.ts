@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { clusterFileLayoutOf, readLocalTopology } from '#src/cli/local/layout.ts';
 import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { connectEngine } from '#src/drivers/docker/docker.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { credentialsOf } from '#test/bench/credentials.ts';
 import { type ApiCaller, apiCaller, type Called } from '#test/support/api-caller.ts';
 import { hasEngine } from '#test/support/engine.ts';
@@ -76,7 +76,7 @@ class SmallServers {
   }
 
   async storeProblem(): Promise<string | undefined> {
-    const all = await Promise.all(this.apis.map((api) => api.must<NodeStatus>('GET', '/cluster/v1/status')));
+    const all = await Promise.all(this.apis.map((api) => api.must<KontikiNodeStatus>('GET', '/cluster/v1/status')));
     return all.flatMap(({ problems = [] }) => problems).find(({ part }) => part === 'store')?.cause;
   }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { findEngine } from '#src/cli/local/preflight.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
-import { VERSION } from '#src/node/version.ts';
+import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { installPackage, npmPath } from '#test/support/installed-package.ts';
 import { createLab, isRoot, PROJECT, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -22,7 +22,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
       const { app, typed } = await installPackage(lab);
       const version = await typed('node node_modules/kontiki/src/kontiki.js --version');
       const commit = (findProgramCommit(PROJECT) ?? '').slice(0, 7);
-      t.true(version.stdout.startsWith(`kontiki ${VERSION}+${commit}, `), version.stdout + version.stderr);
+      t.true(version.stdout.startsWith(`kontiki ${KONTIKI_VERSION}+${commit}, `), version.stdout + version.stderr);
       t.regex(version.stdout, /, node 26\./);
       if (isRoot && process.arch === 'x64') {
         // Hide libatomic, which a Debian system without a compiler lacks.
@@ -48,7 +48,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
       );
       t.regex(
         (await typed('node_modules/.bin/kontiki status')).stdout,
-        new RegExp(`^leader n1.* ${RegExp.escape(VERSION)}\\+${commit}\n`, 's'),
+        new RegExp(`^leader n1.* ${RegExp.escape(KONTIKI_VERSION)}\\+${commit}\n`, 's'),
       );
       const ask = `fetch('https://127.0.0.1:${lab.port}/ui/').then((a) => a.text()).then(console.log)`;
       const page = await typed(`NODE_TLS_REJECT_UNAUTHORIZED=0 ${process.execPath} -e "${ask}"`);
@@ -93,10 +93,10 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       t.regex((await typed(`tar -tf ${image}`)).stdout, /^oci-layout\nindex\.json\nmanifest\.json$/m);
       if ((await findEngine()).version !== undefined) {
         const loaded = await typed(`docker load -i ${image}`);
-        t.true(loaded.stdout.includes(`Loaded image: kontiki:${VERSION}\n`), loaded.stderr);
-        const contained = await typed(`docker run --rm --network none kontiki:${VERSION} version`);
+        t.true(loaded.stdout.includes(`Loaded image: kontiki:${KONTIKI_VERSION}\n`), loaded.stderr);
+        const contained = await typed(`docker run --rm --network none kontiki:${KONTIKI_VERSION} version`);
         t.is(contained.stdout, version.stdout, contained.stderr);
-        await typed(`docker rmi kontiki:${VERSION} kontiki:latest`);
+        await typed(`docker rmi kontiki:${KONTIKI_VERSION} kontiki:latest`);
       }
       if (existsSync('/usr/bin/dpkg-deb')) {
         const list = await typed('dpkg-deb --contents kontiki_*.deb');

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { findProgramCommit } from '#src/host/commit.ts';
-import { VERSION, versionInfo, versionOf } from '#src/node/version.ts';
+import { formatKontikiVersion, KONTIKI_VERSION, versionInfo } from '#src/node/version.ts';
 
 const COMMIT = 'abc1234def'.repeat(4);
 /** The regular expression from semver.org. Clients such as Helm reject a version that does not match it. */
@@ -16,13 +16,14 @@ const SEMVER =
   /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(?:-((?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)(?:\.(?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*))*))?(?:\+([0-9a-zA-Z-]+(?:\.[0-9a-zA-Z-]+)*))?$/;
 
 test('the version contains the release and the commit, and the Kubernetes gitVersion remains valid semver', (t) => {
-  t.is((JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }).version, VERSION);
-  t.is(versionOf(COMMIT), `${VERSION}+abc1234`);
-  t.is(versionOf(), VERSION);
+  t.is((JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }).version, KONTIKI_VERSION);
+  t.is(formatKontikiVersion(COMMIT), `${KONTIKI_VERSION}+abc1234`);
+  t.is(formatKontikiVersion(), KONTIKI_VERSION);
   const { gitVersion, gitCommit } = versionInfo(COMMIT);
-  t.is(gitVersion, `v1.36.0+kontiki.${VERSION}.abc1234`);
+  t.is(gitVersion, `v1.36.0+kontiki.${KONTIKI_VERSION}.abc1234`);
   t.is(gitCommit, COMMIT);
-  for (const text of [gitVersion.slice(1), versionInfo().gitVersion.slice(1), versionOf(COMMIT)]) t.regex(text, SEMVER);
+  for (const text of [gitVersion.slice(1), versionInfo().gitVersion.slice(1), formatKontikiVersion(COMMIT)])
+    t.regex(text, SEMVER);
 });
 
 test('commitOf finds the commit of a checkout, a worktree and an archive, and none for a plain copy', (t) => {

@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, SERVICES } from '#src/api/resources.ts';
-import { slicesOf } from '#src/node/api-endpoints.ts';
-import { keepClientAddress } from '#src/node/client-address.ts';
+import { desiredApiEndpointSlices } from '#src/node/api-endpoints.ts';
+import { reconcileSharedApiAddress } from '#src/node/client-address.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
 
 const place = (node: string, ip: string, port: number) => ({ node, ip, port, isReady: true });
@@ -12,7 +12,7 @@ test("the client address's Service and EndpointSlices follow the servers' ports,
   replica.setTerm(1);
   const keep = (port: number | undefined, places: ReturnType<typeof place>[]): Promise<void> => {
     const address = port === undefined ? undefined : { ip: '192.0.2.100', port };
-    return run(keepClientAddress(admin, { address, servers: slicesOf(places) }, 1));
+    return run(reconcileSharedApiAddress(admin, { address, servers: desiredApiEndpointSlices(places) }, 1));
   };
   const slices = async (): Promise<string[]> => {
     const { items } = await run(admin.list<EndpointSlice>(ENDPOINT_SLICES, { namespace: 'kube-system' }));

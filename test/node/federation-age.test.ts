@@ -7,9 +7,9 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS_RESOURCE } from '#src/client/event-recorder.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { reportAge } from '#src/node/federation-age.ts';
+import { reportFederationStaleness } from '#src/node/federation-age.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { explain } from '#src/node/health/why/why.ts';
+import { explainWhyWaiting } from '#src/node/health/why/why.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE } from '#test/federation/workloads/clusters.ts';
 
 const BINDINGS = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };
@@ -24,7 +24,13 @@ test('without a federation majority, a ResourceBinding gets a condition with the
   const { admin, clock, log, run } = a;
   let confirmedAtMs: number | undefined;
   const ageMs = (): number => clock.monotonicMs() - (confirmedAtMs ?? clock.monotonicMs());
-  const work = reportAge({ client: admin, clock, log, random: createSimRandom(createPrng(4)), term: () => 1 });
+  const work = reportFederationStaleness({
+    client: admin,
+    clock,
+    log,
+    random: createSimRandom(createPrng(4)),
+    term: () => 1,
+  });
   const end = work({ reader: { ageMs } } as unknown as Federation);
   t.teardown(end);
   const told = async (): Promise<string | undefined> => {
@@ -48,7 +54,7 @@ test('without a federation majority, a ResourceBinding gets a condition with the
   t.deepEqual(await reasons(), ['StatusNotCurrent']);
   const nobody = async (): Promise<undefined> => await Promise.resolve(undefined);
   const sources = { client: admin, controller: nobody, kubelet: nobody, placement: nobody };
-  const { chain } = await run(explain(sources, { type: 'deployment', namespace: NAMESPACE, name: 'web' }));
+  const { chain } = await run(explainWhyWaiting(sources, { type: 'deployment', namespace: NAMESPACE, name: 'web' }));
   t.regex(chain[0]?.warning ?? '', /no new placements are made/);
 
   confirmedAtMs = undefined;

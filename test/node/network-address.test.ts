@@ -1,9 +1,9 @@
 /** Tests that the node address given to a Pod is an address of that node from the Pod's point of view. */
 import test from 'ava';
 import { parseNodeConfig } from '#src/node/config.ts';
-import { networkAddresses } from '#src/node/network-address.ts';
+import { resolveNodeAddresses } from '#src/node/network-address.ts';
 
-type Given = Parameters<typeof networkAddresses>;
+type Given = Parameters<typeof resolveNodeAddresses>;
 
 const podCidr = { podCidr: '10.64.2.0/24' };
 const bridge = { engineIp: '172.17.0.1', outsideIp: '198.51.100.7' };
@@ -58,7 +58,7 @@ for (const [title, host, facts, network, want] of cases)
       api: { host, port: 6444, sharedPort: 6443 },
       peer: { host, port: 7444 },
     });
-    const found = networkAddresses(
+    const found = resolveNodeAddresses(
       { config, host: { cpuMillis: 1, memoryBytes: 1, pid: 1, ...facts } },
       podCidr,
       network,

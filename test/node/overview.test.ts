@@ -5,10 +5,10 @@
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { LEADERLESS_FAIL_AFTER_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
-import type { Examination } from '#src/node/examination.ts';
-import type { Explanation } from '#src/node/health/why/read-objects.ts';
-import { createOverview, type Overview } from '#src/node/overview.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import type { DoctorReport } from '#src/node/examination.ts';
+import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
+import { type ClusterOverview, createClusterOverview } from '#src/node/overview.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Stage } from '../cluster/stage.ts';
@@ -16,10 +16,10 @@ import { Stage } from '../cluster/stage.ts';
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps';
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
 
-async function overviewOf(stage: Stage, node: string): Promise<Overview> {
+async function overviewOf(stage: Stage, node: string): Promise<ClusterOverview> {
   const { status, body } = await stage.call(node, 'GET', '/cluster/v1/overview');
   if (status !== 200) throw new Error(`${status}: ${JSON.stringify(body)}`);
-  return body as Overview;
+  return body as ClusterOverview;
 }
 
 const stage = new Stage({ seed: 21, nodes: 3 });
@@ -43,18 +43,18 @@ test.serial(
     const now = await overviewOf(stage, asked);
     t.is(now.survival, after, 'at once');
     t.deepEqual(Object.keys(now.silent), [dead]);
-    const { nodes } = (await stage.call(asked, 'GET', '/cluster/v1/examination')).body as Examination;
+    const { nodes } = (await stage.call(asked, 'GET', '/cluster/v1/examination')).body as DoctorReport;
     t.deepEqual(Object.keys(nodes).toSorted(), ['n1', 'n2', 'n3']);
     t.like(nodes[asked]?.[0], { check: 'node', level: 'ok' });
     t.like(nodes[dead]?.[0], { check: 'answers', level: 'error' });
     const alone = await stage.call(asked, 'GET', '/cluster/v1/examination?own');
-    t.deepEqual(Object.keys((alone.body as Examination).nodes), [asked]);
+    t.deepEqual(Object.keys((alone.body as DoctorReport).nodes), [asked]);
     const stranger = { secret: 'x', address: '192.0.2.1:7443' };
     t.is((await stage.call(asked, 'POST', '/cluster/v1/reach', stranger)).status, 401, 'only with a join token');
     await stage.pass(3000);
     t.is(stage.leader?.survival, after, 'by heartbeats alone it takes some seconds');
     const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
-    const [link] = (why.body as Explanation).chain;
+    const [link] = (why.body as WhyExplanation).chain;
     t.is(link?.state, 'not responding', 'its condition is still Ready');
     t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s$/);
     cluster.start(dead);
@@ -65,14 +65,14 @@ test.serial(
 
 test('the overview treats a member that lacks the RPC method as an older release, not as unresponsive', async (t) => {
   const replica = { self: 'b', leader: 'a', voters: ['a', 'b', 'c'], votersOutgoing: [], learners: [] };
-  const overview = createOverview({
+  const overview = createClusterOverview({
     membership: { status: () => replica } as unknown as RaftMembership,
     wire: {
       onRequest: () => undefined,
       request: (id: string) =>
         Promise.reject(new Fault(id === 'a' ? 'WIRE_NO_METHOD' : 'WIRE_UNREACHABLE', 'no method', 'never')),
     } as unknown as Peers,
-    status: () => ({ name: 'b', replica }) as unknown as NodeStatus,
+    status: () => ({ name: 'b', replica }) as unknown as KontikiNodeStatus,
   });
   t.like(await overview(), {
     by: 'b',
@@ -94,11 +94,11 @@ test.serial("any node answers `why` by querying the leader and the Pod's node", 
   for (const name of ['n1', 'n2', 'n3']) {
     const { status, body } = await stage.call(name, 'GET', '/cluster/v1/why?type=pod&name=web');
     t.is(status, 200);
-    const [link] = (body as Explanation).chain;
+    const [link] = (body as WhyExplanation).chain;
     t.like(link, { kind: 'Pod', name: 'web', state: 'ready' });
     t.true(link?.transitions.some(({ to }) => to === 'running'));
     const node = await stage.call(name, 'GET', '/cluster/v1/why?type=no&name=n1');
-    t.is((node.body as Explanation).chain[0]?.state, 'ready');
+    t.is((node.body as WhyExplanation).chain[0]?.state, 'ready');
   }
   t.is((await stage.call('n1', 'GET', '/cluster/v1/why?type=pod')).status, 400);
   t.is((await stage.call('n1', 'GET', '/cluster/v1/why?type=pod&name=none')).status, 404);

@@ -6,7 +6,7 @@ import test from 'ava';
 import { defaultStoreQuotaBytes, storeLimitOf, storeQuotaRecordOf } from '#src/cluster/store-limit.ts';
 import type { ObjectIssue } from '#src/dashboard/answers.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
-import { ELECTIONS_MIN } from '#src/node/pressure.ts';
+import { FREQUENT_ELECTIONS_MIN } from '#src/node/pressure.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
 const MIB = 2 ** 20;
@@ -80,13 +80,13 @@ test('leadership transfers are not a health problem, but repeatedly unresponsive
     stage.cluster.node(name).process!.clock.resume();
     await stage.pass(2500);
   };
-  for (let at = 0; at <= ELECTIONS_MIN; at += 1) await replace((name) => stage.ask(name, 'transfer', ''));
+  for (let at = 0; at <= FREQUENT_ELECTIONS_MIN; at += 1) await replace((name) => stage.ask(name, 'transfer', ''));
   t.deepEqual(
     stage.cluster.nodes.flatMap(({ process }) => process!.node.inspect()!.lostLeaders()),
     [],
   );
 
-  for (let at = 0; at < ELECTIONS_MIN; at += 1) {
+  for (let at = 0; at < FREQUENT_ELECTIONS_MIN; at += 1) {
     t.deepEqual(problemsOf(stage, 'elections'), []);
     await replace((name) => stage.cluster.node(name).process!.clock.pause());
   }

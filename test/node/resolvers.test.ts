@@ -1,5 +1,5 @@
 import test from 'ava';
-import { serverAt } from '#src/node/resolvers.ts';
+import { parseResolverAddress } from '#src/node/resolvers.ts';
 
 for (const [text, host, port] of [
   ['10.0.0.2', '10.0.0.2', 53],
@@ -9,7 +9,8 @@ for (const [text, host, port] of [
   ['fe80::1%eth0', 'fe80::1%eth0', 53],
   ['[fe80::1%eth0]:5353', 'fe80::1%eth0', 5353],
 ] as const)
-  test(`serverAt parses the DNS server address ${text}`, (t) => t.deepEqual(serverAt(text), { host, port }));
+  test(`serverAt parses the DNS server address ${text}`, (t) =>
+    t.deepEqual(parseResolverAddress(text), { host, port }));
 
 for (const text of ['', 'ns.example.com', '10.0.0.2:0', 'fd00::2%eth0', 'fe80::1%', '[10.0.0.2]:53'])
-  test(`serverAt rejects the DNS server address '${text}'`, (t) => t.is(serverAt(text), undefined));
+  test(`serverAt rejects the DNS server address '${text}'`, (t) => t.is(parseResolverAddress(text), undefined));

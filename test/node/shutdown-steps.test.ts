@@ -1,13 +1,13 @@
 /** Tests that a node shutdown step that fails or hangs uses up only its own time limit. */
 import test from 'ava';
-import { endingOf } from '#src/node/shutdown-steps.ts';
+import { createShutdownStepRunner } from '#src/node/shutdown-steps.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 test('each node shutdown step has a time limit, and its duration is logged', async (t) => {
   const { clock, move } = byHand();
   const log = memoryLog();
-  const step = endingOf({ clock, log });
+  const step = createShutdownStepRunner({ clock, log });
 
   const quick = Promise.withResolvers<void>();
   const closing = step('close the DNS', () => quick.promise);

@@ -3,7 +3,7 @@
  * for a grace period.
  */
 import test from 'ava';
-import { END_PODS_MS } from '#src/node/shutdown-steps.ts';
+import { TERMINATE_PODS_TIMEOUT_MS } from '#src/node/shutdown-steps.ts';
 import type { SimNode } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
@@ -57,7 +57,11 @@ for (const [seed, role] of ['leader', 'follower', 'agent'].entries())
 test('when all machines shut down at once, their Pods are stopped and run again after the reboot', async (t) => {
   const { stage, machines } = await withSite(4);
   for (const machine of machines) shutDown(stage, machine);
-  await stage.until('all are off', () => machines.every(({ process }) => process === undefined), END_PODS_MS);
+  await stage.until(
+    'all are off',
+    () => machines.every(({ process }) => process === undefined),
+    TERMINATE_PODS_TIMEOUT_MS,
+  );
   t.is(machines.flatMap(({ engine }) => engine.signals).length, REPLICAS);
   for (const machine of machines) {
     machine.dataplaneHost.services = [];

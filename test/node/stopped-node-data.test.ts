@@ -5,8 +5,19 @@
 import test from 'ava';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
-import { committedIn, endOf, type Leftover, readLog, storeOf } from '#src/node/stopped-node-data.ts';
-import { type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
+import {
+  certainCommitIndexOf,
+  lastLogEntryIdOf,
+  readStoppedNodeLog,
+  replayLogIntoStore,
+  type StoppedNodeDirectory,
+} from '#src/node/stopped-node-data.ts';
+import {
+  type DataDirectoryState,
+  inspectDataDirectory,
+  isRecoveryAmbiguous,
+  mostCompleteDirectory,
+} from '#src/node/recover.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createLab, type Lab } from '#test/support/wal-lab.ts';
 
@@ -47,11 +58,11 @@ async function written(options: { last: number; voters?: string[]; seed?: number
   return lab;
 }
 
-function leftOf(lab: Lab, path = 'n1'): Leftover {
+function leftOf(lab: Lab, path = 'n1'): StoppedNodeDirectory {
   const place = { disk: lab.disk, log: lab.log, directory: 'wal', clusterId: 'c1', nodeId: 'n1' };
   // Nothing in these tests reads the node's identity or keys.
-  const identity = {} as Leftover['identity'];
-  const keys = {} as Leftover['keys'];
+  const identity = {} as StoppedNodeDirectory['identity'];
+  const keys = {} as StoppedNodeDirectory['keys'];
   return { path, disk: lab.disk, identity, keys, place };
 }
 
@@ -62,9 +73,9 @@ test("on a stopped node's disk, all entries count as committed for a single vote
   ] as const) {
     const lab = await written({ last: 8, voters: [...voters] });
     const left = leftOf(lab);
-    const log = await lab.run(readLog(left));
-    t.is(committedIn(left, log), committed);
-    const store = await lab.run(storeOf(left, log, committed));
+    const log = await lab.run(readStoppedNodeLog(left));
+    t.is(certainCommitIndexOf(left, log), committed);
+    const store = await lab.run(replayLogIntoStore(left, log, committed));
     t.is(store.get('k8') !== undefined, committed === 8);
     t.truthy(store.get('k7'));
   }
@@ -78,13 +89,13 @@ test('readLog returns a damaged log up to the damage, even when the latest vote 
     const lab = await written({ last: 9 });
     damage(lab, index);
     const left = leftOf(lab);
-    const log = await lab.run(readLog(left));
-    t.is(endOf(log).index, index - 1);
+    const log = await lab.run(readStoppedNodeLog(left));
+    t.is(lastLogEntryIdOf(log).index, index - 1);
     t.is(log.repairTo, 9);
     t.regex(log.trouble ?? '', /is damaged at offset/);
     t.notRegex(log.trouble ?? '', /remove/, 'it may be the last copy');
     t.deepEqual(log.configuration?.voters, ['n1', 'n2', 'n3']);
-    const { store } = await lab.run(look(left));
+    const { store } = await lab.run(inspectDataDirectory(left));
     t.truthy(store.get(`k${index - 1}`));
     t.is(store.get(`k${index}`), undefined);
   }
@@ -94,27 +105,30 @@ test('recovery prefers a newer damaged log to an older intact one, and marks the
   const old = await written({ last: 5 });
   const fresh = await written({ last: 14 });
   damage(fresh, 9);
-  const held: Held[] = [await old.run(look(leftOf(old, 'old'))), await fresh.run(look(leftOf(fresh, 'fresh')))];
-  const best = mostComplete(held);
+  const held: DataDirectoryState[] = [
+    await old.run(inspectDataDirectory(leftOf(old, 'old'))),
+    await fresh.run(inspectDataDirectory(leftOf(fresh, 'fresh'))),
+  ];
+  const best = mostCompleteDirectory(held);
   t.is(best?.opened.path, 'fresh');
   t.is(best?.lastIndex, 8);
-  t.true(best !== undefined && isDisputed(best, held));
-  t.false(best !== undefined && isDisputed(best, [best]), 'of one there is nothing to choose');
+  t.true(best !== undefined && isRecoveryAmbiguous(best, held));
+  t.false(best !== undefined && isRecoveryAmbiguous(best, [best]), 'of one there is nothing to choose');
 
   // With damage near the beginning of the newer log, the old log has more readable entries, but still not everything.
   const broken = await written({ last: 14 });
   damage(broken, 4);
-  const others = [held[0] as Held, await broken.run(look(leftOf(broken, 'broken')))];
-  const chosen = mostComplete(others);
+  const others = [held[0] as DataDirectoryState, await broken.run(inspectDataDirectory(leftOf(broken, 'broken')))];
+  const chosen = mostCompleteDirectory(others);
   t.is(chosen?.opened.path, 'old');
-  t.true(chosen !== undefined && isDisputed(chosen, others));
+  t.true(chosen !== undefined && isRecoveryAmbiguous(chosen, others));
 });
 
 /** Returns a log of 60 entries with a snapshot at index 50, and the path of the snapshot file. */
 async function withSnapshot(): Promise<{ lab: Lab; file: string }> {
   const lab = await written({ last: 60 });
   const left = leftOf(lab);
-  const store = await lab.run(storeOf(left, await lab.run(readLog(left)), 50));
+  const store = await lab.run(replayLogIntoStore(left, await lab.run(readStoppedNodeLog(left)), 50));
   const { wal } = await lab.open();
   const configuration = { voters: ['n1'], votersOutgoing: [], learners: [], addresses: {} };
   const meta = { index: 50, term: 1, configuration, configurationIndex: 1 };
@@ -125,23 +139,23 @@ async function withSnapshot(): Promise<{ lab: Lab; file: string }> {
   return { lab, file: `wal/${name}` };
 }
 
-const keysIn = ({ store }: Held): number =>
+const keysIn = ({ store }: DataDirectoryState): number =>
   Array.from({ length: 58 }, (_, n) => `k${n + 3}`).filter((key) => store.get(key)).length;
 
 test('recovery from a damaged snapshot of the last replica loses only the keys in the damaged part', async (t) => {
   const { lab, file } = await withSnapshot();
   for (const at of [700, 1100]) lab.disk.flipBit(file, at);
   const left = leftOf(lab);
-  const log = await lab.run(readLog(left));
-  await t.throwsAsync(lab.run(storeOf(left, log)), { code: 'WAL_CORRUPT', message: /up to index 50/ });
-  const held = await lab.run(look(left));
+  const log = await lab.run(readStoppedNodeLog(left));
+  await t.throwsAsync(lab.run(replayLogIntoStore(left, log)), { code: 'WAL_CORRUPT', message: /up to index 50/ });
+  const held = await lab.run(inspectDataDirectory(left));
   t.is(held.lastIndex, 60);
   t.true(keysIn(held) >= 56, `${keysIn(held)} of 58 keys`);
   t.true((held.damage?.doubtful.length ?? 0) > 0);
   t.truthy(held.store.get('k60'), 'what the log has behind it is applied');
   const whole = await written({ last: 60 });
-  const others = [held, await whole.run(look(leftOf(whole, 'whole')))];
-  t.is(mostComplete(others)?.opened.path, 'whole', 'one that is whole comes first');
+  const others = [held, await whole.run(inspectDataDirectory(leftOf(whole, 'whole')))];
+  t.is(mostCompleteDirectory(others)?.opened.path, 'whole', 'one that is whole comes first');
 });
 
 /** Returns the file and offset of the log entry that writes this key. */
@@ -160,7 +174,7 @@ test('recovery from a replica with both log and snapshot damaged keeps the reada
   const { lab, file } = await withSnapshot();
   for (const at of [700, 1100]) lab.disk.flipBit(file, at);
   lab.disk.flipBit(...(await placeOf(lab, 'k57')));
-  const held = await lab.run(look(leftOf(lab)));
+  const held = await lab.run(inspectDataDirectory(leftOf(lab)));
   t.is(held.lastIndex, 56);
   t.is(held.found.repairTo, 60);
   t.regex(held.found.trouble ?? '', /its snapshot is damaged as well/);
@@ -175,7 +189,7 @@ test("recovery finds the snapshot by its file when the log's snapshot record is 
     const [path, offset] = await placeOf(lab, '"sha256"');
     lab.disk.flipBit(path, offset);
     await t.throwsAsync(placeOf(lab, '"sha256"'), undefined, 'there is no other');
-    const held = await lab.run(look(leftOf(lab)));
+    const held = await lab.run(inspectDataDirectory(leftOf(lab)));
     t.is(held.lastIndex, 60);
     t.is(held.damage === undefined, wrong.length === 0);
     t.true(keysIn(held) >= 56, `${keysIn(held)} of 58 keys`);
@@ -185,12 +199,12 @@ test("recovery finds the snapshot by its file when the log's snapshot record is 
 test('recovery from a disk with unreadable sectors loses only the data in those sectors', async (t) => {
   const { lab, file } = await withSnapshot();
   lab.disk.loseSector(file, 0);
-  const held = await lab.run(look(leftOf(lab)));
+  const held = await lab.run(inspectDataDirectory(leftOf(lab)));
   t.is(held.lastIndex, 60);
   t.true((held.damage?.doubtful.length ?? 0) > 0 || held.damage?.lost !== 0);
   t.truthy(held.store.get('k60'));
   lab.disk.loseSector(...(await placeOf(lab, 'k57')));
-  const both = await lab.run(look(leftOf(lab)));
+  const both = await lab.run(inspectDataDirectory(leftOf(lab)));
   t.true(both.lastIndex > 50 && both.lastIndex < 57, `up to ${both.lastIndex}`);
   t.truthy(both.store.get(`k${both.lastIndex}`));
 });
@@ -198,7 +212,7 @@ test('recovery from a disk with unreadable sectors loses only the data in those 
 test('recovery corrects a single wrong byte in a snapshot and verifies the result with its SHA-256', async (t) => {
   const { lab, file } = await withSnapshot();
   lab.disk.flipBit(file, 700, 3);
-  const held = await lab.run(look(leftOf(lab)));
+  const held = await lab.run(inspectDataDirectory(leftOf(lab)));
   t.deepEqual(held.damage, { lost: 0, doubtful: [] });
   t.is(keysIn(held), 58);
 });

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { VERSION } from '#src/node/version.ts';
+import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { copyProductionPackages } from '../../.build/packages.ts';
 import { type Lab, type Output, PROJECT } from './lab.ts';
 
@@ -37,6 +37,6 @@ export async function installPackage(lab: Lab): Promise<Project> {
   // Copy the packages in first. npm installs nothing else, and removes those that Kontiki does not list as
   // dependencies.
   copyProductionPackages(app);
-  await npm(app, 'install', '--prefer-offline', `../kontiki-${VERSION}.tgz`);
+  await npm(app, 'install', '--prefer-offline', `../kontiki-${KONTIKI_VERSION}.tgz`);
   return { app, typed: (line) => lab.exec('bash', '-c', `cd ${app} && PATH=${PATH} && ${line}`) };
 }

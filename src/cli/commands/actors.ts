@@ -1,6 +1,6 @@
 /** `kontiki actors`: the live actors of every node, with their state, last decision and last transitions. */
 import { decisionText, stateText } from '#src/base/state-texts.ts';
-import { stepText } from '#src/node/health/why/print.ts';
+import { formatTransitionStep } from '#src/node/health/why/print.ts';
 import { noNodeRespondsFault, readAdminCredentials, requestNode } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
@@ -41,7 +41,7 @@ export async function actorsCommand(args: string[]): Promise<number> {
     );
     const decision = decisionText(row);
     if (decision !== '') console.log(`      last decision: ${decision}`);
-    for (const step of row.transitions.slice(-3)) console.log(`      ${stepText(row.kind, step)}`);
+    for (const step of row.transitions.slice(-3)) console.log(`      ${formatTransitionStep(row.kind, step)}`);
   }
   if (rows.length === 0) console.log('no active actors: no object has pending work');
   return 0;

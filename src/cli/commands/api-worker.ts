@@ -10,7 +10,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createUnixSocketForwarder } from '#src/drivers/http/unix-socket-forward.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { startIdleGc } from '#src/host/spare-memory.ts';
-import { createApiWorker, type ToWorker } from '#src/node/api-workers/worker.ts';
+import { createApiWorker, type ToApiWorker } from '#src/node/api-workers/worker.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
@@ -36,7 +36,7 @@ export async function apiWorkerCommand(): Promise<number> {
     },
   });
   process.on('message', (message, connection) =>
-    worker.take(message as ToWorker, connection as AcceptedConnection | undefined),
+    worker.take(message as ToApiWorker, connection as AcceptedConnection | undefined),
   );
   // Exit when the server disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => void worker.stop().then(() => finished.resolve(0)));

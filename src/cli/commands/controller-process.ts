@@ -10,7 +10,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { startIdleGc } from '#src/host/spare-memory.ts';
-import type { ToProcess } from '#src/node/controller-process/messages.ts';
+import type { ToControllerProcess } from '#src/node/controller-process/messages.ts';
 import { createControllerProcess } from '#src/node/controller-process/process.ts';
 import { UsageError } from '../usage.ts';
 
@@ -36,7 +36,7 @@ export async function controllerProcessCommand(): Promise<number> {
       finished.resolve(1);
     },
   });
-  process.on('message', (message) => controllers.take(message as ToProcess));
+  process.on('message', (message) => controllers.take(message as ToControllerProcess));
   // Exit when the server disconnects, because it exited or lost leadership. Signals are ignored, because a terminal
   // sends them to both processes.
   process.on('disconnect', () => finished.resolve(0));

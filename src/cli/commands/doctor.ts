@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
-import type { Examination } from '#src/node/examination.ts';
+import type { DoctorReport } from '#src/node/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
@@ -48,19 +48,19 @@ export async function doctorCommand(args: string[]): Promise<number> {
 }
 
 /** Collects the findings of all machines. `own` is the key of this machine's findings in `nodes`. */
-async function examined(layout: ClusterFileLayout): Promise<{ nodes: Examination['nodes']; own: string }> {
+async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorReport['nodes']; own: string }> {
   // Examine this machine first, because no other machine can find out why its node is unresponsive.
   const here = await examineSilentNode(layout);
   try {
     const shape = readClusterTopology(layout);
     const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: TIMEOUT_MS };
-    const { nodes } = (await requestWithFailover(layout, shape, request)) as Examination;
+    const { nodes } = (await requestWithFailover(layout, shape, request)) as DoctorReport;
     // This machine may reach a member that the others do not.
     const silent = shape.nodes.filter(({ name }) => nodes[name]?.some(({ check }) => check === 'answers'));
     const asked = { method: 'GET', path: '/cluster/v1/examination?own', timeoutMs: OWN_TIMEOUT_MS };
     await Promise.all(
       silent.map(async (node) => {
-        const said = (await requestNode(readAdminCredentials(layout), node, asked)) as Examination | undefined;
+        const said = (await requestNode(readAdminCredentials(layout), node, asked)) as DoctorReport | undefined;
         if (said !== undefined) nodes[node.name]?.push(...(said.nodes[node.name] ?? []));
       }),
     );
@@ -129,7 +129,7 @@ async function ownNodeAnswers(layout: ClusterFileLayout): Promise<boolean> {
   return own !== undefined && (await requestNode(readAdminCredentials(layout), own, request)) !== undefined;
 }
 
-function withoutPathsTo(node: string, nodes: Examination['nodes']): Examination['nodes'] {
+function withoutPathsTo(node: string, nodes: DoctorReport['nodes']): DoctorReport['nodes'] {
   const paths = ['ports of', 'packets to', 'link to'].map((check) => `${check} ${node}`);
   return Object.fromEntries(
     Object.entries(nodes).map(([name, findings]) => [name, findings.filter(({ check }) => !paths.includes(check))]),
@@ -140,7 +140,7 @@ const agentProblems = async (layout: ClusterFileLayout, shape: ClusterTopology):
   (await clusterStatus(layout, shape)).health.filter(({ problems = [] }) => problems.length > 0);
 
 /** Returns the last health status that this machine's nodes saved to disk, for use when no node responds. */
-function lastKnown({ directory }: ClusterFileLayout): Examination['nodes'] {
+function lastKnown({ directory }: ClusterFileLayout): DoctorReport['nodes'] {
   const agent = readAgentStatusFile(directory);
   if (agent !== undefined) return { [agent.name]: healthFindings(agent) };
   const inner = existsSync(join(directory, 'cluster.json')) ? readdirSync(directory) : [];
@@ -173,7 +173,7 @@ function nearestOf(directory: string): string {
   return nearest;
 }
 
-function print(nodes: Examination['nodes'], own: string, isQuiet: boolean): void {
+function print(nodes: DoctorReport['nodes'], own: string, isQuiet: boolean): void {
   const all = Object.values(nodes).flat();
   const width = Math.max(...all.map(({ check }) => check.length));
   const ownFirst = [...groupSharedFindings(nodes)].toSorted(([a], [b]) => Number(b === own) - Number(a === own));

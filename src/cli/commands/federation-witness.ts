@@ -13,7 +13,7 @@ import { createTransport } from '#src/drivers/transport.ts';
 import { startWitness } from '#src/federation/witness.ts';
 import { type ParsedFlags } from '../usage.ts';
 import { makeClusterDirectory } from '#src/host/cluster-files.ts';
-import { versionOf } from '#src/node/version.ts';
+import { formatKontikiVersion } from '#src/node/version.ts';
 
 export async function runWitness(flags: ParsedFlags, given: { data: string; as: string }): Promise<number> {
   const directory = resolve(given.data);
@@ -36,7 +36,7 @@ export async function runWitness(flags: ParsedFlags, given: { data: string; as: 
       ...(typeof region === 'string' ? { region } : {}),
       ...(typeof zone === 'string' ? { zone } : {}),
     },
-    release: versionOf(undefined),
+    release: formatKontikiVersion(undefined),
     onFatal: (fault) => {
       console.error(fault.message);
       over.resolve(1);

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { API_ADDRESS_FILE, PEER_ADDRESS_FILE } from '#src/host/last-addresses.ts';
-import { isHost } from '#src/node/addresses.ts';
+import { isHostNameOrIpv4 } from '#src/node/addresses.ts';
 import { hostFlag, type ParsedFlags, portFlags } from '../usage.ts';
 
 interface Place {
@@ -16,7 +16,7 @@ interface Place {
 
 function placeIn(text: string | undefined): Place | undefined {
   const [, host, port] = /^([^\s:]+):(\d{1,5})\s*$/.exec(text ?? '') ?? [];
-  return host !== undefined && isHost(host) ? { host, port: Number(port) } : undefined;
+  return host !== undefined && isHostNameOrIpv4(host) ? { host, port: Number(port) } : undefined;
 }
 
 function textOf(file: string): string | undefined {

@@ -3,7 +3,7 @@ import { CLUSTERSET_ZONE, importedServiceName, relaySliceName, SOURCE_CLUSTER_LA
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { explainFlow, type FlowInputs, type FlowObjectRef, type FlowVerdict } from '#src/network/explain-flow.ts';
-import type { FarFlow } from '#src/node/federation-reach.ts';
+import type { RemoteClusterFlow } from '#src/node/federation-reach.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
@@ -74,7 +74,7 @@ async function follow(
   const query = { service: way.asked, port: String(served.port), protocol: served.protocol ?? 'TCP' };
   try {
     const path = `/cluster/v1/federation/reach?${new URLSearchParams(query).toString()}`;
-    return joined(steps, (await get(path)) as FarFlow[]);
+    return joined(steps, (await get(path)) as RemoteClusterFlow[]);
   } catch (error) {
     return refused(`failed to ask the other clusters: ${errorMessageOf(error)}`, steps);
   }
@@ -91,7 +91,7 @@ const portOf = ({ spec }: Service, asked: string | undefined): ServicePort | und
  * Combines the results from the other clusters. Relays use the clusters in round-robin order, so every cluster must
  * allow the connection.
  */
-function joined(steps: string[], far: FarFlow[]): FlowVerdict {
+function joined(steps: string[], far: RemoteClusterFlow[]): FlowVerdict {
   if (far.length === 0) return refused('no other cluster has a ready endpoint for it', steps);
   const all = far.flatMap(({ cluster, relays, steps: there }) => [
     `cluster ${cluster}, by its relays ${relays.join(', ') || '(none)'}`,

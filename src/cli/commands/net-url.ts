@@ -25,8 +25,8 @@ import {
   listIngressEntryPoints,
   servedGateways,
 } from '#src/network/ingress/entry-points.ts';
-import type { Described } from '#src/node/health/why/certificates.ts';
-import { problemLines, problemsConcerning } from '#src/node/health/why/node-problems.ts';
+import type { CertificateSummary } from '#src/node/health/why/certificates.ts';
+import { formatNodeProblems, nodeProblemsAffecting } from '#src/node/health/why/node-problems.ts';
 import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
 import { UsageError } from '../usage.ts';
 import type { ApiGetter } from './net-clusterset.ts';
@@ -103,7 +103,7 @@ export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<
     problems: { ...(Object.fromEntries(problems) as Record<string, string[]>), ...gatewayRouteProblems(made) },
   });
   // Node problems are listed but do not change the verdict, because another node may serve the request.
-  return { ...verdict, steps: [...verdict.steps, ...problemLines(problemsConcerning('Ingress', nodes))] };
+  return { ...verdict, steps: [...verdict.steps, ...formatNodeProblems(nodeProblemsAffecting('Ingress', nodes))] };
 }
 
 /**
@@ -126,7 +126,7 @@ async function secretsFor(host: string, ingresses: readonly Ingress[], get: ApiG
   );
 }
 
-function describe(pem: string): Described | undefined {
+function describe(pem: string): CertificateSummary | undefined {
   if (pem === 'hidden' || pem === PLACEHOLDER_PEM) return undefined;
   try {
     const { subjectAltName = '', validFromDate, validToDate } = new X509Certificate(pem);

@@ -10,7 +10,7 @@ import {
   type FlowVerdict,
   type NetworkFlow,
 } from '#src/network/explain-flow.ts';
-import { problemsConcerning, withProblems } from '#src/node/health/why/node-problems.ts';
+import { nodeProblemsAffecting, verdictWithNodeProblems } from '#src/node/health/why/node-problems.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
@@ -75,7 +75,7 @@ async function explain(get: ApiGetter, flow: NetworkFlow): Promise<FlowVerdict> 
     ({ metadata }) => metadata.namespace === from.namespace && metadata.name === from.name,
   );
   const own = facts.nodes.filter(({ metadata }) => metadata.name === sender?.spec?.nodeName);
-  return withProblems(verdict, problemsConcerning('Service', own));
+  return verdictWithNodeProblems(verdict, nodeProblemsAffecting('Service', own));
 }
 
 async function factsFrom(get: ApiGetter): Promise<FlowInputs> {

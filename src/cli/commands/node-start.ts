@@ -7,7 +7,7 @@ import { requireListenableAddresses } from '#src/host/own-addresses.ts';
 import { isInstalledNode } from '#src/host/supervisor.ts';
 import type { NodeProcessOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
-import { requireMayFound } from '#src/node/founding.ts';
+import { requireBootstrapAllowed } from '#src/node/founding.ts';
 import { removeUsedToken } from '../machine/used-token.ts';
 import { readFlags, textFlag, UsageError, type ParsedFlags } from '../usage.ts';
 import { NODE_CONFIG_FILE_FLAGS, NODE_INLINE_FLAGS, readNodeSettings } from './node-settings.ts';
@@ -27,7 +27,7 @@ export async function readNodeStartOptions(args: string[], role?: 'agent'): Prom
   const cannotJoin =
     config.join === undefined ? config.role !== 'agent' : config.join.token === USED_TOKEN && isInstalledNode();
   if (cannotJoin && !pathExistsOrThrow(join(data, 'identity.json')))
-    await requireMayFound(
+    await requireBootstrapAllowed(
       { exists: (name) => Promise.resolve(pathExistsOrThrow(join(data, name))) },
       isInstalledNode(),
     );

@@ -5,7 +5,7 @@
 import { memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import type { Held } from '#src/node/recover.ts';
+import type { DataDirectoryState } from '#src/node/recover.ts';
 import { formatTextTable } from '../help.ts';
 import { describeMissingEntries, type OpenedDataDirectory } from '../local/data-directory.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -63,7 +63,11 @@ export function formatRecoveryTable({ rows }: RecoveryReport): string {
 }
 
 /** Builds the report on the directories' contents, assuming that the new cluster starts from `best`. */
-export function buildRecoveryReport(held: Held<OpenedDataDirectory>[], unread: string[], best: Held): RecoveryReport {
+export function buildRecoveryReport(
+  held: DataDirectoryState<OpenedDataDirectory>[],
+  unread: string[],
+  best: DataDirectoryState,
+): RecoveryReport {
   const lines: string[] = [];
   const rows = held.map((one) => ({
     directory: one.opened.path,
@@ -87,7 +91,8 @@ export function buildRecoveryReport(held: Held<OpenedDataDirectory>[], unread: s
   const groups = [configuration?.voters ?? [], configuration?.votersOutgoing ?? []].filter(({ length }) => length > 0);
   // An old copy of a member's directory cannot replace its damaged directory, because it lacks the votes and entries
   // that the node has acknowledged since.
-  const ofMember = (id: string): Held[] => held.filter(({ opened }) => memberNameOf(opened.identity) === id);
+  const ofMember = (id: string): DataDirectoryState[] =>
+    held.filter(({ opened }) => memberNameOf(opened.identity) === id);
   const isHere = (id: string): boolean =>
     ofMember(id).length > 0 &&
     ofMember(id).every(({ found, damage }) => found.repairTo === undefined && damage === undefined);
@@ -141,7 +146,7 @@ function inWords({ lost, doubtful }: SnapshotDamage): string {
   return `${unread}; check these keys near the damage: ${named}${more}`;
 }
 
-function remarkOn(one: Held, best: Held): string {
+function remarkOn(one: DataDirectoryState, best: DataDirectoryState): string {
   const { found, lastIndex, damage } = one;
   const fewer = best.lastIndex - lastIndex;
   return [

@@ -13,7 +13,13 @@ import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
-import { beginAnew, type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
+import {
+  type DataDirectoryState,
+  inspectDataDirectory,
+  isRecoveryAmbiguous,
+  mostCompleteDirectory,
+  recoverAsNewCluster,
+} from '#src/node/recover.ts';
 import {
   copyDurably,
   LOST_NODES_ADVICE,
@@ -116,16 +122,16 @@ async function recover(opened: OpenedDataDirectory[], choice: Choice): Promise<n
     const whose = opened.map(({ path, identity }) => `${path} of ${identity.clusterId}`).join(', ');
     throw new Fault('CLI_FOREIGN', `these are directories of different clusters: ${whose}`, 'never');
   }
-  const held: Held<OpenedDataDirectory>[] = [];
+  const held: DataDirectoryState<OpenedDataDirectory>[] = [];
   const unread: string[] = [];
   for (const one of opened) {
     try {
-      held.push(await look(one));
+      held.push(await inspectDataDirectory(one));
     } catch (error) {
       unread.push(`${one.path}: ${errorMessageOf(error)}`);
     }
   }
-  const best = use === undefined ? mostComplete(held) : held.find((one) => one.opened.path === use);
+  const best = use === undefined ? mostCompleteDirectory(held) : held.find((one) => one.opened.path === use);
   if (best === undefined) {
     const message = `${use === undefined ? 'no directory can' : `${use} cannot`} be read: ${unread.join('; ')}`;
     throw new Fault('CLI_NOTHING_LEFT', `${message}. Restore a backup instead ('kontiki snapshot restore')`, 'never');
@@ -154,7 +160,12 @@ type PrintLine = (line: string) => void;
  * `--yes` would confirm an unsafe choice.
  */
 async function isWanted(
-  found: { best: Held<OpenedDataDirectory>; held: Held<OpenedDataDirectory>[]; unread: string[]; isQuorum: boolean },
+  found: {
+    best: DataDirectoryState<OpenedDataDirectory>;
+    held: DataDirectoryState<OpenedDataDirectory>[];
+    unread: string[];
+    isQuorum: boolean;
+  },
   { use, yes, force, isJson }: Choice,
   say: PrintLine,
 ): Promise<boolean> {
@@ -170,7 +181,7 @@ async function isWanted(
     say(`\n${lives}`);
     return false;
   }
-  const isOpen = use === undefined && (unread.length > 0 || isDisputed(best, held));
+  const isOpen = use === undefined && (unread.length > 0 || isRecoveryAmbiguous(best, held));
   if (isOpen) say('\ndamage may hide which directory is newest; choose one with --use DIR');
   if (isOpen && yes)
     throw new Fault(
@@ -188,8 +199,8 @@ async function isWanted(
 }
 
 async function beginFrom(
-  best: Held<OpenedDataDirectory>,
-  held: Held<OpenedDataDirectory>[],
+  best: DataDirectoryState<OpenedDataDirectory>,
+  held: DataDirectoryState<OpenedDataDirectory>[],
   say: PrintLine,
 ): Promise<NonNullable<Outcome['recovered']>> {
   const { path, identity } = best.opened;
@@ -199,7 +210,7 @@ async function beginFrom(
   copyDurably(path, copy);
   say(`copied to ${copy}`);
   const ports = { log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() };
-  const fresh = await beginAnew(best, held, ports);
+  const fresh = await recoverAsNewCluster(best, held, ports);
   await removeOldNetwork(identity);
   say(
     `${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${withUserInvocation(startAdvice(path))}`,

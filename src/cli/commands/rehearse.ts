@@ -9,7 +9,7 @@ import type { VerifiedBackup } from '#src/backups/backup.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import { simulateRestore, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Explanation } from '#src/node/health/why/read-objects.ts';
+import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { formatTextTable } from '../help.ts';
 
@@ -65,7 +65,7 @@ function print(result: RehearsalResult, of: { isPassed: boolean; openedMs: numbe
     const rows = workloads.map(({ name, before, now, nodes }) => [name, `${now}/${before}`, nodes.join(', ')]);
     console.log(`\n${formatTextTable([['WORKLOAD', 'READY', 'NODES'], ...rows])}`);
   }
-  for (const explanation of explanations) console.log(`\n${explanationText(explanation as Explanation)}`);
+  for (const explanation of explanations) console.log(`\n${explanationText(explanation as WhyExplanation)}`);
   for (const line of notes) console.log(`\nnote: ${line}`);
   const ready =
     readyMs === undefined

@@ -35,8 +35,8 @@ import { makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
-import { isNodeName, NODE_NAME } from '#src/node/config.ts';
-import { applyAlone } from '#src/node/rebuild.ts';
+import { isNodeName, NODE_NAME_RULE } from '#src/node/config.ts';
+import { applyWithoutConsensus } from '#src/node/rebuild.ts';
 import { formatTextTable } from '../help.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
@@ -178,7 +178,7 @@ function targetOf({ place }: RestoreSource): BackupTarget {
 /** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
 async function loadBackup(source: RestoreSource, flags: ParsedFlags): Promise<Loaded> {
   const name = textFlag(flags, 'name', '');
-  if (name !== '' && !isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME}`);
+  if (name !== '' && !isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_RULE}`);
   const { keys = [] } = readRestoreKeys(textFlag(flags, 'key', ''), textFlag(flags, 'from', ''));
   const target = targetOf(source);
   const random = createRandom();
@@ -251,7 +251,7 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
   for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });
   await writeOutputFile(join(directory, MARKER), `${backup}\n`, { isSecret: true });
   const knownRevision = store.revision;
-  applyAlone(store, header.term + 1, operations, 'restore');
+  applyWithoutConsensus(store, header.term + 1, operations, 'restore');
   assert(store.revision > knownRevision, `the store has refused the ${operations.length} changes of the restore`);
   await buildRestoredNode(directory, { store, header, clusterKey, knownRevision, node });
 }

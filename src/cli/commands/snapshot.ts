@@ -12,8 +12,14 @@ import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
 import { backupKeyId, formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
 import { backupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
-import { isNodeName, NODE_NAME } from '#src/node/config.ts';
-import { committedIn, endOf, readLog, type ReadLog, storeOf } from '#src/node/stopped-node-data.ts';
+import { isNodeName, NODE_NAME_RULE } from '#src/node/config.ts';
+import {
+  certainCommitIndexOf,
+  lastLogEntryIdOf,
+  readStoppedNodeLog,
+  replayLogIntoStore,
+  type StoppedNodeLog,
+} from '#src/node/stopped-node-data.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import {
   explainMissingLeader,
@@ -181,10 +187,10 @@ async function saveOnline(layout: ClusterFileLayout, write: OutputChunkWriter): 
 async function saveOffline(directory: string, write: OutputChunkWriter): Promise<string> {
   const opened = await openStoppedNodeDirectory(directory);
   try {
-    const found = await readLog(opened);
+    const found = await readStoppedNodeLog(opened);
     checkWhole(opened.path, found);
-    const committed = committedIn(opened, found);
-    const store = await storeOf(opened, found, committed).catch((error: unknown) => {
+    const committed = certainCommitIndexOf(opened, found);
+    const store = await replayLogIntoStore(opened, found, committed).catch((error: unknown) => {
       throw isFault(error, 'WAL_CORRUPT') ? notWhole(opened.path, error.message) : error;
     });
     const facts = {
@@ -196,7 +202,7 @@ async function saveOffline(directory: string, write: OutputChunkWriter): Promise
       keys: opened.keys,
     };
     for await (const chunk of backupChunks(store, facts, () => Promise.resolve())) write(chunk);
-    const uncertain = endOf(found).index - committed;
+    const uncertain = lastLogEntryIdOf(found).index - committed;
     if (uncertain > 0)
       // This warning goes to stderr, so it is not part of the --json output.
       console.error(
@@ -211,7 +217,7 @@ async function saveOffline(directory: string, write: OutputChunkWriter): Promise
 }
 
 /** Refuses an incomplete log: a backup without acknowledged writes would seem good until it is needed. */
-function checkWhole(path: string, log: ReadLog): void {
+function checkWhole(path: string, log: StoppedNodeLog): void {
   if (log.repairTo !== undefined) throw notWhole(path, `${describeMissingEntries(log)} (${log.trouble})`);
   if (log.diverged !== undefined) throw notWhole(path, `its state has ${log.diverged}`);
 }
@@ -284,7 +290,7 @@ async function restore(args: string[]): Promise<number> {
   const to = textFlag(flags, 'to', '');
   const name = textFlag(flags, 'name', '');
   if (to === '' || name === '') throw new UsageError('--to DIR and --name NODE are required');
-  if (!isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME}`);
+  if (!isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME_RULE}`);
   const host = hostFlag(flags);
   const { port, peerPort } = portFlags(flags);
   const directory = resolve(to);

@@ -9,8 +9,8 @@ import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import type { AgentView } from '#src/node/agents.ts';
-import { isStateOfMember } from '#src/node/health/health.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import { isLeaderOrAlarmProblem } from '#src/node/health/health.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { formatTextTable } from '../help.ts';
 import { noNodeRespondsFault, readAdminCredentials, requestNode } from '../local/admin.ts';
 import { printAgentStatus, readAgentStatusFile } from '../local/agent-status.ts';
@@ -259,11 +259,11 @@ function localLine(
   };
 }
 
-const unreadyOf = ({ leaderless, unready }: NodeStatus): string | null => leaderless ?? unready ?? null;
+const unreadyOf = ({ leaderless, unready }: KontikiNodeStatus): string | null => leaderless ?? unready ?? null;
 
 function indexesOf(
-  answer: NodeStatus | undefined,
-  leader: NodeStatus | undefined,
+  answer: KontikiNodeStatus | undefined,
+  leader: KontikiNodeStatus | undefined,
 ): Pick<NodeStatusRow, 'commitIndex' | 'appliedIndex' | 'lag'> {
   if (answer === undefined) return { commitIndex: null, appliedIndex: null, lag: null };
   const { commitIndex, appliedIndex } = answer.replica;
@@ -279,14 +279,14 @@ export function removedNodeMessage(name: string): string {
   return `it was removed from the cluster; to rejoin it with its volumes: 'kontiki start ${name} --anew'`;
 }
 
-function alarmsOf({ name, replica, clockAlarm }: NodeStatus): string[] {
+function alarmsOf({ name, replica, clockAlarm }: KontikiNodeStatus): string[] {
   const own = [...replica.alarms, clockAlarm ?? []].flat().map((alarm) => `${name}: ${alarm}`);
   if (replica.impaired) own.push(`${name}: its log was damaged; it does not lead until the leader has refilled it`);
   return own;
 }
 
 /** Returns a node's Raft role for display, where a learner is called `standby`. */
-function roleOf(answer: NodeStatus | undefined): string | undefined {
+function roleOf(answer: KontikiNodeStatus | undefined): string | undefined {
   const role = answer?.replica.role;
   return role === 'learner' ? 'standby' : role;
 }
@@ -343,7 +343,7 @@ export async function statusCommand(args: string[]): Promise<number> {
     for (const alarm of status.alarms) printLine(`ALARM ${alarm}`);
     for (const { name, problems = [] } of status.health)
       for (const problem of problems)
-        if (!isStateOfMember(problem)) printLine(`PROBLEM ${name}: ${problemText(problem)}`);
+        if (!isLeaderOrAlarmProblem(problem)) printLine(`PROBLEM ${name}: ${problemText(problem)}`);
     for (const sentence of [...status.slowDisks, ...status.poorLinks]) printLine(sentence);
     for (const alert of (alerts ?? []).slice(0, ALERTS_SHOWN)) printLine(`ALERT ${alert}`);
     if ((alerts?.length ?? 0) > ALERTS_SHOWN) printLine(`ALERT and ${(alerts?.length ?? 0) - ALERTS_SHOWN} more`);

@@ -14,7 +14,7 @@ import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
 import { restartUnit } from '#src/host/supervisor.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -134,7 +134,7 @@ async function untilHealthy(layout: ClusterFileLayout, waitMs: number, meaning: 
 }
 
 /** Transfers leadership to another voter before this node stops, so that no write waits for an election. */
-async function handOver(layout: ClusterFileLayout, { replica, name }: NodeStatus): Promise<void> {
+async function handOver(layout: ClusterFileLayout, { replica, name }: KontikiNodeStatus): Promise<void> {
   const shape = readClusterTopology(layout);
   const { leader, voters } = await fetchRestartSafety(layout, shape);
   if (leader !== replica.self || voters < 2) return;
@@ -157,7 +157,10 @@ function directoryIn(directory: string): string {
  * Checks that the release can read all commands in the node's Raft log. An unresponsive node is assumed to have used
  * the highest command version of the current program. Faults: CLI_DATA_FORMAT.
  */
-export function requireReleaseCanReadLog(release: ReleaseFile, node: Pick<NodeStatus, 'replica'> | undefined): void {
+export function requireReleaseCanReadLog(
+  release: ReleaseFile,
+  node: Pick<KontikiNodeStatus, 'replica'> | undefined,
+): void {
   const used = node?.replica.commandVersion ?? COMMAND_VERSIONS.max;
   if (release.commandVersionMax >= used) return;
   const message = `${release.version} reads command versions up to ${release.commandVersionMax}, and the data of this node has version ${used}`;
@@ -215,7 +218,7 @@ async function untilReady(layout: ClusterFileLayout, version: string | undefined
 }
 
 type Running =
-  | { role: 'server'; status: NodeStatus }
+  | { role: 'server'; status: KontikiNodeStatus }
   /** Agents of earlier releases do not report their version. */
   | { role: 'agent'; status: { ready: boolean; unready?: string; version?: string } };
 
@@ -231,5 +234,5 @@ async function runningNode(layout: ClusterFileLayout): Promise<Running | undefin
   const [own] = readClusterTopology(layout).nodes;
   const answer =
     own && (await requestNode(readAdminCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));
-  return answer === undefined ? undefined : { role: 'server', status: answer as NodeStatus };
+  return answer === undefined ? undefined : { role: 'server', status: answer as KontikiNodeStatus };
 }

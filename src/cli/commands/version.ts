@@ -1,7 +1,7 @@
 /** `kontiki version`: prints the versions that belong in a bug report. */
 import { findProgramCommit } from '#src/host/commit.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
-import { versionInfo, versionOf } from '#src/node/version.ts';
+import { formatKontikiVersion, versionInfo } from '#src/node/version.ts';
 import { JSON_FLAG, readFlags } from '../usage.ts';
 
 export const VERSION_FLAGS = { json: JSON_FLAG };
@@ -12,7 +12,7 @@ export function versionCommand(args: string[]): Promise<number> {
   const { gitVersion } = versionInfo(commit);
   const { min, max } = COMMAND_VERSIONS;
   const info = {
-    version: versionOf(commit),
+    version: formatKontikiVersion(commit),
     kubernetes: gitVersion,
     commandVersions: { min, max },
     node: process.versions.node,
@@ -20,7 +20,7 @@ export function versionCommand(args: string[]): Promise<number> {
   if (flags.values['json'] === true) console.log(JSON.stringify(info, null, 2));
   else
     console.log(
-      `kontiki ${versionOf(commit)}, serves Kubernetes ${gitVersion}, command versions ${min} to ${max}, node ${process.versions.node}`,
+      `kontiki ${formatKontikiVersion(commit)}, serves Kubernetes ${gitVersion}, command versions ${min} to ${max}, node ${process.versions.node}`,
     );
   return Promise.resolve(0);
 }

@@ -8,7 +8,7 @@ import { decodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { segmentName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import { endOf, readLog, type ReadLog } from '#src/node/stopped-node-data.ts';
+import { lastLogEntryIdOf, readStoppedNodeLog, type StoppedNodeLog } from '#src/node/stopped-node-data.ts';
 import { formatTextTable } from '../help.ts';
 import { describeMissingEntries, type OpenedDataDirectory, openStoppedNodeDirectory } from '../local/data-directory.ts';
 import { withUserInvocation } from '../self.ts';
@@ -51,7 +51,7 @@ async function dump(args: string[]): Promise<number> {
   const limit = integerFlag(flags, 'limit', SHOWN_DEFAULT, { min: 1, max: Number.MAX_SAFE_INTEGER });
   const opened = await openStoppedNodeDirectory(directoryIn(flags));
   try {
-    const log = await readLog(opened);
+    const log = await readStoppedNodeLog(opened);
     const { entries, snapshot } = log;
     const shown = entries.filter(({ index }) => index >= from).slice(0, limit);
     const left = entries.filter(({ index }) => index > (shown.at(-1)?.index ?? Infinity)).length;
@@ -148,7 +148,7 @@ async function verify(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   const opened = await openStoppedNodeDirectory(directoryIn(flags));
   try {
-    const log = await readLog(opened);
+    const log = await readStoppedNodeLog(opened);
     if (log.sound !== undefined) await checkSnapshot(opened, log.sound);
     if (isJson) console.log(JSON.stringify(factsOf(log), null, 2));
     else if (log.sound !== undefined) printLog(log.sound);
@@ -169,13 +169,13 @@ const remedyOf = (path: string): string =>
   );
 
 /** Prints any damage found in the log, and returns the exit code: 1 if the log is damaged. */
-function printDamage({ path }: OpenedDataDirectory, log: ReadLog): number {
+function printDamage({ path }: OpenedDataDirectory, log: StoppedNodeLog): number {
   if (log.diverged !== undefined)
     console.error(
       `the state built from this log has ${log.diverged}; once started, the node fetches the state from its leader`,
     );
   if (log.repairTo === undefined) return 0;
-  const { index } = endOf(log);
+  const { index } = lastLogEntryIdOf(log);
   console.error(
     `damaged: ${log.trouble}\n${index === 0 ? 'none of it is readable' : `it can be read up to index ${index}`}; ${describeMissingEntries(log)}\n${remedyOf(path)}`,
   );
@@ -187,7 +187,7 @@ async function checkSnapshot({ disk, place }: OpenedDataDirectory, { snapshot }:
 }
 
 /** Summarizes the intact part of a log for JSON output, and whether the whole log is intact. */
-function factsOf({ sound, repairTo, trouble }: ReadLog): unknown {
+function factsOf({ sound, repairTo, trouble }: StoppedNodeLog): unknown {
   const { hardState, snapshot, entries = [], segments, end } = sound ?? {};
   return {
     sound: repairTo === undefined,

@@ -2,7 +2,7 @@
  * `kontiki why pod/web`: traces what an object is waiting for back to the root cause. Any node that responds can answer
  * the query.
  */
-import type { Explanation } from '#src/node/health/why/read-objects.ts';
+import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -26,7 +26,7 @@ export async function whyCommand(args: string[]): Promise<number> {
   const path = `/cluster/v1/why?${new URLSearchParams({ type, name, namespace }).toString()}`;
   const said =
     user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path);
-  const explanation = said as Explanation;
+  const explanation = said as WhyExplanation;
   console.log(output === 'json' ? JSON.stringify(explanation, null, 2) : explanationText(explanation));
   return 0;
 }

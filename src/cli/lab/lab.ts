@@ -52,7 +52,7 @@ import { KONTIKI_INVOCATION } from '../self.ts';
 import { LAB_INIT_FLAGS, labInitCommand } from './init.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
-import { VERSION } from '#src/node/version.ts';
+import { KONTIKI_VERSION } from '#src/node/version.ts';
 
 const LAB_DATA = {
   type: 'string',
@@ -321,7 +321,14 @@ async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): 
   const outcomes = campaign.sorted();
   const isEarly = end.signal !== undefined;
   const cases = isEarly ? {} : await casesOf({ experiment, outcomes });
-  return { experiment, outcomes, version: VERSION, tookMs, cases, ...(isEarly ? { planned: campaign.total } : {}) };
+  return {
+    experiment,
+    outcomes,
+    version: KONTIKI_VERSION,
+    tookMs,
+    cases,
+    ...(isEarly ? { planned: campaign.total } : {}),
+  };
 }
 
 async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<ExperimentResults> {
@@ -341,7 +348,7 @@ async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: Ea
   const planned = experiment.variants.length * experiment.seeds.count;
   const tookMs = Math.round(performance.now() - startedMs);
   const early = end.signal === undefined ? {} : { planned };
-  return { experiment, outcomes, version: VERSION, tookMs, cases: {}, ...early };
+  return { experiment, outcomes, version: KONTIKI_VERSION, tookMs, cases: {}, ...early };
 }
 
 /** The smallest failing case of each unsafe variant. */

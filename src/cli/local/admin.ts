@@ -4,7 +4,7 @@ import { parse } from 'yaml';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { CLUSTER_START_INVOCATION } from '../self.ts';
 import {
   type ClusterFileLayout,
@@ -133,7 +133,7 @@ async function request200(
 
 export interface NodeStatusResponses {
   /** The status of each node that responded, keyed by node name. */
-  answers: Map<string, NodeStatus>;
+  answers: Map<string, KontikiNodeStatus>;
   /** The reason why each running node did not respond, keyed by node name. Stopped nodes are omitted. */
   troubles: Map<string, string>;
   /** The nodes that refuse a certificate which other nodes accept, each with the reason. */
@@ -173,7 +173,7 @@ async function fetchStatusesOnce(
   const fetchStatus = async (node: TopologyNode): Promise<void> => {
     try {
       const answer = await request200(credentials, node, { method: 'GET', path: '/cluster/v1/status', ...wait });
-      asked.answers.set(node.name, answer as NodeStatus);
+      asked.answers.set(node.name, answer as KontikiNodeStatus);
     } catch (error) {
       if (isFault(error, 'HTTP_UNREACHABLE')) return;
       if (isFault(error, 'HTTP_TIMEOUT')) late.add(node.name);
@@ -267,7 +267,7 @@ async function* oneByOne(layout: ClusterFileLayout, shape: ClusterTopology): Asy
   let asked: TopologyNode | undefined;
   if (first !== undefined && shape.nodes.length > 1) {
     const question = { method: 'GET', path: '/cluster/v1/status', timeoutMs: FIRST_NODE_PROBE_TIMEOUT_MS };
-    const said = (await requestNode(readAdminCredentials(layout), first, question)) as NodeStatus | undefined;
+    const said = (await requestNode(readAdminCredentials(layout), first, question)) as KontikiNodeStatus | undefined;
     if (said?.replica.leader !== undefined) yield (asked = first);
   }
   for (const node of await nodesByReachability(layout, shape)) if (node !== asked) yield node;

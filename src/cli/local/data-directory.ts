@@ -17,7 +17,7 @@ import { createDisk, type DataDirectory } from '#src/drivers/disk/disk.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
-import { endOf, type Leftover, type ReadLog } from '#src/node/stopped-node-data.ts';
+import { lastLogEntryIdOf, type StoppedNodeDirectory, type StoppedNodeLog } from '#src/node/stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -34,7 +34,7 @@ const OF_CONTAINERS = ['runtime', 'volumes', 'kubelet', 'logs'];
 export const LOST_NODES_ADVICE =
   "run 'kubectl delete node NAME' for each machine that will not return, so that its Pods start elsewhere";
 
-export interface OpenedDataDirectory extends Leftover {
+export interface OpenedDataDirectory extends StoppedNodeDirectory {
   disk: DataDirectory;
 }
 
@@ -97,8 +97,8 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
 }
 
 /** Describes which entries may be missing from a damaged log. */
-export function describeMissingEntries(log: ReadLog): string {
-  const { index } = endOf(log);
+export function describeMissingEntries(log: StoppedNodeLog): string {
+  const { index } = lastLogEntryIdOf(log);
   const { repairTo = 0 } = log;
   if (repairTo === Infinity) return `entries after ${index} may be missing`;
   return repairTo > index ? `entries ${index + 1} to ${repairTo} may be missing` : 'its end may be missing';

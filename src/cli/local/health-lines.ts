@@ -1,6 +1,6 @@
 /** The lines that `up` and `join` print about the self-tests and problems of the nodes that they have started. */
 import { problemText } from '#src/base/problems.ts';
-import { isStateOfMember, type HealthReport } from '#src/node/health/health.ts';
+import { isLeaderOrAlarmProblem, type HealthReport } from '#src/node/health/health.ts';
 import type { SelfTest } from '#src/node/health/self-tests.ts';
 import { withUserInvocation } from '../self.ts';
 
@@ -78,6 +78,6 @@ export function healthLines(nodes: readonly NamedHealthReport[]): Line[] {
   }
   for (const { name, problems = [] } of nodes)
     for (const problem of problems)
-      if (!isStateOfMember(problem)) lines.push(['!', name, withUserInvocation(problemText(problem))]);
+      if (!isLeaderOrAlarmProblem(problem)) lines.push(['!', name, withUserInvocation(problemText(problem))]);
   return lines;
 }

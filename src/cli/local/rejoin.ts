@@ -8,7 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
-import { type NodeTimes, parseTimes } from '#src/node/config.ts';
+import { type NodeTimes, parseNodeTimes } from '#src/node/config.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { runningPid } from './processes.ts';
 
@@ -30,7 +30,7 @@ export function readLeaderTimings(
   leader: string | null,
 ): NodeTimes {
   const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as TopologyNode);
-  return parseTimes(settingsOf(layout, name).times);
+  return parseNodeTimes(settingsOf(layout, name).times);
 }
 
 export const nodeHasData = (layout: ClusterFileLayout, { name }: TopologyNode): boolean =>

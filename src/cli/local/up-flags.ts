@@ -1,7 +1,7 @@
 /** The flags of `kontiki up`, and their defaults from cluster-config/local.yaml or the file of `--config`. */
 import { fileURLToPath } from 'node:url';
 import { isRecord } from '#src/base/is-record.ts';
-import { parseControllers, parseTelemetry, parseTimes } from '#src/node/config.ts';
+import { parseControllerSettings, parseNodeTimes, parseTelemetrySettings } from '#src/node/config.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { RANGE_FLAGS } from './range-flags.ts';
 import type { CommonSettings } from './first-start.ts';
@@ -60,9 +60,9 @@ export function readLocalDefaults(path: string): LocalDefaults {
       port: integerFlag(given, 'port', 0, FIRST_PORT_RANGE),
       runtime: choiceFlag(given, 'runtime', 'auto', RUNTIMES),
       common: {
-        times: parseTimes(isPart ? { ...(local['times'] as object), ...times } : times),
-        ...(telemetry === undefined ? {} : { telemetry: parseTelemetry(telemetry) }),
-        ...(controllers === undefined ? {} : { controllers: parseControllers(controllers) }),
+        times: parseNodeTimes(isPart ? { ...(local['times'] as object), ...times } : times),
+        ...(telemetry === undefined ? {} : { telemetry: parseTelemetrySettings(telemetry) }),
+        ...(controllers === undefined ? {} : { controllers: parseControllerSettings(controllers) }),
       },
     };
   } catch (error) {

@@ -3,24 +3,24 @@
  * One responding node is enough.
  */
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import type { NodeStatus } from '#src/node/node.ts';
-import type { Overview } from '#src/node/overview.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
+import type { ClusterOverview } from '#src/node/overview.ts';
 import { fetchAllNodeStatuses, readAdminCredentials, requestNode } from './admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 
 export interface ClusterStatusView {
   /** The status of each node that responded, keyed by node name. */
-  answers: Map<string, NodeStatus>;
+  answers: Map<string, KontikiNodeStatus>;
   /** The reason why each running node did not respond, keyed by its name in the topology. */
   troubles: Map<string, string>;
   odd: ReadonlyMap<string, string>;
   /** The leader's own status, if there is a leader. */
-  leader: NodeStatus | undefined;
+  leader: KontikiNodeStatus | undefined;
   /**
    * The status of the node whose view is shown: the leader, or else the best-informed node. Undefined if no node
    * responds.
    */
-  voice: NodeStatus | undefined;
+  voice: KontikiNodeStatus | undefined;
   /** The members that no node could reach, each with the reason. */
   silent: Record<string, string>;
   /** The nodes that run an older release. */
@@ -36,14 +36,14 @@ export async function fetchClusterStatusView(
   const asked = await fetchAllNodeStatuses(layout, shape);
   const answers = new Map([...asked.answers].map(([name, answer]) => [shape.partial ? answer.name : name, answer]));
   const credentials = readAdminCredentials(layout);
-  let overview: Overview | undefined;
+  let overview: ClusterOverview | undefined;
   // Asks the best informed nodes first, because an isolated node knows less than the others.
   for (const [name] of [...asked.answers].toSorted(([, a], [, b]) => byKnowledge(a, b))) {
     const node = shape.nodes.find((one) => one.name === name);
     const said = node && (await requestNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
     // Older releases do not have this endpoint.
     if (said === undefined) continue;
-    overview = said as Overview;
+    overview = said as ClusterOverview;
     break;
   }
   for (const answer of overview?.nodes ?? []) if (!answers.has(answer.name)) answers.set(answer.name, answer);
@@ -66,7 +66,7 @@ export async function fetchClusterStatusView(
 }
 
 /** Sorts better informed nodes first: by a known leader, the term, membership, and the commit index. */
-function byKnowledge({ replica: a }: NodeStatus, { replica: b }: NodeStatus): number {
+function byKnowledge({ replica: a }: KontikiNodeStatus, { replica: b }: KontikiNodeStatus): number {
   const isLed = ({ leader }: ReplicaStatus): number => Number(leader !== undefined);
   const isMember = ({ self, voters, learners }: ReplicaStatus): number =>
     Number(voters.includes(self) || learners.includes(self));

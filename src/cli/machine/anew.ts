@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { pathExistsOrThrow, writeClusterFile } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
-import { AWAITS_JOIN, MAY_FOUND } from '#src/node/founding.ts';
+import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE } from '#src/node/founding.ts';
 import type { ClusterFileLayout } from '../local/layout.ts';
 import { quoteShellWord } from '../usage.ts';
 import { NODE_IDENTITY_FILE } from './machine.ts';
@@ -23,7 +23,7 @@ import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
  */
 export const MEMBERSHIP_FILES = [
   ...['consensus', 'cleaned', 'federation', 'telemetry'],
-  ...['lists', AGENT_STATUS_FILE, MAY_FOUND],
+  ...['lists', AGENT_STATUS_FILE, MAY_BOOTSTRAP_FILE],
   ...[
     'boots',
     'copy',
@@ -62,9 +62,9 @@ export async function prepareJoin(
     else settings.delete('role');
     settings.set('join', joining);
   });
-  await writeClusterFile(join(directory, AWAITS_JOIN), '');
+  await writeClusterFile(join(directory, AWAITS_JOIN_FILE), '');
   return async () => {
-    rmSync(join(directory, AWAITS_JOIN), { force: true });
+    rmSync(join(directory, AWAITS_JOIN_FILE), { force: true });
     await restoreSettings();
   };
 }

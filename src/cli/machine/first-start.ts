@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { makeClusterDirectory, pathExistsOrThrow, writeClusterFile } from '#src/host/cluster-files.ts';
-import { MAY_FOUND } from '#src/node/founding.ts';
+import { MAY_BOOTSTRAP_FILE } from '#src/node/founding.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
@@ -36,7 +36,7 @@ export async function startNewNode(
   await (await findSupervisor(directory))?.stop();
   await checkMachine(directory, { first: settings }, line);
 
-  const permit = join(directory, MAY_FOUND);
+  const permit = join(directory, MAY_BOOTSTRAP_FILE);
   const undoSteps: (() => Promise<void>)[] = [];
   let address: string | undefined;
   try {

@@ -9,7 +9,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import { gitIgnoreDirectory } from '#src/host/git-ignore.ts';
 import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 import type { NodeConfig } from '#src/node/config.ts';
-import { rebuild } from '#src/node/rebuild.ts';
+import { rebuildDataDirectory } from '#src/node/rebuild.ts';
 import { quietLog } from '../local/data-directory.ts';
 import { backgroundNodeLayout, buildFirstNodeSettings } from './machine.ts';
 import { applyFirstSettings, editSettings } from './settings-file.ts';
@@ -25,7 +25,7 @@ export interface RestoredNode {
 
 /**
  * Writes the restored node's data directory and settings. `knownRevision` is the last revision in the backup. Faults:
- * DISK_LOCKED, and those of `rebuild`.
+ * DISK_LOCKED, and those of `rebuildDataDirectory`.
  */
 export async function buildRestoredNode(
   directory: string,
@@ -40,7 +40,7 @@ export async function buildRestoredNode(
   await disk.lock();
   gitIgnoreDirectory(directory);
   try {
-    const identity = await rebuild({
+    const identity = await rebuildDataDirectory({
       ports: { disk, log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },
       store,
       nodeName: name,

@@ -5,8 +5,8 @@ import { USED_TOKEN } from '#src/cluster/join.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
-import { MAY_FOUND } from '#src/node/founding.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import { MAY_BOOTSTRAP_FILE } from '#src/node/founding.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { fetchAllNodeStatuses } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
 import { READY_DEADLINE_MS } from '../local/first-start.ts';
@@ -47,7 +47,7 @@ export async function startNode(supervisor: Supervisor, why?: string): Promise<v
 
 /** Checks that the node can start. Faults: CLI_EMPTY_NODE if it has lost its data and has no way to join. */
 export function requireDataOrJoinToken({ directory, settings }: Supervisor): void {
-  if (hasIdentity(directory) || pathExistsOrThrow(join(directory, MAY_FOUND))) return;
+  if (hasIdentity(directory) || pathExistsOrThrow(join(directory, MAY_BOOTSTRAP_FILE))) return;
   const joining = readNodeSettingsFile(settings).join;
   if (joining !== undefined && joining.token !== USED_TOKEN) return;
   const data = dataFlagSuffix(directory);
@@ -152,13 +152,13 @@ function printAgent(directory: string, pid: number, line: Line): void {
   );
 }
 
-function sharesOf({ replica }: NodeStatus): string {
+function sharesOf({ replica }: KontikiNodeStatus): string {
   const isVoter = replica.voters.includes(replica.self);
   const count = `${replica.voters.length} voter${replica.voters.length === 1 ? '' : 's'}`;
   return isVoter ? `${count}, this node among them` : `${count}; this node is a standby until its vote is needed`;
 }
 
-async function untilReady(supervisor: Supervisor): Promise<NodeStatus> {
+async function untilReady(supervisor: Supervisor): Promise<KontikiNodeStatus> {
   const layout = clusterFileLayoutOf(supervisor.directory);
   return await waitFor('the start of this node', READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();

@@ -8,7 +8,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
 import { extractManifestObjects, missingManifestFields } from '#src/lab/controllers/manifests.ts';
-import { SWITCHABLE } from '#src/node/memory-cluster/memory-cluster.ts';
+import { SWITCHABLE_CONTROLLERS } from '#src/node/memory-cluster/memory-cluster.ts';
 
 const NAMES = ['apply', 'nodes', 'pods', 'without', 'only', 'log'];
 const NODES = { pretended: { min: 0, max: 100 }, real: { min: 1, max: 9 } };
@@ -56,15 +56,15 @@ function controllersOf({ without, only }: { without: unknown; only: unknown }): 
   if (only !== undefined && without !== undefined) throw wrong("only cannot be combined with 'without'; leave one out");
   if (only !== undefined) return namesOf('only', only);
   const off = namesOf('without', without ?? []);
-  return SWITCHABLE.filter((name) => !off.includes(name));
+  return SWITCHABLE_CONTROLLERS.filter((name) => !off.includes(name));
 }
 
 function namesOf(option: string, given: unknown): readonly string[] {
   return [given].flat().flatMap((name) => {
-    if (name === 'all') return SWITCHABLE;
-    if (typeof name === 'string' && SWITCHABLE.includes(name)) return [name];
+    if (name === 'all') return SWITCHABLE_CONTROLLERS;
+    if (typeof name === 'string' && SWITCHABLE_CONTROLLERS.includes(name)) return [name];
     throw wrong(
-      `${option} has ${inspect(name)}, which is not a controller; use all, or some of ${SWITCHABLE.join(', ')}`,
+      `${option} has ${inspect(name)}, which is not a controller; use all, or some of ${SWITCHABLE_CONTROLLERS.join(', ')}`,
     );
   });
 }

@@ -3,8 +3,8 @@ import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
-import type { Examination } from '#src/node/examination.ts';
-import { versionOf } from '#src/node/version.ts';
+import type { DoctorReport } from '#src/node/examination.ts';
+import { formatKontikiVersion } from '#src/node/version.ts';
 import { formatTextTable } from '../help.ts';
 import { noNodeRespondsFault, readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
@@ -50,8 +50,11 @@ export async function showUpgradePlan(
       [...view.troubles].map(([name, why]) => `${name}: ${why}`),
     );
   const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: EXAMINE_MS };
-  const { nodes: findings } = (await requestWithFailover(layout, shape, request)) as Examination;
-  const target = release ?? { version: versionOf(findProgramCommit()), commandVersionMax: COMMAND_VERSIONS.max };
+  const { nodes: findings } = (await requestWithFailover(layout, shape, request)) as DoctorReport;
+  const target = release ?? {
+    version: formatKontikiVersion(findProgramCommit()),
+    commandVersionMax: COMMAND_VERSIONS.max,
+  };
   const plan = buildUpgradePlan(view, { target, findings, machines: await machinesOf(layout, shape) });
   console.log(isJson ? JSON.stringify(plan, null, 2) : textOf(plan));
   return plan.before.length === 0 ? 0 : 1;
@@ -84,7 +87,7 @@ const RANKS: readonly PlannedNode['role'][] = ['agent', 'standby', 'voter', 'lea
 
 export function buildUpgradePlan(
   view: Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>,
-  of: { target: Target; findings: Examination['nodes']; machines: readonly { name: string; release: string }[] },
+  of: { target: Target; findings: DoctorReport['nodes']; machines: readonly { name: string; release: string }[] },
 ): UpgradePlan {
   const { target, findings, machines } = of;
   const { voters = [], learners = [], leader, commandVersion = 0 } = view.voice?.replica ?? {};

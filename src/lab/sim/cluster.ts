@@ -9,7 +9,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { PolicyRunner } from '#src/base/ports/policies.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
-import { createNode } from '#src/node/node.ts';
+import { createKontikiNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -306,7 +306,7 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
       dataplane,
       datagrams,
       stage: 'starting',
-      node: (config.role === 'agent' ? agentAsNode : createNode)({
+      node: (config.role === 'agent' ? agentAsNode : createKontikiNode)({
         ports: companions === undefined ? ports : { ...ports, companions },
         config,
         host: {

@@ -2,7 +2,7 @@
 import type { StoreView } from '#src/base/store/view.ts';
 import { parseNodeConfig, type NodeConfig } from '#src/node/config.ts';
 import { createAgent } from '#src/node/agent/agent.ts';
-import type { Node } from '#src/node/node.ts';
+import type { KontikiNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { NodeClock, SimWorld } from './clock.ts';
@@ -22,7 +22,7 @@ export interface SimNodeProcess {
   readonly log: SimLog;
   readonly dataplane: SimDataplane;
   readonly datagrams: SimDatagrams;
-  readonly node: Node;
+  readonly node: KontikiNode;
   stage: 'starting' | 'running' | 'dead';
 }
 
@@ -83,13 +83,13 @@ export function createSimAgent(world: SimWorld, index: number): SimNode {
 /**
  * Adapts an agent to the Node interface of a server. An agent has no Raft log to inspect and no credentials to issue.
  */
-export function agentAsNode(options: NodeOptions): Node {
+export function agentAsNode(options: NodeOptions): KontikiNode {
   const agent = createAgent(options);
   return {
     start: () => agent.start(),
     stop: (how) => agent.stop(how),
     handOver: () => Promise.resolve(),
-    status: () => agent.status() as unknown as ReturnType<Node['status']>,
+    status: () => agent.status() as unknown as ReturnType<KontikiNode['status']>,
     isOutdated: () => false,
     noteKubeconfig: () => Promise.resolve(),
     issueAdmin: () => Promise.reject(new Fault('SIM_AGENT', 'an agent has no keys to sign with', 'never')),

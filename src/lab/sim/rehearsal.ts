@@ -6,8 +6,14 @@
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isServing, readState, replaceTrust, workloadOf, type StoredState } from '#src/node/rehearsal.ts';
-import { rebuild } from '#src/node/rebuild.ts';
+import {
+  isReadyAndNotTerminating,
+  summarizeBackupState,
+  replaceTrust,
+  owningWorkloadOf,
+  type BackupStateSummary,
+} from '#src/node/rehearsal.ts';
+import { rebuildDataDirectory } from '#src/node/rebuild.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
@@ -69,7 +75,7 @@ export interface RehearsalOptions {
 }
 
 export async function simulateRestore(options: RehearsalOptions): Promise<RehearsalResult> {
-  const state = readState(options.store, options.crypto, options.header.clusterKey);
+  const state = summarizeBackupState(options.store, options.crypto, options.header.clusterKey);
   const result: RehearsalResult = { checks: [], workloads: [], notes: [], readyMs: undefined, explanations: [] };
   const check = (what: string, problems: readonly string[], found: string): boolean => {
     const isOk = problems.length === 0;
@@ -112,7 +118,7 @@ export async function simulateRestore(options: RehearsalOptions): Promise<Rehear
  * Chooses the node names. Former voters come first, because Pods and volumes refer to their names; other nodes fill in
  * for missing ones.
  */
-function namesOf({ nodes }: StoredState, voters: readonly string[]): string[] {
+function namesOf({ nodes }: BackupStateSummary, voters: readonly string[]): string[] {
   const known = nodes.map(({ name }) => name);
   const isVoter = (name: string): boolean => voters.some((id) => id === name || id.startsWith(`${name}.`));
   const sorted = known.toSorted((a, b) => Number(isVoter(b)) - Number(isVoter(a)));
@@ -120,7 +126,11 @@ function namesOf({ nodes }: StoredState, voters: readonly string[]): string[] {
   return [...sorted, ...spare].slice(0, NODES);
 }
 
-function clusterOf(state: StoredState, names: string[], { header, crypto, settle }: RehearsalOptions): SimCluster {
+function clusterOf(
+  state: BackupStateSummary,
+  names: string[],
+  { header, crypto, settle }: RehearsalOptions,
+): SimCluster {
   const cluster = createSimCluster({
     seed: SEED,
     nodes: NODES,
@@ -164,7 +174,7 @@ async function begin(cluster: SimCluster, { store, header, crypto }: RehearsalOp
   const { clusterKey, term } = header;
   const work = async (): Promise<void> => {
     await replaceTrust({ store, clusterKey, real: crypto, simulated, term });
-    await rebuild({
+    await rebuildDataDirectory({
       ports: { disk, clock, log: createSimLog(clock), random: createSimRandom(prng.fork('random')), crypto: simulated },
       store,
       nodeName: first.name,
@@ -229,7 +239,7 @@ class Admin {
 /** Abandons the nodes that are not part of the rehearsal, as the operator of a real restore does. */
 async function leaveNodes(
   admin: Admin,
-  { nodes }: StoredState,
+  { nodes }: BackupStateSummary,
   names: readonly string[],
   { notes }: RehearsalResult,
 ): Promise<void> {
@@ -293,7 +303,7 @@ function servedBy(definition: KubeObject): Served[] {
 async function followPods(of: {
   cluster: SimCluster;
   admin: Admin;
-  state: StoredState;
+  state: BackupStateSummary;
   result: RehearsalResult;
   patience: RehearsalOptions['patience'];
 }): Promise<void> {
@@ -305,8 +315,8 @@ async function followPods(of: {
     await cluster.until(() => false, POLL_MS);
     pods = (await admin.list('/api/v1/pods')) as Pod[];
     const sets = new Map((await admin.list('/apis/apps/v1/replicasets')).map((set) => [set.metadata?.uid, set]));
-    const running = pods.filter((pod) => isServing(pod) && isOnEngine(cluster, pod));
-    const found = Map.groupBy(running, (pod) => workloadOf(pod, (uid) => sets.get(uid)));
+    const running = pods.filter((pod) => isReadyAndNotTerminating(pod) && isOnEngine(cluster, pod));
+    const found = Map.groupBy(running, (pod) => owningWorkloadOf(pod, (uid) => sets.get(uid)));
     result.workloads = [...new Set([...state.ready.keys(), ...found.keys()])].toSorted().map((name) => {
       const now = found.get(name) ?? [];
       const before = state.ready.get(name) ?? 0;
@@ -326,7 +336,7 @@ async function followPods(of: {
       : nowMs - beganMs >= PODS_MS || nowMs - last.atMs >= patience.stillMs;
     if (cluster.violations.length > 0 || isEnough) break;
   }
-  for (const { metadata } of pods.filter((pod) => !isServing(pod)).slice(0, EXPLAINED_MAX)) {
+  for (const { metadata } of pods.filter((pod) => !isReadyAndNotTerminating(pod)).slice(0, EXPLAINED_MAX)) {
     const query = new URLSearchParams({
       type: 'pod',
       name: metadata?.name ?? '',

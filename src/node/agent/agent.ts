@@ -34,21 +34,28 @@ import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { ProcessClient } from '#src/volumes/records/process-client.ts';
 import { ASK_METHOD } from '#src/volumes/records/messages.ts';
-import type { AgentReport, Servers } from '../agent-report.ts';
-import { firstStartSucceeded } from '../bootstrap.ts';
+import type { AgentReport, ServerDirectory } from '../agent-report.ts';
+import { removeJoinRecord } from '../bootstrap.ts';
 import { apiAddressOf } from '../config.ts';
-import { announceStop, endingOf } from '../shutdown-steps.ts';
-import type { Health, HealthReport } from '../health/health.ts';
-import { type Links, openLinks, prepareNetwork } from '../links.ts';
+import { announceStop, createShutdownStepRunner } from '../shutdown-steps.ts';
+import type { HealthReport, NodeHealthMonitor } from '../health/health.ts';
+import { type NodeIdentityAndLinks, openNodeLinks, prepareNetwork } from '../links.ts';
 import { createMemberGuard } from '../member-guard.ts';
 import type { NodeOptions } from '../options.ts';
-import { dnsOf, healthOf, kubeletOf, type PodGround, podNetworkOf, proxyOf } from '../pod-parts.ts';
-import { versionOf } from '../version.ts';
-import { carrierOf } from '../volumes.ts';
+import {
+  createNodeDns,
+  createNodeHealthChecks,
+  createNodeKubelet,
+  createNodePolicyEnforcer,
+  createNodeServiceProxy,
+  type PodComponentContext,
+} from '../pod-parts.ts';
+import { formatKontikiVersion } from '../version.ts';
+import { createVolumeProcessClient } from '../volumes.ts';
 import { WHY_METHOD } from '../why.ts';
-import { createIngressDoor, type IngressDoor } from './ingress-forward.ts';
-import { createServerChoice, type ServerChoice } from './servers.ts';
-import { agentTelemetryOf } from './telemetry.ts';
+import { type AgentIngressForwarder, createAgentIngressForwarder } from './ingress-forward.ts';
+import { type AgentServerSelector, createAgentServerSelector } from './servers.ts';
+import { createAgentTelemetry } from './telemetry.ts';
 
 const REMOVED: ExpiringProblemKind = {
   part: 'membership',
@@ -99,16 +106,16 @@ const NO_SERVER =
   "no server answers it, and its Pods keep running; if the cluster was restored at other addresses: 'kontiki join TOKEN@HOST:PORT --anew' here";
 
 interface Parts {
-  links: Links;
+  links: NodeIdentityAndLinks;
   wire: Wire;
-  servers: ServerChoice;
+  servers: AgentServerSelector;
   network: NetworkPolicyEnforcer;
   dns: ClusterDns;
   kubelet: Kubelet;
   proxy: ServiceProxy;
-  health: Health;
+  health: NodeHealthMonitor;
   memory: OfflineCachingClient;
-  ingress: IngressDoor;
+  ingress: AgentIngressForwarder;
   /** The metrics and log history; undefined if this agent keeps none. */
   telemetry: Telemetry | undefined;
   /** The client of the volume process; undefined if this agent hosts no replicated volumes. */
@@ -119,8 +126,8 @@ interface Parts {
 export function createAgent(options: NodeOptions): AgentNode {
   const { ports, config } = options;
   const log = ports.log.scope('node');
-  const version = versionOf(options.host.commit);
-  const step = endingOf({ clock: ports.clock, log });
+  const version = formatKontikiVersion(options.host.commit);
+  const step = createShutdownStepRunner({ clock: ports.clock, log });
   let parts: Parts | undefined;
   let isStopping = false;
   let isRouted = false;
@@ -133,7 +140,7 @@ export function createAgent(options: NodeOptions): AgentNode {
   async function start(): Promise<void> {
     await ports.disk.lock(fatal);
     const guard = createMemberGuard({ disk: ports.disk, known: () => undefined, onFatal: fatal });
-    const links = await openLinks(options, {
+    const links = await openNodeLinks(options, {
       version,
       dialTimeoutMs: DIAL_MS,
       isKin: (one) => parts?.servers.mayFollow(one) === true,
@@ -147,7 +154,7 @@ export function createAgent(options: NodeOptions): AgentNode {
       log.error(`${name} refuses this agent: ${reason}; its Pods keep running until 'kontiki down'`, {}, REMOVED);
       parts?.servers.leave();
     });
-    await firstStartSucceeded(ports.disk);
+    await removeJoinRecord(ports.disk);
     isRouted = network.isRouted;
     const servers = serversOf(links);
     const made = partsOf({ ...links, ...network, options, servers });
@@ -169,13 +176,13 @@ export function createAgent(options: NodeOptions): AgentNode {
     log.info('started', { node: config.name, cluster: own.identity.clusterId, version, role: 'agent' });
   }
 
-  function serversOf({ own, wire, begun }: Links): ServerChoice {
+  function serversOf({ own, wire, begun }: NodeIdentityAndLinks): AgentServerSelector {
     const { identity, keys } = own;
     const { disk, crypto } = ports;
     /**
      * The latest server addresses. Keys and addresses are written together, so each write must use the latest of both.
      */
-    let places: Servers = { peers: { ...identity.peers, ...config.peers }, apis: identity.apis ?? {} };
+    let places: ServerDirectory = { peers: { ...identity.peers, ...config.peers }, apis: identity.apis ?? {} };
     /**
      * Writes are chained, because one response may bring both new keys and new addresses, and concurrent writes would
      * remove each other's files.
@@ -191,7 +198,7 @@ export function createAgent(options: NodeOptions): AgentNode {
           log.warn('failed to save the data received from the servers', { error: errorMessageOf(error) }, NOT_SAVED),
         );
     };
-    return createServerChoice({
+    return createAgentServerSelector({
       wire,
       clock: ports.clock,
       random: ports.random,
@@ -273,7 +280,7 @@ export function createAgent(options: NodeOptions): AgentNode {
 }
 
 function partsOf(
-  given: Omit<PodGround, 'cache' | 'nodeClient' | 'metrics' | 'peers'> & { servers: ServerChoice },
+  given: Omit<PodComponentContext, 'cache' | 'nodeClient' | 'metrics' | 'peers'> & { servers: AgentServerSelector },
 ): Pick<Parts, 'network' | 'dns' | 'kubelet' | 'proxy' | 'memory' | 'ingress' | 'telemetry' | 'volumes' | 'health'> {
   const { options, servers, wire } = given;
   const { clock, random, log } = options.ports;
@@ -292,7 +299,7 @@ function partsOf(
     request: (node, method, payload, how) => wire.request(servers.reach(node), method, payload, how),
     openStream: (node, method, header) => wire.openStream(servers.reach(node), method, header),
   };
-  const ingress = createIngressDoor({
+  const ingress = createAgentIngressForwarder({
     relay: options.ports.lastingRelay,
     clock,
     log: log.scope('ingress'),
@@ -300,7 +307,7 @@ function partsOf(
     nodes: cache.shared<Node>('nodes'),
     nodeName: options.config.name,
   });
-  const ground: PodGround = {
+  const ground: PodComponentContext = {
     ...given,
     nodeClient,
     cache,
@@ -308,17 +315,17 @@ function partsOf(
     peers,
     annotations: () => ingress.annotations(),
   };
-  const network = podNetworkOf(ground);
-  const dns = dnsOf(ground);
-  const kubelet = kubeletOf(ground, { dns, network });
+  const network = createNodePolicyEnforcer(ground);
+  const dns = createNodeDns(ground);
+  const kubelet = createNodeKubelet(ground, { dns, network });
   const isCutOff = (): boolean => servers.current() === undefined;
-  const telemetry = agentTelemetryOf(ground, { kubelet, servers, client: nodeClient });
-  const proxy = proxyOf(ground, { client: nodeClient, isCutOff, onApplied: () => health.changed() });
-  const health: Health = healthOf(ground, { kubelet, proxy, dns, telemetry }, () => ({
+  const telemetry = createAgentTelemetry(ground, { kubelet, servers, client: nodeClient });
+  const proxy = createNodeServiceProxy(ground, { client: nodeClient, isCutOff, onApplied: () => health.changed() });
+  const health: NodeHealthMonitor = createNodeHealthChecks(ground, { kubelet, proxy, dns, telemetry }, () => ({
     cutOff: isCutOff() ? NO_SERVER : undefined,
     alarms: [],
   }));
-  const volumes = carrierOf(options, {
+  const volumes = createVolumeProcessClient(options, {
     keys: given.own.keys,
     incarnation: given.own.identity.incarnation,
     peers,

@@ -17,7 +17,7 @@ const PORTS = [80, 443] as const;
 /** After its start, an agent lets clients wait for this long while it lists the Nodes. */
 const LIST_MS_MAX = 10_000;
 
-export interface IngressDoor {
+export interface AgentIngressForwarder {
   start(): Promise<void>;
   /** Before `stop`: the ports and their connections are served until the agent has restarted. */
   leaveOpen(): Promise<void>;
@@ -27,7 +27,7 @@ export interface IngressDoor {
 }
 
 /** Returns HOST:PORT of the ingress proxies on other nodes. `which` is the index of the port in the annotation. */
-export function proxiesIn(nodes: readonly Node[], own: string, which: number): string[] {
+export function ingressProxyAddresses(nodes: readonly Node[], own: string, which: number): string[] {
   return nodes.flatMap((node) => {
     const port = (node.metadata.annotations?.[INGRESS_PORTS_ANNOTATION] ?? '').split(',')[which];
     const isServer = node.metadata.labels?.['node-role.kubernetes.io/control-plane'] !== undefined;
@@ -36,14 +36,14 @@ export function proxiesIn(nodes: readonly Node[], own: string, which: number): s
   });
 }
 
-export function createIngressDoor(options: {
+export function createAgentIngressForwarder(options: {
   relay: LastingRelay | undefined;
   clock: Clock;
   nodes: Informer<Node>;
   nodeName: string;
   host: string;
   log: Log;
-}): IngressDoor {
+}): AgentIngressForwarder {
   const { relay, clock, nodes, nodeName, host, log } = options;
   let listener: LastingListener | undefined;
   let listTimer: Timer | undefined;
@@ -55,7 +55,10 @@ export function createIngressDoor(options: {
         listTimer = clock.after(LIST_MS_MAX, resolve);
         void nodes.synced().then(resolve);
       });
-      const ports = PORTS.map((port, which) => ({ port, targets: () => proxiesIn(nodes.list(), nodeName, which) }));
+      const ports = PORTS.map((port, which) => ({
+        port,
+        targets: () => ingressProxyAddresses(nodes.list(), nodeName, which),
+      }));
       try {
         listener = await relay.listen({ host, ports, targetsKnown });
       } catch (error) {

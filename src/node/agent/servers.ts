@@ -19,8 +19,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { RelatedClusterProcess, Wire } from '#src/consensus/wire/wire.ts';
-import { type AgentReport, REPORT_METHOD, type Servers } from '../agent-report.ts';
-import { heardNow } from '../peer-liveness.ts';
+import { AGENT_REPORT_METHOD, type AgentReport, type ServerDirectory } from '../agent-report.ts';
+import { reachablePeers } from '../peer-liveness.ts';
 
 const REPORT_MS = 2000;
 const REPORT_TIMEOUT_MS = 3000;
@@ -42,7 +42,7 @@ const SERVER_WAIT_MS = 3000;
 /** A little longer than a server takes for any request (REQUEST_DEADLINE_MS in gate.ts). */
 const HEAD_TIMEOUT_MS = 70_000;
 
-export interface ServerChoice {
+export interface AgentServerSelector {
   start(): void;
   stop(): void;
   /** Stops searching for servers until the next start. Called when the node was removed from the cluster. */
@@ -58,20 +58,20 @@ export interface ServerChoice {
   current(): string | undefined;
   /** Returns the names of all reachable servers, the preferred one first. */
   answering(): string[];
-  all(): Servers;
+  all(): ServerDirectory;
   /** Returns a marker that changes whenever replicated volumes change; undefined if there are none. */
   volumesMark(): string | undefined;
 }
 
-export function createServerChoice(options: {
+export function createAgentServerSelector(options: {
   wire: Wire;
   clock: Clock;
   random: Random;
   log: Log;
   /** The server addresses saved when this node last ran. */
-  known: Servers;
+  known: ServerDirectory;
   /** Called when the servers' addresses have changed. */
-  changed: (servers: Servers) => void;
+  changed: (servers: ServerDirectory) => void;
   report: () => AgentReport;
   /** Called when a server has issued new certificates for this agent. */
   onKeys: (keys: AgentKeys) => void;
@@ -79,7 +79,7 @@ export function createServerChoice(options: {
   onHeir: (clusterId: string) => void;
   /** Called when the node was removed from the cluster. */
   onRemoved: (fault: Fault) => void;
-}): ServerChoice {
+}): AgentServerSelector {
   const { wire, clock, random } = options;
   const log = options.log.scope('servers');
   let servers = options.known;
@@ -93,7 +93,7 @@ export function createServerChoice(options: {
 
   /** Returns the reachable servers, starting with the one that was used last. */
   function candidates(): string[] {
-    const heard = heardNow(wire);
+    const heard = reachablePeers(wire);
     const names = Object.keys(servers.peers).filter((name) => heard.has(name) && !relatives.has(name));
     if (current !== undefined && names.includes(current)) return [current, ...names.filter((name) => name !== current)];
     // The starting point is random, so that agents searching at the same time spread over all servers.
@@ -142,7 +142,7 @@ export function createServerChoice(options: {
     }
   }
 
-  function learn(answer: Servers): void {
+  function learn(answer: ServerDirectory): void {
     for (const [name, address] of Object.entries(answer.peers)) wire.setAddress(name, address);
     const here = { ...answer.agents, ...answer.peers };
     for (const name of Object.keys({ ...servers.agents, ...servers.peers }))
@@ -152,7 +152,7 @@ export function createServerChoice(options: {
     if (isNews) options.changed(answer);
   }
 
-  function take(name: string, { isLed: _now, keys, volumes, ...places }: Servers): void {
+  function take(name: string, { isLed: _now, keys, volumes, ...places }: ServerDirectory): void {
     choose(name);
     volumesMark = volumes;
     const heir = relatives.get(name);
@@ -169,12 +169,12 @@ export function createServerChoice(options: {
   async function report(): Promise<void> {
     /** Selects the first server that responded without a leader. It is used if no server has one. */
     let unled: (() => void) | undefined;
-    const heard = heardNow(wire);
+    const heard = reachablePeers(wire);
     for (const name of [...candidates(), ...[...relatives.keys()].filter((one) => heard.has(one))]) {
       try {
-        const answer = (await wire.request(name, REPORT_METHOD, options.report(), {
+        const answer = (await wire.request(name, AGENT_REPORT_METHOD, options.report(), {
           timeoutMs: REPORT_TIMEOUT_MS,
-        })) as Servers;
+        })) as ServerDirectory;
         // A server that is cut off from the others cannot write, so the agent first tries the remaining servers.
         if (answer.isLed === false) unled ??= () => take(name, answer);
         else return take(name, answer);
@@ -190,7 +190,7 @@ export function createServerChoice(options: {
     // Dial only once; after that the wire redials with its own backoff. Hundreds of agents dialing in every round would
     // delay a server's start.
     if (!isNoServerReported) wire.reachOut(true);
-    if (isForsaken()) lookForHeirs();
+    if (isForsaken()) dialRestoredServers();
     if (!isNoServerReported) log.warn(`${noServer().message}; its Pods keep running`);
     isNoServerReported = true;
   }
@@ -201,7 +201,7 @@ export function createServerChoice(options: {
    * Also dials the servers under their plain node names, because a restored server starts with that name even if it was
    * NAME.2 before.
    */
-  function lookForHeirs(): void {
+  function dialRestoredServers(): void {
     for (const [name, address] of Object.entries(servers.peers))
       if (servers.peers[nodeNameOfMember(name)] === undefined) wire.setAddress(nodeNameOfMember(name), address);
   }

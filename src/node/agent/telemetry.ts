@@ -15,18 +15,18 @@ import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/t
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { apiAddressOf } from '../config.ts';
 import { kubeletSettings } from '../kubelet-settings.ts';
-import type { PodGround } from '../pod-parts.ts';
+import type { PodComponentContext } from '../pod-parts.ts';
 import { versionInfo } from '../version.ts';
-import type { ServerChoice } from './servers.ts';
+import type { AgentServerSelector } from './servers.ts';
 import type { SettingsAnswer } from '#src/telemetry/settings.ts';
 
 const LOOK_MS = 10_000;
 const ASK_MS_MAX = 5000;
 
 /** Creates the agent's telemetry, or returns undefined if this agent keeps no history. */
-export function agentTelemetryOf(
-  ground: PodGround,
-  { kubelet, servers, client }: { kubelet: Kubelet; servers: ServerChoice; client: Client },
+export function createAgentTelemetry(
+  ground: PodComponentContext,
+  { kubelet, servers, client }: { kubelet: Kubelet; servers: AgentServerSelector; client: Client },
 ): Telemetry | undefined {
   const { options, own, wire, cache, metrics, addresses } = ground;
   const { ports, config } = options;
@@ -74,7 +74,7 @@ export function agentTelemetryOf(
  * `askServer`.
  */
 async function askAny(
-  { wire, clock, servers }: { wire: Wire; clock: Clock; servers: ServerChoice },
+  { wire, clock, servers }: { wire: Wire; clock: Clock; servers: AgentServerSelector },
   question: string,
 ): Promise<unknown> {
   let refusal: unknown = new Fault('AGENT_NO_SERVER', 'no server answers this agent', 'later');
@@ -96,7 +96,7 @@ function followServers(options: { clock: Clock; log: Log; view: () => Promise<un
   const { clock, log, view, send } = options;
   let lastSent = '';
 
-  async function look(): Promise<void> {
+  async function syncConfig(): Promise<void> {
     const found = await view();
     const text = JSON.stringify(found);
     if (text !== lastSent) await send('metrics.use', found, { timeoutMs: ASK_MS_MAX });
@@ -105,7 +105,7 @@ function followServers(options: { clock: Clock; log: Log; view: () => Promise<un
 
   const loop = createLoop({
     clock,
-    look,
+    look: syncConfig,
     pauseMs: LOOK_MS,
     failed: (error) =>
       log.debug('failed to send the scrape targets to the telemetry process', { error: errorMessageOf(error) }),

@@ -13,7 +13,7 @@ import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import { QUOTA_COUNTERS } from '#src/server/registry/keys.ts';
 
-export type ToFed =
+export type FeedToWorkerMessage =
   | { type: 'snapshot'; bytes: Uint8Array }
   | { type: 'snapshotEnd' }
   /** The events up to `revision`, encoded as the command of a log entry. */
@@ -30,7 +30,7 @@ export type ToFed =
   /** Sent every second. `outage` is the reason why the cluster has no leader, if it has none. */
   | { type: 'contact'; ageMs: number | undefined; outage: string | undefined };
 
-export type FromFed =
+export type FeedFromWorkerMessage =
   /** Acknowledges this many snapshot parts or event commands. */
   | { type: 'took'; count: number }
   /**
@@ -66,8 +66,8 @@ const SESSION = 'feed';
 const COUNTERS_SESSION = 'feed-counters';
 const EVERY_KEY = { from: '', to: '\uffff' };
 
-export interface Feed {
-  take(message: FromFed): void;
+export interface WorkerStateFeed {
+  take(message: FeedFromWorkerMessage): void;
   /** Sends changed counters now. Otherwise they are sent with the next events, or with the next confirmed read. */
   sendCounters(): void;
   stop(): void;
@@ -77,18 +77,18 @@ export interface Feed {
  * Creates a feed and starts sending at once. `failed` is called when the worker needs a new snapshot, and so a new
  * feed.
  */
-export function createFeed(options: {
+export function createWorkerStateFeed(options: {
   store: KeyValueStore;
   reader: StoreReader;
   clock: Clock;
   outage: () => string | undefined;
-  send: (message: ToFed) => void;
+  send: (message: FeedToWorkerMessage) => void;
   failed: (why: string) => void;
-}): Feed {
+}): WorkerStateFeed {
   const { store, reader, clock } = options;
   let isOver = false;
   /** Nothing is sent after the feed has stopped, because the channel may belong to the next worker process by then. */
-  const send = (message: ToFed): void => (isOver ? undefined : options.send(message));
+  const send = (message: FeedToWorkerMessage): void => (isOver ? undefined : options.send(message));
   let underWay = 0;
   let goOn: (() => void) | undefined;
   let watch: StoreWatch | undefined;
@@ -106,7 +106,7 @@ export function createFeed(options: {
     changedCounters.clear();
   }
 
-  async function give(message: ToFed): Promise<void> {
+  async function give(message: FeedToWorkerMessage): Promise<void> {
     send(message);
     underWay += 1;
     if (underWay >= UNDER_WAY_MAX) await new Promise<void>((resolve) => (goOn = resolve));
@@ -222,9 +222,9 @@ interface Waiting {
  * The worker's side of the feed. All reads in one event-loop turn are confirmed by a single request, as on the server
  * itself.
  */
-export class FedReader implements StoreReader {
+export class WorkerStoreReader implements StoreReader {
   readonly #clock: Clock;
-  readonly #send: (message: FromFed) => void;
+  readonly #send: (message: FeedFromWorkerMessage) => void;
   readonly #store = createStore();
   #snapshot: StoreSnapshotReader | undefined = new StoreSnapshotReader();
   #taken = 0;
@@ -240,7 +240,7 @@ export class FedReader implements StoreReader {
   #waiting: Waiting[] = [];
   readonly #ready = Promise.withResolvers<void>();
 
-  constructor(clock: Clock, send: (message: FromFed) => void) {
+  constructor(clock: Clock, send: (message: FeedFromWorkerMessage) => void) {
     this.#clock = clock;
     this.#send = send;
   }
@@ -250,7 +250,7 @@ export class FedReader implements StoreReader {
     return this.#ready.promise;
   }
 
-  take(message: ToFed): void {
+  take(message: FeedToWorkerMessage): void {
     switch (message.type) {
       case 'snapshot':
         this.#snapshot!.push(message.bytes);

@@ -20,29 +20,34 @@ import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import { createAccessGuard } from '../access-guard.ts';
 import type { NodeConfig } from '../config.ts';
-import { type CompanionKeys, companionRegistryOf, type RegistrySettings, withoutPeer } from '../companion-registry.ts';
-import { FedReader, type FromFed, type ToFed } from './feed.ts';
+import {
+  createHelperProcessRegistry,
+  type HelperProcessKeys,
+  type RegistrySettings,
+  withEmptyPeerKey,
+} from '../companion-registry.ts';
+import { type FeedFromWorkerMessage, type FeedToWorkerMessage, WorkerStoreReader } from './feed.ts';
 import { createLogSender, type RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
 
-export interface WorkerSettings extends RegistrySettings {
+export interface ApiWorkerSettings extends RegistrySettings {
   config: RegistrySettings['config'] & Pick<NodeConfig, 'audit'>;
   version: VersionInfo;
   serverAddress: string;
 }
 
-export type ToWorker =
-  | ToFed
-  | { type: 'begin'; settings: WorkerSettings; keys: CompanionKeys }
-  | { type: 'keys'; keys: CompanionKeys }
+export type ToApiWorker =
+  | FeedToWorkerMessage
+  | { type: 'begin'; settings: ApiWorkerSettings; keys: HelperProcessKeys }
+  | { type: 'keys'; keys: HelperProcessKeys }
   /** Hands a client connection to the worker; the connection is passed along with the message. */
   | { type: 'serve' }
   /** Stops a worker whose state no longer matches the server's, so that the next process gets a full copy. */
   | { type: 'end' };
 
-export type FromWorker =
-  | FromFed
+export type FromApiWorker =
+  | FeedFromWorkerMessage
   /** The worker has started and is waiting for the state. */
   | { type: 'begun' }
   /** The worker accepts connections from now on. */
@@ -59,7 +64,7 @@ export type FromWorker =
 const LOOK_MS = 1000;
 
 export interface ApiWorker {
-  take(message: ToWorker, connection?: AcceptedConnection): void;
+  take(message: ToApiWorker, connection?: AcceptedConnection): void;
   /** Stops the worker, giving requests in progress a short time to finish. */
   stop(): Promise<void>;
 }
@@ -67,11 +72,11 @@ export interface ApiWorker {
 export function createApiWorker(options: {
   ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys'>;
   passage: HelperRequestForwarder;
-  send: (message: FromWorker) => void;
+  send: (message: FromApiWorker) => void;
   failed: (error: unknown) => void;
 }): ApiWorker {
   const { ports, send } = options;
-  const reader = new FedReader(ports.clock, send);
+  const reader = new WorkerStoreReader(ports.clock, send);
   let keys: NodeKeys | undefined;
   let serving: Serving | undefined;
   return {
@@ -83,7 +88,7 @@ export function createApiWorker(options: {
       } else if (message.type === 'end') options.failed(new Error('its state had to be reloaded'));
       else if (message.type === 'begin') {
         send({ type: 'begun' });
-        keys = withoutPeer(message.keys);
+        keys = withEmptyPeerKey(message.keys);
         const given = { ...options, ...message.settings, keys, reader };
         reader.ready
           .then(async () => {
@@ -106,13 +111,13 @@ interface Serving {
 
 async function serve(
   given: Pick<Parameters<typeof createApiWorker>[0], 'ports' | 'passage' | 'send'> &
-    WorkerSettings & { keys: NodeKeys; reader: FedReader },
+    ApiWorkerSettings & { keys: NodeKeys; reader: WorkerStoreReader },
 ): Promise<Serving> {
   const { config, identity, keys, reader, passage, send } = given;
   const log = createLogSender(send, { least: config.logLevel, subsystem: 'apiserver' });
   const ports = { ...given.ports, log };
   const { clock, random } = ports;
-  const { registry, records, isConfidential } = companionRegistryOf({ ports, config, identity, keys, reader });
+  const { registry, records, isConfidential } = createHelperProcessRegistry({ ports, config, identity, keys, reader });
   const access = createAccessGuard({
     clock,
     log,

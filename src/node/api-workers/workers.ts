@@ -11,14 +11,14 @@ import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { MetricSeriesDelta } from '#src/base/metrics.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { writeRelayedLogLine } from '#src/base/log-relay.ts';
-import { type CompanionKeys, companionKeysOf, registrySettingsOf } from '../companion-registry.ts';
+import { type HelperProcessKeys, helperProcessKeysOf, registrySettingsOf } from '../companion-registry.ts';
 import type { NodeConfig } from '../config.ts';
-import type { Ground } from '../shared-parts.ts';
-import type { HostFacts } from '../options.ts';
-import { leaderlessAt } from '../status.ts';
+import type { ServerContext } from '../shared-parts.ts';
+import type { HostInfo } from '../options.ts';
+import { noLeaderReason } from '../status.ts';
 import { versionInfo } from '../version.ts';
-import { createFeed, type Feed } from './feed.ts';
-import type { FromWorker, ToWorker } from './worker.ts';
+import { createWorkerStateFeed, type WorkerStateFeed } from './feed.ts';
+import type { FromApiWorker, ToApiWorker } from './worker.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AuditLog } from '#src/server/apiserver/audit/log-file.ts';
@@ -57,8 +57,8 @@ const MEMORY_BYTES_MIN = 3.5e9;
  * Returns the default number of workers, used if the settings specify none. Nodes on the same machine divide its cores
  * among them.
  */
-export function usualApiWorkers(
-  { cpuMillis, memoryBytes }: Pick<HostFacts, 'cpuMillis' | 'memoryBytes'>,
+export function defaultApiWorkerCount(
+  { cpuMillis, memoryBytes }: Pick<HostInfo, 'cpuMillis' | 'memoryBytes'>,
   { count }: NodeConfig['hostShare'],
 ): number {
   const cores = cpuMillis / 1000;
@@ -75,7 +75,7 @@ export interface ApiWorkers {
 
 interface Worker {
   kept: SupervisedChild;
-  feed: Feed | undefined;
+  feed: WorkerStateFeed | undefined;
   /** Whether the worker accepts connections. */
   isReady: boolean;
   /** The number of checks since the worker's last message. */
@@ -84,16 +84,16 @@ interface Worker {
   gauges: Map<string, MetricSeriesDelta>;
 }
 
-export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: AuditLog | undefined }): ApiWorkers {
+export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog: AuditLog | undefined }): ApiWorkers {
   const { options, own, replica, wire, records, metrics } = ground;
   const { ports, config } = options;
   const { clock, companions } = ports;
   const log = ports.log.scope('apiserver');
-  const count = config.api.workers ?? usualApiWorkers(options.host, config.hostShare);
+  const count = config.api.workers ?? defaultApiWorkerCount(options.host, config.hostShare);
   if (companions === undefined || count === 0)
     return { helpers: undefined, start: () => undefined, stop: () => undefined };
 
-  const keysNow = (): CompanionKeys => companionKeysOf(own.keys);
+  const keysNow = (): HelperProcessKeys => helperProcessKeysOf(own.keys);
   const workers = Array.from({ length: count }, hire);
   let turn = 0;
   let sentKeys = '';
@@ -106,7 +106,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
       quietLooks: 0,
       gauges: new Map(),
     };
-    const send = (message: ToWorker): void => worker.kept.send(message);
+    const send = (message: ToApiWorker): void => worker.kept.send(message);
     worker.kept = superviseChild({
       companions: companions!,
       clock,
@@ -117,8 +117,8 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
       retryMs: RETRY_MS,
       retryMsMax: RETRY_MS_MAX,
       ended: () => forget(worker),
-      first: () => [{ type: 'begin', settings: settingsOf(ground), keys: keysNow() } satisfies ToWorker],
-      message: (message) => take(worker, message as Exclude<FromWorker, ProblemMessage>, send),
+      first: () => [{ type: 'begin', settings: settingsOf(ground), keys: keysNow() } satisfies ToApiWorker],
+      message: (message) => take(worker, message as Exclude<FromApiWorker, ProblemMessage>, send),
       problem: {
         part: 'api-worker',
         effect: 'This server answers fewer API requests per second.',
@@ -136,7 +136,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     worker.gauges.clear();
   }
 
-  function look(worker: Worker): void {
+  function checkWorker(worker: Worker): void {
     if (!worker.isReady) return;
     worker.quietLooks += 1;
     if (worker.quietLooks < LOST_LOOKS) return;
@@ -146,16 +146,20 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     worker.kept.start(RETRY_MS);
   }
 
-  function take(worker: Worker, message: Exclude<FromWorker, ProblemMessage>, send: (message: ToWorker) => void): void {
+  function take(
+    worker: Worker,
+    message: Exclude<FromApiWorker, ProblemMessage>,
+    send: (message: ToApiWorker) => void,
+  ): void {
     worker.quietLooks = 0;
     switch (message.type) {
       case 'begun':
-        worker.feed = createFeed({
+        worker.feed = createWorkerStateFeed({
           store: replica.store,
           reader: replica.reads,
           clock,
           send,
-          outage: () => leaderlessAt(replica.members, wire),
+          outage: () => noLeaderReason(replica.members, wire),
           failed(why) {
             log.info('an API worker is reloading the state', { why });
             send({ type: 'end' });
@@ -197,7 +201,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
       const text = JSON.stringify(keys);
       if (text !== sentKeys && sentKeys !== '') for (const { kept } of workers) kept.send({ type: 'keys', keys });
       sentKeys = text;
-      workers.forEach(look);
+      workers.forEach(checkWorker);
     },
   });
   return {
@@ -235,7 +239,7 @@ function keepGauge({ gauges }: Worker, one: MetricSeriesDelta): void {
   gauges.set(key, { ...one, value: (gauges.get(key)?.value ?? 0) + one.value });
 }
 
-function settingsOf({ options, own, addresses }: Ground): Extract<ToWorker, { type: 'begin' }>['settings'] {
+function settingsOf({ options, own, addresses }: ServerContext): Extract<ToApiWorker, { type: 'begin' }>['settings'] {
   const { audit } = options.config;
   const { config, identity } = registrySettingsOf(options.config, own.identity);
   return {

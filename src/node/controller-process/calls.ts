@@ -13,19 +13,19 @@ type SentError = { message: string } & (
   | { is: 'Error' }
 );
 
-export type CallMessage =
+export type ProcessRpcMessage =
   | { type: 'call'; id: number; method: string; args: unknown[] }
   | { type: 'result'; id: number; value: unknown }
   | { type: 'failure'; id: number; error: SentError };
 
 type Methods<T> = Record<keyof T, (...args: never[]) => unknown>;
 
-export interface Calls<Theirs extends Methods<Theirs>> {
+export interface ProcessRpc<Theirs extends Methods<Theirs>> {
   /** Returns a function that calls this method of the other side. */
   method<Name extends keyof Theirs & string>(
     name: Name,
   ): (...args: Parameters<Theirs[Name]>) => Promise<Awaited<ReturnType<Theirs[Name]>>>;
-  take(message: CallMessage): void;
+  take(message: ProcessRpcMessage): void;
   /**
    * Call this when the other process has exited. Pending and later calls fail with the given fault, and no more results
    * are sent.
@@ -33,14 +33,14 @@ export interface Calls<Theirs extends Methods<Theirs>> {
   end(fault: Fault): void;
 }
 
-export function createCalls<Theirs extends Methods<Theirs>, Ours extends Methods<Ours>>(options: {
+export function createProcessRpc<Theirs extends Methods<Theirs>, Ours extends Methods<Ours>>(options: {
   clock: Clock;
-  send: (message: CallMessage) => void;
+  send: (message: ProcessRpcMessage) => void;
   /** Returns the methods that the other side may call. */
   methods: () => Ours;
   /** The timeout for calls. Absent if the other side's methods have their own deadlines. */
   timeout?: { ms: number; fault: () => Fault };
-}): Calls<Theirs> {
+}): ProcessRpc<Theirs> {
   const { clock, send, timeout } = options;
   const pending = new PendingCalls(timeout && { clock, errorOf: timeout.fault });
   let ended: Fault | undefined;
@@ -50,7 +50,7 @@ export function createCalls<Theirs extends Methods<Theirs>, Ours extends Methods
     return pending.call((id) => send({ type: 'call', id, method, args }), timeout && { method, timeoutMs: timeout.ms });
   }
 
-  async function answer({ id, method, args }: Extract<CallMessage, { type: 'call' }>): Promise<void> {
+  async function answer({ id, method, args }: Extract<ProcessRpcMessage, { type: 'call' }>): Promise<void> {
     try {
       const value = await options.methods()[method as keyof Ours](...(args as never[]));
       if (ended === undefined) send({ type: 'result', id, value });
@@ -77,7 +77,7 @@ export function createCalls<Theirs extends Methods<Theirs>, Ours extends Methods
   };
 }
 
-export const isCallMessage = (message: { type: string }): message is CallMessage =>
+export const isProcessRpcMessage = (message: { type: string }): message is ProcessRpcMessage =>
   message.type === 'call' || message.type === 'result' || message.type === 'failure';
 
 function sentFormOf(error: unknown): SentError {

@@ -17,17 +17,17 @@ import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
 import { decodeBatchItem } from '#src/consensus/store/codec.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { createFeed, type Feed } from '../api-workers/feed.ts';
-import type { CompanionKeys } from '../companion-registry.ts';
+import { createWorkerStateFeed, type WorkerStateFeed } from '../api-workers/feed.ts';
+import type { HelperProcessKeys } from '../companion-registry.ts';
 import type { ControllerViews } from '../controller-manager.ts';
-import { type Calls, createCalls, isCallMessage } from './calls.ts';
+import { createProcessRpc, isProcessRpcMessage, type ProcessRpc } from './calls.ts';
 import {
-  type FromProcess,
-  type ProcessSettings,
-  type Proposed,
-  REPORT_MS,
-  type ServerMethods,
-  type ToProcess,
+  CONTROLLER_REPORT_MS,
+  type ControllerProcessSettings,
+  type ControllerProposalResult,
+  type ControllerServerMethods,
+  type FromControllerProcess,
+  type ToControllerProcess,
 } from './messages.ts';
 
 const COMMAND = 'controller-process';
@@ -35,7 +35,7 @@ const COMMAND = 'controller-process';
  * The delay before restarting a failed process; meanwhile the controllers run in the server's thread. Each move
  * restarts the node health timers, so the delay is longer than the node grace period plus the default toleration.
  */
-export const RETRY_MS = 10 * 60_000;
+export const CONTROLLER_PROCESS_RETRY_MS = 10 * 60_000;
 const RETRY_MS_MAX = 60 * 60_000;
 /** A process that misses this many reports in a row is considered hung. */
 export const MISSED_REPORTS_MAX = 20;
@@ -51,7 +51,7 @@ const FAILED: ProblemKind = {
   afterMs: 0,
 };
 
-export interface LinkOptions {
+export interface ControllerLinkOptions {
   companions: HelperProcesses;
   clock: Clock;
   log: Log;
@@ -60,12 +60,12 @@ export interface LinkOptions {
   reader: StoreReader;
   /** The proposer for the process's writes. It accepts plaintext values. */
   proposer: Proposer;
-  services: Omit<ServerMethods, 'propose'>;
-  settings: ProcessSettings;
-  keys: () => CompanionKeys;
+  services: Omit<ControllerServerMethods, 'propose'>;
+  settings: ControllerProcessSettings;
+  keys: () => HelperProcessKeys;
 }
 
-export interface ProcessLink {
+export interface ControllerProcessLink {
   /**
    * Call this regularly while the process should be running. After a failure it reports the problem and waits until the
    * next restart is due.
@@ -87,9 +87,9 @@ export interface ProcessLink {
 
 /** The state that belongs to one run of the process. */
 interface Session {
-  state: ProcessLink['state'];
-  calls: Calls<ControllerViews>;
-  feed: Feed | undefined;
+  state: ControllerProcessLink['state'];
+  calls: ProcessRpc<ControllerViews>;
+  feed: WorkerStateFeed | undefined;
   missedReports: number;
   /** The keys last sent to the process, as JSON. */
   keys: string;
@@ -97,14 +97,17 @@ interface Session {
 }
 
 /** Creates the link. `changed` is called when `state` changes on its own, without a method call. */
-export function createProcessLink(options: LinkOptions, changed: () => void): ProcessLink {
+export function createControllerProcessLink(
+  options: ControllerLinkOptions,
+  changed: () => void,
+): ControllerProcessLink {
   const { companions, clock, metrics, store, reader, settings } = options;
   const log = options.log.scope('duties');
   const proposals = new Set<Promise<unknown>>();
   let session: Session | undefined;
   /** Why the last process exited. It is reported as a problem until the next process is running the controllers. */
   let failure: string | undefined;
-  const send = (message: ToProcess): void => kept.send(message);
+  const send = (message: ToControllerProcess): void => kept.send(message);
   const kept = superviseChild({
     companions,
     clock,
@@ -113,25 +116,30 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     what: 'the controller process',
     problem: FAILED,
     needs: { hasBytes: true, isBusy: true, isSecondary: true, endMsMax: END_MS },
-    retryMs: RETRY_MS,
+    retryMs: CONTROLLER_PROCESS_RETRY_MS,
     retryMsMax: RETRY_MS_MAX,
     first: () => [open()],
-    message: (message) => take(message as Exclude<FromProcess, ProblemMessage>),
+    message: (message) => take(message as Exclude<FromControllerProcess, ProblemMessage>),
     ended(why) {
       failure = why;
       close();
       changed();
     },
   });
-  const checks = createLoop({ clock, pauseMs: REPORT_MS, look: check });
-  const methods: ServerMethods = { ...options.services, propose };
+  const checks = createLoop({ clock, pauseMs: CONTROLLER_REPORT_MS, look: check });
+  const methods: ControllerServerMethods = { ...options.services, propose };
 
-  function open(): ToProcess {
+  function open(): ToControllerProcess {
     const keys = options.keys();
     const fault = (): Fault =>
       new Fault('CONTROLLER_PROCESS', `the controller process did not answer in ${VIEW_TIMEOUT_MS / 1000} s`, 'later');
     const timeout = { ms: VIEW_TIMEOUT_MS, fault };
-    const calls = createCalls<ControllerViews, ServerMethods>({ clock, send, methods: () => methods, timeout });
+    const calls = createProcessRpc<ControllerViews, ControllerServerMethods>({
+      clock,
+      send,
+      methods: () => methods,
+      timeout,
+    });
     session = {
       state: 'none',
       calls,
@@ -155,8 +163,8 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     kept.stop();
     close();
     failure = why;
-    log.warn('the controller process is ended, and started again later', { why, inMs: RETRY_MS });
-    kept.start(RETRY_MS);
+    log.warn('the controller process is ended, and started again later', { why, inMs: CONTROLLER_PROCESS_RETRY_MS });
+    kept.start(CONTROLLER_PROCESS_RETRY_MS);
     changed();
   }
 
@@ -164,14 +172,14 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     if (session === undefined) return;
     session.missedReports += 1;
     if (session.missedReports > MISSED_REPORTS_MAX)
-      return giveUp(`it has not answered for ${(MISSED_REPORTS_MAX * REPORT_MS) / 1000} s`);
+      return giveUp(`it has not answered for ${(MISSED_REPORTS_MAX * CONTROLLER_REPORT_MS) / 1000} s`);
     const keys = options.keys();
     const text = JSON.stringify(keys);
     if (text !== session.keys) send({ type: 'keys', keys });
     session.keys = text;
   }
 
-  async function propose(item: Uint8Array, deadlineMs: number): Promise<Proposed> {
+  async function propose(item: Uint8Array, deadlineMs: number): Promise<ControllerProposalResult> {
     const proposal = options.proposer.propose(decodeBatchItem(item).transactions, { deadlineMs });
     proposals.add(proposal);
     try {
@@ -184,14 +192,14 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     }
   }
 
-  function take(message: Exclude<FromProcess, ProblemMessage>): void {
+  function take(message: Exclude<FromControllerProcess, ProblemMessage>): void {
     if (session === undefined) return;
     session.missedReports = 0;
-    if (isCallMessage(message)) session.calls.take(message);
+    if (isProcessRpcMessage(message)) session.calls.take(message);
     else if (message.type === 'log') writeRelayedLogLine(log, message);
     else if (message.type === 'counted') addCounted(session, message.counted);
     else if (message.type === 'begun')
-      session.feed = createFeed({ store, reader, clock, send, outage: () => undefined, failed: giveUp });
+      session.feed = createWorkerStateFeed({ store, reader, clock, send, outage: () => undefined, failed: giveUp });
     else if (message.type === 'ready') {
       session.state = 'ready';
       changed();

@@ -3,34 +3,34 @@ import type { RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { MetricSeriesDelta } from '#src/base/metrics.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { TransactionResult } from '#src/base/store/command.ts';
-import type { FromFed, ToFed } from '../api-workers/feed.ts';
-import type { CompanionKeys, RegistrySettings } from '../companion-registry.ts';
+import type { FeedFromWorkerMessage, FeedToWorkerMessage } from '../api-workers/feed.ts';
+import type { HelperProcessKeys, RegistrySettings } from '../companion-registry.ts';
 import type { NodeConfig } from '../config.ts';
-import type { ServerServices } from '../controller-manager.ts';
+import type { ControllerServerServices } from '../controller-manager.ts';
 import type { RegistryLinks } from '../shared-parts.ts';
-import type { CallMessage } from './calls.ts';
+import type { ProcessRpcMessage } from './calls.ts';
 
 /** The interval of the process's reports, and of the server's checks for them. */
-export const REPORT_MS = 1000;
+export const CONTROLLER_REPORT_MS = 1000;
 
-export interface ProcessSettings extends RegistrySettings {
+export interface ControllerProcessSettings extends RegistrySettings {
   scheduler: NodeConfig['scheduler'];
 }
 
-export type ToProcess =
-  | ToFed
-  | CallMessage
-  | { type: 'begin'; settings: ProcessSettings; keys: CompanionKeys }
-  | { type: 'keys'; keys: CompanionKeys }
+export type ToControllerProcess =
+  | FeedToWorkerMessage
+  | ProcessRpcMessage
+  | { type: 'begin'; settings: ControllerProcessSettings; keys: HelperProcessKeys }
+  | { type: 'keys'; keys: HelperProcessKeys }
   /**
    * Starts the controllers once the process's copy of the store has reached this revision, which includes all writes of
    * the previous controllers.
    */
   | { type: 'work'; term: number; revision: number };
 
-export type FromProcess =
-  | FromFed
-  | CallMessage
+export type FromControllerProcess =
+  | FeedFromWorkerMessage
+  | ProcessRpcMessage
   | RelayedLogMessage
   | ProblemMessage
   /** The process has started and is waiting for the state. */
@@ -40,7 +40,7 @@ export type FromProcess =
   /** The process's metrics. Sent even when empty, as a heartbeat. */
   | { type: 'counted'; counted: MetricSeriesDelta[] };
 
-export interface Proposed {
+export interface ControllerProposalResult {
   results: TransactionResult[];
   /** The server's revision after the proposal was applied. */
   revision: number;
@@ -48,7 +48,7 @@ export interface Proposed {
   busyMs: number;
 }
 
-export interface ServerMethods extends ServerServices, RegistryLinks {
+export interface ControllerServerMethods extends ControllerServerServices, RegistryLinks {
   /** Proposes transactions. `item` holds them as an encoded batch item, which is cheaper to send than the objects. */
-  propose(item: Uint8Array, deadlineMs: number): Promise<Proposed>;
+  propose(item: Uint8Array, deadlineMs: number): Promise<ControllerProposalResult>;
 }

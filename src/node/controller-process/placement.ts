@@ -12,16 +12,16 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import type { ProcessMode } from '../config.ts';
+import type { ControllerProcessMode } from '../config.ts';
 import type { ControllerManager, ControllerViews } from '../controller-manager.ts';
-import type { HostFacts } from '../options.ts';
-import type { ProcessLink } from './link.ts';
+import type { HostInfo } from '../options.ts';
+import type { ControllerProcessLink } from './link.ts';
 import type { WriteGate } from './write-gate.ts';
 
 /** A cluster with this many Pods or nodes is large. */
-export const LARGE = { pods: 500, nodes: 100 };
+export const LARGE_CLUSTER_SIZE = { pods: 500, nodes: 100 };
 /** The process is stopped when the cluster has been below half the size of a large cluster for this long. */
-export const SMALL_FOR_MS = 10 * 60_000;
+export const SMALL_CLUSTER_DELAY_MS = 10 * 60_000;
 /** The minimum memory for a controller process. It is below 4 GB because the kernel reserves a part. */
 const MEMORY_BYTES_MIN = 3.5e9;
 const LOOK_MS = 1000;
@@ -29,37 +29,37 @@ const LOOK_MS = 1000;
  * How long a move waits for writes in progress. Slower writes are waiting for a webhook, and the move is then retried
  * later.
  */
-export const DRAIN_MS = 2000;
-export const DRAIN_RETRY_MS = 30_000;
+export const CONTROLLER_DRAIN_MS = 2000;
+export const CONTROLLER_DRAIN_RETRY_MS = 30_000;
 const BARRIER_DEADLINE_MS = 10_000;
 
 /**
  * Returns the effective process mode for a machine. The process needs a core that the machine's `nodes` leave free, and
  * memory for a second copy of the state. Without a free core, its extra work only slows rollouts.
  */
-export function modeOf(
-  setting: ProcessMode,
-  machine: Pick<HostFacts, 'cpuMillis' | 'memoryBytes'> & { nodes: number },
-): ProcessMode {
+export function controllerProcessModeFor(
+  setting: ControllerProcessMode,
+  machine: Pick<HostInfo, 'cpuMillis' | 'memoryBytes'> & { nodes: number },
+): ControllerProcessMode {
   const hasRoom = machine.cpuMillis >= (machine.nodes + 1) * 1000 && machine.memoryBytes >= MEMORY_BYTES_MIN;
   return setting === 'auto' && !hasRoom ? 'never' : setting;
 }
 
-export interface PlacementOptions {
+export interface ControllerPlacementOptions {
   clock: Clock;
   log: Log;
-  mode: Exclude<ProcessMode, 'never'>;
-  size: () => typeof LARGE;
+  mode: Exclude<ControllerProcessMode, 'never'>;
+  size: () => typeof LARGE_CLUSTER_SIZE;
   /** The controllers in the server's thread, whose writes pass through `gate`. */
   thread: ControllerManager;
   gate: WriteGate;
-  linkOf: (changed: () => void) => ProcessLink;
+  linkOf: (changed: () => void) => ControllerProcessLink;
   proposer: Proposer;
   revision: () => number;
 }
 
 /** The placement state for one term of leadership. */
-interface Office {
+interface LeaderTermState {
   readonly term: number;
   place: 'thread' | 'process' | 'nowhere';
   /** When the cluster was last large enough for the process. */
@@ -67,34 +67,34 @@ interface Office {
   nextMoveMs: number;
 }
 
-export function placeControllers(options: PlacementOptions): ControllerManager {
+export function placeControllers(options: ControllerPlacementOptions): ControllerManager {
   const { clock, thread, gate } = options;
   const log = options.log.scope('duties');
   const link = options.linkOf(() => loop.soon());
-  let office: Office | undefined;
+  let office: LeaderTermState | undefined;
 
-  function isProcessWanted(own: Office): boolean {
+  function isProcessWanted(own: LeaderTermState): boolean {
     if (options.mode === 'always') return true;
     const nowMs = clock.monotonicMs();
     const { pods, nodes } = options.size();
-    const share = Math.max(pods / LARGE.pods, nodes / LARGE.nodes);
-    const wasWanted = nowMs - own.largeAtMs < SMALL_FOR_MS;
+    const share = Math.max(pods / LARGE_CLUSTER_SIZE.pods, nodes / LARGE_CLUSTER_SIZE.nodes);
+    const wasWanted = nowMs - own.largeAtMs < SMALL_CLUSTER_DELAY_MS;
     if (share >= (wasWanted ? 1 / 2 : 1)) own.largeAtMs = nowMs;
-    return nowMs - own.largeAtMs < SMALL_FOR_MS;
+    return nowMs - own.largeAtMs < SMALL_CLUSTER_DELAY_MS;
   }
 
-  async function look(own: Office): Promise<void> {
+  async function reconcilePlacement(own: LeaderTermState): Promise<void> {
     if (isProcessWanted(own)) link.start();
     else link.stop();
     if (own.place === 'process' && link.state !== 'working') own.place = 'nowhere';
     if (own.place === 'thread' && link.state === 'ready' && clock.monotonicMs() >= own.nextMoveMs) {
-      if (await gate.closeWhenDrained(DRAIN_MS, () => thread.stop())) own.place = 'nowhere';
-      else own.nextMoveMs = clock.monotonicMs() + DRAIN_RETRY_MS;
+      if (await gate.closeWhenDrained(CONTROLLER_DRAIN_MS, () => thread.stop())) own.place = 'nowhere';
+      else own.nextMoveMs = clock.monotonicMs() + CONTROLLER_DRAIN_RETRY_MS;
     }
     if (own.place === 'nowhere' && office === own) await resume(own);
   }
 
-  async function resume(own: Office): Promise<void> {
+  async function resume(own: LeaderTermState): Promise<void> {
     const { term } = own;
     await link.settled();
     const barrier = { conditions: [{ type: 'entryTerm', term } as const], operations: [] };
@@ -115,7 +115,7 @@ export function placeControllers(options: PlacementOptions): ControllerManager {
     clock,
     log,
     pauseMs: LOOK_MS,
-    look: () => office && look(office),
+    look: () => office && reconcilePlacement(office),
     problem: {
       part: 'controllers',
       effect: 'No controller runs, and no Pod is scheduled.',

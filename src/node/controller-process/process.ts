@@ -12,46 +12,56 @@ import type { Proposer } from '#src/base/store/command.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
-import { FedReader } from '../api-workers/feed.ts';
-import { companionRegistryOf, withoutPeer } from '../companion-registry.ts';
+import { WorkerStoreReader } from '../api-workers/feed.ts';
+import { createHelperProcessRegistry, withEmptyPeerKey } from '../companion-registry.ts';
 import { type ControllerManager, type ControllerViews, createControllerManager } from '../controller-manager.ts';
-import { type Calls, createCalls, isCallMessage } from './calls.ts';
-import { type FromProcess, type ProcessSettings, REPORT_MS, type ServerMethods, type ToProcess } from './messages.ts';
+import { createProcessRpc, isProcessRpcMessage, type ProcessRpc } from './calls.ts';
+import {
+  CONTROLLER_REPORT_MS,
+  type ControllerProcessSettings,
+  type ControllerServerMethods,
+  type FromControllerProcess,
+  type ToControllerProcess,
+} from './messages.ts';
 
 /** If the process's copy of the store stays behind the server for this long, the process exits. */
 const CATCH_UP_MS = 60_000;
 
 interface ProcessOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys' | 'policies'>;
-  send: (message: FromProcess) => void;
+  send: (message: FromControllerProcess) => void;
   /** Called on a fatal error, after which the process must exit. */
   failed: (error: unknown) => void;
 }
 
 export interface ControllerProcess {
-  take(message: ToProcess): void;
+  take(message: ToControllerProcess): void;
   stop(): void;
 }
 
 export function createControllerProcess(options: ProcessOptions): ControllerProcess {
   const { ports, send, failed } = options;
   const { clock } = ports;
-  const reader = new FedReader(clock, send);
+  const reader = new WorkerStoreReader(clock, send);
   const metrics = createMetrics();
   let keys: NodeKeys | undefined;
   let manager: ControllerManager | undefined;
   // `manager` is set by then, because the server calls only a process that has reported `ready`.
-  const server = createCalls<ServerMethods, ControllerViews>({ clock, send, methods: () => manager!.views });
+  const server = createProcessRpc<ControllerServerMethods, ControllerViews>({
+    clock,
+    send,
+    methods: () => manager!.views,
+  });
   const reports = createLoop({
     clock,
-    pauseMs: REPORT_MS,
+    pauseMs: CONTROLLER_REPORT_MS,
     look() {
       metrics.collect();
       send({ type: 'counted', counted: metrics.counted() });
     },
   });
 
-  async function begin(settings: ProcessSettings, own: NodeKeys): Promise<void> {
+  async function begin(settings: ControllerProcessSettings, own: NodeKeys): Promise<void> {
     send({ type: 'begun' });
     reports.start();
     await reader.ready;
@@ -68,8 +78,8 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
 
   return {
     take(message) {
-      if (isCallMessage(message)) server.take(message);
-      else if (message.type === 'begin') begin(message.settings, (keys = withoutPeer(message.keys))).catch(failed);
+      if (isProcessRpcMessage(message)) server.take(message);
+      else if (message.type === 'begin') begin(message.settings, (keys = withEmptyPeerKey(message.keys))).catch(failed);
       else if (message.type === 'work') work(message.term, message.revision).catch(failed);
       else if (message.type === 'keys') {
         Object.assign(keys!, message.keys);
@@ -86,10 +96,10 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
 
 function managerOf(
   given: ProcessOptions & {
-    settings: ProcessSettings;
+    settings: ControllerProcessSettings;
     keys: NodeKeys;
-    reader: FedReader;
-    server: Calls<ServerMethods>;
+    reader: WorkerStoreReader;
+    server: ProcessRpc<ControllerServerMethods>;
     metrics: Metrics;
   },
 ): ControllerManager {
@@ -114,7 +124,7 @@ function managerOf(
     },
   };
   const links = { measureNode: server.method('measureNode'), frontProxy: server.method('frontProxy') };
-  const { registry } = companionRegistryOf({ ...settings, ports, keys, reader, server: { proposer, links } });
+  const { registry } = createHelperProcessRegistry({ ...settings, ports, keys, reader, server: { proposer, links } });
   const clientOf = (user: string, ...groups: string[]) =>
     registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
   return createControllerManager({

@@ -6,7 +6,7 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Dataplane, NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { SelfTestImage } from '../options.ts';
-import { type Probe, unlessPassed } from './self-tests.ts';
+import { resultIfPrerequisiteUnmet, type SelfTestProbe } from './self-tests.ts';
 
 /** The short name is used on purpose, because Pods rely on their resolver's search list. */
 const SERVICE = 'kubernetes.default';
@@ -19,7 +19,7 @@ interface ContainerProbeParts {
   kubelet: Pick<Kubelet, 'runTestContainer'>;
 }
 
-export function containerProbe({ provideImage, dataplane, kubelet }: ContainerProbeParts): Probe<'container'> {
+export function containerProbe({ provideImage, dataplane, kubelet }: ContainerProbeParts): SelfTestProbe<'container'> {
   async function test(): Promise<NetworkCheckResult> {
     let program: SelfTestImage;
     try {
@@ -55,6 +55,6 @@ export function containerProbe({ provideImage, dataplane, kubelet }: ContainerPr
     },
     after: BEFORE,
     isCostly: true,
-    run: async (resultOf) => ({ container: unlessPassed(BEFORE, resultOf) ?? (await test()) }),
+    run: async (resultOf) => ({ container: resultIfPrerequisiteUnmet(BEFORE, resultOf) ?? (await test()) }),
   };
 }

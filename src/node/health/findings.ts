@@ -1,6 +1,6 @@
 /** The health of a node as findings of `kontiki doctor`. Pure. */
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
-import { isStateOfMember, type HealthReport } from './health.ts';
+import { isLeaderOrAlarmProblem, type HealthReport } from './health.ts';
 
 const LEVELS = { passed: 'ok', failed: 'error', pending: 'unknown', 'not measured': 'unknown' } as const;
 /** Maps self-test names to the names under which their problems are reported. */
@@ -19,7 +19,7 @@ export function healthFindings({ problems = [], selfTests = [] }: Partial<Health
   }));
   const hasFailed = (part: string): boolean => tests.some(({ check, level }) => check === part && level === 'error');
   const found = problems
-    .filter((problem) => !isStateOfMember(problem))
+    .filter((problem) => !isLeaderOrAlarmProblem(problem))
     .map(({ part, sinceMs, cause, effect, remedy, blocks }): DiagnosticFinding => ({
       check: part,
       level: blocks === 'new-pods' || hasFailed(part) ? 'error' : 'warning',

@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Problem, ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
-import { createSelfTests, type Probe, type SelfTest, type SelfTests } from './self-tests.ts';
+import { createSelfTests, type SelfTest, type SelfTestProbe, type SelfTests } from './self-tests.ts';
 
 const LOOK_MS = 2000;
 
@@ -25,9 +25,9 @@ const ALARM: ProblemKind = {
   afterMs: 0,
 };
 /** Whether a problem is a lost leader or an alarm. `status` and `doctor` print separate lines for these. */
-export const isStateOfMember = ({ part }: Problem): boolean => part === CUT_OFF.part || part === ALARM.part;
+export const isLeaderOrAlarmProblem = ({ part }: Problem): boolean => part === CUT_OFF.part || part === ALARM.part;
 
-export interface MemberState {
+export interface MemberHealthState {
   /** Why this node cannot reach a leader; undefined if it can. */
   cutOff: string | undefined;
   alarms: readonly string[];
@@ -38,19 +38,19 @@ export interface HealthReport {
   selfTests: SelfTest[];
 }
 
-export interface Health extends Pick<SelfTests, 'start' | 'stop' | 'changed' | 'runNow'> {
+export interface NodeHealthMonitor extends Pick<SelfTests, 'start' | 'stop' | 'changed' | 'runNow'> {
   report(): HealthReport;
 }
 
-export function createHealth(options: {
+export function createNodeHealthMonitor(options: {
   clock: Clock;
   log: Log;
   metrics: Metrics;
-  probes: readonly Probe[];
-  member: () => MemberState;
+  probes: readonly SelfTestProbe[];
+  member: () => MemberHealthState;
   /** Called when a problem has begun or ended. */
   onChange: () => void;
-}): Health {
+}): NodeHealthMonitor {
   const { clock, metrics, probes } = options;
   const log = options.log.scope('health');
   const { problems } = log;
@@ -59,7 +59,7 @@ export function createHealth(options: {
   const report = (): HealthReport => ({ problems: problems.list(), selfTests: selfTests.results() });
   let known = new Map<string, Problem>();
 
-  function look(): void {
+  function checkHealth(): void {
     const { cutOff, alarms } = options.member();
     problems.setLeaderless(cutOff !== undefined);
     reportOrClearProblem(problems, CUT_OFF, cutOff);
@@ -76,7 +76,7 @@ export function createHealth(options: {
     if (begun.length + over.length > 0) options.onChange();
   }
 
-  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, look: checkHealth, pauseMs: LOOK_MS });
   return {
     ...selfTests,
     report,

@@ -29,7 +29,7 @@ import {
   UNREACHED_ANNOTATION,
 } from '#src/network/pod-paths.ts';
 import { podRoutes } from '#src/network/routes.ts';
-import { type Probe, type ResultOf, unlessPassed } from './self-tests.ts';
+import { resultIfPrerequisiteUnmet, type SelfTestProbe, type SelfTestResultLookup } from './self-tests.ts';
 
 const BEFORE = ['services'];
 const NOT_LISTED: NetworkCheckResult = { result: 'pending', detail: 'the node has not read the Nodes yet' };
@@ -56,17 +56,17 @@ interface PathResult {
   verdict: PathVerdict;
 }
 
-export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
+export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machines'> {
   const { clock, log, dataplane, client, nodeName } = parts;
   // The service proxy keeps this informer running.
   const nodes = parts.cache.shared<Node>('nodes');
   let histories = new Map<string, PathHistory>();
 
-  async function test(resultOf: ResultOf): Promise<NetworkCheckResult | undefined> {
+  async function test(resultOf: SelfTestResultLookup): Promise<NetworkCheckResult | undefined> {
     const own = nodes.get(undefined, nodeName);
     if (!nodes.isSynced() || own === undefined) return NOT_LISTED;
     const others = nodes.list().filter((node) => ![undefined, machineAddressOf(own)].includes(machineAddressOf(node)));
-    const known = dataplane.cross === undefined ? NOT_ROUTED : unlessPassed(BEFORE, resultOf);
+    const known = dataplane.cross === undefined ? NOT_ROUTED : resultIfPrerequisiteUnmet(BEFORE, resultOf);
     const paths = others.length === 0 || known !== undefined ? [] : await crossTo(others.filter(takesPart));
     await publish(own, { others, paths });
     if (others.length === 0) return undefined;

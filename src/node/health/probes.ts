@@ -11,7 +11,7 @@ import type { ClusterDns } from '#src/network/dns/dns.ts';
 import type { IngressController } from '#src/network/ingress/ingress.ts';
 import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import type { Probe } from './self-tests.ts';
+import type { SelfTestProbe } from './self-tests.ts';
 
 /** How long to wait for the API and DNS Services, which a new cluster creates shortly after its first node starts. */
 const FIRST_OBJECTS_MS = 15_000;
@@ -34,7 +34,7 @@ export function networkProbe(parts: {
   proxy: ServiceProxy;
   dns: ClusterDns;
   podNetwork: RuntimeInfo['network'];
-}): Probe<'services' | 'dns'> {
+}): SelfTestProbe<'services' | 'dns'> {
   const { clock, dataplane, proxy, dns } = parts;
   // The service proxy keeps this informer running.
   const services = parts.cache.shared<Service>('services');
@@ -62,7 +62,7 @@ export function networkProbe(parts: {
         service: ip === undefined || port === undefined ? undefined : { ip, port },
         dns: isAsked ? { server, name: `kubernetes.default.svc.${CLUSTER_DOMAIN}` } : undefined,
       });
-      const found = onPathOfPods(tested, { podNetwork: parts.podNetwork, hasResolver: dns.isReachable() });
+      const found = resultsValidForPods(tested, { podNetwork: parts.podNetwork, hasResolver: dns.isReachable() });
       if (found.services.result === 'failed') proxy.repair();
       if (server === 'pending') return { ...found, dns: PENDING };
       if (found.dns.result !== 'failed') return found;
@@ -77,7 +77,7 @@ export function networkProbe(parts: {
  * network. A failure there affects Pods too, but a success counts only if Pods take the same path. `hasResolver` tells
  * whether Pods are given the cluster's DNS server.
  */
-export function onPathOfPods(
+export function resultsValidForPods(
   found: NetworkTestResults,
   { podNetwork, hasResolver }: { podNetwork: RuntimeInfo['network']; hasResolver: boolean },
 ): NetworkTestResults {
@@ -88,7 +88,7 @@ export function onPathOfPods(
   return hasResolver ? found : { ...found, dns: unproven(found.dns, HOST_RESOLVERS) };
 }
 
-export function ingressProbe(ingress: IngressController, prober: Prober): Probe<'ingress'> {
+export function ingressProbe(ingress: IngressController, prober: Prober): SelfTestProbe<'ingress'> {
   return {
     tests: {
       ingress: { part: 'ingress-proxy', effect: 'Ingresses and Gateways do not answer on this node.', remedy: RESTART },
@@ -103,7 +103,7 @@ export function ingressProbe(ingress: IngressController, prober: Prober): Probe<
   };
 }
 
-export function telemetryProbe(telemetry: Telemetry): Probe<'telemetry'> {
+export function telemetryProbe(telemetry: Telemetry): SelfTestProbe<'telemetry'> {
   return {
     firstMs: TELEMETRY_FIRST_MS,
     // The telemetry process has the lowest priority, so on a busy machine it may respond late.

@@ -29,17 +29,17 @@ export interface SelfTest extends NetworkCheckResult {
 }
 
 /** Returns the latest result of one of this node's tests. */
-export type ResultOf = (name: string) => NetworkCheckResult | undefined;
+export type SelfTestResultLookup = (name: string) => NetworkCheckResult | undefined;
 
 /** One attempt that gives the results of one or more tests. */
-export interface Probe<Name extends string = string> {
+export interface SelfTestProbe<Name extends string = string> {
   /** The problem to report when each test fails. */
   tests: Record<Name, ProblemKind>;
   /**
    * Runs the probe. A test without a result does not currently apply to this node. Rejects if the probe itself cannot
    * run.
    */
-  run(resultOf: ResultOf): Promise<Partial<Record<Name, NetworkCheckResult>>>;
+  run(resultOf: SelfTestResultLookup): Promise<Partial<Record<Name, NetworkCheckResult>>>;
   /**
    * The tests that this probe depends on. It runs when their results change, instead of after each change of the rules.
    */
@@ -62,7 +62,7 @@ export interface SelfTests {
   results(): SelfTest[];
 }
 
-export function createSelfTests(options: { clock: Clock; log: Log; probes: readonly Probe[] }): SelfTests {
+export function createSelfTests(options: { clock: Clock; log: Log; probes: readonly SelfTestProbe[] }): SelfTests {
   const { clock } = options;
   const results = new Map<string, NetworkCheckResult>();
   const runners = options.probes.map((probe) => createRunner(probe, { ...options, results, onResult }));
@@ -105,7 +105,7 @@ interface RunnerParts {
   onResult: (name: string) => void;
 }
 
-function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerParts) {
+function createRunner(probe: SelfTestProbe, { clock, log, results, onResult }: RunnerParts) {
   const tests = Object.entries(probe.tests);
   const retry = probe.isCostly ? COSTLY_RETRY : RETRY;
   /** The number of consecutive runs that failed or were pending. */
@@ -118,7 +118,7 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
   const has = (result: NetworkCheckResult['result']): boolean =>
     tests.some(([name]) => results.get(name)?.result === result);
 
-  function record(resultOf: ResultOf): void {
+  function record(resultOf: SelfTestResultLookup): void {
     for (const [name, kind] of tests) {
       const before = results.get(name);
       const found = resultOf(name);
@@ -132,7 +132,7 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
     }
   }
 
-  async function look(): Promise<number | undefined> {
+  async function runProbe(): Promise<number | undefined> {
     const asked = next;
     next = undefined;
     try {
@@ -161,7 +161,7 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
   const loop = createLoop({
     clock,
     log,
-    look,
+    look: runProbe,
     pauseMs: EVERY_MS,
     retryMs: retry.maxMs,
     problem: { part: 'self-test', effect },
@@ -206,7 +206,10 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
  * Returns the result to report for a test whose prerequisites have not all passed; undefined if they have, and it can
  * run.
  */
-export function unlessPassed(names: readonly string[], resultOf: ResultOf): NetworkCheckResult | undefined {
+export function resultIfPrerequisiteUnmet(
+  names: readonly string[],
+  resultOf: SelfTestResultLookup,
+): NetworkCheckResult | undefined {
   for (const name of names) {
     const { result = 'not measured', detail = '' } = resultOf(name) ?? {};
     if (result === 'failed') return { result: 'not measured', detail: `the self-test '${name}' fails` };

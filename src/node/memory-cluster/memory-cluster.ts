@@ -26,22 +26,22 @@ import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
 import { applyFirstObjects, firstNamespaces, kubernetesService } from '#src/server/registry/first-objects.ts';
 import { createRegistry, type Registry } from '#src/server/registry/registry.ts';
-import { aggregatedApis } from '../aggregated-apis.ts';
+import { createAggregatedApiAccess } from '../aggregated-apis.ts';
 import type { NodeOptions } from '../options.ts';
 import { versionInfo } from '../version.ts';
-import { MemoryReplica, ONLY_TERM } from './memory-replica.ts';
+import { MEMORY_REPLICA_TERM, MemoryReplica } from './memory-replica.ts';
 
 const HOST = '127.0.0.1';
 const SERVICE_CIDR = '10.96.0.0/16';
 const SCHEDULER = 'scheduler';
 
 /** The names of the controllers, and the scheduler, that a test can switch off. */
-export const SWITCHABLE: readonly string[] = [...CONTROLLER_NAMES, SCHEDULER].toSorted();
+export const SWITCHABLE_CONTROLLERS: readonly string[] = [...CONTROLLER_NAMES, SCHEDULER].toSorted();
 
 export interface MemoryClusterOptions extends Pick<NodeOptions, 'manifests' | 'describe'> {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http'>;
   commit: string | undefined;
-  /** The names from `SWITCHABLE` that should run. */
+  /** The names from `SWITCHABLE_CONTROLLERS` that should run. */
   controllers: readonly string[];
 }
 
@@ -120,7 +120,7 @@ function startControllers(
   const client = clientOf(registry, 'system:kube-controller-manager', 'system:masters');
   const builtIns = createControllers({
     ...ports,
-    ...aggregatedApis(registry.aggregation),
+    ...createAggregatedApiAccess(registry.aggregation),
     client,
     cache,
     clientOf: (name) => (controllers.includes(name) ? client : undefined),
@@ -130,5 +130,5 @@ function startControllers(
   const scheduler = controllers.includes(SCHEDULER)
     ? createScheduler({ ...ports, cache, client: clientOf(registry, 'system:kube-scheduler', 'system:masters') })
     : undefined;
-  for (const part of [builtIns, scheduler, registry.quotas]) part?.start(ONLY_TERM);
+  for (const part of [builtIns, scheduler, registry.quotas]) part?.start(MEMORY_REPLICA_TERM);
 }

@@ -13,7 +13,7 @@ import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
 /** There is no election, so there is no other term. */
-export const ONLY_TERM = 1;
+export const MEMORY_REPLICA_TERM = 1;
 const SESSION = 'memory';
 
 export class MemoryReplica implements Proposer, StoreReader {
@@ -72,6 +72,10 @@ export class MemoryReplica implements Proposer, StoreReader {
   }
 
   #apply(command: StoreCommand) {
-    return this.#store.apply({ index: this.#store.appliedIndex + 1, term: ONLY_TERM, data: encodeCommand(command) });
+    return this.#store.apply({
+      index: this.#store.appliedIndex + 1,
+      term: MEMORY_REPLICA_TERM,
+      data: encodeCommand(command),
+    });
   }
 }

@@ -7,7 +7,7 @@ import type { Deployment } from '#src/api/objects/workloads.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { UsageReport } from '#src/api/usage.ts';
 import { API_SERVICES, AUTOSCALERS, DEPLOYMENTS, EVENTS, PODS, SERVICES } from '#src/api/resources.ts';
-import { createOwnMetricApis, type OwnMetricApis } from '#src/node/own-metric-apis.ts';
+import { type BuiltInMetricApis, createMetricApiFallback } from '#src/node/own-metric-apis.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 import { metricsHistory, recentSeries } from '#test/support/metrics-history.ts';
@@ -168,7 +168,7 @@ test('an HPA reads external and custom metrics from their API paths, and names a
 });
 
 test('without a metrics adapter, an HPA reads Pods, Object and External metrics from the metrics history', async (t) => {
-  const holder: { own?: OwnMetricApis } = {};
+  const holder: { own?: BuiltInMetricApis } = {};
   const { admin, clock, registry, pass, replicas, status } = await stage((group, version, path) =>
     Promise.resolve(holder.own?.readPath(`/apis/${group}/${version}${path}`)),
   );
@@ -193,7 +193,7 @@ test('without a metrics adapter, an HPA reads Pods, Object and External metrics 
       return await history.ask(...asked);
     },
   };
-  holder.own = createOwnMetricApis({ registry, apis: createMetricApis({ telemetry, client: admin, clock }) });
+  holder.own = createMetricApiFallback({ registry, apis: createMetricApis({ telemetry, client: admin, clock }) });
 
   const averageOf = (averageValue: string): object => ({ type: 'AverageValue', averageValue });
   const requests = { name: 'http_requests_per_second' };

@@ -31,7 +31,7 @@ import {
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
-import { explain } from '#src/node/health/why/why.ts';
+import { explainWhyWaiting } from '#src/node/health/why/why.ts';
 import { definitions, FILE, fileText } from '#test/scripts/snapshots/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';
@@ -127,7 +127,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
     async why(type: string, name: string): Promise<string[]> {
       const unasked = () => Promise.resolve(undefined);
       const sources = { client: admin, controller: unasked, kubelet: unasked, placement: unasked };
-      const { chain } = await run(explain(sources, { type, name, ...place }));
+      const { chain } = await run(explainWhyWaiting(sources, { type, name, ...place }));
       return chain.map(({ kind, waitsFor = 'nothing' }) => `${kind}: ${waitsFor}`);
     },
     remove: (resource: ResourceRef, name: string, options = {}) => run(admin.delete(resource, name, options)),

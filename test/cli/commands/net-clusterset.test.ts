@@ -7,7 +7,7 @@ import { importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
-import { answerReach, parseAskedPort, type AskedPort } from '#src/node/federation-reach.ts';
+import { serveFederationTraces, parseTracedServicePort, type TracedServicePort } from '#src/node/federation-reach.ts';
 import type { FlowInputs, FlowVerdict } from '#src/network/explain-flow.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -113,8 +113,9 @@ function reachOf({
     outlets: [outlet('shop/web', 80), outlet('shop/db/db-0', 5432)],
     exported: exported ?? { 'shop/web': { ip: '10.65.0.3', ports: [80] } },
   };
-  const reach = answerReach(federation, { client, table: () => table });
-  return async (path) => await reach(parseAskedPort(Object.fromEntries(new URL(path, 'http://x').searchParams)));
+  const reach = serveFederationTraces(federation, { client, table: () => table });
+  return async (path) =>
+    await reach(parseTracedServicePort(Object.fromEntries(new URL(path, 'http://x').searchParams)));
 }
 
 const ask = async (to: string, world: World = {}, facts = here): Promise<FlowVerdict> =>
@@ -168,10 +169,10 @@ test("`kontiki net why` traces a remote headless Service's endpoint both by its 
 });
 
 test('parseAskedPort rejects a query without a valid Service and port with FEDERATION_REQUEST', (t) => {
-  const bad: Partial<Record<keyof AskedPort, string>>[] = [
+  const bad: Partial<Record<keyof TracedServicePort, string>>[] = [
     {},
     { service: 'web', port: '80' },
     { service: 'a/b', port: 'x' },
   ];
-  for (const one of bad) t.throws(() => parseAskedPort(one), { code: 'FEDERATION_REQUEST' });
+  for (const one of bad) t.throws(() => parseTracedServicePort(one), { code: 'FEDERATION_REQUEST' });
 });

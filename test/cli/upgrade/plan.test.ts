@@ -5,7 +5,7 @@ import { groupSharedFindings } from '#src/cli/machine/findings.ts';
 import { assessRestartSafety } from '#src/cli/upgrade/health.ts';
 import { buildUpgradePlan } from '#src/cli/upgrade/plan.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
-import type { NodeStatus } from '#src/node/node.ts';
+import type { KontikiNodeStatus } from '#src/node/node.ts';
 
 type Seen = Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>;
 
@@ -28,11 +28,11 @@ function seen(of: {
       { matchIndex: 1, lastContactMs: silent.includes(id) ? 60_000 : 10, caughtUp: !behind.includes(id) },
     ]),
   );
-  const statusOf = (name: string): NodeStatus => {
+  const statusOf = (name: string): KontikiNodeStatus => {
     const leader = voters[0];
     const role = name === leader ? 'leader' : 'follower';
     const replica = { self: name, role, leader, voters, learners, votersOutgoing: [], progress, commandVersion: 2 };
-    return { name, version, replica } as unknown as NodeStatus;
+    return { name, version, replica } as unknown as KontikiNodeStatus;
   };
   const answers = new Map(all.filter((id) => !silent.includes(id)).map((id) => [id, statusOf(id)]));
   const leader = answers.get(voters[0] ?? '');

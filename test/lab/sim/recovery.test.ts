@@ -6,8 +6,13 @@ import test, { type ExecutionContext } from 'ava';
 import type { StoreView } from '#src/base/store/view.ts';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import type { Leftover } from '#src/node/stopped-node-data.ts';
-import { beginAnew, type Held, look, mostComplete } from '#src/node/recover.ts';
+import type { StoppedNodeDirectory } from '#src/node/stopped-node-data.ts';
+import {
+  type DataDirectoryState,
+  inspectDataDirectory,
+  mostCompleteDirectory,
+  recoverAsNewCluster,
+} from '#src/node/recover.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import { simApiPort } from '#src/lab/sim/node.ts';
 import type { SimCluster } from '#src/lab/sim/cluster.ts';
@@ -22,7 +27,7 @@ import { isLong } from './seeds.ts';
 /** The key range of all API objects, of any kind. */
 const objects = { from: '/registry/', to: '/registry0', limit: 0, bytesMax: Infinity };
 
-type Left = Leftover & { disk: SimDisk };
+type Left = StoppedNodeDirectory & { disk: SimDisk };
 
 async function openLeft(cluster: SimCluster, name: string): Promise<Left> {
   const clock = cluster.world.clock();
@@ -35,7 +40,7 @@ async function openLeft(cluster: SimCluster, name: string): Promise<Left> {
   return { path: name, disk, ...known, place };
 }
 
-function toolsOf(cluster: SimCluster, seed: number): Parameters<typeof beginAnew>[2] {
+function toolsOf(cluster: SimCluster, seed: number): Parameters<typeof recoverAsNewCluster>[2] {
   const clock = cluster.world.clock();
   const prng = createPrng(seed);
   return {
@@ -72,7 +77,7 @@ async function disaster(seed: number, nodes: number): Promise<{ stage: Stage; le
 }
 
 /** Asserts that the chosen log contains every entry that any survivor knows to be committed. */
-function checkChoice(t: ExecutionContext, best: Held, held: readonly Held[]): void {
+function checkChoice(t: ExecutionContext, best: DataDirectoryState, held: readonly DataDirectoryState[]): void {
   for (const { found, opened } of held) {
     const committed = Math.min(found.hardState.commitIndex, found.entries.at(-1)?.index ?? 0);
     t.true(best.lastIndex >= committed, `${opened.path} knows ${committed} as committed`);
@@ -92,16 +97,16 @@ for (const [seed, nodes] of isLong ? DISASTERS : DISASTERS.slice(0, 1)) {
     const { stage, left, lost } = await disaster(seed, nodes);
     const { cluster } = stage;
     const { world } = cluster;
-    const held: Held<Left>[] = [];
-    for (const name of left) held.push(await settle(world, look(await openLeft(cluster, name))));
-    const best = mostComplete(held);
+    const held: DataDirectoryState<Left>[] = [];
+    for (const name of left) held.push(await settle(world, inspectDataDirectory(await openLeft(cluster, name))));
+    const best = mostCompleteDirectory(held);
     if (best === undefined) return t.fail('nothing was left');
     checkChoice(t, best, held);
     const chosen = best.opened.path;
     const kept = contents(best.store);
     t.true(kept.size > 10);
     const oldRevision = best.store.revision;
-    const { clusterId } = await settle(world, beginAnew(best, held, toolsOf(cluster, seed)));
+    const { clusterId } = await settle(world, recoverAsNewCluster(best, held, toolsOf(cluster, seed)));
     t.not(clusterId, best.opened.identity.clusterId);
     cluster.node(chosen).medium = best.opened.disk.crash('process');
 
@@ -157,8 +162,8 @@ async function recoveredWithAgent(seed: number): Promise<{ stage: Stage; contain
   await stage.until('a container on the agent', () => containers().length === 1);
   await stage.pass(2000);
   for (const { name } of cluster.nodes) cluster.crash(name, 'power');
-  const held = await settle(cluster.world, look(await openLeft(cluster, 'n3')));
-  await settle(cluster.world, beginAnew(held, [held], toolsOf(cluster, seed)));
+  const held = await settle(cluster.world, inspectDataDirectory(await openLeft(cluster, 'n3')));
+  await settle(cluster.world, recoverAsNewCluster(held, [held], toolsOf(cluster, seed)));
   cluster.node('n3').medium = held.opened.disk.crash('process');
   return { stage, containers };
 }
@@ -219,7 +224,7 @@ test.serial('a node whose log was once repaired can be recovered, and the damage
   const { cluster, name: left, copy } = await (last ??= lastOfThree());
   const { world } = cluster;
   cluster.node(left).medium = copy(1);
-  const held = await settle(world, look(await openLeft(cluster, left)));
+  const held = await settle(world, inspectDataDirectory(await openLeft(cluster, left)));
   const { disk } = held.opened;
   for (const name of ['damaged', 'repaired']) {
     await settle(world, disk.makeDirectory(`${CONSENSUS_DIRECTORY}/${name}`));
@@ -229,7 +234,7 @@ test.serial('a node whose log was once repaired can be recovered, and the damage
     );
     await settle(world, file.close());
   }
-  await settle(world, beginAnew(held, [held], toolsOf(cluster, 5)));
+  await settle(world, recoverAsNewCluster(held, [held], toolsOf(cluster, 5)));
   t.deepEqual(await settle(world, disk.list(`${CONSENSUS_DIRECTORY}/damaged`)), []);
   t.false(await settle(world, disk.exists('rebuilding')));
 });
@@ -259,7 +264,7 @@ async function cutOff(
   const { world } = cluster;
   cluster.node(name).medium = medium;
   const opened = await openLeft(cluster, name);
-  const held = await settle(world, look(opened));
+  const held = await settle(world, inspectDataDirectory(opened));
   let cut: DiskMedium | undefined;
   let done = false;
   const disk = createSimDisk({
@@ -270,7 +275,7 @@ async function cutOff(
   });
   disk.faults.crashInCalls = calls;
   const best = { ...held, opened: { ...opened, disk } };
-  void beginAnew(best, [best], toolsOf(cluster, calls)).then(() => (done = true));
+  void recoverAsNewCluster(best, [best], toolsOf(cluster, calls)).then(() => (done = true));
   await cluster.until(() => done || cut !== undefined, 60_000);
   const node = cluster.clone(name, cut ?? disk.crash('process'));
   cluster.start(node.name);

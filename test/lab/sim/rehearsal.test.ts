@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { SimApiClient } from '#src/lab/sim/api-client.ts';
-import { applyAlone } from '#src/node/rebuild.ts';
+import { applyWithoutConsensus } from '#src/node/rebuild.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
@@ -104,7 +104,7 @@ function replace(store: KeyValueStore, key: string, change: (text: string) => st
   const changed = change(text);
   const [head = '', tail = ''] = changed.split(/(?<="resourceVersion":")\d+/);
   const encode = (part: string): Uint8Array => new TextEncoder().encode(part);
-  applyAlone(store, 100, [{ type: 'put', key, head: encode(head), tail: encode(tail) }], 'test');
+  applyWithoutConsensus(store, 100, [{ type: 'put', key, head: encode(head), tail: encode(tail) }], 'test');
 }
 
 test.serial(
@@ -125,7 +125,7 @@ test.serial(
       const { bytes, modRevision } = store.get(SECRET_KEY)!;
       const tail = bytes.slice(9 + String(modRevision).length);
       tail[20]! ^= 1;
-      applyAlone(store, 200, [{ type: 'put', key: SECRET_KEY, head: bytes.slice(0, 9), tail }], 'another');
+      applyWithoutConsensus(store, 200, [{ type: 'put', key: SECRET_KEY, head: bytes.slice(0, 9), tail }], 'another');
     });
     const failed = failedIn(t, result);
     t.regex(failed, /deployments\/default\/web: spec\.revisionHistoryLimit: .*-1/);

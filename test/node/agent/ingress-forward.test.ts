@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
-import { proxiesIn } from '#src/node/agent/ingress-forward.ts';
+import { ingressProxyAddresses } from '#src/node/agent/ingress-forward.ts';
 
 const node = (name: string, options: { ports?: string; isServer?: boolean; ready?: 'True' | 'Unknown' }): Node => ({
   metadata: {
@@ -22,6 +22,6 @@ test('an agent forwards Ingress traffic only to ready servers, never to another 
     node('s4', { ports: '' }),
     node('w5', { isServer: false }),
   ];
-  t.deepEqual(proxiesIn(nodes, 'w5', 0), ['192.0.2.1:80', '192.0.2.2:10080']);
-  t.deepEqual(proxiesIn(nodes, 'w5', 1), ['192.0.2.1:443', '192.0.2.2:10443']);
+  t.deepEqual(ingressProxyAddresses(nodes, 'w5', 0), ['192.0.2.1:80', '192.0.2.2:10080']);
+  t.deepEqual(ingressProxyAddresses(nodes, 'w5', 1), ['192.0.2.1:443', '192.0.2.2:10443']);
 });

@@ -11,10 +11,15 @@ import type { StoreOperation } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
-import { createFeed, FedReader, type Feed, type ToFed } from '#src/node/api-workers/feed.ts';
-import { createApiWorkers, usualApiWorkers } from '#src/node/api-workers/workers.ts';
-import type { ToWorker } from '#src/node/api-workers/worker.ts';
-import type { Ground } from '#src/node/shared-parts.ts';
+import {
+  createWorkerStateFeed,
+  type FeedToWorkerMessage,
+  type WorkerStateFeed,
+  WorkerStoreReader,
+} from '#src/node/api-workers/feed.ts';
+import { createApiWorkers, defaultApiWorkerCount } from '#src/node/api-workers/workers.ts';
+import type { ToApiWorker } from '#src/node/api-workers/worker.ts';
+import type { ServerContext } from '#src/node/shared-parts.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
@@ -55,17 +60,17 @@ class Server {
   }
 
   /** Connects a worker's reader. Messages arrive as they do between processes: copied, and asynchronously. */
-  feed(): { reader: FedReader; feed: Feed; failures: string[] } {
+  feed(): { reader: WorkerStoreReader; feed: WorkerStateFeed; failures: string[] } {
     const failures: string[] = [];
     const later = (give: () => void): void => void Promise.resolve().then(give);
-    const reader = new FedReader(this.clock.clock, (message) => later(() => feed.take(message)));
-    const feed = createFeed({
+    const reader = new WorkerStoreReader(this.clock.clock, (message) => later(() => feed.take(message)));
+    const feed = createWorkerStateFeed({
       store: this.store,
       reader: { confirm: () => this.confirmed(), local: () => this.store, ageMs: () => 5 } satisfies StoreReader,
       clock: this.clock.clock,
       outage: () => undefined,
       send(message) {
-        const copy = structuredClone(message) as ToFed;
+        const copy = structuredClone(message) as FeedToWorkerMessage;
         later(() => reader.take(copy));
       },
       failed: (why) => void failures.push(why),
@@ -168,7 +173,7 @@ test("an API worker's read sees all earlier acknowledged writes, and reads in on
   server.put('/registry/core/pods/a', 'new');
   const held: (() => void)[] = [];
   const turn = { ...server.clock.clock, endOfTurn: (fire: () => void) => void held.push(fire) };
-  const grouped = new FedReader(turn, (message) => feed.take(message));
+  const grouped = new WorkerStoreReader(turn, (message) => feed.take(message));
   t.is(grouped.ageMs(), undefined);
   const view = await reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   t.regex(new TextDecoder().decode(view.get('/registry/core/pods/a')?.bytes), /new/);
@@ -215,7 +220,7 @@ test('connections are handed only to live API workers, a hung worker is replaced
       const one: (typeof processes)[number] = { on, told: [], isEnded: false };
       processes.push(one);
       return {
-        send: (message, connection) => void one.told.push([(message as ToWorker).type, connection]),
+        send: (message, connection) => void one.told.push([(message as ToApiWorker).type, connection]),
         end: () => void (one.isEnded = true),
       };
     },
@@ -231,7 +236,7 @@ test('connections are handed only to live API workers, a hung worker is replaced
     replica: { store: server.store, reads: { ageMs: () => 0 }, members: { status: () => ({ leader: 'a' }) } },
     metrics: createMetrics(),
     addresses: {},
-  } as unknown as Ground;
+  } as unknown as ServerContext;
   const workers = createApiWorkers(ground, { auditLog: undefined });
   const client = {};
   const isTaken = (): boolean => workers.helpers!.take(client);
@@ -271,7 +276,7 @@ test('connections are handed only to live API workers, a hung worker is replaced
 
 test('by default there are no API workers on a machine with few cores or little memory, or that several nodes share', (t) => {
   const usual = (cores: number, count = 1, memoryBytes = 8e9): number =>
-    usualApiWorkers({ cpuMillis: cores * 1000, memoryBytes }, { index: 0, count });
+    defaultApiWorkerCount({ cpuMillis: cores * 1000, memoryBytes }, { index: 0, count });
   t.deepEqual(
     [1, 2, 3, 4, 8, 16, 64].map((cores) => usual(cores)),
     [0, 0, 1, 1, 2, 4, 4],

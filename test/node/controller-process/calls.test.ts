@@ -1,16 +1,16 @@
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import { Fault } from '#src/base/fault.ts';
-import { type Calls, createCalls } from '#src/node/controller-process/calls.ts';
+import { createProcessRpc, type ProcessRpc } from '#src/node/controller-process/calls.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 interface Methods {
   run(name: string): unknown;
 }
 
-function connected(outcomes: Record<string, () => unknown>): Calls<Methods> {
-  const side = (other: () => Calls<Methods>): Calls<Methods> =>
-    createCalls<Methods, Methods>({
+function connected(outcomes: Record<string, () => unknown>): ProcessRpc<Methods> {
+  const side = (other: () => ProcessRpc<Methods>): ProcessRpc<Methods> =>
+    createProcessRpc<Methods, Methods>({
       clock: byHand().clock,
       methods: () => ({ run: (name) => outcomes[name]!() }),
       send(message) {
@@ -18,7 +18,7 @@ function connected(outcomes: Record<string, () => unknown>): Calls<Methods> {
         queueMicrotask(() => other().take(copy));
       },
     });
-  const caller: Calls<Methods> = side(() => callee);
+  const caller: ProcessRpc<Methods> = side(() => callee);
   const callee = side(() => caller);
   return caller;
 }

@@ -7,9 +7,13 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { FIRST_KEY } from '#src/base/store/view.ts';
 import type { SimNodeProcess } from '#src/lab/sim/node.ts';
-import type { ProcessMode } from '#src/node/config.ts';
-import { MISSED_REPORTS_MAX, RETRY_MS } from '#src/node/controller-process/link.ts';
-import { LARGE, modeOf, SMALL_FOR_MS } from '#src/node/controller-process/placement.ts';
+import type { ControllerProcessMode } from '#src/node/config.ts';
+import { CONTROLLER_PROCESS_RETRY_MS, MISSED_REPORTS_MAX } from '#src/node/controller-process/link.ts';
+import {
+  controllerProcessModeFor,
+  LARGE_CLUSTER_SIZE,
+  SMALL_CLUSTER_DELAY_MS,
+} from '#src/node/controller-process/placement.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { type SimulatedProcess, simulatedProcesses } from './simulated-processes.ts';
 
@@ -21,7 +25,7 @@ class Cluster {
   readonly stage: Stage;
   readonly processes: SimulatedProcess[];
 
-  constructor(nodes: number, process: ProcessMode, seed = 1) {
+  constructor(nodes: number, process: ControllerProcessMode, seed = 1) {
     const { started, companionsOf } = simulatedProcesses(() => this.stage.cluster.world);
     this.stage = new Stage({ seed, nodes, companionsOf });
     this.processes = started;
@@ -98,12 +102,12 @@ class Cluster {
 
 test('the automatic controller process is enabled only on machines with a spare core and enough memory', (t) => {
   const GIB = 2 ** 30;
-  t.is(modeOf('auto', { cpuMillis: 2000, memoryBytes: 3.8 * GIB, nodes: 1 }), 'auto');
-  t.is(modeOf('auto', { cpuMillis: 4000, memoryBytes: 8 * GIB, nodes: 3 }), 'auto');
-  t.is(modeOf('auto', { cpuMillis: 1000, memoryBytes: 8 * GIB, nodes: 1 }), 'never');
-  t.is(modeOf('auto', { cpuMillis: 3000, memoryBytes: 8 * GIB, nodes: 3 }), 'never');
-  t.is(modeOf('auto', { cpuMillis: 4000, memoryBytes: 2 * GIB, nodes: 1 }), 'never');
-  t.is(modeOf('always', { cpuMillis: 1000, memoryBytes: GIB, nodes: 1 }), 'always');
+  t.is(controllerProcessModeFor('auto', { cpuMillis: 2000, memoryBytes: 3.8 * GIB, nodes: 1 }), 'auto');
+  t.is(controllerProcessModeFor('auto', { cpuMillis: 4000, memoryBytes: 8 * GIB, nodes: 3 }), 'auto');
+  t.is(controllerProcessModeFor('auto', { cpuMillis: 1000, memoryBytes: 8 * GIB, nodes: 1 }), 'never');
+  t.is(controllerProcessModeFor('auto', { cpuMillis: 3000, memoryBytes: 8 * GIB, nodes: 3 }), 'never');
+  t.is(controllerProcessModeFor('auto', { cpuMillis: 4000, memoryBytes: 2 * GIB, nodes: 1 }), 'never');
+  t.is(controllerProcessModeFor('always', { cpuMillis: 1000, memoryBytes: GIB, nodes: 1 }), 'always');
 });
 
 test('the controller process starts mid-rollout when the cluster becomes large, and exits when the cluster has shrunk', async (t) => {
@@ -113,19 +117,19 @@ test('the controller process starts mid-rollout when the cluster becomes large, 
   t.deepEqual(cluster.processes, []);
 
   const creates = cluster.countCreates();
-  await cluster.createSet('first', LARGE.pods - 20);
-  await stage.until('nearly large', () => cluster.pods === LARGE.pods - 20);
+  await cluster.createSet('first', LARGE_CLUSTER_SIZE.pods - 20);
+  await stage.until('nearly large', () => cluster.pods === LARGE_CLUSTER_SIZE.pods - 20);
   cluster.slowDisks(150);
   await cluster.createSet('second', 200);
   await cluster.untilIn('process');
-  t.true(creates() < LARGE.pods + 180, 'the rollout is not over');
+  t.true(creates() < LARGE_CLUSTER_SIZE.pods + 180, 'the rollout is not over');
   cluster.slowDisks(0);
   await stage.pass(5000);
-  t.is(creates(), LARGE.pods + 180);
+  t.is(creates(), LARGE_CLUSTER_SIZE.pods + 180);
 
   for (const name of ['first', 'second']) await cluster.call('DELETE', `${SETS}/${name}`);
   await stage.until('empty', () => cluster.pods === 0);
-  await stage.pass(SMALL_FOR_MS - 30_000);
+  await stage.pass(SMALL_CLUSTER_DELAY_MS - 30_000);
   t.deepEqual(cluster.moves, ['process']);
   await cluster.untilIn('thread', 40_000);
   t.deepEqual(
@@ -224,7 +228,7 @@ test('a controller process that dies with writes in flight causes no duplicate P
   t.deepEqual(cluster.problems, ['controller-process']);
 
   await cluster.call('DELETE', `${SETS}/web`);
-  await cluster.untilIn('process', RETRY_MS);
+  await cluster.untilIn('process', CONTROLLER_PROCESS_RETRY_MS);
   await stage.pass(30_000);
   t.deepEqual([cluster.pods, cluster.problems, stage.cluster.violations], [0, [], []]);
 });

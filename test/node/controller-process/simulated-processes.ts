@@ -5,7 +5,7 @@
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { NodeClock, SimWorld } from '#src/lab/sim/clock.ts';
 import type { SimClusterOptions } from '#src/lab/sim/cluster.ts';
-import type { ToProcess } from '#src/node/controller-process/messages.ts';
+import type { ToControllerProcess } from '#src/node/controller-process/messages.ts';
 import { createControllerProcess } from '#src/node/controller-process/process.ts';
 
 const MESSAGE_MS = 0.2;
@@ -46,7 +46,7 @@ export function simulatedProcesses(world: () => SimWorld): {
       started.push(process);
       return {
         send(message) {
-          const copy = structuredClone(message) as ToProcess;
+          const copy = structuredClone(message) as ToControllerProcess;
           deliver(clock, () => controllers.take(copy));
         },
         end() {

@@ -11,13 +11,13 @@ import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { describeTunnels } from '#src/network/pod-paths.ts';
 import { podRoutes } from '#src/network/routes.ts';
 import { machinesProbe } from '#src/node/health/machines-probe.ts';
-import { createSelfTests, type Probe, type SelfTests } from '#src/node/health/self-tests.ts';
+import { createSelfTests, type SelfTestProbe, type SelfTests } from '#src/node/health/self-tests.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { runFor } from '#test/support/virtual.ts';
 
 const MINUTE_MS = 60_000;
-const SERVICES: Probe<'services'> = {
+const SERVICES: SelfTestProbe<'services'> = {
   tests: { services: { part: 'pod-network', effect: '' } },
   run: () => Promise.resolve({ services: { result: 'passed', detail: '' } }),
 };

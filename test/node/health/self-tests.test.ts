@@ -4,7 +4,7 @@ import { createProblems } from '#src/base/problems.ts';
 import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { createSelfTests, unlessPassed } from '#src/node/health/self-tests.ts';
+import { createSelfTests, resultIfPrerequisiteUnmet } from '#src/node/health/self-tests.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { runFor } from '#test/support/virtual.ts';
 
@@ -47,7 +47,7 @@ test('a costly self-test waits for earlier tests to pass, is retried while it fa
         after: ['first'],
         isCostly: true,
         run(earlier) {
-          const known = unlessPassed(['first'], earlier);
+          const known = resultIfPrerequisiteUnmet(['first'], earlier);
           if (known === undefined) runs += 1;
           return Promise.resolve({ costly: known ?? resultOf('costly') });
         },

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { API_SERVICES, PODS } from '#src/api/resources.ts';
-import { createOwnMetricApis } from '#src/node/own-metric-apis.ts';
+import { createMetricApiFallback } from '#src/node/own-metric-apis.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import type { FakeRequest } from '#test/support/fake-exchange.ts';
 import { metricsHistory, recentSeries } from '#test/support/metrics-history.ts';
@@ -22,7 +22,9 @@ async function lab() {
       series({ __name__: 'hits', pod: 'web-1' }),
       series({ __name__: 'queue', queue: 'a' }),
     ]);
-    return { computed: createOwnMetricApis({ registry, apis: createMetricApis({ telemetry, client: admin, clock }) }) };
+    return {
+      computed: createMetricApiFallback({ registry, apis: createMetricApis({ telemetry, client: admin, clock }) }),
+    };
   });
   const pod = { metadata: { name: 'web-1' }, spec: { containers: [{ name: 'c', image: 'i' }] } };
   await f.run(f.admin.create(PODS, pod as KubeObject, { namespace: 'default' }));

@@ -12,7 +12,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import type { FederationTimes } from '#src/federation/settings.ts';
 import { startWitness, type Witness } from '#src/federation/witness.ts';
 import type { NodeTimes } from '#src/node/config.ts';
-import { versionOf } from '#src/node/version.ts';
+import { formatKontikiVersion } from '#src/node/version.ts';
 import { SimApiClient } from '../api-client.ts';
 import type { SimWorld } from '../clock.ts';
 import { createSimCluster, createSimInfrastructure, type SimCluster, type SimInfrastructure } from '../cluster.ts';
@@ -230,7 +230,7 @@ export class SimSites extends SimRunner<Promise<boolean>> {
       invitation,
       as: WITNESS,
       place: {},
-      release: versionOf(undefined),
+      release: formatKontikiVersion(undefined),
       times,
       onFatal: ({ message }) => this.report({ kind: 'mistake', message: `the witness ended: ${message}` }),
     });

@@ -3,15 +3,15 @@ import { formatTime } from '#src/api/object.ts';
 import { createCertificateChooser } from '#src/network/ingress/match.ts';
 import type { IngressCertificate, RoutingTable } from '#src/network/ingress/route.ts';
 
-export interface Described {
+export interface CertificateSummary {
   dnsNames: string[];
   notBeforeMs: number;
   notAfterMs: number;
 }
 
 /** Returns why browsers reject a certificate because of its validity period; undefined if it is currently valid. */
-export function timeTrouble(
-  { notBeforeMs, notAfterMs }: Pick<Described, 'notBeforeMs' | 'notAfterMs'>,
+export function certificateValidityProblem(
+  { notBeforeMs, notAfterMs }: Pick<CertificateSummary, 'notBeforeMs' | 'notAfterMs'>,
   nowMs: number,
 ): string | undefined {
   if (notAfterMs < nowMs) return 'browsers refuse it: the certificate has expired';
@@ -25,7 +25,7 @@ export function timeTrouble(
 export function explainCertificate(
   host: string,
   way: { door: number; isForIngresses: boolean },
-  facts: { table: RoutingTable; nowMs: number; describe: (certificatePem: string) => Described | undefined },
+  facts: { table: RoutingTable; nowMs: number; describe: (certificatePem: string) => CertificateSummary | undefined },
 ): { step: string; trouble?: string } {
   const { certificates, listeners } = facts.table;
   const held = ({ certificatePem }: IngressCertificate): string[] => facts.describe(certificatePem)?.dnsNames ?? [];
@@ -41,7 +41,7 @@ export function explainCertificate(
   const step = `certificate: Secret ${shown.secret}, for ${dnsNames.join(', ') || 'no name'}, valid until ${formatTime(notAfterMs)}`;
   const covers = (name: string): boolean =>
     name === host || (name.startsWith('*.') && host.slice(host.indexOf('.')) === name.slice(1));
-  const trouble = timeTrouble(found, facts.nowMs);
+  const trouble = certificateValidityProblem(found, facts.nowMs);
   if (trouble !== undefined) return { step, trouble };
   return dnsNames.some(covers) ? { step } : { step, trouble: `browsers refuse it: the certificate is not for ${host}` };
 }

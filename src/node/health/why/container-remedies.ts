@@ -10,7 +10,7 @@ const USE_PRESENT =
   'to run the image that the node has, set `imagePullPolicy: IfNotPresent` (for the tag `latest` the default is Always)';
 
 /** Whether registry credentials could fix this image pull failure. */
-export function mayNeedLogin(message: string, image: string): boolean {
+export function pullMayNeedLogin(message: string, image: string): boolean {
   return ['login', 'often', 'missing'].includes(registryFailureOf(message, image) ?? '');
 }
 

@@ -2,8 +2,8 @@
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import { BINDING_CURRENT_CONDITION, LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
-import type { Sources } from './finding.ts';
-import type { Explanation, Link, Look, Named } from './read-objects.ts';
+import type { ExplanationSources } from './finding.ts';
+import type { CauseChainLink, ExplainedObject, WhyExplanation, WhyObjectReader } from './read-objects.ts';
 
 interface Binding extends KubeObject {
   spec: { clusters?: { name: string; replicas?: number }[] };
@@ -15,16 +15,20 @@ interface Binding extends KubeObject {
 
 interface Spread {
   /** The complete explanation, if the cause is in another cluster. */
-  elsewhere?: Explanation;
+  elsewhere?: WhyExplanation;
   /** The findings that precede the object's own in this cluster. */
-  chain: Link[];
+  chain: CauseChainLink[];
 }
 
 /**
  * Explains an object across clusters. Returns undefined if it exists only in this cluster, or if the user may not see
  * where else it runs.
  */
-export async function explainSpread(named: Named, look: Look, sources: Sources): Promise<Spread | undefined> {
+export async function explainFederatedObject(
+  named: ExplainedObject,
+  look: WhyObjectReader,
+  sources: ExplanationSources,
+): Promise<Spread | undefined> {
   const { kind, object } = named;
   const { name = '', namespace = '', annotations } = object.metadata ?? {};
   if (annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) return undefined;
@@ -34,7 +38,7 @@ export async function explainSpread(named: Named, look: Look, sources: Sources):
   const clusters = (binding.spec.clusters ?? []).map((one) => one.name).join(', ');
   const current = findCondition(binding.status?.conditions, BINDING_CURRENT_CONDITION);
   const old = current?.status === 'False' ? current.message : undefined;
-  const link: Link = {
+  const link: CauseChainLink = {
     kind: kind.kind,
     ...(namespace === '' ? {} : { namespace }),
     name,
@@ -64,9 +68,9 @@ export async function explainSpread(named: Named, look: Look, sources: Sources):
   return { elsewhere: { ...found, chain: [held, ...chain] }, chain: [] };
 }
 
-function unplaced({ kind, object }: Named): Explanation {
+function unplaced({ kind, object }: ExplainedObject): WhyExplanation {
   const { name = '', namespace } = object.metadata ?? {};
-  const link: Link = {
+  const link: CauseChainLink = {
     kind: kind.kind,
     name,
     state: 'not placed yet',
@@ -80,13 +84,17 @@ function unplaced({ kind, object }: Named): Explanation {
   };
 }
 
-const typeOf = ({ kind }: Named): string => (kind.group === '' ? kind.resource : `${kind.resource}.${kind.group}`);
+const typeOf = ({ kind }: ExplainedObject): string =>
+  kind.group === '' ? kind.resource : `${kind.resource}.${kind.group}`;
 
 /**
  * Returns the object's binding, 'none' if the object has not been placed yet, or undefined if the user may not read the
  * binding.
  */
-async function bindingOf({ kind, object }: Named, look: Look): Promise<Binding | 'none' | undefined> {
+async function bindingOf(
+  { kind, object }: ExplainedObject,
+  look: WhyObjectReader,
+): Promise<Binding | 'none' | undefined> {
   const { name = '', namespace = '' } = object.metadata ?? {};
   const type = kind.namespaced ? 'resourcebindings' : 'clusterresourcebindings';
   try {

@@ -2,10 +2,16 @@
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { Client } from '#src/client/client.ts';
 import type { VolumeCopiesSummary } from '#src/dashboard/storage/answer.ts';
-import type { Explanation, Look, Named, Placement, Step } from './read-objects.ts';
+import type {
+  ActorTransitionStep,
+  ExplainedObject,
+  SchedulingExplanation,
+  WhyExplanation,
+  WhyObjectReader,
+} from './read-objects.ts';
 
 /** The report of an object's actor: a controller's on the leader, or a kubelet's. */
-export interface ActorSaid {
+export interface ActorReport {
   state: string;
   /** The state's name in the state machine, for cases where `state` has the name used by an earlier release. */
   lifecycleState?: string;
@@ -13,7 +19,7 @@ export interface ActorSaid {
   guards?: string[];
   actions?: string[];
   waitsFor: string;
-  transitions: readonly Step[];
+  transitions: readonly ActorTransitionStep[];
   /** How long the leader has received nothing from this Node; absent while the Node responds. */
   silentMs?: number;
 }
@@ -22,11 +28,11 @@ export interface ActorSaid {
  * Sources of information that only the running nodes have. Each returns undefined if no node has it, or if the node
  * runs an older release.
  */
-export interface Sources {
+export interface ExplanationSources {
   client: Client;
-  controller(of: { kind: string; namespace: string; name: string }): Promise<ActorSaid | undefined>;
-  kubelet(node: string, uid: string): Promise<ActorSaid | undefined>;
-  placement(pod: { namespace: string; name: string }): Promise<Placement | undefined>;
+  controller(of: { kind: string; namespace: string; name: string }): Promise<ActorReport | undefined>;
+  kubelet(node: string, uid: string): Promise<ActorReport | undefined>;
+  placement(pod: { namespace: string; name: string }): Promise<SchedulingExplanation | undefined>;
   /** Returns the state of a replicated volume's copies; undefined if the volume is not replicated. */
   copies?(volume: PersistentVolume): VolumeCopiesSummary | undefined;
   /** Returns why browsers reject this certificate regardless of the host name; undefined if they do not. */
@@ -35,11 +41,14 @@ export interface Sources {
    * Returns another federation cluster's explanation of an object; undefined if `cluster` is this cluster or does not
    * respond.
    */
-  elsewhere?(cluster: string, of: { type: string; namespace: string; name: string }): Promise<Explanation | undefined>;
+  elsewhere?(
+    cluster: string,
+    of: { type: string; namespace: string; name: string },
+  ): Promise<WhyExplanation | undefined>;
 }
 
 /** The findings about one object. */
-export interface Finding {
+export interface ObjectFinding {
   /** The state, in one or two words. */
   state: string;
   /** Text that completes "waits for …"; absent if the object is not waiting. */
@@ -47,12 +56,17 @@ export interface Finding {
   /** The remedy, in one sentence. */
   remedy?: string | undefined;
   /** The next object in the chain of causes, which this object waits for. */
-  next?: Named | undefined;
-  placement?: Placement | undefined;
+  next?: ExplainedObject | undefined;
+  placement?: SchedulingExplanation | undefined;
 }
 
 /**
  * Explains one object. `object` is of the kind under which the explainer is registered, and `said` is its controller's
  * report.
  */
-export type Explainer = (object: never, look: Look, said: ActorSaid | undefined, sources: Sources) => Promise<Finding>;
+export type ObjectExplainer = (
+  object: never,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+  sources: ExplanationSources,
+) => Promise<ObjectFinding>;

@@ -17,12 +17,12 @@ import {
   type GatewayApiCondition,
   type GatewayClass,
 } from '#src/network/ingress/gateway/objects.ts';
-import type { Explainer, Finding } from './finding.ts';
-import { explainEmpty } from './ingresses.ts';
-import type { Look } from './read-objects.ts';
+import type { ObjectExplainer, ObjectFinding } from './finding.ts';
+import { explainServiceWithoutPods } from './ingresses.ts';
+import type { WhyObjectReader } from './read-objects.ts';
 
 /** The explainers for the Gateway API group, keyed by kind. */
-export const GATEWAYS: Readonly<Record<string, Explainer>> = {
+export const GATEWAY_API_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
   Gateway: explainGateway,
   HTTPRoute: explainRoute,
   GRPCRoute: explainRoute,
@@ -31,7 +31,7 @@ export const GATEWAYS: Readonly<Record<string, Explainer>> = {
   UDPRoute: explainRoute,
 };
 
-async function explainGateway(gateway: Gateway, look: Look): Promise<Finding> {
+async function explainGateway(gateway: Gateway, look: WhyObjectReader): Promise<ObjectFinding> {
   const stranger = await otherController(gateway, look);
   if (stranger !== undefined) return stranger;
   const { status, spec } = gateway;
@@ -58,7 +58,7 @@ async function explainGateway(gateway: Gateway, look: Look): Promise<Finding> {
 /**
  * Returns the finding for the first listener whose certificate is to be issued automatically but does not exist yet.
  */
-function certificateProblem({ status }: Gateway): Finding | undefined {
+function certificateProblem({ status }: Gateway): ObjectFinding | undefined {
   for (const { name, conditions } of status?.listeners ?? []) {
     const found = conditions.find(({ reason }) => reason === 'InvalidCertificateRef');
     if (found !== undefined)
@@ -72,7 +72,7 @@ function certificateProblem({ status }: Gateway): Finding | undefined {
 }
 
 /** Returns a finding if another controller is responsible for the Gateway; undefined if Kontiki is. */
-async function otherController({ spec }: Gateway, look: Look): Promise<Finding | undefined> {
+async function otherController({ spec }: Gateway, look: WhyObjectReader): Promise<ObjectFinding | undefined> {
   const name = spec.gatewayClassName;
   let found: GatewayClass | undefined;
   try {
@@ -91,7 +91,7 @@ async function otherController({ spec }: Gateway, look: Look): Promise<Finding |
   };
 }
 
-async function explainRoute(route: AnyGatewayRoute, look: Look): Promise<Finding> {
+async function explainRoute(route: AnyGatewayRoute, look: WhyObjectReader): Promise<ObjectFinding> {
   const { parentRefs = [] } = route.spec;
   const own = route.metadata.namespace ?? '';
   if (parentRefs.length === 0)
@@ -119,12 +119,12 @@ async function explainRoute(route: AnyGatewayRoute, look: Look): Promise<Finding
     const slices = await look.list<EndpointSlice>('endpointslices', namespace);
     const mine = slices.filter(({ metadata }) => metadata.labels?.[SERVICE_NAME_LABEL] === name);
     const isReady = mine.some(({ endpoints }) => endpoints?.some(({ conditions }) => conditions?.ready !== false));
-    if (service !== undefined && !isReady) return await explainEmpty(service.object as Service, look);
+    if (service !== undefined && !isReady) return await explainServiceWithoutPods(service.object as Service, look);
   }
   return { state: `served by ${parentRefs.map(({ name }) => `Gateway ${name}`).join(', ')}` };
 }
 
-function problemIn(conditions: readonly GatewayApiCondition[] | undefined): Finding | undefined {
+function problemIn(conditions: readonly GatewayApiCondition[] | undefined): ObjectFinding | undefined {
   const bad = (conditions ?? []).filter(
     ({ type, status }) => status !== 'True' && ['Accepted', 'Programmed', 'ResolvedRefs'].includes(type),
   );

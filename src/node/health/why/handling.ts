@@ -16,7 +16,7 @@ interface Handled {
   isSentToTls: boolean;
 }
 
-export function explainHandling(url: URL, handling: RouteHandling): Handled {
+export function explainRouteHandling(url: URL, handling: RouteHandling): Handled {
   const steps: string[] = [];
   const isSentToTls =
     handling.httpsOnly === true && url.protocol === 'http:' && !url.pathname.startsWith(ACME_CHALLENGE_PATH);

@@ -7,11 +7,14 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import type { Finding } from './finding.ts';
-import type { Look } from './read-objects.ts';
+import type { ObjectFinding } from './finding.ts';
+import type { WhyObjectReader } from './read-objects.ts';
 
 /** Returns undefined if no other Pod is blocking this one, or if the user may not see that Pod. */
-export async function explainHeldClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'> | undefined> {
+export async function explainHeldClaim(
+  pod: Pod,
+  look: WhyObjectReader,
+): Promise<Omit<ObjectFinding, 'state'> | undefined> {
   if (hasStarted(pod)) return undefined;
   try {
     for (const name of volumeClaimNamesOf(pod)) {
@@ -36,7 +39,7 @@ const hasStarted = ({ status }: Pod): boolean =>
     ({ state, lastState }) => (state?.running ?? state?.terminated ?? lastState?.terminated) !== undefined,
   );
 
-async function holderOf(name: string, pod: Pod, look: Look): Promise<Pod | undefined> {
+async function holderOf(name: string, pod: Pod, look: WhyObjectReader): Promise<Pod | undefined> {
   const { namespace = '' } = pod.metadata;
   const claim = (await look.find('persistentvolumeclaims', name, namespace))?.object as
     | PersistentVolumeClaim

@@ -28,17 +28,17 @@ export interface NodeProblem extends Problem {
   node: string;
 }
 
-export const isConcerned = (kind: string): boolean => kind === 'Node' || Object.hasOwn(PARTS, kind);
+export const isAffectedByNodeProblems = (kind: string): boolean => kind === 'Node' || Object.hasOwn(PARTS, kind);
 
 /** Returns the node problems that affect objects of a kind, with those that block new Pods first. */
-export const problemsConcerning = (kind: string, nodes: readonly Node[]): NodeProblem[] =>
+export const nodeProblemsAffecting = (kind: string, nodes: readonly Node[]): NodeProblem[] =>
   nodes
     .flatMap((node) => nodeProblemsOf(node).map((problem) => ({ node: node.metadata.name ?? '', ...problem })))
     .filter(({ part }) => kind === 'Node' || PARTS[kind]?.includes(part))
     .toSorted((a, b) => Number(b.blocks === 'new-pods') - Number(a.blocks === 'new-pods'));
 
 /** Formats each problem as one line. */
-export function problemLines(problems: readonly NodeProblem[]): string[] {
+export function formatNodeProblems(problems: readonly NodeProblem[]): string[] {
   const lines = problems.slice(0, LISTED_MAX).map((problem) => `problem on ${problem.node}: ${problemText(problem)}`);
   const more = problems.length - LISTED_MAX;
   return more > 0 ? [...lines, `${more} more problems: see 'kontiki status'`] : lines;
@@ -48,11 +48,11 @@ export function problemLines(problems: readonly NodeProblem[]): string[] {
  * Adjusts the verdict of `kontiki net why`, which is derived from objects alone, with the problems that the nodes have
  * observed.
  */
-export function withProblems<T extends { passes: boolean; steps: string[]; decides: string }>(
+export function verdictWithNodeProblems<T extends { passes: boolean; steps: string[]; decides: string }>(
   verdict: T,
   problems: readonly NodeProblem[],
 ): T {
-  const steps = [...verdict.steps, ...problemLines(problems)];
+  const steps = [...verdict.steps, ...formatNodeProblems(problems)];
   const dead = problems.find(({ blocks }) => blocks === 'new-pods');
   if (dead === undefined || !verdict.passes) return { ...verdict, steps };
   return {

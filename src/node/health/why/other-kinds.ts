@@ -14,12 +14,12 @@ import {
   volumeClaimNamesOf,
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
-import type { ActorSaid, Explainer, Finding, Sources } from './finding.ts';
+import type { ActorReport, ExplanationSources, ObjectExplainer, ObjectFinding } from './finding.ts';
 import { explainIngress } from './ingresses.ts';
-import type { Look } from './read-objects.ts';
-import { explainSource, isLess } from './snapshots.ts';
+import type { WhyObjectReader } from './read-objects.ts';
+import { explainClaimDataSource, isQuantityLess } from './snapshots.ts';
 
-export const OTHERS: Readonly<Record<string, Explainer>> = {
+export const OTHER_KIND_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
   PersistentVolumeClaim: explainClaim,
   PersistentVolume: explainVolume,
   ResourceClaim: explainDeviceClaim,
@@ -29,7 +29,7 @@ export const OTHERS: Readonly<Record<string, Explainer>> = {
 };
 
 /** Explains a replicated volume. If copies are missing, the state says which, and what data could be lost. */
-function explainCopies(volume: PersistentVolume, state: string, sources: Sources): Finding {
+function explainCopies(volume: PersistentVolume, state: string, sources: ExplanationSources): ObjectFinding {
   const found = sources.copies?.(volume);
   if (found === undefined) return { state };
   const { copies, wanted, loss } = found;
@@ -53,16 +53,16 @@ function explainCopies(volume: PersistentVolume, state: string, sources: Sources
 
 async function explainClaim(
   claim: PersistentVolumeClaim,
-  look: Look,
-  ...[said, sources]: [ActorSaid | undefined, Sources]
-): Promise<Finding> {
+  look: WhyObjectReader,
+  ...[said, sources]: [ActorReport | undefined, ExplanationSources]
+): Promise<ObjectFinding> {
   const { metadata, status } = claim;
   const namespace = metadata.namespace ?? '';
   const users = async (): Promise<Pod[]> =>
     (await look.list<Pod>('pods', namespace)).filter((pod) => volumeClaimNamesOf(pod).includes(metadata.name ?? ''));
   if (metadata.deletionTimestamp !== undefined) {
     const [user] = await users();
-    if (user === undefined) return await explainOther(claim, look, said);
+    if (user === undefined) return await explainAnyKind(claim, look, said);
     const waitsFor = `Pod ${user.metadata.name ?? ''}, which uses it, to be deleted`;
     return { state: 'terminating', waitsFor };
   }
@@ -91,7 +91,7 @@ async function explainClaim(
       waitsFor: 'the first Pod that uses it',
       remedy: 'create that Pod: the volume is provisioned on its node',
     };
-  const source = await explainSource(claim, look);
+  const source = await explainClaimDataSource(claim, look);
   if (source !== undefined) return source;
   const { provisioner } = storageClass.object as StorageClass;
   if (provisioner === REPLICATED_VOLUME_DRIVER) {
@@ -104,10 +104,14 @@ async function explainClaim(
 /**
  * Explains a claim that is being expanded. It reaches the requested size once the file system on the volume has grown.
  */
-function explainGrowth({ spec, status }: PersistentVolumeClaim, users: Pod[], look: Look): Partial<Finding> {
+function explainGrowth(
+  { spec, status }: PersistentVolumeClaim,
+  users: Pod[],
+  look: WhyObjectReader,
+): Partial<ObjectFinding> {
   const asked = spec?.resources?.requests?.['storage'];
   const there = status?.capacity?.['storage'];
-  if (asked === undefined || there === undefined || !isLess(there, asked)) return {};
+  if (asked === undefined || there === undefined || !isQuantityLess(there, asked)) return {};
   const waitsFor = `volume expansion from ${there} to ${asked}`;
   const [user] = users;
   if (user === undefined)
@@ -118,11 +122,11 @@ function explainGrowth({ spec, status }: PersistentVolumeClaim, users: Pod[], lo
 
 async function explainVolume(
   volume: PersistentVolume,
-  look: Look,
-  ...[said, sources]: [ActorSaid | undefined, Sources]
-): Promise<Finding> {
+  look: WhyObjectReader,
+  ...[said, sources]: [ActorReport | undefined, ExplanationSources]
+): Promise<ObjectFinding> {
   const { metadata, spec, status } = volume;
-  if (metadata.deletionTimestamp !== undefined) return await explainOther(volume, look, said);
+  if (metadata.deletionTimestamp !== undefined) return await explainAnyKind(volume, look, said);
   const state = status?.phase ?? 'Pending';
   if (state === 'Bound') return explainCopies(volume, state, sources);
   if (state === 'Available') return { state, waitsFor: 'a matching claim' };
@@ -135,12 +139,16 @@ async function explainVolume(
   };
 }
 
-async function explainDeviceClaim(claim: ResourceClaim, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainDeviceClaim(
+  claim: ResourceClaim,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   const { allocation, reservedFor = [] } = claim.status ?? {};
   const users = reservedFor.map(({ name }) => name).join(', ');
   if (claim.metadata.deletionTimestamp !== undefined && users !== '')
     return { state: 'terminating', waitsFor: `Pod ${users}, which uses its devices, to terminate` };
-  if (claim.metadata.deletionTimestamp !== undefined) return await explainOther(claim, look, said);
+  if (claim.metadata.deletionTimestamp !== undefined) return await explainAnyKind(claim, look, said);
   if (allocation !== undefined) return { state: users === '' ? 'allocated' : 'allocated, in use' };
   const key = `${claim.metadata.namespace ?? ''}/${claim.metadata.name ?? ''}`;
   const pods = await look.list<Pod>('pods', claim.metadata.namespace ?? '');
@@ -154,10 +162,10 @@ async function explainDeviceClaim(claim: ResourceClaim, look: Look, said: ActorS
   };
 }
 
-async function explainNode(node: Node, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainNode(node: Node, look: WhyObjectReader, said: ActorReport | undefined): Promise<ObjectFinding> {
   const ready = findCondition(node.status?.conditions, 'Ready');
   const name = node.metadata.name ?? '';
-  if (node.metadata.deletionTimestamp !== undefined) return await explainOther(node, look, said);
+  if (node.metadata.deletionTimestamp !== undefined) return await explainAnyKind(node, look, said);
   const start = `start node ${name} again, or repair its network; if it is permanently gone, \`kubectl delete node ${name}\` reschedules its Pods`;
   // Missing heartbeats are reported directly, because the Node's Ready condition changes only after the grace period.
   if (ready?.status === 'True' && said?.silentMs !== undefined)
@@ -194,11 +202,15 @@ const NAMESPACE_REMEDIES: Readonly<Record<string, string>> = {
   NamespaceDeletionDiscoveryFailure: 'start the API server that does not answer, or delete its APIService',
 };
 
-async function explainNamespace(namespace: Namespace, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainNamespace(
+  namespace: Namespace,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   if (namespace.metadata.deletionTimestamp === undefined) return { state: 'active' };
   const conditions = (namespace.status?.conditions ?? []).filter(({ status }) => status === 'True');
   const why = conditions.map(({ message }) => message).filter((message) => message !== undefined);
-  if (why.length === 0) return await explainOther(namespace, look, said);
+  if (why.length === 0) return await explainAnyKind(namespace, look, said);
   const remedies = conditions.flatMap(({ type }) => NAMESPACE_REMEDIES[type ?? ''] ?? []);
   return {
     state: 'terminating',
@@ -211,7 +223,11 @@ async function explainNamespace(namespace: Namespace, look: Look, said: ActorSai
  * Explains an object of any kind: what blocks its deletion, else its first failing condition, else its controller's
  * report.
  */
-export async function explainOther(object: KubeObject, _look: Look, said: ActorSaid | undefined): Promise<Finding> {
+export async function explainAnyKind(
+  object: KubeObject,
+  _look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   const { deletionTimestamp, finalizers = [] } = object.metadata ?? {};
   if (deletionTimestamp !== undefined)
     return {
@@ -229,6 +245,6 @@ export async function explainOther(object: KubeObject, _look: Look, said: ActorS
 }
 
 /** Returns what an actor waits for, as text; undefined if it waits for nothing in particular. */
-function inWords({ waitsFor }: ActorSaid): string | undefined {
+function inWords({ waitsFor }: ActorReport): string | undefined {
   return waitsFor === '' || waitsFor === 'a change' ? undefined : waitsFor;
 }

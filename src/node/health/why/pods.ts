@@ -8,9 +8,9 @@ import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { isClaimBound, SELECTED_NODE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { explainHeldClaim } from './held-claims.ts';
-import type { ActorSaid, Finding, Sources } from './finding.ts';
-import type { Look, Placement } from './read-objects.ts';
-import { imageRemedy, isStartError, mayNeedLogin, startRemedy } from './container-remedies.ts';
+import type { ActorReport, ExplanationSources, ObjectFinding } from './finding.ts';
+import type { SchedulingExplanation, WhyObjectReader } from './read-objects.ts';
+import { imageRemedy, isStartError, pullMayNeedLogin, startRemedy } from './container-remedies.ts';
 
 const DEFAULT_SCHEDULER = 'default-scheduler';
 const WITHOUT_IMAGE = new Set(['ImagePullBackOff', 'ErrImagePull']);
@@ -19,12 +19,12 @@ const WITHOUT_IMAGE = new Set(['ImagePullBackOff', 'ErrImagePull']);
 const UNDER_WAY = new Set(['ContainerCreating', 'PodInitializing']);
 
 /** Explains a Pod. `said` is the report of the kubelet on the Pod's node. */
-export async function explainPod(
+export async function explainPodState(
   pod: Pod,
-  look: Look,
-  said: ActorSaid | undefined,
-  sources: Sources,
-): Promise<Finding> {
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+  sources: ExplanationSources,
+): Promise<ObjectFinding> {
   const { metadata, spec, status } = pod;
   const { phase = 'Pending' } = status ?? {};
   if (metadata.deletionTimestamp !== undefined) return await explainEnd(pod, look, said);
@@ -46,7 +46,11 @@ export async function explainPod(
   return { state: phase, waitsFor: containers ?? gateOf(pod) ?? `the kubelet of ${spec.nodeName}` };
 }
 
-async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainEnd(
+  { metadata, spec }: Pod,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   const state = 'terminating';
   const node = spec?.nodeName;
   const silent = node ? await silentNode(node, look) : undefined;
@@ -67,7 +71,7 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
 }
 
 /** Explains an evicted Pod. Its containers and their logs have been removed, and their exit codes are meaningless. */
-function explainEviction(pod: Pod): Finding {
+function explainEviction(pod: Pod): ObjectFinding {
   const { remedy } = evictionCauseOf(pod);
   const from = `Evicted from node ${pod.spec?.nodeName ?? '?'}`;
   return {
@@ -77,7 +81,7 @@ function explainEviction(pod: Pod): Finding {
 }
 
 /** A failed postStart hook kills its container, but shows neither in the container's status nor in its logs: only in an Event. */
-async function withHookFailure(finding: Finding, pod: Pod, look: Look): Promise<Finding> {
+async function withHookFailure(finding: ObjectFinding, pod: Pod, look: WhyObjectReader): Promise<ObjectFinding> {
   const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
   if (!containers.some(({ lifecycle }) => lifecycle?.postStart !== undefined)) return finding;
   const failure = await look.warning(pod, 'FailedPostStartHook');
@@ -86,7 +90,7 @@ async function withHookFailure(finding: Finding, pod: Pod, look: Look): Promise<
   return { ...finding, remedy: finding.remedy === undefined ? remedy : `${remedy}; ${finding.remedy}` };
 }
 
-function explainFailure({ metadata, spec, status }: Pod): Finding {
+function explainFailure({ metadata, spec, status }: Pod): ObjectFinding {
   const ended = (status?.containerStatuses ?? []).find(({ state }) => (state?.terminated?.exitCode ?? 0) !== 0);
   const { exitCode, reason } = ended?.state?.terminated ?? {};
   const why = status?.message ?? status?.reason;
@@ -103,7 +107,7 @@ function explainFailure({ metadata, spec, status }: Pod): Finding {
   };
 }
 
-async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Finding> {
+async function explainPlace(pod: Pod, look: WhyObjectReader, sources: ExplanationSources): Promise<ObjectFinding> {
   const { metadata, spec, status } = pod;
   const { namespace = '', name = '' } = metadata;
   const state = 'Pending';
@@ -148,7 +152,7 @@ async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Fin
  * Finds a missing ResourceClaim or ResourceClaimTemplate of a Pod. If no node has the devices, the scheduler reports
  * that itself.
  */
-async function missingClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'> | undefined> {
+async function missingClaim(pod: Pod, look: WhyObjectReader): Promise<Omit<ObjectFinding, 'state'> | undefined> {
   const { namespace = '' } = pod.metadata;
   const templates = new Map(
     (pod.spec?.resourceClaims ?? []).map((one) => [one.name, one.resourceClaimTemplateName ?? '']),
@@ -177,7 +181,7 @@ async function missingClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'
 }
 
 /** Hides node names from a user who may not list Nodes; such a user sees only their number. */
-async function visible(placement: Placement, look: Look): Promise<Placement> {
+async function visible(placement: SchedulingExplanation, look: WhyObjectReader): Promise<SchedulingExplanation> {
   try {
     await look.list('nodes', '');
     return placement;
@@ -194,14 +198,14 @@ async function visible(placement: Placement, look: Look): Promise<Placement> {
  * Returns the Pod's Node if it is not ready, which explains why the Pod makes no progress. A user who may not read
  * Nodes gets an explanation of the Pod alone.
  */
-async function silentNode(name: string, look: Look) {
+async function silentNode(name: string, look: WhyObjectReader) {
   const node = await look.find('nodes', name, '').catch(() => undefined);
   const conditions = (node?.object as { status?: { conditions?: [] } } | undefined)?.status?.conditions;
   return node === undefined || isConditionTrue(conditions, 'Ready') ? undefined : node;
 }
 
 /** Explains the first container that is not running properly, checking init containers first. */
-function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | undefined {
+function troubleOf({ metadata, spec, status }: Pod): Omit<ObjectFinding, 'state'> | undefined {
   const inits = (status?.initContainerStatuses ?? []).filter(
     ({ state, ready }) => !ready && state?.running === undefined,
   );
@@ -230,9 +234,9 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | un
 /** Explains an image pull that fails while one of the Pod's pull Secrets is missing or holds no credentials. */
 async function pullSecretTrouble(
   pod: Pod,
-  { waitsFor }: Omit<Finding, 'state'>,
-  look: Look,
-): Promise<Partial<Finding>> {
+  { waitsFor }: Omit<ObjectFinding, 'state'>,
+  look: WhyObjectReader,
+): Promise<Partial<ObjectFinding>> {
   const { metadata, spec, status } = pod;
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   const failed = containers.find(({ state }) => WITHOUT_IMAGE.has(state?.waiting?.reason ?? ''));
@@ -255,13 +259,13 @@ async function pullSecretTrouble(
         : ['has no key .dockerconfigjson', `delete it, and create it with ${create}`];
     return {
       waitsFor: `${waitsFor}; its pull Secret ${name} ${flaw}`,
-      ...(mayNeedLogin(failed.state?.waiting?.message ?? '', failed.image) ? { remedy: fix } : {}),
+      ...(pullMayNeedLogin(failed.state?.waiting?.message ?? '', failed.image) ? { remedy: fix } : {}),
     };
   }
   return {};
 }
 
-function explainUnready({ name, started }: ContainerStatus): Omit<Finding, 'state'> {
+function explainUnready({ name, started }: ContainerStatus): Omit<ObjectFinding, 'state'> {
   const probe = started === false ? 'startup' : 'readiness';
   return {
     waitsFor: `container ${name} to pass its ${probe} probe`,

@@ -1,19 +1,19 @@
 /** Formats an explanation for users: the chain from the object to the cause, then the suggested fix. */
 import { transitionText, whyLinkStateText } from '#src/base/state-texts.ts';
-import type { Explanation, Link, Placement, Step } from './read-objects.ts';
-import { problemLines } from './node-problems.ts';
+import type { ActorTransitionStep, CauseChainLink, SchedulingExplanation, WhyExplanation } from './read-objects.ts';
+import { formatNodeProblems } from './node-problems.ts';
 
 const STEPS_SHOWN = 3;
 const NODES_SHOWN = 5;
 
-export function explanationText({ chain, remedy, problems = [] }: Explanation): string {
+export function explanationText({ chain, remedy, problems = [] }: WhyExplanation): string {
   const lines = chain.flatMap((link, depth) => linkLines(link).map((line) => `${'  '.repeat(depth)}${line}`));
-  if (problems.length > 0) lines.push('', ...problemLines(problems));
+  if (problems.length > 0) lines.push('', ...formatNodeProblems(problems));
   if (remedy !== undefined) lines.push('', `Suggested fix: ${remedy}`);
   return lines.join('\n');
 }
 
-function linkLines(link: Link): string[] {
+function linkLines(link: CauseChainLink): string[] {
   const { cluster, kind, namespace, name, waitsFor, warning, placement, transitions } = link;
   const place = namespace === undefined ? name : `${namespace}/${name}`;
   return [
@@ -21,13 +21,14 @@ function linkLines(link: Link): string[] {
     ...(waitsFor === undefined ? [] : [`  waits for ${waitsFor}`]),
     ...(warning === undefined ? [] : [`  last warning: ${warning}`]),
     ...(placement === undefined ? [] : placementLines(placement).map((line) => `  ${line}`)),
-    ...transitions.slice(-STEPS_SHOWN).map((step) => `  ${stepText(kind, step)}`),
+    ...transitions.slice(-STEPS_SHOWN).map((step) => `  ${formatTransitionStep(kind, step)}`),
   ];
 }
 
-export const stepText = (kind: string, step: Step): string => `${step.at}  ${transitionText(kind, step)}`;
+export const formatTransitionStep = (kind: string, step: ActorTransitionStep): string =>
+  `${step.at}  ${transitionText(kind, step)}`;
 
-function placementLines({ fits, refused }: Placement): string[] {
+function placementLines({ fits, refused }: SchedulingExplanation): string[] {
   return [
     ...refused.map(({ reason, nodes }) => `rejected by ${namesOf(nodes)}: ${reason}`),
     ...fits.slice(0, NODES_SHOWN).map(({ node, score, parts }) => {

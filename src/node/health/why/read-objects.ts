@@ -8,12 +8,12 @@ import type { Client } from '#src/client/client.ts';
 import type { NodeProblem } from './node-problems.ts';
 
 /** The scheduler's explanation of why a Pod is or is not scheduled. */
-export interface Placement {
+export interface SchedulingExplanation {
   fits: readonly { node: string; score: number; parts: Record<string, number> }[];
   refused: readonly { reason: string; nodes: readonly string[]; remedy?: string }[];
 }
 
-export interface Step {
+export interface ActorTransitionStep {
   at: string;
   event: string;
   from: string;
@@ -28,7 +28,7 @@ export interface Step {
   about?: { group: string; resource: string; namespace?: string; name: string };
 }
 
-export interface Named {
+export interface ExplainedObject {
   kind: ApiKind;
   object: KubeObject;
 }
@@ -37,18 +37,18 @@ export interface Named {
 const EVENTS_MAX = 500;
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectaccessreviews' };
 
-export interface Look {
+export interface WhyObjectReader {
   /** Resolves a kind from any name that kubectl accepts: pods, pod, po, deployments.apps. @throws ApiError 400. */
   kind(type: string): ApiKind;
   /** Reads an object. @throws ApiError 404, 403. */
   get(kind: ApiKind, name: string, namespace: string): Promise<KubeObject>;
   /** Finds an object; undefined when there is none. @throws ApiError 403. */
-  find(type: string, name: string, namespace: string): Promise<Named | undefined>;
+  find(type: string, name: string, namespace: string): Promise<ExplainedObject | undefined>;
   /** All objects of a type in a namespace. @throws ApiError 403. */
   list<T extends KubeObject>(type: string, namespace: string): Promise<T[]>;
   /** Lists the objects of a type that `owner` controls or owns. @throws ApiError 403. */
   owned<T extends KubeObject>(type: string, owner: KubeObject): Promise<T[]>;
-  named(type: string, object: KubeObject): Named;
+  named(type: string, object: KubeObject): ExplainedObject;
   /** Returns true if the user may read this object, and so know its name. */
   mayGet(object: { group: string; resource: string; namespace?: string; name: string }): Promise<boolean>;
   /**
@@ -58,11 +58,11 @@ export interface Look {
   warning(object: KubeObject, reason?: string): Promise<string | undefined>;
 }
 
-export function createLook(client: Client): Look {
+export function createWhyObjectReader(client: Client): WhyObjectReader {
   const scope = (kind: ApiKind, namespace: string) => (kind.namespaced ? { namespace } : {});
   /** Caches the access review for each object, since many transitions name the same one. */
   const answers = new Map<string, Promise<boolean>>();
-  const look: Look = {
+  const look: WhyObjectReader = {
     kind(type) {
       const [name = '', ...group] = type.toLowerCase().split('.');
       const found = client
@@ -136,7 +136,7 @@ async function reviewed(client: Client, resourceAttributes: object): Promise<boo
   }
 }
 
-export interface Link {
+export interface CauseChainLink {
   /** The federation cluster that the object is in; absent for this cluster. */
   cluster?: string;
   kind: string;
@@ -150,16 +150,16 @@ export interface Link {
    */
   actor?: { state: string; waitsFor: string; lifecycleState?: string; guards?: string[]; actions?: string[] };
   /** The object's most recent state transitions, oldest first. */
-  transitions: readonly Step[];
+  transitions: readonly ActorTransitionStep[];
   /** For an unscheduled Pod: the scheduler's result for each node. */
-  placement?: Placement;
+  placement?: SchedulingExplanation;
   /** The newest warning Event about the object. */
   warning?: string;
 }
 
-export interface Explanation {
+export interface WhyExplanation {
   /** The chain of objects from the requested one to the one that is the cause. */
-  chain: Link[];
+  chain: CauseChainLink[];
   /** The node problems that affect these objects; absent if there are none, or the user may not read Nodes. */
   problems?: NodeProblem[];
   /** The remedy, in one sentence. */

@@ -11,10 +11,10 @@ import {
 } from '#src/api/snapshots.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { isClaimBound } from '#src/api/volume-binding.ts';
-import type { Explainer, Finding } from './finding.ts';
-import type { Look } from './read-objects.ts';
+import type { ObjectExplainer, ObjectFinding } from './finding.ts';
+import type { WhyObjectReader } from './read-objects.ts';
 
-export const SNAPSHOT_KINDS: Readonly<Record<string, Explainer>> = {
+export const SNAPSHOT_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
   VolumeSnapshot: explainSnapshot,
   VolumeSnapshotContent: explainContent,
 };
@@ -22,7 +22,7 @@ export const SNAPSHOT_KINDS: Readonly<Record<string, Explainer>> = {
 const CONTENTS = 'volumesnapshotcontents.snapshot.storage.k8s.io';
 const SNAPSHOTS = 'volumesnapshots.snapshot.storage.k8s.io';
 
-async function explainSnapshot(snapshot: VolumeSnapshot, look: Look): Promise<Finding> {
+async function explainSnapshot(snapshot: VolumeSnapshot, look: WhyObjectReader): Promise<ObjectFinding> {
   const { metadata, spec, status } = snapshot;
   const { namespace = '', name = '' } = metadata;
   const isEnding = metadata.deletionTimestamp !== undefined;
@@ -56,7 +56,10 @@ async function explainSnapshot(snapshot: VolumeSnapshot, look: Look): Promise<Fi
   return { state, waitsFor: status?.error?.message ?? 'the snapshot controller' };
 }
 
-async function explainContent({ metadata, spec, status }: VolumeSnapshotContent, look: Look): Promise<Finding> {
+async function explainContent(
+  { metadata, spec, status }: VolumeSnapshotContent,
+  look: WhyObjectReader,
+): Promise<ObjectFinding> {
   const isEnding = metadata.deletionTimestamp !== undefined;
   if (!isEnding && status?.readyToUse === true) return { state: 'ready' };
   const state = isEnding ? 'terminating' : 'not ready';
@@ -75,7 +78,10 @@ async function explainContent({ metadata, spec, status }: VolumeSnapshotContent,
 }
 
 /** Explains a claim whose data source is not ready. Returns undefined if the claim is waiting for something else. */
-export async function explainSource(claim: PersistentVolumeClaim, look: Look): Promise<Finding | undefined> {
+export async function explainClaimDataSource(
+  claim: PersistentVolumeClaim,
+  look: WhyObjectReader,
+): Promise<ObjectFinding | undefined> {
   const source = claimDataSourceOf(claim);
   const state = claim.status?.phase ?? 'Pending';
   if (source === undefined) return undefined;
@@ -98,10 +104,10 @@ export async function explainSource(claim: PersistentVolumeClaim, look: Look): P
     ? (found.object as PersistentVolumeClaim).status?.capacity?.['storage']
     : (found.object as VolumeSnapshot).status?.restoreSize;
   const asked = claim.spec?.resources?.requests?.['storage'];
-  if (size === undefined || asked === undefined || !isLess(asked, size)) return undefined;
+  if (size === undefined || asked === undefined || !isQuantityLess(asked, size)) return undefined;
   const remedy = `recreate it with a request of ${size}`;
   return { state, waitsFor: `a larger request than ${asked}: ${what}, its data source, has ${size}`, remedy };
 }
 
-export const isLess = (a: string | number, b: string | number): boolean =>
+export const isQuantityLess = (a: string | number, b: string | number): boolean =>
   compareQuantity(parseQuantity(a), parseQuantity(b)) < 0;

@@ -13,10 +13,10 @@ import { type CompiledRoutePattern, createRouteMatcher, type RouteMatchRequest }
 import { createPortRouter, type PortRouteMatch } from '#src/network/ingress/port-routing.ts';
 import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 import type { IngressEntryPoint } from '#src/network/ingress/entry-points.ts';
-import { type Described, explainCertificate } from './certificates.ts';
-import { explainHandling } from './handling.ts';
+import { type CertificateSummary, explainCertificate } from './certificates.ts';
+import { explainRouteHandling } from './handling.ts';
 
-export interface UrlFacts {
+export interface UrlExplanationInputs {
   table: RoutingTable;
   services: readonly Service[];
   pods: readonly Pod[];
@@ -25,7 +25,7 @@ export interface UrlFacts {
   problems: Readonly<Record<string, readonly string[]>>;
   /** The objects for this host name that Kontiki does not serve, each with the reason. */
   leftOut: readonly string[];
-  describe: (certificatePem: string) => Described | undefined;
+  describe: (certificatePem: string) => CertificateSummary | undefined;
   nowMs: number;
 }
 
@@ -48,7 +48,7 @@ interface Door {
   isClosed: boolean;
 }
 
-export function explainUrl(url: URL, facts: UrlFacts): UrlVerdict {
+export function explainUrl(url: URL, facts: UrlExplanationInputs): UrlVerdict {
   const steps = [...facts.leftOut];
   const ends = (passes: boolean, decides: string): UrlVerdict => ({ passes, steps, decides });
   const ways = waysFor(url, facts.ways);
@@ -70,7 +70,7 @@ export function explainUrl(url: URL, facts: UrlFacts): UrlVerdict {
       steps.push(`at ${placesOf(other)} a different rule matches: ${ruleOf(other.place.route)}`);
   for (const problem of facts.problems[ownerOf(route)] ?? []) steps.push(`problem in ${ownerOf(route)}: ${problem}`);
   if (door.isClosed) steps.push('TLS is passed through: the Pod presents its own certificate');
-  const handled = explainHandling(url, door.isClosed ? {} : route.handling);
+  const handled = explainRouteHandling(url, door.isClosed ? {} : route.handling);
   steps.push(...handled.steps);
   const isShown = !door.isClosed && (url.protocol === 'https:' || handled.isSentToTls);
   const [entrance] = door.ways;
@@ -194,7 +194,7 @@ function some(all: readonly string[]): string {
 }
 
 /** Explains a backend pool. `id` is `NAMESPACE/SERVICE:PORT/PROTOCOL`. */
-function explainPool(id: string, weight: number, facts: UrlFacts): { steps: string[]; trouble?: string } {
+function explainPool(id: string, weight: number, facts: UrlExplanationInputs): { steps: string[]; trouble?: string } {
   if (id === '') return { steps: [], trouble: '500: a backend of the rule cannot be used' };
   const [, namespace = '', name = ''] = /^([^/]+)\/([^:]+):/.exec(id) ?? [];
   const service = `Service ${namespace}/${name}`;

@@ -2,7 +2,7 @@
  * `kontiki why`: follows the chain of what an object is waiting for down to the cause, and suggests a remedy.
  * Owns: the chain. All reads use the permissions of the requesting user.
  * Imports: std, api, registry's Client. Information from controllers, the scheduler and kubelets comes in through
- * `Sources`.
+ * `ExplanationSources`.
  * Read next: pods.ts, workloads.ts and other-kinds.ts (why each kind waits), finding.ts (the text for users).
  */
 import { isApiError } from '#src/api/api-error.ts';
@@ -11,23 +11,30 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
 import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
-import type { ActorSaid, Explainer, Finding, Sources } from './finding.ts';
-import { GATEWAYS } from './gateways.ts';
-import { createLook, type Explanation, type Link, type Look, type Named, type Step } from './read-objects.ts';
-import { isConcerned, type NodeProblem, problemsConcerning } from './node-problems.ts';
-import { explainOther, OTHERS } from './other-kinds.ts';
-import { explainPod } from './pods.ts';
-import { SNAPSHOT_KINDS } from './snapshots.ts';
-import { explainSpread } from './federated.ts';
-import { WORKLOADS } from './workloads.ts';
+import type { ActorReport, ExplanationSources, ObjectExplainer, ObjectFinding } from './finding.ts';
+import { GATEWAY_API_EXPLAINERS } from './gateways.ts';
+import {
+  type ActorTransitionStep,
+  type CauseChainLink,
+  createWhyObjectReader,
+  type ExplainedObject,
+  type WhyExplanation,
+  type WhyObjectReader,
+} from './read-objects.ts';
+import { isAffectedByNodeProblems, type NodeProblem, nodeProblemsAffecting } from './node-problems.ts';
+import { explainAnyKind, OTHER_KIND_EXPLAINERS } from './other-kinds.ts';
+import { explainPodState } from './pods.ts';
+import { SNAPSHOT_EXPLAINERS } from './snapshots.ts';
+import { explainFederatedObject } from './federated.ts';
+import { WORKLOAD_EXPLAINERS } from './workloads.ts';
 
-export type { ActorSaid, Sources } from './finding.ts';
-export type { Placement } from './read-objects.ts';
+export type { ActorReport, ExplanationSources } from './finding.ts';
+export type { SchedulingExplanation } from './read-objects.ts';
 
 /** The explainers for custom resources, keyed by API group and kind. */
-const CUSTOM: Readonly<Record<string, Readonly<Record<string, Explainer>>>> = {
-  [GATEWAY_API_GROUP]: GATEWAYS,
-  [SNAPSHOT_GROUP]: SNAPSHOT_KINDS,
+const CUSTOM: Readonly<Record<string, Readonly<Record<string, ObjectExplainer>>>> = {
+  [GATEWAY_API_GROUP]: GATEWAY_API_EXPLAINERS,
+  [SNAPSHOT_GROUP]: SNAPSHOT_EXPLAINERS,
 };
 
 /**
@@ -37,20 +44,20 @@ const CUSTOM: Readonly<Record<string, Readonly<Record<string, Explainer>>>> = {
 const STEPS_MAX = 8;
 
 /** Explains what an object is waiting for. @throws ApiError 400 for an unknown type, 404, 403. */
-export async function explain(
-  sources: Sources,
+export async function explainWhyWaiting(
+  sources: ExplanationSources,
   asked: { type: string; namespace: string; name: string },
-): Promise<Explanation> {
-  const look = createLook(sources.client);
+): Promise<WhyExplanation> {
+  const look = createWhyObjectReader(sources.client);
   const kind = look.kind(asked.type);
   const object = await look.get(kind, asked.name, asked.namespace);
-  const spread = await explainSpread({ kind, object }, look, sources);
+  const spread = await explainFederatedObject({ kind, object }, look, sources);
   if (spread?.elsewhere !== undefined) return spread.elsewhere;
-  let named: Named | undefined = { kind, object: localClusterView(object) };
-  const chain: Link[] = spread?.chain ?? [];
+  let named: ExplainedObject | undefined = { kind, object: localClusterView(object) };
+  const chain: CauseChainLink[] = spread?.chain ?? [];
   let remedy: string | undefined;
   const seen = new Set<string>();
-  let last: Named = named;
+  let last: ExplainedObject = named;
   while (named !== undefined && chain.length < STEPS_MAX && !seen.has(named.object.metadata?.uid ?? '')) {
     seen.add(named.object.metadata?.uid ?? '');
     const { link, finding } = await linkOf(named, sources, look);
@@ -71,25 +78,29 @@ export async function explain(
  * Returns the node problems that affect an object. A Pod depends on its own node, or on all nodes while it is
  * unscheduled; a Service or an Ingress depends on all nodes.
  */
-async function problemsFor({ kind, object }: Named, look: Look): Promise<NodeProblem[]> {
-  if (kind.custom !== undefined || !isConcerned(kind.kind)) return [];
-  if (kind.kind === 'Node') return problemsConcerning('Node', [object as Node]);
+async function problemsFor({ kind, object }: ExplainedObject, look: WhyObjectReader): Promise<NodeProblem[]> {
+  if (kind.custom !== undefined || !isAffectedByNodeProblems(kind.kind)) return [];
+  if (kind.kind === 'Node') return nodeProblemsAffecting('Node', [object as Node]);
   const own = kind.kind === 'Pod' ? (object as Pod).spec?.nodeName : undefined;
   try {
     const nodes = own ? [await look.get(look.kind('nodes'), own, '')] : await look.list('nodes', '');
-    return problemsConcerning(kind.kind, nodes as Node[]);
+    return nodeProblemsAffecting(kind.kind, nodes as Node[]);
   } catch (error) {
     if (isApiError(error, 'Forbidden') || isApiError(error, 'NotFound')) return [];
     throw error;
   }
 }
 
-async function linkOf(named: Named, sources: Sources, look: Look): Promise<{ link: Link; finding: Finding }> {
+async function linkOf(
+  named: ExplainedObject,
+  sources: ExplanationSources,
+  look: WhyObjectReader,
+): Promise<{ link: CauseChainLink; finding: ObjectFinding }> {
   const { kind, object } = named;
   const { namespace = '', name = '' } = object.metadata ?? {};
   const isPod = kind.kind === 'Pod' && kind.group === '';
   const node = (object as Pod).spec?.nodeName;
-  let said: ActorSaid | undefined;
+  let said: ActorReport | undefined;
   if (isPod && node) said = await sources.kubelet(node, object.metadata?.uid ?? '');
   // Controllers are queried only for built-in kinds: a custom kind may also be called Deployment, and its user may not
   // be allowed to see the built-in one.
@@ -98,7 +109,7 @@ async function linkOf(named: Named, sources: Sources, look: Look): Promise<{ lin
   const isWaiting = finding.waitsFor !== undefined;
   const warning = isWaiting && finding.next === undefined ? await look.warning(object) : undefined;
   const { state, waitsFor, placement } = finding;
-  const link: Link = {
+  const link: CauseChainLink = {
     kind: kind.kind,
     ...(namespace === '' ? {} : { namespace }),
     name,
@@ -112,7 +123,13 @@ async function linkOf(named: Named, sources: Sources, look: Look): Promise<{ lin
   return { link, finding };
 }
 
-function actorOf({ state, waitsFor, lifecycleState, guards, actions }: ActorSaid): NonNullable<Link['actor']> {
+function actorOf({
+  state,
+  waitsFor,
+  lifecycleState,
+  guards,
+  actions,
+}: ActorReport): NonNullable<CauseChainLink['actor']> {
   return {
     state,
     waitsFor,
@@ -123,16 +140,18 @@ function actorOf({ state, waitsFor, lifecycleState, guards, actions }: ActorSaid
 }
 
 async function findingOf(
-  { kind, object }: Named,
-  look: Look,
-  said: ActorSaid | undefined,
-  sources: Sources,
-): Promise<Finding> {
+  { kind, object }: ExplainedObject,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+  sources: ExplanationSources,
+): Promise<ObjectFinding> {
   try {
-    if (kind.kind === 'Pod' && kind.group === '') return await explainPod(object as Pod, look, said, sources);
+    if (kind.kind === 'Pod' && kind.group === '') return await explainPodState(object as Pod, look, said, sources);
     const explainer =
-      kind.custom === undefined ? (WORKLOADS[kind.kind] ?? OTHERS[kind.kind]) : CUSTOM[kind.group]?.[kind.kind];
-    return await (explainer ?? explainOther)(object as never, look, said, sources);
+      kind.custom === undefined
+        ? (WORKLOAD_EXPLAINERS[kind.kind] ?? OTHER_KIND_EXPLAINERS[kind.kind])
+        : CUSTOM[kind.group]?.[kind.kind];
+    return await (explainer ?? explainAnyKind)(object as never, look, said, sources);
   } catch (error) {
     if (!isApiError(error) || error.status !== 403) throw error;
     // The cause is behind objects that the user may not see.
@@ -148,7 +167,10 @@ async function findingOf(
  * Returns the transitions, removing each cause that the user may not read or that a node of an earlier release reported
  * without the object's name.
  */
-async function visibleSteps(steps: readonly Step[], look: Look): Promise<Step[]> {
+async function visibleSteps(
+  steps: readonly ActorTransitionStep[],
+  look: WhyObjectReader,
+): Promise<ActorTransitionStep[]> {
   return await Promise.all(
     steps.map(async ({ cause, about, ...step }) =>
       cause !== undefined && about !== undefined && (await look.mayGet(about)) ? { ...step, cause } : step,

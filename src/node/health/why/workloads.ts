@@ -8,15 +8,15 @@ import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
-import type { ActorSaid, Explainer, Finding } from './finding.ts';
-import type { Look, Named } from './read-objects.ts';
+import type { ActorReport, ObjectExplainer, ObjectFinding } from './finding.ts';
+import type { ExplainedObject, WhyObjectReader } from './read-objects.ts';
 
 /** States in which a controller has nothing left to do. */
 const AT_REST = new Set(['complete', 'settled', 'idle']);
 
 type Workload = KubeObject & { status?: { conditions?: ConditionLike[] } };
 
-export const WORKLOADS: Readonly<Record<string, Explainer>> = {
+export const WORKLOAD_EXPLAINERS: Readonly<Record<string, ObjectExplainer>> = {
   Deployment: explainDeployment,
   ReplicaSet: explainSet,
   ReplicationController: explainSet,
@@ -27,7 +27,11 @@ export const WORKLOADS: Readonly<Record<string, Explainer>> = {
   Service: explainService,
 };
 
-async function explainDeployment(deployment: Deployment, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainDeployment(
+  deployment: Deployment,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   const { spec, status, metadata } = deployment;
   const place = `deployment/${metadata.name ?? ''} -n ${metadata.namespace ?? ''}`;
   const { replicas = 1 } = spec ?? {};
@@ -54,7 +58,7 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
 }
 
 /** Explains a workload that maintains a number of Pods. */
-async function explainSet(set: Workload, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainSet(set: Workload, look: WhyObjectReader, said: ActorReport | undefined): Promise<ObjectFinding> {
   const failure = findCondition(set.status?.conditions, 'ReplicaFailure');
   if (failure?.status === 'True') return refused(said, failure.message);
   const all = await look.owned<Pod>('pods', set);
@@ -66,8 +70,8 @@ async function explainSet(set: Workload, look: Look, said: ActorSaid | undefined
 async function explainCount(
   set: Workload,
   pods: Pod[],
-  { look, said }: { look: Look; said: ActorSaid | undefined },
-): Promise<Finding> {
+  { look, said }: { look: WhyObjectReader; said: ActorReport | undefined },
+): Promise<ObjectFinding> {
   const wanted = wantedOf(set);
   const finding = behindOf(pods, look);
   const { ready } = countOf(pods);
@@ -90,7 +94,7 @@ async function explainCount(
  * Adds the most frequent cause of evictions to a finding. If the finding continues to a Pod, that Pod's remedy takes
  * precedence.
  */
-function withEvictions(finding: Finding, pods: readonly Pod[]): Finding {
+function withEvictions(finding: ObjectFinding, pods: readonly Pod[]): ObjectFinding {
   const [first] = groupEvictedPodsByCause(pods);
   if (first === undefined) return finding;
   const state = `${finding.state}; ${formatEvictedCount(first.pods.length)}: ${first.cause}`;
@@ -98,7 +102,7 @@ function withEvictions(finding: Finding, pods: readonly Pod[]): Finding {
 }
 
 /** Returns the Pods of all ReplicaSets of a Deployment, or none if the user may not list them. */
-async function podsOf(deployment: Deployment, look: Look): Promise<Pod[]> {
+async function podsOf(deployment: Deployment, look: WhyObjectReader): Promise<Pod[]> {
   try {
     const sets = new Set((await look.owned('replicasets.apps', deployment)).map(({ metadata }) => metadata?.uid));
     const pods = await look.list<Pod>('pods', deployment.metadata.namespace ?? '');
@@ -109,7 +113,7 @@ async function podsOf(deployment: Deployment, look: Look): Promise<Pod[]> {
   }
 }
 
-function refused(said: ActorSaid | undefined, why: string | undefined): Finding {
+function refused(said: ActorReport | undefined, why: string | undefined): ObjectFinding {
   const remedy = why?.includes('exceeded quota')
     ? 'lower the requests in the template, or raise the ResourceQuota'
     : undefined;
@@ -120,7 +124,7 @@ function refused(said: ActorSaid | undefined, why: string | undefined): Finding 
   };
 }
 
-async function explainJob(job: Job, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainJob(job: Job, look: WhyObjectReader, said: ActorReport | undefined): Promise<ObjectFinding> {
   const { conditions } = job.status ?? {};
   const failed = findCondition(conditions, 'Failed');
   const place = `job/${job.metadata.name ?? ''} -n ${job.metadata.namespace ?? ''}`;
@@ -142,7 +146,11 @@ async function explainJob(job: Job, look: Look, said: ActorSaid | undefined): Pr
   return { state: restless(said) ?? 'running', waitsFor, next: behind?.next };
 }
 
-async function explainCronJob(cronJob: CronJob, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainCronJob(
+  cronJob: CronJob,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   if (cronJob.spec?.suspend) return { state: 'suspended', waitsFor: '`spec.suspend` to be false' };
   const jobs = await look.owned<Job>('jobs', cronJob);
   const running = jobs.find(
@@ -161,7 +169,11 @@ async function explainCronJob(cronJob: CronJob, look: Look, said: ActorSaid | un
  * Explains a Service. Problems with its Pods are reported first, because the cluster IP and node ports work without a
  * load balancer.
  */
-async function explainService(service: Service, look: Look, said: ActorSaid | undefined): Promise<Finding> {
+async function explainService(
+  service: Service,
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   const finding = await explainEndpoints(service, look, said);
   const { spec, status, metadata } = service;
   const hasAddress = (status?.loadBalancer?.ingress ?? []).length > 0;
@@ -176,9 +188,9 @@ async function explainService(service: Service, look: Look, said: ActorSaid | un
 
 async function explainEndpoints(
   { metadata, spec }: Service,
-  look: Look,
-  said: ActorSaid | undefined,
-): Promise<Finding> {
+  look: WhyObjectReader,
+  said: ActorReport | undefined,
+): Promise<ObjectFinding> {
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0) return { state: said?.state ?? 'settled' };
   const selected = (await look.list<Pod>('pods', metadata.namespace ?? '')).filter(({ metadata: { labels } }) =>
@@ -212,7 +224,7 @@ function hasTarget({ spec }: Pod, { targetPort, protocol = 'TCP' }: ServicePort)
 }
 
 /** Returns an actor's state if it still has work to do. The copy of the object may be newer than the report. */
-function restless(said: ActorSaid | undefined): string | undefined {
+function restless(said: ActorReport | undefined): string | undefined {
   return said === undefined || AT_REST.has(said.state) ? undefined : said.state;
 }
 
@@ -228,7 +240,10 @@ function countOf(pods: readonly Pod[]): { ready: number } {
 }
 
 /** The most informative Pod: a failing one before one that is only slow, and the oldest first. */
-function behindOf(pods: readonly Pod[], look: Look): { next: Named; isEnding: boolean } | undefined {
+function behindOf(
+  pods: readonly Pod[],
+  look: WhyObjectReader,
+): { next: ExplainedObject; isEnding: boolean } | undefined {
   const troubles = pods.filter((pod) => !isReady(pod) && pod.status?.phase !== 'Succeeded');
   const rank = ({ metadata, status }: Pod): number => {
     if (metadata.deletionTimestamp !== undefined) return 3;

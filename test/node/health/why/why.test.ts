@@ -10,7 +10,7 @@ import { DEPLOYMENTS, EVENTS, PODS, SECRETS, STORAGE_CLASSES, VOLUME_CLAIMS } fr
 import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
-import { explain, type ActorSaid, type Placement } from '#src/node/health/why/why.ts';
+import { explainWhyWaiting, type ActorReport, type SchedulingExplanation } from '#src/node/health/why/why.ts';
 import { definitions as federationKinds } from '#test/scripts/federation/definitions.ts';
 import { definitions } from '#test/scripts/gateway-api/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
@@ -28,7 +28,7 @@ async function lab() {
   plane.kubelet.readyAfterMs = undefined;
   controllers.start(1);
   await plane.pass(500);
-  const said: { kubelet?: ActorSaid; placement?: Placement } = {};
+  const said: { kubelet?: ActorReport; placement?: SchedulingExplanation } = {};
   const why = (target: string, identity = admin.identity) => {
     const [type = '', name = ''] = target.split('/');
     const sources = {
@@ -56,7 +56,7 @@ async function lab() {
             : undefined,
         ),
     };
-    return run(explain(sources, { type, name, namespace }));
+    return run(explainWhyWaiting(sources, { type, name, namespace }));
   };
   const status = (name: string, body: object) =>
     run(admin.patch(PODS, name, { type: 'merge', body: { status: body } }, { namespace, subresource: 'status' }));
@@ -217,7 +217,7 @@ test('why explains a claim whose expansion is pending and a claim that is smalle
       spec: { ...spec, volumes },
     }),
   );
-  c.said.placement = { fits: [{ node: 'n1', score: 1, parts: {} }], refused: [] } as unknown as Placement;
+  c.said.placement = { fits: [{ node: 'n1', score: 1, parts: {} }], refused: [] } as unknown as SchedulingExplanation;
   const found = await c.why('pod/db');
   t.deepEqual(
     found.chain.map(({ waitsFor }) => waitsFor),
