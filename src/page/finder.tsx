@@ -2,10 +2,10 @@
 import type { JSX } from 'preact';
 import { useEffect, useId, useRef, useState } from 'preact/hooks';
 import type { ObjectSearchResult } from '#src/dashboard/answers.ts';
-import { kinds } from './cluster/kinds.ts';
-import { ask, wordsOf } from './cluster/request.ts';
+import { discoveredKinds } from './cluster/kinds.ts';
+import { fetchClusterJson, requestErrorMessage } from './cluster/request.ts';
 import { Dialog } from './parts/dialog.tsx';
-import { go, listHref, objectHref } from './route.ts';
+import { listHref, navigateTo, objectHref } from './route.ts';
 
 interface Hit {
   href: string;
@@ -17,7 +17,7 @@ interface Hit {
 const TYPING_MS = 120;
 const KINDS_MAX = 5;
 
-export function Finder({ close }: { close: () => void }): JSX.Element {
+export function ObjectFinderDialog({ close }: { close: () => void }): JSX.Element {
   const [text, setText] = useState('');
   const [found, setFound] = useState<readonly ObjectSearchResult[]>([]);
   const [problem, setProblem] = useState('');
@@ -28,12 +28,14 @@ export function Finder({ close }: { close: () => void }): JSX.Element {
     setChosen(0);
     const work = new AbortController();
     const timer = setTimeout(() => {
-      ask<ObjectSearchResult[]>(`/ui/api/find?q=${encodeURIComponent(text)}`, { signal: work.signal }).then(
+      fetchClusterJson<ObjectSearchResult[]>(`/ui/api/find?q=${encodeURIComponent(text)}`, {
+        signal: work.signal,
+      }).then(
         (answer) => {
           setFound(answer);
           setProblem('');
         },
-        (error: unknown) => work.signal.aborted || setProblem(wordsOf(error)),
+        (error: unknown) => work.signal.aborted || setProblem(requestErrorMessage(error)),
       );
     }, TYPING_MS);
     return () => {
@@ -47,7 +49,7 @@ export function Finder({ close }: { close: () => void }): JSX.Element {
   const open = (hit: Hit | undefined): void => {
     if (hit === undefined) return;
     close();
-    go(hit.href);
+    navigateTo(hit.href);
   };
   const press = (event: KeyboardEvent): void => {
     const by = { ArrowDown: 1, ArrowUp: -1 }[event.key];
@@ -98,7 +100,7 @@ export function Finder({ close }: { close: () => void }): JSX.Element {
 
 function kindHits(text: string): Hit[] {
   const word = text.trim().toLowerCase();
-  return kinds.value
+  return discoveredKinds.value
     .filter(
       ({ verbs, resource, kind, shortNames }) =>
         verbs.includes('list') &&

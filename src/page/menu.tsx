@@ -1,12 +1,12 @@
 /** The menu: the most used kinds, grouped by purpose, and a link to all others. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { kindOf } from './cluster/kinds.ts';
-import { session, signOut } from './cluster/session.ts';
-import { searchesLogs } from './logs/question.ts';
+import { discoveredKindOf } from './cluster/kinds.ts';
+import { dashboardSession, signOut } from './cluster/session.ts';
+import { canSearchLogs } from './logs/question.ts';
 import { useStore } from './parts/store.ts';
-import { Raft } from './raft.tsx';
-import { clusterHref, groupIn, listHref, otherCluster, route, viewHref } from './route.ts';
+import { KontikiLogo } from './raft.tsx';
+import { clusterHref, currentPageRoute, groupFromUrlPart, listHref, shownRemoteCluster, viewHref } from './route.ts';
 
 interface Entry {
   title: string;
@@ -66,37 +66,37 @@ const GROUPS: readonly { title: string; entries: readonly Entry[] }[] = [
 /** The views that show one namespace or all namespaces. */
 const PLACED = ['helm', 'logs', 'network', 'storage', 'time'];
 
-export function Menu(props: { find: () => void; toggle: () => void; isOpen: boolean }): JSX.Element {
+export function NavigationMenu(props: { find: () => void; toggle: () => void; isOpen: boolean }): JSX.Element {
   const { find, toggle, isOpen } = props;
-  const { view, parts, query } = useStore(route);
-  const hasLogs = useStore(searchesLogs);
+  const { view, parts, query } = useStore(currentPageRoute);
+  const hasLogs = useStore(canSearchLogs);
   // The namespace in the access view belongs to its query, so it is not carried over to the other views.
   const ns = view === 'access' ? undefined : query['ns'];
   const isHere = (entry: Entry): boolean =>
     entry.view === undefined
       ? (view === 'list' || view === 'object') &&
         parts[1] === entry.resource &&
-        groupIn(parts[0]) === (entry.group ?? '')
+        groupFromUrlPart(parts[0]) === (entry.group ?? '')
       : view === entry.view;
   const isThere = (entry: Entry): boolean => entry.view !== 'logs' || hasLogs;
   const hrefOf = ({ view: its, resource = '', group = '' }: Entry): string =>
     its === undefined
-      ? listHref({ group, resource }, kindOf(group, resource)?.isNamespaced ? { ns } : {})
+      ? listHref({ group, resource }, discoveredKindOf(group, resource)?.isNamespaced ? { ns } : {})
       : viewHref(its, PLACED.includes(its) ? { ns } : {});
   return (
     <header class="menu">
       <div class="top">
         <a class="home" href={viewHref('overview')}>
-          <Raft />
+          <KontikiLogo />
           Kontiki
         </a>
         <button type="button" class="toggle quiet" aria-expanded={isOpen} onClick={toggle}>
           Menu
         </button>
       </div>
-      {otherCluster !== undefined && (
+      {shownRemoteCluster !== undefined && (
         <p class="elsewhere">
-          Viewing <b>{otherCluster}</b>. <a href={clusterHref()}>Back</a>
+          Viewing <b>{shownRemoteCluster}</b>. <a href={clusterHref()}>Back</a>
         </p>
       )}
       <div class="begin">
@@ -138,7 +138,7 @@ type Look = (typeof LOOKS)[number];
 const KEPT = 'kontiki-look';
 
 function Account(): JSX.Element {
-  const { user } = useStore(session);
+  const { user } = useStore(dashboardSession);
   const [look, setLook] = useState<Look>(() => LOOKS.find((one) => one === localStorage.getItem(KEPT)) ?? 'auto');
   document.documentElement.dataset['look'] = look;
   const change = (next: Look): void => {

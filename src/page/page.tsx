@@ -12,27 +12,27 @@ import './styles/frame.css';
 import './styles/parts.css';
 import './styles/views.css';
 import { render, type JSX, type ComponentType } from 'preact';
-import { companyLogin, openSession, session, signIn } from './cluster/session.ts';
+import { dashboardSession, fetchOidcIssuerHost, signIn, startDashboardSession } from './cluster/session.ts';
 import { useEffect, useState } from 'preact/hooks';
-import { readKinds, kinds, kindOf, type Kind } from './cluster/kinds.ts';
-import { pause } from './cluster/live-table.ts';
-import { isReached } from './cluster/request.ts';
-import { forgetRights } from './cluster/rights.ts';
-import { Finder } from './finder.tsx';
-import { readWhetherSearched, searchesLogs } from './logs/question.ts';
-import { Menu } from './menu.tsx';
-import { useKeys } from './parts/keys.ts';
-import { Notice } from './parts/notice.tsx';
+import { loadDiscoveredKinds, discoveredKinds, discoveredKindOf, type DiscoveredKind } from './cluster/kinds.ts';
+import { waitOrReconnect } from './cluster/live-table.ts';
+import { isNodeReachable } from './cluster/request.ts';
+import { clearPermissions } from './cluster/rights.ts';
+import { ObjectFinderDialog } from './finder.tsx';
+import { canSearchLogs, detectLogSearch } from './logs/question.ts';
+import { NavigationMenu } from './menu.tsx';
+import { useKeyboardShortcuts } from './parts/keys.ts';
+import { NoticeBox } from './parts/notice.tsx';
 import { useStore } from './parts/store.ts';
-import { go, listHref, route, viewHref, groupIn, namespaceIn } from './route.ts';
+import { navigateTo, listHref, currentPageRoute, viewHref, groupFromUrlPart, namespaceFromUrlPart } from './route.ts';
 import { Dialog } from './parts/dialog.tsx';
 import { LogSearchView } from './logs/log-search.tsx';
-import { Later } from './parts/lazy.tsx';
+import { LazyComponent } from './parts/lazy.tsx';
 import { ListView } from './views/list.tsx';
 import { MembersView } from './views/members.tsx';
 import { ObjectView } from './object/object.tsx';
 import { OverviewView } from './views/overview.tsx';
-import { Raft } from './raft.tsx';
+import { KontikiLogo } from './raft.tsx';
 
 const AGAIN_MS = 2_000;
 
@@ -40,13 +40,13 @@ type Open = 'finder' | 'keys' | undefined;
 
 /** The frame around every view: the menu, the finder, the shortcuts and the session. */
 function Shell(): JSX.Element | null {
-  const { state, user } = useStore(session);
+  const { state, user } = useStore(dashboardSession);
   useEffect(() => {
     if (state !== 'in') return undefined;
-    forgetRights();
+    clearPermissions();
     const work = new AbortController();
-    void untilThere(readKinds, work.signal);
-    void untilThere(readWhetherSearched, work.signal);
+    void untilThere(loadDiscoveredKinds, work.signal);
+    void untilThere(detectLogSearch, work.signal);
     return () => work.abort();
   }, [state]);
   if (state === 'opening') return <p class="opening">Signing in …</p>;
@@ -66,7 +66,7 @@ async function untilThere(read: () => Promise<void>, signal: AbortSignal): Promi
       await read();
       return;
     } catch {
-      await pause(AGAIN_MS, signal);
+      await waitOrReconnect(AGAIN_MS, signal);
     }
   }
 }
@@ -74,9 +74,9 @@ async function untilThere(read: () => Promise<void>, signal: AbortSignal): Promi
 function Frame(): JSX.Element {
   const [open, setOpen] = useState<Open>();
   const [isMenuOpen, setMenuOpen] = useState(false);
-  const current = useStore(route);
-  const served = useStore(kinds);
-  const hasLogs = useStore(searchesLogs);
+  const current = useStore(currentPageRoute);
+  const served = useStore(discoveredKinds);
+  const hasLogs = useStore(canSearchLogs);
   useEffect(() => {
     setMenuOpen(false);
     // This makes a screen reader begin with the new view.
@@ -86,18 +86,18 @@ function Frame(): JSX.Element {
   const to =
     (resource: string, group = '') =>
     () =>
-      go(listHref({ group, resource }, { ns: current.query['ns'] }));
-  useKeys(
+      navigateTo(listHref({ group, resource }, { ns: current.query['ns'] }));
+  useKeyboardShortcuts(
     {
       '/': () => setOpen('finder'),
       '?': () => setOpen('keys'),
-      n: () => go(viewHref('new', { ns: current.query['ns'] })),
-      'g o': () => go(viewHref('overview')),
-      'g l': hasLogs ? () => go(viewHref('logs', { ns: current.query['ns'] })) : undefined,
-      'g c': () => go(viewHref('members')),
-      'g w': () => go(viewHref('network', { ns: current.query['ns'] })),
-      'g t': () => go(viewHref('time')),
-      'g a': () => go(viewHref('access')),
+      n: () => navigateTo(viewHref('new', { ns: current.query['ns'] })),
+      'g o': () => navigateTo(viewHref('overview')),
+      'g l': hasLogs ? () => navigateTo(viewHref('logs', { ns: current.query['ns'] })) : undefined,
+      'g c': () => navigateTo(viewHref('members')),
+      'g w': () => navigateTo(viewHref('network', { ns: current.query['ns'] })),
+      'g t': () => navigateTo(viewHref('time')),
+      'g a': () => navigateTo(viewHref('access')),
       'g p': to('pods'),
       'g d': to('deployments', 'apps'),
       'g s': to('services'),
@@ -110,12 +110,12 @@ function Frame(): JSX.Element {
       <a class="skip" href="#main" onClick={skip}>
         Skip to content
       </a>
-      <Menu find={() => setOpen('finder')} toggle={() => setMenuOpen(!isMenuOpen)} isOpen={isMenuOpen} />
+      <NavigationMenu find={() => setOpen('finder')} toggle={() => setMenuOpen(!isMenuOpen)} isOpen={isMenuOpen} />
       <main id="main" tabIndex={-1}>
         <Connection />
         {served.length > 0 ? <View /> : <p class="opening">Loading API resources …</p>}
       </main>
-      {open === 'finder' && <Finder close={() => setOpen(undefined)} />}
+      {open === 'finder' && <ObjectFinderDialog close={() => setOpen(undefined)} />}
       {open === 'keys' && <KeyList close={() => setOpen(undefined)} />}
     </div>
   );
@@ -130,11 +130,11 @@ function skip(event: Event): void {
 }
 
 function Connection(): JSX.Element | null {
-  if (useStore(isReached)) return null;
+  if (useStore(isNodeReachable)) return null;
   return (
-    <Notice tone="wait">
+    <NoticeBox tone="wait">
       {location.host} does not answer. What you see is as it was; the page goes on by itself when the node is back.
-    </Notice>
+    </NoticeBox>
   );
 }
 
@@ -183,21 +183,21 @@ function KeyList({ close }: { close: () => void }): JSX.Element {
 /** Views that are loaded when the user first opens them. */
 const LATER: Readonly<Record<string, () => Promise<ComponentType<object>>>> = {
   clusters: async () => (await import('./views/clusters.tsx')).ClustersView,
-  access: async () => (await import('./access/access.tsx')).AccessView,
+  access: async () => (await import('./access/access.tsx')).RbacAccessView,
   helm: async () => (await import('./helm/helm.tsx')).HelmView,
   laboratory: async () => (await import('./laboratory/laboratory.tsx')).LaboratoryView,
-  new: async () => (await import('./edit/new.tsx')).NewView,
+  new: async () => (await import('./edit/new.tsx')).NewObjectView,
   network: async () => (await import('./network/network.tsx')).NetworkView,
-  storage: async () => (await import('./storage/storage.tsx')).StorageView,
+  storage: async () => (await import('./storage/storage.tsx')).StoragePageView,
   time: async () => (await import('./time/time.tsx')).TimeView,
 };
 
 /** Shows the view that the URL names. */
 function View(): JSX.Element {
-  const { view, parts } = useStore(route);
+  const { view, parts } = useStore(currentPageRoute);
   const [group, resource = '', namespace, name = '', tab = ''] = parts;
-  useStore(kinds);
-  const kind = kindOf(groupIn(group), resource);
+  useStore(discoveredKinds);
+  const kind = discoveredKindOf(groupFromUrlPart(group), resource);
   useEffect(() => {
     document.title = [name, resource || view, 'Kontiki'].filter(Boolean).join(' · ');
   }, [name, resource, view]);
@@ -205,11 +205,11 @@ function View(): JSX.Element {
   if (view === 'members') return <MembersView />;
   if (view === 'logs') return <LogSearchView />;
   const load = Object.hasOwn(LATER, view) ? LATER[view] : undefined;
-  if (load !== undefined) return <Later key={view} load={load} props={{}} />;
+  if (load !== undefined) return <LazyComponent key={view} load={load} props={{}} />;
   if (view === 'kinds') return <KindsView />;
   if (kind !== undefined && view === 'list') return <ListView key={`${group}/${resource}`} kind={kind} />;
   if (kind !== undefined && view === 'object' && name !== '') {
-    const place = { namespace: namespaceIn(namespace), name };
+    const place = { namespace: namespaceFromUrlPart(namespace), name };
     return <ObjectView key={parts.slice(0, 4).join('/')} kind={kind} place={place} tab={tab} />;
   }
   return <NoSuchPage />;
@@ -217,26 +217,26 @@ function View(): JSX.Element {
 
 /** Shows "not found" and reloads the kinds, since the URL may name a kind that was added after this page was loaded. */
 function NoSuchPage(): JSX.Element {
-  useEffect(() => void readKinds().catch(() => undefined), []);
+  useEffect(() => void loadDiscoveredKinds().catch(() => undefined), []);
   return (
-    <Notice tone="wait">
+    <NoticeBox tone="wait">
       Page not found: <code>{location.hash}</code>. <a href={viewHref('overview')}>Overview</a>
-    </Notice>
+    </NoticeBox>
   );
 }
 
 /** Every kind that the cluster serves, custom resources among them. */
 function KindsView(): JSX.Element {
-  const served = useStore(kinds);
+  const served = useStore(discoveredKinds);
   const [text, setText] = useState('');
-  useEffect(() => void readKinds().catch(() => undefined), []);
+  useEffect(() => void loadDiscoveredKinds().catch(() => undefined), []);
   const word = text.toLowerCase();
   const shown = served.filter(
     ({ verbs, kind, resource, group }) =>
       verbs.includes('list') && `${kind} ${resource} ${group}`.toLowerCase().includes(word),
   );
   // Kinds that users have added come first, because the menu already has most of the others.
-  const isAdded = ({ group }: Kind): boolean => group.includes('.') && !group.endsWith('.k8s.io');
+  const isAdded = ({ group }: DiscoveredKind): boolean => group.includes('.') && !group.endsWith('.k8s.io');
   const groups = Map.groupBy(
     shown.toSorted((a, b) => Number(isAdded(b)) - Number(isAdded(a))),
     ({ group }) => group || 'core',
@@ -276,7 +276,7 @@ function SignIn(): JSX.Element {
   return (
     <main class="sign-in">
       <div class="card">
-        <Raft />
+        <KontikiLogo />
         <h1>Kontiki</h1>
         <CompanyLogin />
         <p>
@@ -298,7 +298,7 @@ function CompanyLogin({ isBeside = false }: { isBeside?: boolean }): JSX.Element
   const [issuer, setIssuer] = useState<string>();
   useEffect(() => {
     // If the request fails, the other sign-in methods remain available.
-    companyLogin().then(setIssuer, () => undefined);
+    fetchOidcIssuerHost().then(setIssuer, () => undefined);
   }, []);
   if (issuer === undefined) return null;
   return (
@@ -311,7 +311,7 @@ function CompanyLogin({ isBeside = false }: { isBeside?: boolean }): JSX.Element
 }
 
 function SignInAgain(): JSX.Element {
-  const { user } = useStore(session);
+  const { user } = useStore(dashboardSession);
   return (
     <Dialog title="Your session has expired">
       <p>
@@ -329,7 +329,7 @@ function SignInAgain(): JSX.Element {
 function TokenForm({ label = 'Or with a token' }: { label?: string }): JSX.Element {
   const [text, setText] = useState('');
   const [isBusy, setBusy] = useState(false);
-  const { problem } = useStore(session);
+  const { problem } = useStore(dashboardSession);
   async function submit(event: Event): Promise<void> {
     event.preventDefault();
     setBusy(true);
@@ -351,7 +351,7 @@ function TokenForm({ label = 'Or with a token' }: { label?: string }): JSX.Eleme
       <button type="submit" class="main" disabled={isBusy || text.trim() === ''}>
         Sign in
       </button>
-      {problem !== undefined && <Notice>{problem}</Notice>}
+      {problem !== undefined && <NoticeBox>{problem}</NoticeBox>}
     </form>
   );
 }
@@ -370,6 +370,6 @@ function openBeside(event: MouseEvent): void {
 
 const place = document.querySelector('#page');
 if (place !== null) render(<Shell />, place);
-void openSession();
+void startDashboardSession();
 addEventListener('click', openBeside);
 addEventListener('auxclick', openBeside);

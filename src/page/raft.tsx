@@ -1,7 +1,7 @@
 /** The project's logo: a raft with its sail. */
 import type { JSX } from 'preact';
 
-export function Raft(): JSX.Element {
+export function KontikiLogo(): JSX.Element {
   return (
     <svg class="raft" viewBox="0 0 32 32" aria-hidden="true">
       <path

@@ -2,9 +2,9 @@
  * The URLs of the page's views. They are in the fragment (after the #), so that users can share a link to what they
  * see.
  */
-import { Store } from './parts/store.ts';
+import { ObservableValue } from './parts/store.ts';
 
-export interface Route {
+export interface PageRoute {
   /** The name of the view: 'overview', 'list', 'object', … */
   view: string;
   parts: readonly string[];
@@ -35,7 +35,7 @@ export const apiRootOf = (cluster: Named | undefined): string =>
       : `/ui/clusters/${cluster.name}`;
 
 /** The name of the cluster that the page shows; undefined for the cluster that serves the page. */
-export const otherCluster = shown;
+export const shownRemoteCluster = shown;
 export const apiRoot = apiRootOf(
   shown === undefined ? undefined : { name: shown, by: way === 'in' ? 'federation' : 'kubeconfig' },
 );
@@ -43,7 +43,7 @@ export const apiRoot = apiRootOf(
 export const clusterHref = (cluster?: Named): string =>
   cluster === undefined ? '#/' : `#/${cluster.by === 'federation' ? 'in' : 'with'}/${cluster.name}/`;
 
-function parse(hash: string): Route {
+function parse(hash: string): PageRoute {
   const [path = '', query = ''] = hash
     .replace(OTHER, '')
     .replace(/^#?\/?/, '')
@@ -62,20 +62,22 @@ function decoded(text: string): string {
 }
 
 /** The fragment prefix of a sign-in URL, which names no view. */
-export const LOGIN = '#login=';
+export const LOGIN_FRAGMENT_PREFIX = '#login=';
 
-export const route = new Store<Route>(parse(location.hash.startsWith(LOGIN) ? '' : location.hash));
+export const currentPageRoute = new ObservableValue<PageRoute>(
+  parse(location.hash.startsWith(LOGIN_FRAGMENT_PREFIX) ? '' : location.hash),
+);
 addEventListener('hashchange', () => {
   // The page reloads when the cluster changes, because everything that it has loaded belongs to one cluster.
-  if ((OTHER.exec(location.hash)?.[0] ?? '#') === root) route.set(parse(location.hash));
+  if ((OTHER.exec(location.hash)?.[0] ?? '#') === root) currentPageRoute.set(parse(location.hash));
   else location.reload();
 });
 
-export function go(href: string, { isSame = false } = {}): void {
+export function navigateTo(href: string, { isSame = false } = {}): void {
   if (!isSame) location.hash = href;
   else {
     history.replaceState(null, '', href);
-    route.set(parse(href));
+    currentPageRoute.set(parse(href));
   }
 }
 
@@ -102,5 +104,5 @@ export function objectHref(
   return `${root}/object/${place}${tab === '' ? '' : `/${tab}`}`;
 }
 
-export const groupIn = (part = ''): string => (part === CORE ? '' : part);
-export const namespaceIn = (part = ''): string => (part === CLUSTER ? '' : part);
+export const groupFromUrlPart = (part = ''): string => (part === CORE ? '' : part);
+export const namespaceFromUrlPart = (part = ''): string => (part === CLUSTER ? '' : part);

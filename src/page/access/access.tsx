@@ -1,37 +1,37 @@
 /** Shows who may do something, and what a subject may do, based on the roles and bindings that the user may read. */
 import type { JSX } from 'preact';
-import { Notice } from '../parts/notice.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
-import { route, viewHref, go } from '../route.ts';
+import { currentPageRoute, viewHref, navigateTo } from '../route.ts';
 import { useRoles } from './roles.ts';
 import {
-  isMountable,
-  whoMay,
-  whoMayMount,
-  rightsOf,
-  type Grant,
-  type Roles,
-  type Right,
-  type Rule,
-  type Named,
+  isMountableRead,
+  findRbacGrants,
+  findPodCreatorGrants,
+  findSubjectPermissions,
+  type RbacGrant,
+  type RolesAndBindings,
+  type SubjectPermission,
+  type RbacRuleView,
+  type RbacNamedRef,
 } from './who-may.ts';
 import { useMemo, useState } from 'preact/hooks';
-import { GiveRights } from './give.tsx';
-import { kindOf, kinds } from '../cluster/kinds.ts';
-import { Table, type Column } from '../parts/table.tsx';
+import { GrantRoleForm } from './give.tsx';
+import { discoveredKindOf, discoveredKinds } from '../cluster/kinds.ts';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
 /** The kinds of subject, as the page's URL names them. */
 const SUBJECT_KINDS = ['User', 'Group', 'ServiceAccount'] as const;
 
-const subjectHref = ({ kind, namespace, name }: Named): string =>
+const subjectHref = ({ kind, namespace, name }: RbacNamedRef): string =>
   viewHref('access/of', { kind, name: kind === 'ServiceAccount' ? `${namespace}/${name}` : name });
 
 /**
  * Reads the subject from the URL's query. A ServiceAccount is named NAMESPACE/NAME, and is in `default` if no namespace
  * is given.
  */
-function subjectIn({ kind = 'User', name = '' }: Readonly<Record<string, string>>): Named {
+function subjectIn({ kind = 'User', name = '' }: Readonly<Record<string, string>>): RbacNamedRef {
   if (kind !== 'ServiceAccount') return { kind, name };
   const [namespace = '', own] = name.split('/', 2);
   return own === undefined ? { kind, namespace: 'default', name } : { kind, namespace, name: own };
@@ -40,14 +40,14 @@ function subjectIn({ kind = 'User', name = '' }: Readonly<Record<string, string>
 const MASTERS = 'system:masters';
 
 /** Shows what a subject may do: each rule with the binding and the role that grant it. */
-function RightsOf({ roles, again }: { roles: Roles | undefined; again: () => void }): JSX.Element {
-  const { query } = useStore(route);
+function RightsOf({ roles, again }: { roles: RolesAndBindings | undefined; again: () => void }): JSX.Element {
+  const { query } = useStore(currentPageRoute);
   const { kind = 'User', name = '', groups = '', ns = '' } = query;
   const subject = subjectIn(query);
   const others = groups.split(/[\s,]+/).filter((one) => one !== '');
   const rights = useMemo(
     () =>
-      (roles === undefined || name === '' ? [] : rightsOf(roles, subject, others)).filter(
+      (roles === undefined || name === '' ? [] : findSubjectPermissions(roles, subject, others)).filter(
         ({ binding: { namespace } }) => ns === '' || namespace === undefined || namespace === ns,
       ),
     [roles, kind, name, groups, ns],
@@ -57,7 +57,7 @@ function RightsOf({ roles, again }: { roles: Roles | undefined; again: () => voi
     <>
       <SubjectForm roles={roles} />
       {name === '' && <Known roles={roles} />}
-      {name !== '' && !isMaster && <GiveRights subject={subject} namespace={ns} roles={roles} given={again} />}
+      {name !== '' && !isMaster && <GrantRoleForm subject={subject} namespace={ns} roles={roles} given={again} />}
       {isMaster && <p>The group {MASTERS} always has full access.</p>}
       {name !== '' && roles !== undefined && !isMaster && (
         <section class="card wide">
@@ -78,7 +78,7 @@ function RightsOf({ roles, again }: { roles: Roles | undefined; again: () => voi
 const KNOWN_MAX = 60;
 
 /** Lists the subjects that bindings name, except the cluster's own components. */
-function Known({ roles }: { roles: Roles | undefined }): JSX.Element {
+function Known({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element {
   const all = (roles?.bindings ?? [])
     .flatMap(({ metadata, subjects = [] }) =>
       subjects.map((one) => ({ ...one, namespace: one.namespace ?? metadata.namespace })),
@@ -110,11 +110,11 @@ function Known({ roles }: { roles: Roles | undefined }): JSX.Element {
   );
 }
 
-function SubjectForm({ roles }: { roles: Roles | undefined }): JSX.Element {
-  const { query } = useStore(route);
+function SubjectForm({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element {
+  const { query } = useStore(currentPageRoute);
   const { kind = 'User', name = '', groups = '', ns = '' } = query;
   const change = (part: Record<string, string>): void =>
-    go(viewHref('access/of', { kind, name, groups, ns, ...part }), { isSame: true });
+    navigateTo(viewHref('access/of', { kind, name, groups, ns, ...part }), { isSame: true });
   const known = useMemo(() => {
     const all = (roles?.bindings ?? []).flatMap(({ metadata, subjects = [] }) =>
       subjects
@@ -173,13 +173,13 @@ function SubjectForm({ roles }: { roles: Roles | undefined }): JSX.Element {
 }
 
 interface RightRule {
-  right: Right;
+  right: SubjectPermission;
   /** The rule; undefined if the role could not be read. */
-  rule: Rule | undefined;
+  rule: RbacRuleView | undefined;
 }
 
-function RightTable({ rights }: { rights: readonly Right[] }): JSX.Element {
-  const columns: readonly Column<RightRule>[] = [
+function RightTable({ rights }: { rights: readonly SubjectPermission[] }): JSX.Element {
+  const columns: readonly DataTableColumn<RightRule>[] = [
     { title: 'Verbs', value: ({ rule }: RightRule) => (rule === undefined ? 'unknown' : verbsText(rule)) },
     {
       title: 'Resources',
@@ -190,7 +190,7 @@ function RightTable({ rights }: { rights: readonly Right[] }): JSX.Element {
     { title: 'Granted by', value: ({ right }) => right.role.name, cell: ({ right }) => <By right={right} /> },
   ];
   return (
-    <Table
+    <DataTable
       label="Permissions"
       rows={rights.flatMap((right) => (right.rules ?? [undefined]).map((rule) => ({ right, rule })))}
       columns={columns}
@@ -199,9 +199,9 @@ function RightTable({ rights }: { rights: readonly Right[] }): JSX.Element {
   );
 }
 
-const verbsText = ({ verbs }: Rule): string => (verbs.includes('*') ? 'all verbs' : verbs.join(', '));
+const verbsText = ({ verbs }: RbacRuleView): string => (verbs.includes('*') ? 'all verbs' : verbs.join(', '));
 
-function What({ rule }: { rule: Rule }): JSX.Element {
+function What({ rule }: { rule: RbacRuleView }): JSX.Element {
   const { apiGroups = [], resources = [], resourceNames = [], nonResourceURLs = [] } = rule;
   const groups = apiGroups.filter((group) => group !== '');
   const isAny = resources.includes('*');
@@ -215,7 +215,7 @@ function What({ rule }: { rule: Rule }): JSX.Element {
   );
 }
 
-function By({ right: { binding, role, group } }: { right: Right }): JSX.Element {
+function By({ right: { binding, role, group } }: { right: SubjectPermission }): JSX.Element {
   return (
     <div class="links">
       <ObjectLink kind={role.kind} namespace={role.namespace} name={role.name} withKind />
@@ -235,18 +235,20 @@ const ONE_BY_ONE = ['read', 'get', 'update', 'patch', 'delete'];
  * Shows who may do something: users, groups and ServiceAccounts, each with the binding and the role that grant the
  * permission.
  */
-function WhoMay({ roles }: { roles: Roles | undefined }): JSX.Element {
-  const { query } = useStore(route);
+function WhoMay({ roles }: { roles: RolesAndBindings | undefined }): JSX.Element {
+  const { query } = useStore(currentPageRoute);
   const { verb = 'read', resource = 'secrets', group = '', ns = '', name = '' } = query;
-  const kind = kindOf(group, resource.split('/')[0] ?? '');
+  const kind = discoveredKindOf(group, resource.split('/')[0] ?? '');
   const isNamespace = group === '' && kind?.resource === 'namespaces' && ONE_BY_ONE.includes(verb);
   const isEverywhere = kind?.isNamespaced === false && !isNamespace;
   const { people, mounting } = useMemo(() => {
     const question = { verb, group, resource, namespace: ns, name, isEverywhere };
-    const bySubject = (grants: readonly Grant[]) =>
+    const bySubject = (grants: readonly RbacGrant[]) =>
       Map.groupBy(grants, ({ subject }) => `${subject.kind}/${subject.namespace ?? ''}/${subject.name}`);
-    const direct = bySubject(roles === undefined ? [] : whoMay(roles, question));
-    const others = bySubject(roles === undefined || !isMountable(question) ? [] : whoMayMount(roles, question));
+    const direct = bySubject(roles === undefined ? [] : findRbacGrants(roles, question));
+    const others = bySubject(
+      roles === undefined || !isMountableRead(question) ? [] : findPodCreatorGrants(roles, question),
+    );
     return { people: direct, mounting: [...others].flatMap(([key, own]) => (direct.has(key) ? [] : [own])) };
   }, [roles, verb, group, resource, ns, name, isEverywhere]);
   return (
@@ -265,7 +267,7 @@ function WhoMay({ roles }: { roles: Roles | undefined }): JSX.Element {
           <p class="soft">Nodes and system components have their own permissions and are not listed.</p>
         </section>
       )}
-      {roles !== undefined && isMountable({ verb, group, resource }) && (
+      {roles !== undefined && isMountableRead({ verb, group, resource }) && (
         <section class="card wide">
           <h2>Through a Pod</h2>
           <p>
@@ -287,8 +289,9 @@ type Asked = Record<'verb' | 'group' | 'resource' | 'ns' | 'name', string>;
 
 function QuestionForm({ asked }: { asked: Asked }): JSX.Element {
   const { verb, group, resource, ns, name } = asked;
-  const served = useStore(kinds);
-  const change = (part: Partial<Asked>): void => go(viewHref('access', { ...asked, ...part }), { isSame: true });
+  const served = useStore(discoveredKinds);
+  const change = (part: Partial<Asked>): void =>
+    navigateTo(viewHref('access', { ...asked, ...part }), { isSame: true });
   const choices = served.flatMap((kind) => [
     { group: kind.group, resource: kind.resource },
     ...kind.subresources
@@ -343,7 +346,7 @@ function QuestionForm({ asked }: { asked: Asked }): JSX.Element {
   );
 }
 
-function Person({ grants }: { grants: readonly Grant[] }): JSX.Element | null {
+function Person({ grants }: { grants: readonly RbacGrant[] }): JSX.Element | null {
   const [first] = grants;
   if (first === undefined) return null;
   const { subject } = first;
@@ -373,8 +376,8 @@ const PARTS = [
   { id: 'of', title: 'What can … do?', show: RightsOf },
 ] as const;
 
-export function AccessView(): JSX.Element {
-  const { parts, query } = useStore(route);
+export function RbacAccessView(): JSX.Element {
+  const { parts, query } = useStore(currentPageRoute);
   const { ns = '' } = query;
   const part = PARTS.find(({ id }) => id === parts[0]) ?? PARTS[0];
   const [count, setCount] = useState(0);
@@ -394,13 +397,13 @@ export function AccessView(): JSX.Element {
         }))}
         current={part.id}
       />
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       {hidden.length > 0 && (
-        <Notice tone="wait">
+        <NoticeBox tone="wait">
           This answer is incomplete: you cannot list {hidden.join(', ')} cluster-wide.{' '}
           {ns === '' && 'Select a namespace that you have access to. '}
           The full answer needs the group <code>system:masters</code> or the role <code>cluster-admin</code>.
-        </Notice>
+        </NoticeBox>
       )}
       <part.show roles={roles} again={() => setCount(count + 1)} />
     </div>

@@ -1,13 +1,13 @@
 /** Grants a subject a role, in one namespace or in all: what `kubectl create rolebinding` does. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { kindOf } from '../cluster/kinds.ts';
-import { may, rightsStore } from '../cluster/rights.ts';
-import type { Outcome, Step } from '../edit/steps.ts';
-import { TakeBack } from '../object/undo-notice.tsx';
-import { Later } from '../parts/lazy.tsx';
+import { discoveredKindOf } from '../cluster/kinds.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import type { WriteStep, WriteStepOutcome } from '../edit/steps.ts';
+import { UndoNotice } from '../object/undo-notice.tsx';
+import { LazyComponent } from '../parts/lazy.tsx';
 import { useStore } from '../parts/store.ts';
-import type { Named, Roles } from './who-may.ts';
+import type { RbacNamedRef, RolesAndBindings } from './who-may.ts';
 
 /** The user-facing roles that every cluster has, each with a description of what it allows. */
 const USUAL = [
@@ -17,19 +17,19 @@ const USUAL = [
 ];
 const GROUP = 'rbac.authorization.k8s.io';
 
-export function GiveRights(props: {
-  subject: Named;
+export function GrantRoleForm(props: {
+  subject: RbacNamedRef;
   namespace: string;
-  roles: Roles | undefined;
+  roles: RolesAndBindings | undefined;
   given: () => void;
 }): JSX.Element | null {
   const { subject, namespace, roles, given } = props;
-  useStore(rightsStore);
+  useStore(permissionsStore);
   const [role, setRole] = useState('view');
-  const [steps, setSteps] = useState<readonly Step[]>();
-  const kind = kindOf(GROUP, namespace === '' ? 'clusterrolebindings' : 'rolebindings');
+  const [steps, setSteps] = useState<readonly WriteStep[]>();
+  const kind = discoveredKindOf(GROUP, namespace === '' ? 'clusterrolebindings' : 'rolebindings');
   if (kind === undefined) return null;
-  const isAllowed = may({ kind, namespace, name: '', verb: 'create' });
+  const isAllowed = isActionAllowed({ kind, namespace, name: '', verb: 'create' });
   const others = (roles?.clusterRoles ?? [])
     .map(({ metadata }) => metadata.name)
     .filter((name) => !name.startsWith('system:') && !USUAL.some((one) => one.role === name));
@@ -47,7 +47,7 @@ export function GiveRights(props: {
   };
   return (
     <section class="card wide">
-      <TakeBack kind={kind} />
+      <UndoNotice kind={kind} />
       <div class="tools">
         <label>
           Allow {subject.name} to{' '}
@@ -75,14 +75,14 @@ export function GiveRights(props: {
         </button>
       </div>
       {steps !== undefined && (
-        <Later
+        <LazyComponent
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
             title: `Grant ${subject.name} the role ${role}`,
             act: 'Grant',
             done: `Granted ${subject.name} a role`,
             steps,
-            close(outcomes?: readonly Outcome[]) {
+            close(outcomes?: readonly WriteStepOutcome[]) {
               setSteps(undefined);
               if (outcomes !== undefined) given();
             },

@@ -1,12 +1,12 @@
 /** Finds out who may do something, and what a subject may do, by the rules of RBAC. Pure. */
 
-export interface Named {
+export interface RbacNamedRef {
   kind: string;
   namespace?: string | undefined;
   name: string;
 }
 
-export interface Rule {
+export interface RbacRuleView {
   verbs: string[];
   apiGroups?: string[];
   resources?: string[];
@@ -16,22 +16,22 @@ export interface Rule {
 
 interface Role {
   metadata: { name: string; namespace?: string };
-  rules?: Rule[] | null;
+  rules?: RbacRuleView[] | null;
 }
 
-export interface Roles {
+export interface RolesAndBindings {
   clusterRoles: Role[];
   roles: Role[];
   bindings: {
     metadata: { name: string; namespace?: string };
     roleRef: { kind: string; name: string };
-    subjects?: Named[];
+    subjects?: RbacNamedRef[];
   }[];
   /** The RBAC resources that the user may not read, or not in all namespaces. */
   hidden?: readonly string[];
 }
 
-export interface Question {
+export interface RbacAccessQuery {
   /** A Kubernetes verb, or 'read' for any verb that reveals an object's content. */
   verb: string;
   group: string;
@@ -48,10 +48,10 @@ export interface Question {
   isEverywhere?: boolean;
 }
 
-export interface Grant {
-  subject: Named;
-  binding: Named;
-  role: Named;
+export interface RbacGrant {
+  subject: RbacNamedRef;
+  binding: RbacNamedRef;
+  role: RbacNamedRef;
   /** The verbs through which the subject can read, set if `get` is not among them. */
   only?: readonly string[];
   /** Set if the user may not read the role, so it is unknown whether the role grants this permission. */
@@ -76,27 +76,34 @@ const POD_MAKERS: readonly { group: string; resource: string; verbs: readonly st
 const MOUNTED = ['secrets', 'configmaps', 'persistentvolumeclaims'];
 
 /** Whether the question is about reading something that a Pod can mount. */
-export const isMountable = ({ group, resource, verb }: Pick<Question, 'group' | 'resource' | 'verb'>): boolean =>
+export const isMountableRead = ({
+  group,
+  resource,
+  verb,
+}: Pick<RbacAccessQuery, 'group' | 'resource' | 'verb'>): boolean =>
   group === '' && MOUNTED.includes(resource) && ['read', 'get'].includes(verb);
 
 /** Returns the subjects that may create Pods in the namespace, directly or through a workload. */
-export function whoMayMount(all: Roles, { namespace }: Pick<Question, 'namespace'>): Grant[] {
+export function findPodCreatorGrants(
+  all: RolesAndBindings,
+  { namespace }: Pick<RbacAccessQuery, 'namespace'>,
+): RbacGrant[] {
   const found = POD_MAKERS.flatMap(({ verbs, ...of }) =>
-    verbs.flatMap((one) => whoMay(all, { ...of, verb: one, namespace, name: '' })),
+    verbs.flatMap((one) => findRbacGrants(all, { ...of, verb: one, namespace, name: '' })),
   );
   // One binding may grant several of these permissions, so duplicates are removed.
-  const keyOf = ({ subject, binding }: Grant): string => JSON.stringify([subject, binding]);
+  const keyOf = ({ subject, binding }: RbacGrant): string => JSON.stringify([subject, binding]);
   return [...new Map(found.map((grant) => [keyOf(grant), grant])).values()];
 }
 
 /** The rules that one binding grants to a subject. */
-export interface Right {
-  binding: Named;
-  role: Named;
+export interface SubjectPermission {
+  binding: RbacNamedRef;
+  role: RbacNamedRef;
   /** The group through which the subject has these rules, if any. */
   group?: string;
   /** The role's rules; undefined if the user may not read the role. */
-  rules: readonly Rule[] | undefined;
+  rules: readonly RbacRuleView[] | undefined;
 }
 
 /** Matches users and ServiceAccounts that are components of the cluster itself. */
@@ -104,8 +111,8 @@ const OWN = /^system:(?!masters|authenticated|unauthenticated|anonymous|servicea
 /** Matches the user name of a ServiceAccount, by which a binding may also refer to it. */
 const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
-export function whoMay(all: Roles, question: Question): Grant[] {
-  const found: Grant[] = [];
+export function findRbacGrants(all: RolesAndBindings, question: RbacAccessQuery): RbacGrant[] {
+  const found: RbacGrant[] = [];
   for (const { binding, role, rules, subjects } of bound(all)) {
     // A RoleBinding applies only to its own namespace.
     const { namespace } = binding;
@@ -133,10 +140,14 @@ const isIn = (namespace: string, asked: string): boolean => asked === '' || name
  * Returns the permissions of a subject. `groups` are the groups that this user's login has, besides those that
  * everybody is in.
  */
-export function rightsOf(all: Roles, asked: Named, groups: readonly string[] = []): Right[] {
+export function findSubjectPermissions(
+  all: RolesAndBindings,
+  asked: RbacNamedRef,
+  groups: readonly string[] = [],
+): SubjectPermission[] {
   const subject = asAccount(asked);
   const own = new Set([...groups, ...groupsOf(subject)]);
-  const found = bound(all).flatMap(({ binding, role, rules, subjects }): Right[] => {
+  const found = bound(all).flatMap(({ binding, role, rules, subjects }): SubjectPermission[] => {
     const isNamed = subjects.some(
       ({ kind, name, namespace }) =>
         kind === subject.kind &&
@@ -148,28 +159,28 @@ export function rightsOf(all: Roles, asked: Named, groups: readonly string[] = [
     return [{ binding, role, rules, ...(isNamed || group === undefined ? {} : { group }) }];
   });
   // Permissions that everybody has are sorted last.
-  const rank = ({ group = '' }: Right): number => (group === '' ? 0 : group.startsWith('system:') ? 2 : 1);
+  const rank = ({ group = '' }: SubjectPermission): number => (group === '' ? 0 : group.startsWith('system:') ? 2 : 1);
   return found.toSorted((a, b) => rank(a) - rank(b));
 }
 
-function asAccount(subject: Named): Named {
+function asAccount(subject: RbacNamedRef): RbacNamedRef {
   const [, namespace, name] = subject.kind === 'User' ? (ACCOUNT.exec(subject.name) ?? []) : [];
   return name === undefined ? subject : { kind: 'ServiceAccount', namespace, name };
 }
 
 /** The groups that a subject belongs to implicitly. */
-function groupsOf({ kind, namespace = '' }: Named): string[] {
+function groupsOf({ kind, namespace = '' }: RbacNamedRef): string[] {
   if (kind === 'Group') return [];
   const accounts = ['system:serviceaccounts', `system:serviceaccounts:${namespace}`];
   return ['system:authenticated', ...(kind === 'ServiceAccount' ? accounts : [])];
 }
 
-interface Bound extends Omit<Right, 'group'> {
-  subjects: readonly Named[];
+interface Bound extends Omit<SubjectPermission, 'group'> {
+  subjects: readonly RbacNamedRef[];
 }
 
 /** Returns each binding with the rules of its role. Bindings to roles that do not exist grant nothing. */
-function bound({ clusterRoles, roles, bindings, hidden = [] }: Roles): Bound[] {
+function bound({ clusterRoles, roles, bindings, hidden = [] }: RolesAndBindings): Bound[] {
   return bindings.flatMap(({ metadata, roleRef, subjects = [] }): Bound[] => {
     const { name, namespace } = metadata;
     const isCluster = roleRef.kind === 'ClusterRole';
@@ -189,8 +200,8 @@ function bound({ clusterRoles, roles, bindings, hidden = [] }: Roles): Bound[] {
 }
 
 function covers(
-  { verbs, apiGroups = [], resources = [], resourceNames = [] }: Rule,
-  { verb, group, resource, name }: Question,
+  { verbs, apiGroups = [], resources = [], resourceNames = [] }: RbacRuleView,
+  { verb, group, resource, name }: RbacAccessQuery,
 ): boolean {
   const [, subresource] = resource.split('/');
   const isResource = resources.some(

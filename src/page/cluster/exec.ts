@@ -1,29 +1,29 @@
 /** Runs commands in containers over a WebSocket, using Kubernetes' channel protocol (v5.channel.k8s.io). */
-import { kindOf, pathOf } from './kinds.ts';
+import { apiPathForKind, discoveredKindOf } from './kinds.ts';
 import { apiRoot } from '../route.ts';
-import { token } from './request.ts';
+import { sessionToken } from './request.ts';
 
 const PROTOCOL = 'v5.channel.k8s.io';
 /** A page cannot set headers for a WebSocket, so it sends the token as one of the subprotocols; the server selects another one. */
 const TOKEN_PROTOCOL = 'base64url.bearer.authorization.k8s.io.';
-export const STDIN = 0;
+export const EXEC_STDIN_CHANNEL = 0;
 const STDOUT = 1;
 const STDERR = 2;
-export const STATUS = 3;
-export const RESIZE = 4;
+export const EXEC_STATUS_CHANNEL = 3;
+export const EXEC_RESIZE_CHANNEL = 4;
 const PIECE_BYTES = 64 * 1024;
 /** The maximum number of bytes buffered in the browser's WebSocket before sending pauses. */
 const WAITING_BYTES_MAX = 1024 * 1024;
 const POLL_MS = 20;
 
-export interface ContainerPlace {
+export interface PodContainerRef {
   namespace: string;
   name: string;
   container: string;
 }
 
 export function openExec(
-  { namespace, name, container }: ContainerPlace,
+  { namespace, name, container }: PodContainerRef,
   command: readonly string[],
   { isTerminal }: { isTerminal: boolean },
 ): WebSocket {
@@ -34,14 +34,14 @@ export function openExec(
 }
 
 /** Attaches to the terminal of the container's main process. */
-export function openAttach({ namespace, name, container }: ContainerPlace): WebSocket {
+export function openAttach({ namespace, name, container }: PodContainerRef): WebSocket {
   const query = new URLSearchParams({ container, stdin: 'true', stdout: 'true', tty: 'true' });
   return openStream({ namespace, name }, 'attach', query);
 }
 
-function openStream(pod: Omit<ContainerPlace, 'container'>, what: string, query: URLSearchParams): WebSocket {
-  const pods = kindOf('', 'pods');
-  const path = pods === undefined ? '' : pathOf(pods, pod.namespace, pod.name);
+function openStream(pod: Omit<PodContainerRef, 'container'>, what: string, query: URLSearchParams): WebSocket {
+  const pods = discoveredKindOf('', 'pods');
+  const path = pods === undefined ? '' : apiPathForKind(pods, pod.namespace, pod.name);
   const address = `wss://${location.host}${apiRoot}${path}/${what}?${query.toString()}`;
   const socket = new WebSocket(address, [PROTOCOL, ...tokenProtocol()]);
   socket.binaryType = 'arraybuffer';
@@ -49,8 +49,8 @@ function openStream(pod: Omit<ContainerPlace, 'container'>, what: string, query:
 }
 
 function tokenProtocol(): string[] {
-  if (token.value === undefined) return [];
-  const text = btoa(token.value).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
+  if (sessionToken.value === undefined) return [];
+  const text = btoa(sessionToken.value).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
   return [TOKEN_PROTOCOL + text];
 }
 
@@ -58,8 +58,8 @@ function tokenProtocol(): string[] {
  * Runs a command to completion, and returns what it wrote.
  * @throws Error with the command's error output, or with the reason why it did not run
  */
-export function runIn(
-  place: ContainerPlace,
+export function execAndCollectOutput(
+  place: PodContainerRef,
   command: readonly string[],
   { input, outputBytesMax }: { input?: Uint8Array; outputBytesMax: number },
 ): Promise<Blob> {
@@ -84,7 +84,7 @@ export function runIn(
         parts.push(content);
         if (bytes > outputBytesMax) fail('the file is too large for the browser; use `kubectl cp`');
       } else if (channel === STDERR) said += new TextDecoder().decode(content);
-      else if (channel === STATUS) {
+      else if (channel === EXEC_STATUS_CHANNEL) {
         const end = JSON.parse(new TextDecoder().decode(content)) as { status?: string; message?: string };
         socket.close();
         if (end.status === 'Success') resolve(new Blob(parts));
@@ -99,6 +99,6 @@ export function runIn(
 async function send(socket: WebSocket, input: Uint8Array): Promise<void> {
   for (let at = 0; at < input.length && socket.readyState === WebSocket.OPEN; at += PIECE_BYTES) {
     while (socket.bufferedAmount > WAITING_BYTES_MAX) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    socket.send(new Uint8Array([STDIN, ...input.subarray(at, at + PIECE_BYTES)]));
+    socket.send(new Uint8Array([EXEC_STDIN_CHANNEL, ...input.subarray(at, at + PIECE_BYTES)]));
   }
 }

@@ -1,8 +1,8 @@
 /** The kinds that the cluster serves, custom resources among them (aggregated discovery, KEP-3352). */
-import { Store } from '../parts/store.ts';
-import { ask } from './request.ts';
+import { ObservableValue } from '../parts/store.ts';
+import { fetchClusterJson } from './request.ts';
 
-export interface Kind {
+export interface DiscoveredKind {
   group: string;
   version: string;
   resource: string;
@@ -32,11 +32,13 @@ interface Discovery {
 
 const ACCEPT = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
 
-export const kinds = new Store<readonly Kind[]>([]);
+export const discoveredKinds = new ObservableValue<readonly DiscoveredKind[]>([]);
 
-export async function readKinds(): Promise<void> {
-  const answers = await Promise.all(['/api', '/apis'].map((path) => ask<Discovery>(path, { accept: ACCEPT })));
-  const found: Kind[] = [];
+export async function loadDiscoveredKinds(): Promise<void> {
+  const answers = await Promise.all(
+    ['/api', '/apis'].map((path) => fetchClusterJson<Discovery>(path, { accept: ACCEPT })),
+  );
+  const found: DiscoveredKind[] = [];
   const known = new Set<string>();
   for (const { metadata, versions } of answers.flatMap(({ items }) => items))
     for (const { version, resources = [] } of versions)
@@ -56,23 +58,29 @@ export async function readKinds(): Promise<void> {
           subresources: subresources.map((one) => one.subresource),
         });
       }
-  kinds.set(found);
+  discoveredKinds.set(found);
 }
 
-export const kindOf = (group: string, resource: string): Kind | undefined =>
-  kinds.value.find((kind) => kind.group === group && kind.resource === resource);
+export const discoveredKindOf = (group: string, resource: string): DiscoveredKind | undefined =>
+  discoveredKinds.value.find((kind) => kind.group === group && kind.resource === resource);
 
 /**
  * Finds a kind by the name that objects use, for example in owner references. If no group is given, Kubernetes' own
  * kinds take precedence.
  */
-export function kindNamed(name: string, apiVersion?: string): Kind | undefined {
+export function discoveredKindNamed(name: string, apiVersion?: string): DiscoveredKind | undefined {
   const group = apiVersion === undefined ? undefined : apiVersion.includes('/') ? apiVersion.split('/')[0] : '';
-  const fits = kinds.value.filter((kind) => kind.kind === name && (group === undefined || kind.group === group));
+  const fits = discoveredKinds.value.filter(
+    (kind) => kind.kind === name && (group === undefined || kind.group === group),
+  );
   return fits.find((kind) => !kind.group.includes('.') || kind.group.endsWith('.k8s.io')) ?? fits[0];
 }
 
-export function pathOf({ group, version, resource }: Kind, namespace?: string, name?: string): string {
+export function apiPathForKind(
+  { group, version, resource }: DiscoveredKind,
+  namespace?: string,
+  name?: string,
+): string {
   const root = group === '' ? `/api/${version}` : `/apis/${group}/${version}`;
   const place = namespace ? `/namespaces/${encodeURIComponent(namespace)}` : '';
   return `${root}${place}/${resource}${name === undefined ? '' : `/${encodeURIComponent(name)}`}`;

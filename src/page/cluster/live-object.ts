@@ -1,23 +1,29 @@
 /** A single complete object that is kept up to date. */
-import { newSession, pause } from './live-table.ts';
-import { pathOf, type Kind } from './kinds.ts';
-import { type KubeObject } from './object.ts';
-import { ask, linesOf, Refusal, request, wordsOf } from './request.ts';
+import { waitForNewSession, waitOrReconnect } from './live-table.ts';
+import { apiPathForKind, type DiscoveredKind } from './kinds.ts';
+import { type PageObject } from './object.ts';
+import {
+  ApiRejectionError,
+  fetchClusterJson,
+  fetchFromCluster,
+  readResponseLines,
+  requestErrorMessage,
+} from './request.ts';
 
-export type { KubeObject, Owner } from './object.ts';
+export type { PageObject, PageOwnerReference } from './object.ts';
 
 const RETRY_MS = 1_000;
 
 export class LiveObject {
-  object: KubeObject | undefined;
+  object: PageObject | undefined;
   state: 'loading' | 'live' | 'lost' | 'deleted' | 'refused' = 'loading';
   problem = '';
-  readonly #kind: Kind;
+  readonly #kind: DiscoveredKind;
   readonly #place: { namespace: string; name: string };
   readonly #notify: () => void;
   readonly #work = new AbortController();
 
-  constructor(kind: Kind, place: { namespace: string; name: string }, notify: () => void) {
+  constructor(kind: DiscoveredKind, place: { namespace: string; name: string }, notify: () => void) {
     this.#kind = kind;
     this.#place = place;
     this.#notify = notify;
@@ -32,32 +38,32 @@ export class LiveObject {
     const { namespace, name } = this.#place;
     while (!signal.aborted) {
       try {
-        this.object = await ask<KubeObject>(pathOf(this.#kind, namespace, name), { signal });
+        this.object = await fetchClusterJson<PageObject>(apiPathForKind(this.#kind, namespace, name), { signal });
         this.#is('live');
         await this.#watch(this.object.metadata.resourceVersion ?? '', signal);
       } catch (error) {
         if (signal.aborted) return;
-        const status = error instanceof Refusal ? error.status : 0;
-        this.problem = wordsOf(error);
+        const status = error instanceof ApiRejectionError ? error.status : 0;
+        this.problem = requestErrorMessage(error);
         if (status === 404) this.#is(this.object === undefined ? 'refused' : 'deleted');
         else this.#is(status === 403 ? 'refused' : 'lost');
         if (status === 403 || status === 404) return;
-        await (status === 401 ? newSession(signal) : pause(RETRY_MS, signal));
+        await (status === 401 ? waitForNewSession(signal) : waitOrReconnect(RETRY_MS, signal));
       }
     }
   }
 
   async #watch(revision: string, signal: AbortSignal): Promise<void> {
     if (!this.#kind.verbs.includes('watch')) {
-      await pause(RETRY_MS * 10, signal);
+      await waitOrReconnect(RETRY_MS * 10, signal);
       return;
     }
     const { namespace, name } = this.#place;
     const selector = `&fieldSelector=${encodeURIComponent(`metadata.name=${name}`)}`;
-    const path = `${pathOf(this.#kind, namespace)}?watch=1&resourceVersion=${revision}${selector}`;
-    for await (const lines of linesOf(await request(path, { signal })))
+    const path = `${apiPathForKind(this.#kind, namespace)}?watch=1&resourceVersion=${revision}${selector}`;
+    for await (const lines of readResponseLines(await fetchFromCluster(path, { signal })))
       for (const line of lines) {
-        const { type, object } = JSON.parse(line) as { type: string; object: KubeObject };
+        const { type, object } = JSON.parse(line) as { type: string; object: PageObject };
         if (type === 'ERROR') return;
         this.object = object;
         this.#is(type === 'DELETED' ? 'deleted' : 'live');

@@ -3,9 +3,16 @@
  * connection, a change of leader or a new session.
  */
 import { Backoff } from '#src/base/backoff.ts';
-import { isReached, linesOf, Refusal, request, token, wordsOf } from './request.ts';
+import {
+  ApiRejectionError,
+  fetchFromCluster,
+  isNodeReachable,
+  readResponseLines,
+  requestErrorMessage,
+  sessionToken,
+} from './request.ts';
 
-export interface Column {
+export interface LiveTableColumn {
   name: string;
   type: string;
   description: string;
@@ -13,7 +20,7 @@ export interface Column {
   priority: number;
 }
 
-export interface Row {
+export interface LiveTableRow {
   namespace: string;
   name: string;
   uid: string;
@@ -26,9 +33,9 @@ export interface Row {
   text: string;
 }
 
-export interface TableAnswer {
+export interface TableResponse {
   metadata?: { resourceVersion?: string; continue?: string };
-  columnDefinitions?: Column[];
+  columnDefinitions?: LiveTableColumn[];
   rows?: { cells: unknown[]; object?: { metadata?: Metadata } }[];
 }
 
@@ -43,11 +50,11 @@ interface Metadata {
 
 interface WatchEvent {
   type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR';
-  object: TableAnswer & Metadata & { code?: number; message?: string };
+  object: TableResponse & Metadata & { code?: number; message?: string };
 }
 
 /** The Accept header that requests rows in the columns that the server defines. */
-export const TABLE = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
+export const TABLE_ACCEPT_HEADER = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
 /** The first page is small, so that it is shown soon; the others are large, so that fewer requests are needed. */
 const ROWS = { first: 500, more: 2_500 };
 /** Changes within this time are rendered together. */
@@ -61,7 +68,7 @@ const NOT_WATCHED = 405;
 const UNUSED_MS = 20_000;
 
 export class LiveTable {
-  columns: readonly Column[] = [];
+  columns: readonly LiveTableColumn[] = [];
   /**
    * The state of the list. 'refused' means that the user may not list these objects, so the request is not repeated.
    */
@@ -74,9 +81,9 @@ export class LiveTable {
   edition = 0;
   readonly #path: string;
   readonly #query: string;
-  readonly #rows = new Map<string, Row>();
+  readonly #rows = new Map<string, LiveTableRow>();
   readonly #listeners = new Set<() => void>();
-  #all: readonly Row[] | undefined;
+  #all: readonly LiveTableRow[] | undefined;
   #work: AbortController | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -85,7 +92,7 @@ export class LiveTable {
     this.#query = query;
   }
 
-  get rows(): readonly Row[] {
+  get rows(): readonly LiveTableRow[] {
     this.#all ??= [...this.#rows.values()];
     return this.#all;
   }
@@ -125,17 +132,17 @@ export class LiveTable {
         from = await this.#watch(from, signal);
       } catch (error) {
         if (signal.aborted) return;
-        const status = error instanceof Refusal ? error.status : 0;
+        const status = error instanceof ApiRejectionError ? error.status : 0;
         if (status === GONE || status === NOT_WATCHED) from = undefined;
         if (status === NOT_WATCHED) {
-          await pause(RETRY_MS_MAX, signal);
+          await waitOrReconnect(RETRY_MS_MAX, signal);
           continue;
         }
-        this.problem = wordsOf(error);
+        this.problem = requestErrorMessage(error);
         this.state = status === 403 || status === 404 ? 'refused' : 'lost';
         this.#changed();
         if (this.state === 'refused') return;
-        await (status === 401 ? newSession(signal) : pause(backoff.fail(), signal));
+        await (status === 401 ? waitForNewSession(signal) : waitOrReconnect(backoff.fail(), signal));
       }
     }
   }
@@ -148,7 +155,9 @@ export class LiveTable {
     do {
       const more = next === '' ? '' : `&continue=${encodeURIComponent(next)}`;
       const path = `${this.#path}?limit=${next === '' ? ROWS.first : ROWS.more}${more}${this.#query}`;
-      const page = (await (await request(path, { accept: TABLE, signal })).json()) as TableAnswer;
+      const page = (await (
+        await fetchFromCluster(path, { accept: TABLE_ACCEPT_HEADER, signal })
+      ).json()) as TableResponse;
       if (page.columnDefinitions?.length) this.columns = page.columnDefinitions;
       for (const row of page.rows ?? []) seen.add(this.#put(row));
       next = page.metadata?.continue ?? '';
@@ -164,13 +173,13 @@ export class LiveTable {
   async #watch(from: string, signal: AbortSignal): Promise<string> {
     let revision = from;
     const query = `?watch=1&allowWatchBookmarks=true&resourceVersion=${revision}${this.#query}`;
-    const answer = await request(this.#path + query, { accept: TABLE, signal });
+    const answer = await fetchFromCluster(this.#path + query, { accept: TABLE_ACCEPT_HEADER, signal });
     this.state = 'live';
     this.#changed();
-    for await (const lines of linesOf(answer)) {
+    for await (const lines of readResponseLines(answer)) {
       for (const line of lines) {
         const { type, object } = JSON.parse(line) as WatchEvent;
-        if (type === 'ERROR') throw new Refusal(object.code ?? 0, { message: object.message ?? '' });
+        if (type === 'ERROR') throw new ApiRejectionError(object.code ?? 0, { message: object.message ?? '' });
         for (const row of object.rows ?? []) {
           revision = row.object?.metadata?.resourceVersion ?? revision;
           if (type === 'DELETED') this.#rows.delete(keyOf(row.object?.metadata));
@@ -184,7 +193,7 @@ export class LiveTable {
     return revision;
   }
 
-  #put({ cells, object }: NonNullable<TableAnswer['rows']>[number]): string {
+  #put({ cells, object }: NonNullable<TableResponse['rows']>[number]): string {
     const { namespace = '', name = '', uid = '', creationTimestamp = '', labels = {} } = object?.metadata ?? {};
     const texts = cells.map((cell) =>
       typeof cell === 'string' ? cell : cell === null ? '' : JSON.stringify(cell ?? ''),
@@ -212,7 +221,7 @@ export class LiveTable {
 const UNIT_MS: Record<string, number> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, y: 31_536_000_000 };
 
 /** Reads a duration such as 5m57s. */
-export function durationMsOf(text = ''): number | undefined {
+export function parseAgeCellMs(text = ''): number | undefined {
   const parts = [...text.matchAll(/(\d+)([smhdy])/g)];
   if (parts.length === 0) return undefined;
   return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (UNIT_MS[unit] ?? 0), 0);
@@ -221,7 +230,7 @@ export function durationMsOf(text = ''): number | undefined {
 const keyOf = ({ namespace = '', name = '' }: Metadata = {}): string => `${namespace}/${name}`;
 
 /** Waits for `ms`, or until the node is reachable again. */
-export function pause(ms: number, signal: AbortSignal): Promise<void> {
+export function waitOrReconnect(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       clearTimeout(timer);
@@ -229,15 +238,15 @@ export function pause(ms: number, signal: AbortSignal): Promise<void> {
       resolve();
     };
     const timer = setTimeout(done, ms);
-    const end = isReached.onChange(() => isReached.value && done());
+    const end = isNodeReachable.onChange(() => isNodeReachable.value && done());
     signal.addEventListener('abort', done, { once: true });
   });
 }
 
-export function newSession(signal: AbortSignal): Promise<void> {
+export function waitForNewSession(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const end = token.onChange(() => {
-      if (token.value === undefined) return;
+    const end = sessionToken.onChange(() => {
+      if (sessionToken.value === undefined) return;
       end();
       resolve();
     });
@@ -248,7 +257,7 @@ export function newSession(signal: AbortSignal): Promise<void> {
 const tables = new Map<string, LiveTable>();
 
 /** Returns one shared table for each path and query. */
-export function tableOf(path: string, query = ''): LiveTable {
+export function sharedLiveTable(path: string, query = ''): LiveTable {
   const key = path + query;
   const table = tables.get(key) ?? new LiveTable(path, query);
   tables.set(key, table);
@@ -259,7 +268,7 @@ export function tableOf(path: string, query = ''): LiveTable {
  * Closes all tables when the user changes, because the new user must not see what the previous user's tables contain
  * and watch.
  */
-export function forgetTables(): void {
+export function closeAllLiveTables(): void {
   for (const table of tables.values()) table.close();
   tables.clear();
 }

@@ -2,7 +2,7 @@
  * The types of Kubernetes objects in the dashboard. They are separate so that code that runs without a browser can use
  * them too.
  */
-export interface Owner {
+export interface PageOwnerReference {
   apiVersion: string;
   kind: string;
   name: string;
@@ -11,7 +11,7 @@ export interface Owner {
 }
 
 /** An object of any kind. Code that knows the kind reads the fields other than `metadata`. */
-export interface KubeObject {
+export interface PageObject {
   apiVersion?: string;
   kind?: string;
   metadata: {
@@ -23,7 +23,7 @@ export interface KubeObject {
     deletionTimestamp?: string;
     labels?: Record<string, string>;
     annotations?: Record<string, string>;
-    ownerReferences?: Owner[];
+    ownerReferences?: PageOwnerReference[];
     finalizers?: string[];
     managedFields?: { manager?: string; operation?: string; time?: string; subresource?: string }[];
   };

@@ -2,7 +2,7 @@
  * Sends requests to the node that served the page. The token is sent in a header, which other sites cannot make a browser send.
  * Read next: session.ts.
  */
-import { Store } from '../parts/store.ts';
+import { ObservableValue } from '../parts/store.ts';
 import { apiRoot } from '../route.ts';
 import { LineSplitter } from './line-splitter.ts';
 
@@ -13,7 +13,7 @@ interface Status {
   details?: { causes?: { field?: string; message?: string }[] };
 }
 
-export class Refusal extends Error {
+export class ApiRejectionError extends Error {
   readonly status: number;
   readonly reason: string;
   readonly causes: readonly { field?: string; message?: string }[];
@@ -26,7 +26,7 @@ export class Refusal extends Error {
   }
 }
 
-export interface Asked {
+export interface PageRequestOptions {
   method?: string;
   body?: string | object;
   /** The content type of the body; by default JSON. */
@@ -38,16 +38,16 @@ export interface Asked {
 }
 
 /** The bearer token of the session; undefined if the browser uses a client certificate, or if nobody is signed in. */
-export const token = new Store<string | undefined>(undefined);
+export const sessionToken = new ObservableValue<string | undefined>(undefined);
 /** Whether the last request reached the node. */
-export const isReached = new Store(true);
+export const isNodeReachable = new ObservableValue(true);
 /** The hook that is called when the node no longer accepts the user's login. */
-export const onStranger = { notify: (): void => undefined };
+export const loginRejectedHook = { notify: (): void => undefined };
 
-/** Sends a request to the API. @throws `Refusal`; TypeError if the node cannot be reached. */
-export async function request(path: string, asked: Asked = {}): Promise<Response> {
+/** Sends a request to the API. @throws `ApiRejectionError`; TypeError if the node cannot be reached. */
+export async function fetchFromCluster(path: string, asked: PageRequestOptions = {}): Promise<Response> {
   const { method = 'GET', body, type = 'application/json', accept = 'application/json', signal, isHome } = asked;
-  const bearer = token.value;
+  const bearer = sessionToken.value;
   let answer: Response;
   try {
     answer = await fetch(isHome ? path : apiRoot + path, {
@@ -59,19 +59,21 @@ export async function request(path: string, asked: Asked = {}): Promise<Response
       },
       cache: 'no-store',
       redirect: 'error',
-      ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body, exactNumber) }),
+      ...(body === undefined
+        ? {}
+        : { body: typeof body === 'string' ? body : JSON.stringify(body, bigintJsonReplacer) }),
       ...(signal === undefined ? {} : { signal }),
     });
   } catch (error) {
-    if (signal?.aborted !== true) isReached.set(false);
+    if (signal?.aborted !== true) isNodeReachable.set(false);
     throw error;
   }
-  isReached.set(true);
+  isNodeReachable.set(true);
   if (answer.ok) return answer;
-  const refusal = new Refusal(answer.status, await answer.json().catch(() => ({})));
+  const refusal = new ApiRejectionError(answer.status, await answer.json().catch(() => ({})));
   // Only a 401 from the page's own cluster ends the session, because another cluster may reject a login that is valid
   // here.
-  if (answer.status === 401 && bearer === token.value && (isHome || apiRoot === '')) onStranger.notify();
+  if (answer.status === 401 && bearer === sessionToken.value && (isHome || apiRoot === '')) loginRejectedHook.notify();
   throw refusal;
 }
 
@@ -79,14 +81,14 @@ export async function request(path: string, asked: Asked = {}): Promise<Response
  * A JSON.stringify replacer that writes bigints exactly. YAML may contain integers above 2^53, which are parsed as
  * bigints.
  */
-export function exactNumber(_name: string, value: unknown): unknown {
+export function bigintJsonReplacer(_name: string, value: unknown): unknown {
   if (typeof value !== 'bigint') return value;
   return (JSON as { rawJSON?: (text: string) => unknown }).rawJSON?.(String(value)) ?? Number(value);
 }
 
 /** Sends a request and returns the response body as JSON. The caller must know its type. */
-export async function ask<T>(path: string, asked: Asked = {}): Promise<T> {
-  return (await (await request(path, asked)).json()) as T;
+export async function fetchClusterJson<T>(path: string, asked: PageRequestOptions = {}): Promise<T> {
+  return (await (await fetchFromCluster(path, asked)).json()) as T;
 }
 
 const TRIES = 4;
@@ -94,26 +96,26 @@ const AGAIN_MS = 700;
 /** The HTTP status of a cluster that is too busy. */
 const TOO_MANY = 429;
 /** Whether the cluster has rejected the request. After any other error a write may or may not have happened. */
-export const isFinal = (error: unknown): boolean =>
-  error instanceof Refusal && error.status < 500 && error.status !== TOO_MANY;
+export const isDefiniteRejection = (error: unknown): boolean =>
+  error instanceof ApiRejectionError && error.status < 500 && error.status !== TOO_MANY;
 
 /**
  * Retries a request that the user is waiting for: a phone or laptop that switches networks loses requests in flight,
  * and a cluster that is electing a leader soon responds again. A request that the cluster rejected is not retried.
  */
-export async function persistently<T>(work: () => Promise<T>): Promise<T> {
+export async function withRequestRetries<T>(work: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries += 1) {
     try {
       return await work();
     } catch (error) {
-      if (tries === TRIES || isFinal(error)) throw error;
+      if (tries === TRIES || isDefiniteRejection(error)) throw error;
       await new Promise((resolve) => setTimeout(resolve, AGAIN_MS * tries));
     }
   }
 }
 
 /** Yields the lines of a streamed response as they arrive. */
-export async function* linesOf(answer: Response): AsyncGenerator<string[]> {
+export async function* readResponseLines(answer: Response): AsyncGenerator<string[]> {
   if (answer.body === null) return;
   const splitter = new LineSplitter();
   for await (const text of answer.body.pipeThrough(new TextDecoderStream())) {
@@ -123,8 +125,8 @@ export async function* linesOf(answer: Response): AsyncGenerator<string[]> {
   if (splitter.rest !== '') yield [splitter.rest];
 }
 
-export function wordsOf(error: unknown): string {
-  if (error instanceof Refusal) return error.message;
+export function requestErrorMessage(error: unknown): string {
+  if (error instanceof ApiRejectionError) return error.message;
   if (error instanceof TypeError) return 'the node is not responding';
   return error instanceof Error ? error.message : String(error);
 }

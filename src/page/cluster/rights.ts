@@ -1,31 +1,31 @@
 /** The user's permissions, as the cluster reports them for each namespace (SelfSubjectRulesReview). */
-import { Store } from '../parts/store.ts';
-import type { Kind } from './kinds.ts';
-import { ask } from './request.ts';
+import { ObservableValue } from '../parts/store.ts';
+import type { DiscoveredKind } from './kinds.ts';
+import { fetchClusterJson } from './request.ts';
 
 interface Rules {
   resourceRules?: { verbs: string[]; apiGroups?: string[]; resources?: string[]; resourceNames?: string[] }[];
   incomplete?: boolean;
 }
 
-export interface Act {
+export interface UserAction {
   verb: string;
-  kind: Pick<Kind, 'group' | 'resource'>;
+  kind: Pick<DiscoveredKind, 'group' | 'resource'>;
   subresource?: string;
   namespace: string;
   name?: string;
 }
 
-const rules = new Store<ReadonlyMap<string, Rules>>(new Map());
+const rules = new ObservableValue<ReadonlyMap<string, Rules>>(new Map());
 /** When the rules of each namespace were last requested. */
 const asked = new Map<string, number>();
 /** How long rules are cached. Permissions granted or revoked while the page is open take effect after this time. */
 const FRESH_MS = 60_000;
 
 /** Changes when new rules arrive, so that components which subscribe to it render again. */
-export const rightsStore = rules;
+export const permissionsStore = rules;
 
-export function forgetRights(): void {
+export function clearPermissions(): void {
   asked.clear();
   rules.set(new Map());
 }
@@ -34,7 +34,7 @@ export function forgetRights(): void {
  * Whether the user may perform an action. Until the rules have arrived, every action counts as allowed, since the
  * cluster makes the final decision.
  */
-export function may({ verb, kind, subresource, namespace, name }: Act): boolean {
+export function isActionAllowed({ verb, kind, subresource, namespace, name }: UserAction): boolean {
   const place = namespace || 'default';
   const known = rules.value.get(place);
   void readRules(place);
@@ -58,7 +58,7 @@ async function readRules(namespace: string): Promise<void> {
   const body = { apiVersion: 'authorization.k8s.io/v1', kind: 'SelfSubjectRulesReview', spec: { namespace } };
   const path = '/apis/authorization.k8s.io/v1/selfsubjectrulesreviews';
   try {
-    const { status = {} } = await ask<{ status?: Rules }>(path, { method: 'POST', body });
+    const { status = {} } = await fetchClusterJson<{ status?: Rules }>(path, { method: 'POST', body });
     // Another user may have signed in while the request was in flight.
     if (asked.get(namespace) === nowMs) rules.set(new Map([...rules.value, [namespace, status]]));
   } catch {

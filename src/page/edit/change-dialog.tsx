@@ -4,16 +4,16 @@
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { readKinds } from '../cluster/kinds.ts';
-import { exactNumber, type Refusal } from '../cluster/request.ts';
+import { loadDiscoveredKinds } from '../cluster/kinds.ts';
+import { type ApiRejectionError, bigintJsonReplacer } from '../cluster/request.ts';
 import { lastChange } from '../object/last-change.ts';
 import { Dialog, ObjectLink } from '../parts/dialog.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { State, type Tone } from '../parts/state.tsx';
-import { Difference } from './difference.tsx';
-import { runSteps, undoOf, type Outcome, type Step } from './steps.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import { StatusBadge, type StatusTone } from '../parts/state.tsx';
+import { DiffView } from './difference.tsx';
+import { runWriteSteps, undoStepsFor, type WriteStepOutcome, type WriteStep } from './steps.ts';
 
-const WORDS: Record<Outcome['state'], [trial: string, done: string, tone: Tone]> = {
+const WORDS: Record<WriteStepOutcome['state'], [trial: string, done: string, tone: StatusTone]> = {
   new: ['will be created', 'created', 'good'],
   changed: ['will be updated', 'updated', 'good'],
   same: ['unchanged', 'unchanged', 'calm'],
@@ -30,7 +30,7 @@ const SHOWN_MAX = 20;
 
 export function ChangeDialog(props: {
   title: string;
-  steps: readonly Step[];
+  steps: readonly WriteStep[];
   /** The label of the button that writes. */
   act: string;
   /** The confirmation shown afterwards, next to the offer to undo: 'Restarted'. */
@@ -51,10 +51,10 @@ export function ChangeDialog(props: {
    * The Helm release that is being changed. Undo is then offered only on the release's page, as a rollback with the
    * steps in `back`.
    */
-  release?: { key: string; revision: number; back: readonly Step[] };
+  release?: { key: string; revision: number; back: readonly WriteStep[] };
   /** Closes the dialog. `outcomes` describes what was written. */
-  close: (outcomes?: readonly Outcome[]) => void;
-  refused?: (refusal: Refusal) => void;
+  close: (outcomes?: readonly WriteStepOutcome[]) => void;
+  refused?: (refusal: ApiRejectionError) => void;
 }): JSX.Element {
   const {
     title,
@@ -72,23 +72,24 @@ export function ChangeDialog(props: {
     close,
     refused,
   } = props;
-  const [outcomes, setOutcomes] = useState<readonly Outcome[]>([]);
+  const [outcomes, setOutcomes] = useState<readonly WriteStepOutcome[]>([]);
   const [trials, setTrials] = useState(0);
   const [isForced, setForced] = useState(false);
   const [state, setState] = useState<'trial' | 'tried' | 'writing' | 'written'>('trial');
   const of = JSON.stringify(
     steps.map(({ kind: _kind, ...step }) => step),
-    exactNumber,
+    bigintJsonReplacer,
   );
   const run = async (isTrial: boolean, isOpen = (): boolean => true): Promise<void> => {
     const how = { isTrial, isForced, isWhole, ...(state === 'written' && !isTrial && { earlier: outcomes }) };
-    const found = await runSteps(steps, how, (some) => isOpen() && setOutcomes(some));
+    const found = await runWriteSteps(steps, how, (some) => isOpen() && setOutcomes(some));
     if (!isOpen()) return;
     setState(isTrial ? 'tried' : 'written');
     for (const { refusal } of found) if (refusal !== undefined) refused?.(refusal);
     if (isTrial) return;
     // The kinds are reloaded, because the applied YAML may have defined a new one.
-    if (steps.some(({ kind }) => kind.kind === 'CustomResourceDefinition')) await readKinds().catch(() => undefined);
+    if (steps.some(({ kind }) => kind.kind === 'CustomResourceDefinition'))
+      await loadDiscoveredKinds().catch(() => undefined);
     const written = found.filter(({ before, after }) => before !== undefined || after !== undefined);
     const isComplete = found.every(({ problem }) => problem === '');
     if (written.length > 0)
@@ -98,7 +99,7 @@ export function ChangeDialog(props: {
         of: written,
         isQuick: false,
         ...(release === undefined
-          ? { back: undoOf(written) }
+          ? { back: undoStepsFor(written) }
           : { release: release.key, revision: release.revision, back: isComplete ? release.back : [] }),
       });
     if (!stays && isComplete) close(found);
@@ -111,7 +112,7 @@ export function ChangeDialog(props: {
     return () => void (isOpen = false);
   }, [of, isForced, trials]);
   const isDone = state === 'written';
-  const has = (...states: Outcome['state'][]): boolean => outcomes.some((one) => states.includes(one.state));
+  const has = (...states: WriteStepOutcome['state'][]): boolean => outcomes.some((one) => states.includes(one.state));
   const isBad = has('refused', 'conflict', 'taken', 'unknown');
   const isIncomplete = isDone && isBad;
   const commit = (): void => {
@@ -123,7 +124,7 @@ export function ChangeDialog(props: {
     <Dialog title={isIncomplete ? 'Not completed' : isDone && stays ? done : title} close={() => close()} size="large">
       {children}
       {isIncomplete && steps.length > 1 && (
-        <Notice tone="wait">Not all changes were saved. Try again sends only the remaining ones.</Notice>
+        <NoticeBox tone="wait">Not all changes were saved. Try again sends only the remaining ones.</NoticeBox>
       )}
       {only !== undefined && <Only outcome={only} />}
       {only === undefined && outcomes.length > 0 && (
@@ -167,20 +168,20 @@ export function ChangeDialog(props: {
 }
 
 /** Lists the fields in which the user's change would overwrite another change. */
-export function Conflicts({ fields }: { fields: readonly string[] }): JSX.Element | null {
+export function ConflictNotice({ fields }: { fields: readonly string[] }): JSX.Element | null {
   if (fields.length === 0) return null;
   return (
-    <Notice tone="bad">
+    <NoticeBox tone="bad">
       Someone else has changed these fields since you started: {fields.join(', ')}. Saving overwrites their values.
-    </Notice>
+    </NoticeBox>
   );
 }
 
-function Only({ outcome: { state, lines, problem } }: { outcome: Outcome }): JSX.Element | null {
-  if (state === 'unknown') return <Notice>The cluster did not confirm the request: {problem}.</Notice>;
-  if (problem !== '') return <Notice>{problem}</Notice>;
+function Only({ outcome: { state, lines, problem } }: { outcome: WriteStepOutcome }): JSX.Element | null {
+  if (state === 'unknown') return <NoticeBox>The cluster did not confirm the request: {problem}.</NoticeBox>;
+  if (problem !== '') return <NoticeBox>{problem}</NoticeBox>;
   if (state === 'same') return <p class="soft">No changes.</p>;
-  return lines.length > 0 ? <Difference label="What would change" lines={lines} /> : null;
+  return lines.length > 0 ? <DiffView label="What would change" lines={lines} /> : null;
 }
 
 /**
@@ -189,7 +190,7 @@ function Only({ outcome: { state, lines, problem } }: { outcome: Outcome }): JSX
  */
 const isHelmRecord = (kind: string, name: string): boolean => kind === 'Secret' && name.startsWith('sh.helm.release.');
 
-function Outcomes({ outcomes, isDone }: { outcomes: readonly Outcome[]; isDone: boolean }): JSX.Element {
+function Outcomes({ outcomes, isDone }: { outcomes: readonly WriteStepOutcome[]; isDone: boolean }): JSX.Element {
   return (
     <ul class="outcomes">
       {outcomes.map(({ step: { kind, namespace, name }, state, lines, problem }, at) => (
@@ -202,10 +203,10 @@ function Outcomes({ outcomes, isDone }: { outcomes: readonly Outcome[]; isDone: 
             withKind
           />
           {namespace !== undefined && namespace !== '' && <span class="soft"> in {namespace}</span>}{' '}
-          <State state={WORDS[state][isDone ? 1 : 0]} tone={WORDS[state][2]} />
+          <StatusBadge state={WORDS[state][isDone ? 1 : 0]} tone={WORDS[state][2]} />
           {problem !== '' && <p>{problem}</p>}
           {lines.length > 0 && at < SHOWN_MAX && !isHelmRecord(kind.kind, name) && (
-            <Difference label={`What would change in ${name}`} lines={lines} />
+            <DiffView label={`What would change in ${name}`} lines={lines} />
           )}
         </li>
       ))}

@@ -2,27 +2,27 @@
 import type { JSX } from 'preact';
 import { fnvText } from '#src/base/fnv1a.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
+import type { PageObject } from '../cluster/live-object.ts';
 import { bytesText } from '../parts/amounts.ts';
-import { textIn } from './entries.ts';
-import { changedLines, type Line } from './lines.ts';
-import { readable, textOf } from './yaml-text.ts';
+import { decodeBase64Text } from './entries.ts';
+import { changedLines, type DiffLine } from './lines.ts';
+import { formatObjectAsYaml, withoutBookkeepingFields } from './yaml-text.ts';
 
 /** Removes the fields that every write changes, and the status, which controllers change at any time. */
-function withoutCounters({ status: _status, ...object }: KubeObject): KubeObject {
+function withoutCounters({ status: _status, ...object }: PageObject): PageObject {
   const {
     resourceVersion: _version,
     generation: _generation,
     ...metadata
-  } = object.metadata as KubeObject['metadata'] & {
+  } = object.metadata as PageObject['metadata'] & {
     generation?: number;
   };
   return { ...object, metadata };
 }
 
-export function differenceOf(before: KubeObject, after: KubeObject): Line[] {
-  const [old, now] = shownTogether(before, after).map((object) => withoutCounters(readable(object)));
-  return changedLines(textOf(old!), textOf(inOrderOf(old, now) as KubeObject));
+export function diffObjectsAsYaml(before: PageObject, after: PageObject): DiffLine[] {
+  const [old, now] = shownTogether(before, after).map((object) => withoutCounters(withoutBookkeepingFields(object)));
+  return changedLines(formatObjectAsYaml(old!), formatObjectAsYaml(inOrderOf(old, now) as PageObject));
 }
 
 /**
@@ -42,7 +42,7 @@ type Values = Record<string, string> | undefined;
  * Prepares Secrets and ConfigMaps for the diff. Only Secret values that change are shown, as text; binary values are
  * shown by their size.
  */
-function shownTogether(before: KubeObject, after: KubeObject): KubeObject[] {
+function shownTogether(before: PageObject, after: PageObject): PageObject[] {
   const isSecret = after.kind === 'Secret';
   // Helm's release records are not meant for users to read.
   const isRecord = String(after['type']).startsWith('helm.sh/');
@@ -61,16 +61,16 @@ function shownTogether(before: KubeObject, after: KubeObject): KubeObject[] {
 }
 
 const shownValue = (base64: string, isRecord: boolean): string =>
-  (isRecord ? undefined : textIn(base64)) ?? `${bytesText((base64.length * 3) / 4)} (${markOf(base64)})`;
+  (isRecord ? undefined : decodeBase64Text(base64)) ?? `${bytesText((base64.length * 3) / 4)} (${markOf(base64)})`;
 
 /** Returns a short hash (FNV-1a) that distinguishes two values of the same length. */
 function markOf(text: string): string {
   return (fnvText(text) >>> 0).toString(16);
 }
 
-const MEANING: Record<Line['sign'], string> = { '+': 'new', '-': 'gone', ' ': '', '…': '' };
+const MEANING: Record<DiffLine['sign'], string> = { '+': 'new', '-': 'gone', ' ': '', '…': '' };
 
-export function Difference({ label, lines }: { label: string; lines: readonly Line[] }): JSX.Element {
+export function DiffView({ label, lines }: { label: string; lines: readonly DiffLine[] }): JSX.Element {
   return (
     <pre class="difference" tabIndex={0} aria-label={label}>
       {lines.map(({ sign, text }, at) => (

@@ -4,43 +4,43 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { ask, wordsOf, type Refusal } from '../cluster/request.ts';
-import { may } from '../cluster/rights.ts';
-import { Notice } from '../parts/notice.tsx';
-import { openEditor, type Editor } from './editor.ts';
-import { same } from './merge.ts';
-import { proposalOf } from './proposal.ts';
-import { ChangeDialog, Conflicts } from './change-dialog.tsx';
-import { mistakeText, parseText, placeOf, textOf } from './yaml-text.ts';
+import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { fetchClusterJson, requestErrorMessage, type ApiRejectionError } from '../cluster/request.ts';
+import { isActionAllowed } from '../cluster/rights.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import { createYamlEditor, type YamlEditor } from './editor.ts';
+import { isSameJsonValue } from './merge.ts';
+import { rebaseUserEdit } from './proposal.ts';
+import { ChangeDialog, ConflictNotice } from './change-dialog.tsx';
+import { findFieldRange, formatObjectAsYaml, formatYamlEditorError, parseEditorYaml } from './yaml-text.ts';
 
 interface Proposal {
-  object: KubeObject;
+  object: PageObject;
   /** The newest state of the object, with which the proposed one is compared. */
-  before: KubeObject;
+  before: PageObject;
   conflicts: string[];
 }
 
-export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.Element {
+export function EditTab({ kind, live }: { kind: DiscoveredKind; live: PageObject }): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
-  const editor = useRef<Editor>(undefined);
+  const editor = useRef<YamlEditor>(undefined);
   /** The version of the object that the user started editing. */
   const base = useRef(live);
   const [proposal, setProposal] = useState<Proposal>();
   const [problem, setProblem] = useState('');
   const [isChanged, setChanged] = useState(false);
   const { namespace = '', name } = live.metadata;
-  const mayWrite = may({ verb: 'update', kind, namespace, name });
+  const mayWrite = isActionAllowed({ verb: 'update', kind, namespace, name });
   const latestPropose = useRef<() => void>(undefined);
 
   useEffect(() => {
     if (place.current === null) return undefined;
-    const opened = openEditor(place.current, {
+    const opened = createYamlEditor(place.current, {
       kindAt: () => kind,
-      text: textOf(base.current),
+      text: formatObjectAsYaml(base.current),
       isReadOnly: !mayWrite,
-      onChange: (text) => setChanged(text !== textOf(base.current)),
+      onChange: (text) => setChanged(text !== formatObjectAsYaml(base.current)),
       onPropose: () => latestPropose.current?.(),
     });
     editor.current = opened;
@@ -50,24 +50,26 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
   useEffect(() => {
     if (isChanged || live.metadata.resourceVersion === base.current.metadata.resourceVersion) return;
     base.current = live;
-    editor.current?.setText(textOf(live));
+    editor.current?.setText(formatObjectAsYaml(live));
   }, [live, isChanged]);
 
   async function propose(): Promise<void> {
     setProblem('');
     const typed = editor.current?.text() ?? '';
-    const { object, mistakes } = parseText(typed);
+    const { object, mistakes } = parseEditorYaml(typed);
     editor.current?.mark(mistakes);
     if (object === undefined) {
-      setProblem(mistakes[0] === undefined ? 'the YAML does not describe an object' : mistakeText(typed, mistakes[0]));
+      setProblem(
+        mistakes[0] === undefined ? 'the YAML does not describe an object' : formatYamlEditorError(typed, mistakes[0]),
+      );
       return;
     }
-    const path = pathOf(kind, namespace, name);
+    const path = apiPathForKind(kind, namespace, name);
     try {
-      const newest = await ask<KubeObject>(path);
-      setProposal({ ...proposalOf({ base: base.current, mine: object, newest }), before: newest });
+      const newest = await fetchClusterJson<PageObject>(path);
+      setProposal({ ...rebaseUserEdit({ base: base.current, mine: object, newest }), before: newest });
     } catch (error) {
-      setProblem(wordsOf(error));
+      setProblem(requestErrorMessage(error));
     }
   }
   latestPropose.current = () => void propose();
@@ -75,23 +77,23 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
   /**
    * Marks the fields that the cluster rejected. After a conflict, the change is merged again with the newest version.
    */
-  function refused({ causes, message, reason }: Refusal): void {
-    const { document } = parseText(editor.current?.text() ?? '');
+  function refused({ causes, message, reason }: ApiRejectionError): void {
+    const { document } = parseEditorYaml(editor.current?.text() ?? '');
     const marks = causes.map(({ field = '', message: why = message }) => ({
       // Where Kubernetes has another name for a field, the message ends with its path in the object.
-      ...placeOf(document, / \(at (\S+)\)$/.exec(why)?.[1] ?? field),
+      ...findFieldRange(document, / \(at (\S+)\)$/.exec(why)?.[1] ?? field),
       message: why,
     }));
     editor.current?.mark(marks);
     if (reason === 'Conflict') void propose();
   }
 
-  function done(result?: KubeObject): void {
+  function done(result?: PageObject): void {
     setProposal(undefined);
     if (result === undefined) return;
     base.current = result;
     setChanged(false);
-    editor.current?.setText(textOf(result));
+    editor.current?.setText(formatObjectAsYaml(result));
   }
 
   const { resourceVersion } = live.metadata;
@@ -109,18 +111,22 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
         >
           Preview changes
         </button>
-        <button type="button" disabled={!isChanged} onClick={() => editor.current?.setText(textOf(base.current))}>
+        <button
+          type="button"
+          disabled={!isChanged}
+          onClick={() => editor.current?.setText(formatObjectAsYaml(base.current))}
+        >
           Discard changes
         </button>
         {!mayWrite && <span class="soft">You have read-only access to this object.</span>}
       </div>
       {isOvertaken && (
-        <Notice tone="wait">
+        <NoticeBox tone="wait">
           {managerOf(live)} changed this object while you were editing. Your changes will be merged, and you can preview
           the result.
-        </Notice>
+        </NoticeBox>
       )}
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       <div ref={place} class="editor" />
       {proposal !== undefined && (
         <ChangeDialog
@@ -131,7 +137,7 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
           close={(outcomes) => done(outcomes?.[0]?.after)}
           refused={refused}
         >
-          <Conflicts fields={proposal.conflicts} />
+          <ConflictNotice fields={proposal.conflicts} />
         </ChangeDialog>
       )}
     </section>
@@ -139,13 +145,13 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
 }
 
 /** Whether the objects differ in more than their status, which changes all the time. */
-const isOther = ({ spec, metadata, ...a }: KubeObject, b: KubeObject): boolean =>
-  !same(spec, b.spec) ||
-  !same(metadata.labels, b.metadata.labels) ||
-  !same(metadata.annotations, b.metadata.annotations) ||
-  !same(a['data'], b['data']);
+const isOther = ({ spec, metadata, ...a }: PageObject, b: PageObject): boolean =>
+  !isSameJsonValue(spec, b.spec) ||
+  !isSameJsonValue(metadata.labels, b.metadata.labels) ||
+  !isSameJsonValue(metadata.annotations, b.metadata.annotations) ||
+  !isSameJsonValue(a['data'], b['data']);
 
-function managerOf({ metadata: { managedFields = [] } }: KubeObject): string {
+function managerOf({ metadata: { managedFields = [] } }: PageObject): string {
   const newest = managedFields
     .filter(({ subresource }) => subresource !== 'status')
     .toSorted((a, b) => ((a.time ?? '') < (b.time ?? '') ? 1 : -1))[0];

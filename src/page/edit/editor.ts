@@ -8,15 +8,15 @@ import { highlightSelectionMatches, searchKeymap } from '@codemirror/search';
 import { EditorState, Prec } from '@codemirror/state';
 import { drawSelection, EditorView, highlightActiveLine, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
-import type { Kind } from '../cluster/kinds.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
 import { styleNonce } from '../parts/nonce.ts';
-import { fieldsOf } from './field-completion.ts';
-import type { Mistake } from './yaml-text.ts';
+import { createFieldCompletion } from './field-completion.ts';
+import type { YamlEditorError } from './yaml-text.ts';
 
-export interface Editor {
+export interface YamlEditor {
   text(): string;
   setText(text: string): void;
-  mark(mistakes: readonly Mistake[]): void;
+  mark(mistakes: readonly YamlEditorError[]): void;
   close(): void;
 }
 
@@ -27,17 +27,17 @@ const COLOURS = HighlightStyle.define([
   { tag: tags.comment, color: 'var(--soft)', fontStyle: 'italic' },
 ]);
 
-export function openEditor(
+export function createYamlEditor(
   place: HTMLElement,
   of: {
     /** Finds which kind of object the text around the cursor describes. */
-    kindAt: (before: string, after: string) => Kind | undefined;
+    kindAt: (before: string, after: string) => DiscoveredKind | undefined;
     text: string;
     isReadOnly: boolean;
     onChange: (text: string) => void;
     onPropose: () => void;
   },
-): Editor {
+): YamlEditor {
   const propose = (): boolean => {
     of.onPropose();
     return true;
@@ -54,7 +54,11 @@ export function openEditor(
         [lineNumbers(), foldGutter(), lintGutter(), history(), drawSelection(), indentOnInput(), closeBrackets()],
         [highlightActiveLine(), highlightSelectionMatches(), syntaxHighlighting(COLOURS), yaml()],
         autocompletion({
-          override: [fieldsOf(({ state: { doc }, pos }) => of.kindAt(doc.sliceString(0, pos), doc.sliceString(pos)))],
+          override: [
+            createFieldCompletion(({ state: { doc }, pos }) =>
+              of.kindAt(doc.sliceString(0, pos), doc.sliceString(pos)),
+            ),
+          ],
         }),
         keymap.of([
           ...completionKeymap,

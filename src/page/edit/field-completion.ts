@@ -1,7 +1,7 @@
 /** Completes field names from the cluster's OpenAPI document, which is loaded when the first name is typed. */
 import type { CompletionContext, CompletionResult, CompletionSource } from '@codemirror/autocomplete';
-import type { Kind } from '../cluster/kinds.ts';
-import { ask } from '../cluster/request.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import { fetchClusterJson } from '../cluster/request.ts';
 
 interface Schema {
   $ref?: string;
@@ -21,7 +21,9 @@ const REFERENCE = '#/components/schemas/';
 const NAME = /^(\s*(?:- )*)([\w.-]*)$/;
 
 /** Creates the completion source for field names. `kindAt` finds the kind of the object at the cursor. */
-export function fieldsOf(kindAt: (context: CompletionContext) => Kind | undefined): CompletionSource {
+export function createFieldCompletion(
+  kindAt: (context: CompletionContext) => DiscoveredKind | undefined,
+): CompletionSource {
   const schemas = new Map<string, Promise<Schemas>>();
   return async (context) => {
     const kind = kindAt(context);
@@ -39,9 +41,9 @@ export function fieldsOf(kindAt: (context: CompletionContext) => Kind | undefine
   };
 }
 
-async function readSchemas({ group, version }: Kind): Promise<Schemas> {
+async function readSchemas({ group, version }: DiscoveredKind): Promise<Schemas> {
   const path = group === '' ? `/openapi/v3/api/${version}` : `/openapi/v3/apis/${group}/${version}`;
-  return (await ask<{ components?: { schemas?: Schemas } }>(path)).components?.schemas ?? {};
+  return (await fetchClusterJson<{ components?: { schemas?: Schemas } }>(path)).components?.schemas ?? {};
 }
 
 /** Returns the names of the fields that contain the line of the cursor, the outermost first. */
@@ -71,7 +73,7 @@ function resolved(all: Schemas, schema: Schema | undefined): Schema | undefined 
   return undefined;
 }
 
-function schemaAt(all: Schemas, { group, version, kind }: Kind, path: readonly string[]): Schema | undefined {
+function schemaAt(all: Schemas, { group, version, kind }: DiscoveredKind, path: readonly string[]): Schema | undefined {
   const isKind = (schema: Schema): boolean =>
     schema['x-kubernetes-group-version-kind']?.some(
       (one) => one.group === group && one.version === version && one.kind === kind,

@@ -1,7 +1,7 @@
 /** Forms that build common objects from a few inputs: a website, a database, a nightly job. Pure. */
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 
-export interface Field {
+export interface ObjectFormField {
   name: string;
   title: string;
   hint?: string;
@@ -9,22 +9,22 @@ export interface Field {
   as?: 'number' | 'time' | readonly (readonly [value: string, title: string])[];
   begins: string;
   /** The field is shown only if this returns true. */
-  when?: (values: Values) => boolean;
+  when?: (values: ObjectFormValues) => boolean;
   /** Returns the other values that change when this field does. */
-  sets?: (text: string) => Values;
+  sets?: (text: string) => ObjectFormValues;
   /** Returns the validation error for the text; undefined if it is valid. */
   trouble?: (text: string) => string | undefined;
 }
 
-export type Values = Readonly<Record<string, string>>;
+export type ObjectFormValues = Readonly<Record<string, string>>;
 
-export interface Form {
+export interface ObjectForm {
   id: string;
   title: string;
-  fields: readonly Field[];
-  objects: (values: Values, namespace: string) => object[];
+  fields: readonly ObjectFormField[];
+  objects: (values: ObjectFormValues, namespace: string) => object[];
   /** Returns the hint that tells the user what happens next. */
-  says: (values: Values, namespace: string) => string;
+  says: (values: ObjectFormValues, namespace: string) => string;
 }
 
 const NAME = /^[a-z]([-a-z0-9]{0,48}[a-z0-9])?$/;
@@ -41,10 +41,10 @@ const numberTrouble =
       : `a number from ${least} to ${most}`;
 const someTrouble = (text: string): string | undefined => (text.trim() === '' ? 'required' : undefined);
 
-const name = (begins: string): Field => ({ name: 'name', title: 'Name', begins, trouble: nameTrouble });
-const image = (begins: string): Field => ({ name: 'image', title: 'Image', begins, trouble: someTrouble });
+const name = (begins: string): ObjectFormField => ({ name: 'name', title: 'Name', begins, trouble: nameTrouble });
+const image = (begins: string): ObjectFormField => ({ name: 'image', title: 'Image', begins, trouble: someTrouble });
 
-const SITE: Form = {
+const SITE: ObjectForm = {
   id: 'site',
   title: 'Website',
   fields: [
@@ -163,13 +163,13 @@ const SYSTEMS: Readonly<Record<string, System>> = {
     ready: ['sh', '-c', 'valkey-cli -a "$PASSWORD" ping'],
   },
 };
-const systemOf = ({ system = '' }: Values): System => SYSTEMS[system] ?? SYSTEMS['postgres']!;
+const systemOf = ({ system = '' }: ObjectFormValues): System => SYSTEMS[system] ?? SYSTEMS['postgres']!;
 
 const PASSWORD_BYTES = 18;
 const newPassword = (): string =>
   crypto.getRandomValues(new Uint8Array(PASSWORD_BYTES)).toBase64({ alphabet: 'base64url' });
 
-const DATABASE: Form = {
+const DATABASE: ObjectForm = {
   id: 'database',
   title: 'Database',
   fields: [
@@ -236,7 +236,7 @@ const DAYS = [
   ['0', 'Sundays'],
 ] as const;
 
-const JOB: Form = {
+const JOB: ObjectForm = {
   id: 'job',
   title: 'Scheduled job',
   fields: [
@@ -271,25 +271,25 @@ const JOB: Form = {
     `The job runs at ${time} (${zone}). Its Pods keep the logs, and failures appear in the overview.`,
 };
 
-export const FORMS: readonly Form[] = [SITE, DATABASE, JOB];
+export const OBJECT_FORMS: readonly ObjectForm[] = [SITE, DATABASE, JOB];
 
 /** Returns the initial values of a form. */
-export function beginning({ fields }: Form): Values {
-  const made: Values = {
+export function initialFormValues({ fields }: ObjectForm): ObjectFormValues {
+  const made: ObjectFormValues = {
     password: newPassword(),
     zone: Intl.DateTimeFormat().resolvedOptions().timeZone || 'Etc/UTC',
   };
   return Object.fromEntries(fields.map(({ name: field, begins }) => [field, begins || (made[field] ?? '')]));
 }
 
-export const textFrom = (form: Form, values: Values, namespace: string): string =>
+export const renderFormAsYaml = (form: ObjectForm, values: ObjectFormValues, namespace: string): string =>
   form
     .objects(values, namespace)
     .map((object) => writeYamlDocument(object))
     .join('---\n');
 
 /** Returns the first validation error of each visible field. */
-export const troublesOf = ({ fields }: Form, values: Values): ReadonlyMap<string, string> =>
+export const validateFormValues = ({ fields }: ObjectForm, values: ObjectFormValues): ReadonlyMap<string, string> =>
   new Map(
     fields.flatMap(({ name: field, when, trouble }): [string, string][] => {
       const found = when?.(values) === false ? undefined : trouble?.(values[field] ?? '');

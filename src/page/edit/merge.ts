@@ -3,16 +3,17 @@ import { isRecord } from '#src/base/is-record.ts';
 
 type Fields = Record<string, unknown>;
 
-export interface Merged<T> {
+export interface ThreeWayMergeResult<T> {
   object: T;
   /** The fields that both sides changed in different ways. For these, `object` has the values from `mine`. */
   conflicts: string[];
 }
 
-export function merge<T>(base: T, mine: T, theirs: T, path = ''): Merged<T> {
-  if (same(mine, theirs) || same(base, theirs)) return { object: mine, conflicts: [] };
-  if (same(base, mine)) return { object: theirs, conflicts: [] };
-  if (isRecord(base) && isRecord(mine) && isRecord(theirs)) return mergeFields(base, mine, theirs, path) as Merged<T>;
+export function mergeThreeWay<T>(base: T, mine: T, theirs: T, path = ''): ThreeWayMergeResult<T> {
+  if (isSameJsonValue(mine, theirs) || isSameJsonValue(base, theirs)) return { object: mine, conflicts: [] };
+  if (isSameJsonValue(base, mine)) return { object: theirs, conflicts: [] };
+  if (isRecord(base) && isRecord(mine) && isRecord(theirs))
+    return mergeFields(base, mine, theirs, path) as ThreeWayMergeResult<T>;
   const named = [base, mine, theirs].map(byName);
   const [were = {}, ours = {}, others = {}] = named as (Fields | undefined)[];
   if (named.includes(undefined)) return { object: mine, conflicts: [path] };
@@ -20,11 +21,11 @@ export function merge<T>(base: T, mine: T, theirs: T, path = ''): Merged<T> {
   return { object: Object.values(object) as T, conflicts };
 }
 
-function mergeFields(base: Fields, mine: Fields, theirs: Fields, path: string): Merged<Fields> {
+function mergeFields(base: Fields, mine: Fields, theirs: Fields, path: string): ThreeWayMergeResult<Fields> {
   const object: Fields = {};
   const conflicts: string[] = [];
   for (const name of new Set([...Object.keys(theirs), ...Object.keys(mine)])) {
-    const merged = merge(base[name], mine[name], theirs[name], path === '' ? name : `${path}.${name}`);
+    const merged = mergeThreeWay(base[name], mine[name], theirs[name], path === '' ? name : `${path}.${name}`);
     conflicts.push(...merged.conflicts);
     if (merged.object !== undefined) object[name] = merged.object;
   }
@@ -39,10 +40,13 @@ function byName(list: unknown): Fields | undefined {
   return Object.keys(fields).length === list.length ? fields : undefined;
 }
 
-export function same(a: unknown, b: unknown): boolean {
+export function isSameJsonValue(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
-  if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, at) => same(item, b[at]));
+  if (Array.isArray(a) && Array.isArray(b))
+    return a.length === b.length && a.every((item, at) => isSameJsonValue(item, b[at]));
   if (!isRecord(a) || !isRecord(b)) return false;
   const names = Object.keys(a);
-  return names.length === Object.keys(b).length && names.every((name) => name in b && same(a[name], b[name]));
+  return (
+    names.length === Object.keys(b).length && names.every((name) => name in b && isSameJsonValue(a[name], b[name]))
+  );
 }

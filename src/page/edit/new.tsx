@@ -1,24 +1,32 @@
 /** Creates objects from YAML or a form, and updates those that already exist, like `kubectl apply`. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState, useId, useMemo } from 'preact/hooks';
-import { kindNamed, kindOf, type Kind } from '../cluster/kinds.ts';
+import { discoveredKindNamed, discoveredKindOf, type DiscoveredKind } from '../cluster/kinds.ts';
 import { FileButton } from '../parts/file-button.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
 import { Tabs } from '../parts/dialog.tsx';
-import { groupIn, route, viewHref } from '../route.ts';
+import { currentPageRoute, groupFromUrlPart, viewHref } from '../route.ts';
 import { ChangeDialog } from './change-dialog.tsx';
-import { openEditor, type Editor } from './editor.ts';
-import { FORMS, type Form, beginning, textFrom, troublesOf, type Field, type Values } from './forms.ts';
-import type { Step } from './steps.ts';
+import { createYamlEditor, type YamlEditor } from './editor.ts';
+import {
+  OBJECT_FORMS,
+  type ObjectForm,
+  initialFormValues,
+  renderFormAsYaml,
+  validateFormValues,
+  type ObjectFormField,
+  type ObjectFormValues,
+} from './forms.ts';
+import type { WriteStep } from './steps.ts';
 import { parseAllDocuments } from 'yaml';
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { EDITED, mistakeText, readEdited, type Mistake } from './yaml-text.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { EDITOR_PARSE_OPTIONS, formatYamlEditorError, readEditedDocument, type YamlEditorError } from './yaml-text.ts';
 import { useNamespaces } from '../parts/namespace-select.tsx';
 
-export function NewView(): JSX.Element {
-  const { query } = useStore(route);
+export function NewObjectView(): JSX.Element {
+  const { query } = useStore(currentPageRoute);
   const { group, resource, ns, form } = query;
   const hrefOf = (id: string): string => viewHref('new', { group, resource, ns, form: id });
   return (
@@ -33,22 +41,24 @@ export function NewView(): JSX.Element {
       </header>
       <Tabs
         label="YAML or form"
-        tabs={[{ id: '', title: 'YAML' }, ...FORMS].map(({ id, title }) => ({ id, title, href: hrefOf(id) }))}
+        tabs={[{ id: '', title: 'YAML' }, ...OBJECT_FORMS].map(({ id, title }) => ({ id, title, href: hrefOf(id) }))}
         current={form ?? ''}
       />
-      <NewObjects key={form} form={FORMS.find(({ id }) => id === form)} />
+      <NewObjects key={form} form={OBJECT_FORMS.find(({ id }) => id === form)} />
     </section>
   );
 }
 
-function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
-  const { query } = useStore(route);
+function NewObjects({ form }: { form: ObjectForm | undefined }): JSX.Element {
+  const { query } = useStore(currentPageRoute);
   const { group = '', resource = 'deployments', ns = '' } = query;
-  const [kind] = useState(() => kindOf(groupIn(group), resource) ?? kindOf('apps', 'deployments'));
+  const [kind] = useState(
+    () => discoveredKindOf(groupFromUrlPart(group), resource) ?? discoveredKindOf('apps', 'deployments'),
+  );
   const place = useRef<HTMLDivElement>(null);
-  const editor = useRef<Editor>(undefined);
+  const editor = useRef<YamlEditor>(undefined);
   const [problem, setProblem] = useState('');
-  const [steps, setSteps] = useState<readonly Step[]>();
+  const [steps, setSteps] = useState<readonly WriteStep[]>();
   const latestTry = useRef<() => void>(undefined);
   /** The text that the form has written, and whether the user has changed it since. */
   const written = useRef('');
@@ -58,7 +68,7 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
   useLayoutEffect(() => {
     if (place.current === null) return undefined;
     const text = form === undefined ? beginningOf(kind, ns || 'default') : written.current;
-    const opened = openEditor(place.current, {
+    const opened = createYamlEditor(place.current, {
       kindAt: kindAround,
       text,
       isReadOnly: false,
@@ -75,7 +85,7 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
     const typed = editor.current?.text() ?? '';
     const { steps: read, mistakes } = parseObjects(typed, ns || 'default');
     editor.current?.mark(mistakes);
-    setProblem(mistakes[0] === undefined ? '' : mistakeText(typed, mistakes[0]));
+    setProblem(mistakes[0] === undefined ? '' : formatYamlEditorError(typed, mistakes[0]));
     if (mistakes.length === 0)
       setSteps(form === undefined ? read : [...read.flatMap(claimChecks), ...read.map(createOnly)]);
   }
@@ -109,7 +119,7 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
           </>
         )}
       </div>
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       <div class={form === undefined ? '' : 'beside'}>
         {form !== undefined && <FormView form={form} namespace={ns || 'default'} write={write} isLeft={isLeft} />}
         <div ref={place} class="editor" />
@@ -130,11 +140,11 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
 }
 
 /** Reads the kind of the object at the cursor from the text around it. */
-function kindAround(before: string, after: string): Kind | undefined {
+function kindAround(before: string, after: string): DiscoveredKind | undefined {
   const own = `${before.split(/^---.*$/m).at(-1) ?? ''}${after.split(/^---.*$/m)[0] ?? ''}`;
   const [, kind = ''] = /^kind:\s*(\w+)/m.exec(own) ?? [];
   const [, apiVersion] = /^apiVersion:\s*(\S+)/m.exec(own) ?? [];
-  return kindNamed(kind, apiVersion);
+  return discoveredKindNamed(kind, apiVersion);
 }
 
 const NAME = 'example';
@@ -174,7 +184,7 @@ const FIELDS: Readonly<Record<string, object>> = {
 };
 
 /** Returns the initial YAML for a new object. */
-function beginningOf(kind: Kind | undefined, namespace: string): string {
+function beginningOf(kind: DiscoveredKind | undefined, namespace: string): string {
   if (kind === undefined) return '';
   const apiVersion = kind.group === '' ? kind.version : `${kind.group}/${kind.version}`;
   const metadata = { name: NAME, ...(kind.isNamespaced ? { namespace } : {}) };
@@ -186,20 +196,20 @@ function beginningOf(kind: Kind | undefined, namespace: string): string {
 const OBJECTS_MAX = 200;
 
 /** Reads a text with one or more objects, to apply them as `kubectl apply --server-side` does. */
-function parseObjects(text: string, namespace: string): { steps: Step[]; mistakes: Mistake[] } {
-  const steps: Step[] = [];
-  const mistakes: Mistake[] = [];
-  for (const document of parseAllDocuments(text, EDITED)) {
+function parseObjects(text: string, namespace: string): { steps: WriteStep[]; mistakes: YamlEditorError[] } {
+  const steps: WriteStep[] = [];
+  const mistakes: YamlEditorError[] = [];
+  for (const document of parseAllDocuments(text, EDITOR_PARSE_OPTIONS)) {
     if (!('errors' in document)) continue;
     const [from, to] = document.range ?? [0, 1];
     const complain = (message: string): void => void mistakes.push({ from, to: Math.max(from + 1, to), message });
-    const read = readEdited(document);
+    const read = readEditedDocument(document);
     mistakes.push(...read.mistakes);
-    const value = read.value as (KubeObject & { items?: KubeObject[] }) | null;
+    const value = read.value as (PageObject & { items?: PageObject[] }) | null;
     if (value === null) continue;
     for (const object of value.kind === 'List' && Array.isArray(value.items) ? value.items : [value]) {
       const { kind: name, apiVersion } = object ?? {};
-      const kind = name === undefined ? undefined : kindNamed(name, apiVersion);
+      const kind = name === undefined ? undefined : discoveredKindNamed(name, apiVersion);
       if (typeof name !== 'string' || typeof apiVersion !== 'string') complain('apiVersion or kind is missing');
       else if (kind === undefined) complain(`the cluster has no kind ${name} in ${apiVersion}`);
       else if (typeof object.metadata?.name !== 'string' || object.metadata.name === '')
@@ -214,12 +224,12 @@ function parseObjects(text: string, namespace: string): { steps: Step[]; mistake
   return { steps, mistakes };
 }
 
-function placed(kind: Kind, object: KubeObject, namespace: string): KubeObject {
+function placed(kind: DiscoveredKind, object: PageObject, namespace: string): PageObject {
   const { namespace: own, ...metadata } = object.metadata;
   return { ...object, metadata: kind.isNamespaced ? { ...metadata, namespace: own ?? namespace } : metadata };
 }
 
-const stepOf = (kind: Kind, object: KubeObject): Step => {
+const stepOf = (kind: DiscoveredKind, object: PageObject): WriteStep => {
   const { namespace, name } = object.metadata;
   return { kind, namespace, name, does: { by: 'apply', object } };
 };
@@ -228,17 +238,17 @@ const stepOf = (kind: Kind, object: KubeObject): Step => {
  * Turns an apply into a create. A form generates new passwords and defaults each time, so it must not change an
  * existing object.
  */
-const createOnly = (step: Step): Step =>
+const createOnly = (step: WriteStep): WriteStep =>
   step.does.by === 'apply' ? { ...step, does: { by: 'create', object: step.does.object } } : step;
 
 /**
  * Returns steps that check for leftover claims and never write. A claim outlives its StatefulSet, so a new StatefulSet
  * of the same name would get the old data, which accepts only the old password.
  */
-function claimChecks({ kind, namespace, name, does }: Step): Step[] {
-  const claims = kindOf('', 'persistentvolumeclaims');
+function claimChecks({ kind, namespace, name, does }: WriteStep): WriteStep[] {
+  const claims = discoveredKindOf('', 'persistentvolumeclaims');
   if (kind.kind !== 'StatefulSet' || does.by !== 'apply' || claims === undefined) return [];
-  const templates = (does.object.spec?.['volumeClaimTemplates'] ?? []) as Partial<KubeObject>[];
+  const templates = (does.object.spec?.['volumeClaimTemplates'] ?? []) as Partial<PageObject>[];
   return templates.map(({ metadata }) => {
     const claim = `${metadata?.name}-${name}-0`;
     const taken = `The name is taken: the claim ${claim} still holds the data of an earlier ${name}. Use another name, or delete the claim.`;
@@ -254,7 +264,7 @@ function claimChecks({ kind, namespace, name, does }: Step): Step[] {
 
 /** A form whose values are turned into objects as the user types. */
 function FormView(props: {
-  form: Form;
+  form: ObjectForm;
   /** The initial namespace. */
   namespace: string;
   /** Receives the objects' YAML after each change; undefined while a value is missing or invalid. */
@@ -265,10 +275,10 @@ function FormView(props: {
   const { form, write, isLeft } = props;
   const [namespace, setNamespace] = useState(props.namespace);
   const { names } = useNamespaces();
-  const [values, setValues] = useState<Values>(() => beginning(form));
-  const troubles = useMemo(() => troublesOf(form, values), [values]);
+  const [values, setValues] = useState<ObjectFormValues>(() => initialFormValues(form));
+  const troubles = useMemo(() => validateFormValues(form, values), [values]);
   useEffect(() => {
-    if (!isLeft) write(troubles.size === 0 ? textFrom(form, values, namespace) : undefined);
+    if (!isLeft) write(troubles.size === 0 ? renderFormAsYaml(form, values, namespace) : undefined);
   }, [values, namespace, isLeft]);
   return (
     <form class="answers" onSubmit={(event) => event.preventDefault()}>
@@ -300,7 +310,7 @@ function FormView(props: {
 }
 
 function Answer(props: {
-  field: Field;
+  field: ObjectFormField;
   value: string;
   trouble: string | undefined;
   change: (value: string) => void;

@@ -2,14 +2,21 @@
  * The dashboard's writes, described as data: each step changes one object. A step can first be tried as a server-side
  * dry run, and can be undone afterwards.
  */
-import { pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { ask, isFinal, persistently, Refusal, request, wordsOf } from '../cluster/request.ts';
-import { differenceOf } from './difference.tsx';
-import { proposalOf } from './proposal.ts';
-import { type Line } from './lines.ts';
+import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import {
+  ApiRejectionError,
+  fetchClusterJson,
+  fetchFromCluster,
+  isDefiniteRejection,
+  requestErrorMessage,
+  withRequestRetries,
+} from '../cluster/request.ts';
+import { diffObjectsAsYaml } from './difference.tsx';
+import { rebaseUserEdit } from './proposal.ts';
+import { type DiffLine } from './lines.ts';
 
-export const MANAGER = 'kontiki-dashboard';
+export const DASHBOARD_FIELD_MANAGER = 'kontiki-dashboard';
 const TYPES = {
   apply: 'application/apply-patch+yaml',
   merge: 'application/merge-patch+json',
@@ -21,42 +28,42 @@ const INVALID = 422;
 /** The number of objects that are changed concurrently. */
 const AT_ONCE = 6;
 
-export interface Step {
-  kind: Kind;
+export interface WriteStep {
+  kind: DiscoveredKind;
   namespace?: string | undefined;
   name: string;
   /** The field manager; by default the dashboard's own. */
   manager?: string;
   /** Inspects the live object before the write. Returning a reason rejects the step, and `false` skips it. */
-  check?: (live: KubeObject | undefined) => string | boolean;
+  check?: (live: PageObject | undefined) => string | boolean;
   does:
-    | { by: 'apply'; object: KubeObject }
+    | { by: 'apply'; object: PageObject }
     | { by: 'merge' | 'json'; patch: object; subresource?: 'scale' }
     /** Replaces the whole object, which was derived from the version `before`. */
-    | { by: 'replace'; object: KubeObject; before: KubeObject }
+    | { by: 'replace'; object: PageObject; before: PageObject }
     /**
      * Reverts the object, keeping what others have changed since. With `isMade`, the object is recreated if it was
      * deleted.
      */
-    | { by: 'back'; before: KubeObject; after: KubeObject; isMade?: true }
-    | { by: 'create'; object: KubeObject }
+    | { by: 'back'; before: PageObject; after: PageObject; isMade?: true }
+    | { by: 'create'; object: PageObject }
     | { by: 'delete'; uid: string | undefined };
 }
 
 /** What a step would do, or has done. */
-export interface Outcome {
-  step: Step;
+export interface WriteStepOutcome {
+  step: WriteStep;
   /**
    * The result of the step. 'waits': another step creates its namespace, so a dry run cannot check it. 'taken': an
    * object of this name exists. 'unknown': the cluster did not respond, even after retries. 'skipped': not sent,
    * because an earlier step failed.
    */
   state: 'new' | 'changed' | 'same' | 'gone' | 'waits' | 'refused' | 'conflict' | 'taken' | 'unknown' | 'skipped';
-  lines: readonly Line[];
+  lines: readonly DiffLine[];
   problem: string;
-  before?: KubeObject;
-  after?: KubeObject;
-  refusal?: Refusal;
+  before?: PageObject;
+  after?: PageObject;
+  refusal?: ApiRejectionError;
   /** For the state 'unknown': the information that a retry needs. */
   attempt?: Attempt;
 }
@@ -66,29 +73,29 @@ interface Attempt {
   /** Whether a write was sent, and so may have taken effect. */
   isSent: boolean;
   /** The object before the first write. */
-  before?: KubeObject | undefined;
+  before?: PageObject | undefined;
 }
 
-export interface Run {
+export interface WriteRunOptions {
   isTrial: boolean;
   /** Takes over fields that other field managers own. */
   isForced?: boolean;
   /** Stops writing after the first rejected step. */
   isWhole?: boolean;
   /** The outcomes of an interrupted run of the same steps. What succeeded then is not written again. */
-  earlier?: readonly Outcome[];
+  earlier?: readonly WriteStepOutcome[];
 }
 
 /**
  * Runs the steps. Applied objects are written in order, since they may depend on earlier ones; all other steps run
  * concurrently.
  */
-export async function runSteps(
-  steps: readonly Step[],
-  run: Run,
-  onProgress: (outcomes: readonly Outcome[]) => void,
-): Promise<readonly Outcome[]> {
-  const outcomes: Outcome[] = [];
+export async function runWriteSteps(
+  steps: readonly WriteStep[],
+  run: WriteRunOptions,
+  onProgress: (outcomes: readonly WriteStepOutcome[]) => void,
+): Promise<readonly WriteStepOutcome[]> {
+  const outcomes: WriteStepOutcome[] = [];
   const left = [...steps.entries()];
   const work = async (): Promise<void> => {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
@@ -96,7 +103,7 @@ export async function runSteps(
       const earlier = run.earlier?.[at];
       const isDone = earlier !== undefined && earlier.problem === '' && earlier.state !== 'skipped';
       const isStopped = run.isWhole && !run.isTrial && outcomes.some(({ problem }) => problem !== '');
-      const skipped: Outcome = { step, state: 'skipped', lines: [], problem: '' };
+      const skipped: WriteStepOutcome = { step, state: 'skipped', lines: [], problem: '' };
       const outcome = isDone ? earlier : isStopped ? skipped : await runStep(step, run, steps, earlier?.attempt);
       outcomes[at] = outcome;
       onProgress(outcomes.filter(Boolean));
@@ -108,12 +115,12 @@ export async function runSteps(
 }
 
 async function runStep(
-  step: Step,
-  run: Run,
-  all: readonly Step[],
+  step: WriteStep,
+  run: WriteRunOptions,
+  all: readonly WriteStep[],
   attempt: Attempt = { isSent: false },
-): Promise<Outcome> {
-  const outcome = (state: Outcome['state'], rest: Partial<Outcome> = {}): Outcome => ({
+): Promise<WriteStepOutcome> {
+  const outcome = (state: WriteStepOutcome['state'], rest: Partial<WriteStepOutcome> = {}): WriteStepOutcome => ({
     step,
     state,
     lines: [],
@@ -121,21 +128,24 @@ async function runStep(
     ...rest,
   });
   try {
-    const { before, after } = await persistently(() => write(step, run, attempt));
+    const { before, after } = await withRequestRetries(() => write(step, run, attempt));
     const known = { ...(before && { before }), ...(after && { after }) };
     if (after === undefined) return outcome(before === undefined ? 'same' : 'gone', known);
     if (before === undefined) return outcome('new', known);
-    const lines = differenceOf(before, after);
+    const lines = diffObjectsAsYaml(before, after);
     return outcome(lines.length === 0 ? 'same' : 'changed', { ...known, lines });
   } catch (error) {
-    const refusal = error instanceof Refusal ? error : undefined;
+    const refusal = error instanceof ApiRejectionError ? error : undefined;
     const isMade = all.some(({ kind, name }) => kind.kind === 'Namespace' && name === step.namespace);
     if (run.isTrial && refusal?.status === NOT_FOUND && isMade) return outcome('waits');
-    if (!isFinal(error)) return outcome('unknown', { problem: wordsOf(error), attempt });
+    if (!isDefiniteRejection(error)) return outcome('unknown', { problem: requestErrorMessage(error), attempt });
     if (step.does.by === 'create' && refusal?.reason === 'AlreadyExists')
       return outcome('taken', { problem: `The name is taken: ${step.kind.kind} ${step.name} already exists.` });
     const isShared = step.does.by === 'apply' && refusal?.status === CONFLICT;
-    return outcome(isShared ? 'conflict' : 'refused', { problem: wordsOf(error), ...(refusal && { refusal }) });
+    return outcome(isShared ? 'conflict' : 'refused', {
+      problem: requestErrorMessage(error),
+      ...(refusal && { refusal }),
+    });
   }
 }
 
@@ -144,20 +154,20 @@ async function runStep(
  * effect.
  */
 async function write(
-  step: Step,
-  run: Run,
+  step: WriteStep,
+  run: WriteRunOptions,
   attempt: Attempt,
-): Promise<{ before?: KubeObject | undefined; after?: KubeObject | undefined }> {
+): Promise<{ before?: PageObject | undefined; after?: PageObject | undefined }> {
   const { kind, namespace, name, does } = step;
   const subresource = 'subresource' in does && does.subresource !== undefined ? `/${does.subresource}` : '';
-  const path = pathOf(kind, namespace, name) + subresource;
+  const path = apiPathForKind(kind, namespace, name) + subresource;
   // The object is not read before a create, so that creating needs no read permission.
   const isRead = does.by !== 'create' || attempt.isSent;
-  const live = isRead ? await ask<KubeObject>(path).catch(noneIfMissing) : undefined;
+  const live = isRead ? await fetchClusterJson<PageObject>(path).catch(noneIfMissing) : undefined;
   if (attempt.isSent && hasHappened(step, attempt.before, live))
     return { before: attempt.before, after: does.by === 'delete' ? undefined : live };
   const verdict = step.check?.(live) ?? true;
-  if (typeof verdict === 'string') throw new Refusal(INVALID, { message: verdict });
+  if (typeof verdict === 'string') throw new ApiRejectionError(INVALID, { message: verdict });
   if (!verdict) return { before: live, after: live };
   if (!attempt.isSent) attempt.before = does.by === 'replace' ? does.before : live;
   attempt.isSent = !run.isTrial;
@@ -165,7 +175,7 @@ async function write(
 }
 
 function noneIfMissing(error: unknown): undefined {
-  if (error instanceof Refusal && error.status === NOT_FOUND) return undefined;
+  if (error instanceof ApiRejectionError && error.status === NOT_FOUND) return undefined;
   throw error;
 }
 
@@ -173,13 +183,13 @@ function noneIfMissing(error: unknown): undefined {
  * Whether an earlier delete, create or replace took effect. Patches and applies can simply be sent again, but these
  * three would be rejected the second time.
  */
-function hasHappened({ does }: Step, before: KubeObject | undefined, live: KubeObject | undefined): boolean {
+function hasHappened({ does }: WriteStep, before: PageObject | undefined, live: PageObject | undefined): boolean {
   if (does.by === 'delete')
     return (
       live === undefined || live.metadata.uid !== before?.metadata.uid || live.metadata.deletionTimestamp !== undefined
     );
   if (live === undefined) return false;
-  if (does.by === 'replace') return differenceOf(does.object, live).length === 0;
+  if (does.by === 'replace') return diffObjectsAsYaml(does.object, live).length === 0;
   if (does.by !== 'create') return false;
   const { stringData = {}, ...object } = does.object as { stringData?: Record<string, string> };
   const data = Object.entries(stringData).map(([key, text]) => [key, new TextEncoder().encode(text).toBase64()]);
@@ -196,41 +206,46 @@ function contains(stored: unknown, sent: unknown): boolean {
 }
 
 async function send(
-  { kind, namespace, name, manager = MANAGER, does }: Step,
-  { isTrial, isForced = false }: Run,
-  { path, live }: { path: string; live: KubeObject | undefined },
-): Promise<KubeObject | undefined> {
+  { kind, namespace, name, manager = DASHBOARD_FIELD_MANAGER, does }: WriteStep,
+  { isTrial, isForced = false }: WriteRunOptions,
+  { path, live }: { path: string; live: PageObject | undefined },
+): Promise<PageObject | undefined> {
   const query = `?fieldManager=${manager}${isTrial ? '&dryRun=All' : ''}`;
-  const create = async (body: KubeObject): Promise<KubeObject> =>
-    await ask(pathOf(kind, namespace) + query, { method: 'POST', body });
+  const create = async (body: PageObject): Promise<PageObject> =>
+    await fetchClusterJson(apiPathForKind(kind, namespace) + query, { method: 'POST', body });
   switch (does.by) {
     case 'apply':
-      return await ask(`${path}${query}&force=${isForced}`, { method: 'PATCH', type: TYPES.apply, body: does.object });
+      return await fetchClusterJson(`${path}${query}&force=${isForced}`, {
+        method: 'PATCH',
+        type: TYPES.apply,
+        body: does.object,
+      });
     case 'merge':
     case 'json':
-      return await ask(path + query, { method: 'PATCH', type: TYPES[does.by], body: does.patch });
+      return await fetchClusterJson(path + query, { method: 'PATCH', type: TYPES[does.by], body: does.patch });
     case 'replace':
-      return await ask(path + query, { method: 'PUT', body: does.object });
+      return await fetchClusterJson(path + query, { method: 'PUT', body: does.object });
     case 'back': {
       if (live === undefined && does.isMade) return await create(does.before);
-      if (live === undefined) throw new Refusal(NOT_FOUND, { message: `${kind.kind} ${name} no longer exists` });
-      const { object } = proposalOf({ base: does.after, mine: does.before, newest: live });
-      return await ask(path + query, { method: 'PUT', body: object });
+      if (live === undefined)
+        throw new ApiRejectionError(NOT_FOUND, { message: `${kind.kind} ${name} no longer exists` });
+      const { object } = rebaseUserEdit({ base: does.after, mine: does.before, newest: live });
+      return await fetchClusterJson(path + query, { method: 'PUT', body: object });
     }
     case 'create':
       return await create(does.object);
     case 'delete': {
       const preconditions = { uid: does.uid ?? live?.metadata.uid };
       const body = { kind: 'DeleteOptions', apiVersion: 'v1', propagationPolicy: 'Background', preconditions };
-      await request(path + query, { method: 'DELETE', body });
+      await fetchFromCluster(path + query, { method: 'DELETE', body });
       return undefined;
     }
   }
 }
 
 /** Returns the steps that undo the given outcomes. Changes that cannot be undone are left out. */
-export function undoOf(outcomes: readonly Outcome[]): Step[] {
-  return outcomes.toReversed().flatMap(({ step, state, before, after }): Step[] => {
+export function undoStepsFor(outcomes: readonly WriteStepOutcome[]): WriteStep[] {
+  return outcomes.toReversed().flatMap(({ step, state, before, after }): WriteStep[] => {
     const place = { kind: step.kind, namespace: step.namespace, name: step.name };
     if (state === 'new') return [{ ...place, does: { by: 'delete', uid: after?.metadata.uid } }];
     if (state === 'gone' && before !== undefined && isRestorable(step.kind, before))
@@ -245,24 +260,30 @@ export function undoOf(outcomes: readonly Outcome[]): Step[] {
 }
 
 /** The kinds whose deletion also removes other objects or data, which recreating the object does not restore. */
-export const HEAVY = ['Namespace', 'PersistentVolumeClaim', 'PersistentVolume', 'CustomResourceDefinition', 'Node'];
+export const HIGH_IMPACT_KINDS = [
+  'Namespace',
+  'PersistentVolumeClaim',
+  'PersistentVolume',
+  'CustomResourceDefinition',
+  'Node',
+];
 
 /**
  * Whether a deleted object can be restored by Undo. Objects with a controller are excluded, since it recreates them
  * itself.
  */
-export const isRestorable = (kind: Kind, { metadata }: KubeObject): boolean =>
-  !HEAVY.includes(kind.kind) && !metadata.ownerReferences?.some(({ controller }) => controller);
+export const isRestorable = (kind: DiscoveredKind, { metadata }: PageObject): boolean =>
+  !HIGH_IMPACT_KINDS.includes(kind.kind) && !metadata.ownerReferences?.some(({ controller }) => controller);
 
 /** The labels by which a Job finds its Pods. The cluster generates new ones for each Job. */
 const OF_JOB = ['controller-uid', 'batch.kubernetes.io/controller-uid', 'job-name', 'batch.kubernetes.io/job-name'];
 
 /** Returns the object to recreate, without the fields that the cluster filled in for the old one. */
-function restored({ status: _status, ...object }: KubeObject): KubeObject {
+function restored({ status: _status, ...object }: PageObject): PageObject {
   const { name, namespace, labels, annotations, ownerReferences, finalizers } = object.metadata;
   // The round trip through JSON drops undefined fields.
   const kept = JSON.stringify({ name, namespace, labels, annotations, ownerReferences, finalizers });
-  const metadata = JSON.parse(kept) as KubeObject['metadata'];
+  const metadata = JSON.parse(kept) as PageObject['metadata'];
   const spec = structuredClone(object.spec);
   if (object.kind === 'Pod') delete spec?.['nodeName'];
   if (object.kind === 'Job' && spec?.['manualSelector'] !== true) {

@@ -1,13 +1,13 @@
 /** Converts objects to YAML and back. This file is loaded with the editor and with the first change. */
 import { LineCounter, parseDocument, type Document, type Node } from 'yaml';
 import { readYamlDocument, UNTYPED_YAML_OPTIONS, writeYamlDocument, YamlProblem } from '#src/base/kubernetes-yaml.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
+import type { PageObject } from '../cluster/live-object.ts';
 
 /** The annotation in which kubectl keeps a copy of the whole object. */
 export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 
 /** Removes fields that nobody edits. */
-export function readable(object: KubeObject): KubeObject {
+export function withoutBookkeepingFields(object: PageObject): PageObject {
   const { managedFields: _managers, annotations = {}, ...metadata } = object.metadata;
   const { [LAST_APPLIED]: _applied, ...others } = annotations;
   return { ...object, metadata: { ...metadata, ...(Object.keys(others).length === 0 ? {} : { annotations: others }) } };
@@ -17,33 +17,33 @@ export function readable(object: KubeObject): KubeObject {
  * Formats an object as YAML. The first fields get a fixed order, since the API orders them differently in responses to
  * writes and to watches.
  */
-export function textOf(object: KubeObject): string {
-  const { apiVersion, kind, metadata, ...fields } = readable(object);
+export function formatObjectAsYaml(object: PageObject): string {
+  const { apiVersion, kind, metadata, ...fields } = withoutBookkeepingFields(object);
   return writeYamlDocument({ apiVersion, kind, metadata, ...fields });
 }
 
-export interface Mistake {
+export interface YamlEditorError {
   from: number;
   to: number;
   message: string;
 }
 
 /** Formats an error with its line number. An error at positions 0 to 1 concerns the text as a whole. */
-export function mistakeText(text: string, { from, to, message }: Mistake): string {
+export function formatYamlEditorError(text: string, { from, to, message }: YamlEditorError): string {
   return from === 0 && to === 1 ? message : `line ${text.slice(0, from).split('\n').length}: ${message}`;
 }
 
-export interface Parsed {
-  object?: KubeObject;
-  mistakes: Mistake[];
+export interface ParsedEditorYaml {
+  object?: PageObject;
+  mistakes: YamlEditorError[];
   document: Document;
 }
 
 /** Parser options for the editor, which shows positions itself. */
-export const EDITED = { ...UNTYPED_YAML_OPTIONS, prettyErrors: false } as const;
+export const EDITOR_PARSE_OPTIONS = { ...UNTYPED_YAML_OPTIONS, prettyErrors: false } as const;
 
-/** Reads a document that was parsed with `EDITED`, as kubectl would. The value is null if there are errors. */
-export function readEdited(document: Document.Parsed): { value: unknown; mistakes: Mistake[] } {
+/** Reads a document that was parsed with `EDITOR_PARSE_OPTIONS`, as kubectl would. The value is null if there are errors. */
+export function readEditedDocument(document: Document.Parsed): { value: unknown; mistakes: YamlEditorError[] } {
   const mistakes = document.errors.map(({ pos: [from, to], message }) => ({
     from,
     to: Math.max(to, from + 1),
@@ -53,7 +53,10 @@ export function readEdited(document: Document.Parsed): { value: unknown; mistake
   try {
     const { value, duplicates } = readYamlDocument(document);
     if (duplicates.length === 0) return { value: structuredClone(value), mistakes };
-    const twice = duplicates.map((field) => ({ ...placeOf(document, field), message: `duplicate field ${field}` }));
+    const twice = duplicates.map((field) => ({
+      ...findFieldRange(document, field),
+      message: `duplicate field ${field}`,
+    }));
     return { value: null, mistakes: twice };
   } catch (error) {
     if (!(error instanceof YamlProblem)) throw error;
@@ -62,17 +65,17 @@ export function readEdited(document: Document.Parsed): { value: unknown; mistake
   }
 }
 
-export function parseText(text: string): Parsed {
-  const document = parseDocument(text, { ...EDITED, lineCounter: new LineCounter() });
-  const { value, mistakes } = readEdited(document);
-  const object = value as KubeObject | null;
+export function parseEditorYaml(text: string): ParsedEditorYaml {
+  const document = parseDocument(text, { ...EDITOR_PARSE_OPTIONS, lineCounter: new LineCounter() });
+  const { value, mistakes } = readEditedDocument(document);
+  const object = value as PageObject | null;
   if (mistakes.length === 0 && (typeof object !== 'object' || object?.metadata?.name === undefined))
     mistakes.push({ from: 0, to: 1, message: 'metadata.name is missing' });
   return { document, mistakes, ...(mistakes.length === 0 && object !== null ? { object } : {}) };
 }
 
 /** Finds a field such as `spec.containers[0].image` in the text; if it is missing, the closest parent that exists. */
-export function placeOf(document: Document, field: string): { from: number; to: number } {
+export function findFieldRange(document: Document, field: string): { from: number; to: number } {
   const path = [...field.matchAll(/[^.[\]]+/g)].map(([part]) => (/^\d+$/.test(part) ? Number(part) : part));
   for (let length = path.length; length > 0; length -= 1) {
     const node = document.getIn(path.slice(0, length), true) as Node | undefined;

@@ -3,25 +3,25 @@ import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChartRepository } from '#src/dashboard/answers.ts';
-import { ask, request, wordsOf } from '../cluster/request.ts';
+import { fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
-import { Difference } from '../edit/difference.tsx';
+import { DiffView } from '../edit/difference.tsx';
 import { changedLines } from '../edit/lines.ts';
-import { TakeBack } from '../object/undo-notice.tsx';
-import { Command } from '../parts/command.tsx';
+import { UndoNotice } from '../object/undo-notice.tsx';
+import { CopyableCommand } from '../parts/command.tsx';
 import { Dialog } from '../parts/dialog.tsx';
 import { FileButton } from '../parts/file-button.tsx';
-import { Later } from '../parts/lazy.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { LazyComponent } from '../parts/lazy.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { Table, type Column } from '../parts/table.tsx';
-import { State } from '../parts/state.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
+import { StatusBadge } from '../parts/state.tsx';
 import { Tabs } from '../parts/dialog.tsx';
-import { Age } from '../parts/time.tsx';
+import { LiveAge } from '../parts/time.tsx';
 import { viewHref } from '../route.ts';
-import { allValues, type Release } from './release.ts';
-import { changeOf, hasHooks, objectsOf, rolledBack, type ReleaseChange } from './steps.ts';
-import { toneOfRelease, useRecords, type Revision } from './revisions.ts';
+import { effectiveHelmValues, type HelmRelease } from './release.ts';
+import { planReleaseChange, hasHelmHooks, helmReleaseObjects, asRollbackRelease, type ReleaseChange } from './steps.ts';
+import { toneOfRelease, useHelmReleaseRecords, type HelmRevision } from './revisions.ts';
 
 const TABS = [
   { id: '', title: 'Summary' },
@@ -29,15 +29,17 @@ const TABS = [
   { id: 'history', title: 'History' },
 ];
 
-const deployedIn = (records: ReadonlyMap<string, Release>): Release[] =>
+const deployedIn = (records: ReadonlyMap<string, HelmRelease>): HelmRelease[] =>
   [...records.values()].filter(({ info }) => info.status === 'deployed');
 
 /** Shows one release. `revisions` are sorted newest first. */
-export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]; tab: string }): JSX.Element {
-  const [newest] = revisions as [Revision, ...Revision[]];
+export function HelmReleaseView({ revisions, tab }: { revisions: readonly HelmRevision[]; tab: string }): JSX.Element {
+  const [newest] = revisions as [HelmRevision, ...HelmRevision[]];
   const { namespace, release: name } = newest;
   const running = revisions.filter(({ status }) => status === 'deployed');
-  const records = useRecords(tab === 'history' ? revisions : [newest, ...running.filter((one) => one !== newest)]);
+  const records = useHelmReleaseRecords(
+    tab === 'history' ? revisions : [newest, ...running.filter((one) => one !== newest)],
+  );
   const now = records.get(newest.key);
   return (
     <div class="object">
@@ -47,9 +49,9 @@ export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]
           <span class="soft"> in {namespace}</span>
         </div>
         <h1>{name}</h1>
-        <State state={newest.status} tone={toneOfRelease(newest.status)} />
+        <StatusBadge state={newest.status} tone={toneOfRelease(newest.status)} />
       </header>
-      <TakeBack release={`${namespace}/${name}`} revision={newest.version} />
+      <UndoNotice release={`${namespace}/${name}`} revision={newest.version} />
       <Tabs
         label="Views of this release"
         tabs={TABS.map(({ id, title }) => ({
@@ -69,17 +71,17 @@ export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]
   );
 }
 
-function Now({ release, deployed }: { release: Release; deployed: readonly Release[] }): JSX.Element {
+function Now({ release, deployed }: { release: HelmRelease; deployed: readonly HelmRelease[] }): JSX.Element {
   const [opened, setOpened] = useState<Opened>();
   const { chart, info, version } = release;
   const { name = '', version: chartVersion = '', appVersion, description } = chart?.metadata ?? {};
-  const { objects, unknown } = objectsOf(release);
+  const { objects, unknown } = helmReleaseObjects(release);
   const facts: [string, JSX.Element | string | undefined][] = [
     ['Chart', `${name} ${chartVersion}`],
     ['App version', appVersion],
     ['Description', description],
     ['Revision', String(version)],
-    ['Deployed', info.last_deployed && <Age since={info.last_deployed} />],
+    ['Deployed', info.last_deployed && <LiveAge since={info.last_deployed} />],
     ['Message', info.description],
   ];
   return (
@@ -138,10 +140,12 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
           </p>
           <FromRepositories chart={name} open={setOpened} />
           <p class="soft">For any other repository, use Helm:</p>
-          <Command text={`helm upgrade -n ${release.namespace} ${release.name} REPOSITORY/${name} --reuse-values`} />
+          <CopyableCommand
+            text={`helm upgrade -n ${release.namespace} ${release.name} REPOSITORY/${name} --reuse-values`}
+          />
           {opened !== undefined && (
-            <Later
-              load={async () => (await import('./upgrade.tsx')).Upgrade}
+            <LazyComponent
+              load={async () => (await import('./upgrade.tsx')).HelmUpgradeDialog}
               props={{ now: release, deployed, ...opened, close: () => setOpened(undefined) }}
             />
           )}
@@ -170,16 +174,18 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
   const attempt = async (work: () => Promise<void>): Promise<void> => {
     setBusy(true);
     setProblem('');
-    await work().catch((error: unknown) => setProblem(wordsOf(error)));
+    await work().catch((error: unknown) => setProblem(requestErrorMessage(error)));
     setBusy(false);
   };
-  const look = async (): Promise<void> =>
-    setFound(await ask<ChartRepository[]>(`/ui/api/charts?${new URLSearchParams({ chart })}`));
+  const searchRepositories = async (): Promise<void> =>
+    setFound(await fetchClusterJson<ChartRepository[]>(`/ui/api/charts?${new URLSearchParams({ chart })}`));
   const take = async (): Promise<void> => {
     const choice = choices[chosen];
     if (choice === undefined) return;
     const { version, from } = choice;
-    const answer = await request(`/ui/api/chart?${new URLSearchParams({ repository: from.name, chart, version })}`);
+    const answer = await fetchFromCluster(
+      `/ui/api/chart?${new URLSearchParams({ repository: from.name, chart, version })}`,
+    );
     open({
       archive: new File([await answer.arrayBuffer()], `${chart}-${version}.tgz`),
       named: `${chart} --repo ${from.url} --version ${version}`,
@@ -189,7 +195,7 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
     <>
       {found === undefined && (
         <p>
-          <button type="button" disabled={isBusy} onClick={() => void attempt(look)}>
+          <button type="button" disabled={isBusy} onClick={() => void attempt(searchRepositories)}>
             Search repositories
           </button>
         </p>
@@ -197,7 +203,7 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
       {found?.length === 0 && (
         <p class="soft">
           No repository is configured. An administrator can add one:{' '}
-          <Command
+          <CopyableCommand
             text={`kubectl patch settings cluster --type=merge -p '{"spec":{"helmRepositories":{"NAME":"URL"}}}'`}
           />
         </p>
@@ -228,7 +234,7 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
             </p>
           ),
       )}
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
     </>
   );
 }
@@ -236,9 +242,9 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
 const yamlOf = (values: object | null | undefined): string =>
   Object.keys(values ?? {}).length === 0 ? '' : writeYamlDocument(values);
 
-function Values({ release }: { release: Release }): JSX.Element {
+function Values({ release }: { release: HelmRelease }): JSX.Element {
   const [isWhole, setWhole] = useState(false);
-  const text = yamlOf(isWhole ? allValues(release) : release.config);
+  const text = yamlOf(isWhole ? effectiveHelmValues(release) : release.config);
   return (
     <section>
       <div class="tools">
@@ -258,28 +264,28 @@ function Values({ release }: { release: Release }): JSX.Element {
 }
 
 function History(props: {
-  revisions: readonly Revision[];
-  records: ReadonlyMap<string, Release>;
-  now: Release;
+  revisions: readonly HelmRevision[];
+  records: ReadonlyMap<string, HelmRelease>;
+  now: HelmRelease;
 }): JSX.Element {
   const { revisions, records, now } = props;
-  const [target, setTarget] = useState<Release>();
-  const [compared, setCompared] = useState<Release>();
-  const releaseOf = ({ key }: Revision): Release | undefined => records.get(key);
-  const chartOf = (one: Revision): string => {
+  const [target, setTarget] = useState<HelmRelease>();
+  const [compared, setCompared] = useState<HelmRelease>();
+  const releaseOf = ({ key }: HelmRevision): HelmRelease | undefined => records.get(key);
+  const chartOf = (one: HelmRevision): string => {
     const { name, version } = releaseOf(one)?.chart?.metadata ?? {};
     return [name, version].filter(Boolean).join(' ');
   };
-  const columns: Column<Revision>[] = [
+  const columns: DataTableColumn<HelmRevision>[] = [
     { title: 'Revision', value: ({ version }) => version },
     {
       title: 'Status',
       value: ({ status }) => status,
-      cell: ({ status }) => <State state={status} tone={toneOfRelease(status)} />,
+      cell: ({ status }) => <StatusBadge state={status} tone={toneOfRelease(status)} />,
     },
     { title: 'Chart', value: chartOf },
     { title: 'App version', value: (one) => releaseOf(one)?.chart?.metadata?.appVersion },
-    { title: 'Age', value: ({ atMs }) => -atMs, cell: ({ atMs }) => <Age since={atMs} /> },
+    { title: 'Age', value: ({ atMs }) => -atMs, cell: ({ atMs }) => <LiveAge since={atMs} /> },
     { title: 'Message', isText: true, value: (one) => releaseOf(one)?.info.description },
     {
       title: '',
@@ -305,7 +311,7 @@ function History(props: {
   ];
   return (
     <section class="card wide">
-      <Table isTight label="History" columns={columns} rows={revisions} keyOf={({ record }) => record} />
+      <DataTable isTight label="History" columns={columns} rows={revisions} keyOf={({ record }) => record} />
       {target !== undefined && (
         <Rollback now={now} target={target} deployed={deployedIn(records)} close={() => setTarget(undefined)} />
       )}
@@ -323,14 +329,14 @@ function Compared({ before, after }: { before: string; after: string }): JSX.Ele
   return lines.length === 0 ? (
     <p>The values are the same.</p>
   ) : (
-    <Difference label="What has changed since" lines={lines} />
+    <DiffView label="What has changed since" lines={lines} />
   );
 }
 
 function Rollback(props: {
-  now: Release;
-  target: Release;
-  deployed: readonly Release[];
+  now: HelmRelease;
+  target: HelmRelease;
+  deployed: readonly HelmRelease[];
   close: () => void;
 }): JSX.Element {
   const { now, target, deployed, close } = props;
@@ -338,21 +344,22 @@ function Rollback(props: {
   const [problem, setProblem] = useState('');
   const title = `Roll back ${now.name} to revision ${target.version}`;
   useEffect(() => {
-    changeOf({ now, next: rolledBack(target), deployed }, Date.now()).then(setChange, (error: unknown) =>
-      setProblem(wordsOf(error)),
+    planReleaseChange({ now, next: asRollbackRelease(target), deployed }, Date.now()).then(
+      setChange,
+      (error: unknown) => setProblem(requestErrorMessage(error)),
     );
   }, []);
-  if (hasHooks(target, 'rollback'))
+  if (hasHelmHooks(target, 'rollback'))
     return (
       <Dialog title={title} close={close}>
         <p>This chart has rollback hooks, which the dashboard cannot run. Use Helm:</p>
-        <Command text={`helm rollback -n ${now.namespace} ${now.name} ${target.version}`} />
+        <CopyableCommand text={`helm rollback -n ${now.namespace} ${now.name} ${target.version}`} />
       </Dialog>
     );
   if (change === undefined) {
     return (
       <Dialog title={title} close={close}>
-        {problem === '' ? <p class="soft">Comparing the revisions …</p> : <Notice>{problem}</Notice>}
+        {problem === '' ? <p class="soft">Comparing the revisions …</p> : <NoticeBox>{problem}</NoticeBox>}
       </Dialog>
     );
   }

@@ -1,12 +1,12 @@
 /** The records that Helm keeps of its releases: one Secret for each revision, with JSON that is compressed and encoded twice. */
 import { isRecord } from '#src/base/is-record.ts';
 import type { HelmHook } from '#src/dashboard/helm/manifest.ts';
-import type { KubeObject } from '../cluster/object.ts';
+import type { PageObject } from '../cluster/object.ts';
 
-export const RECORD = 'helm.sh/release.v1';
+export const HELM_RELEASE_SECRET_TYPE = 'helm.sh/release.v1';
 const PREFIX = 'sh.helm.release.v1';
 
-export interface Release {
+export interface HelmRelease {
   name: string;
   namespace: string;
   version: number;
@@ -41,15 +41,15 @@ const through = async (bytes: Uint8Array<ArrayBuffer>, stream: CompressionStream
   new Uint8Array(await new Response(new Blob([bytes]).stream().pipeThrough(stream)).arrayBuffer());
 
 /** Decodes the release in a Secret. @throws Error if the Secret holds no release. */
-export async function releaseIn({ data }: { data?: Record<string, string> }): Promise<Release> {
+export async function decodeHelmRelease({ data }: { data?: Record<string, string> }): Promise<HelmRelease> {
   const text = atob(data?.['release'] ?? '');
   const bytes = Uint8Array.fromBase64(text);
   const isPacked = GZIP.every((byte, at) => bytes[at] === byte);
   const json = isPacked ? await through(bytes, new DecompressionStream('gzip')) : bytes;
-  return JSON.parse(new TextDecoder().decode(json)) as Release;
+  return JSON.parse(new TextDecoder().decode(json)) as HelmRelease;
 }
 
-export async function recordOf(release: Release, nowMs: number): Promise<KubeObject> {
+export async function encodeHelmReleaseSecret(release: HelmRelease, nowMs: number): Promise<PageObject> {
   const { name, namespace, version, info } = release;
   const packed = await through(new TextEncoder().encode(JSON.stringify(release)), new CompressionStream('gzip'));
   const labels = { name, owner: 'helm', status: info.status, version: String(version) };
@@ -61,7 +61,7 @@ export async function recordOf(release: Release, nowMs: number): Promise<KubeObj
       namespace,
       labels: { ...labels, createdAt: String(Math.floor(nowMs / 1000)) },
     },
-    type: RECORD,
+    type: HELM_RELEASE_SECRET_TYPE,
     data: { release: btoa(packed.toBase64()) },
   };
 }
@@ -69,7 +69,7 @@ export async function recordOf(release: Release, nowMs: number): Promise<KubeObj
 const recordName = (release: string, version: number): string => `${PREFIX}.${release}.v${version}`;
 
 /** Returns a release's effective values: the chart's, overridden by the user's. A null removes a value. */
-export function allValues({ chart, config }: Release): object {
+export function effectiveHelmValues({ chart, config }: HelmRelease): object {
   const over = (base: unknown, own: unknown): unknown => {
     if (!isRecord(base) || !isRecord(own)) return own === undefined ? base : own;
     const names = new Set([...Object.keys(base), ...Object.keys(own)]);

@@ -1,12 +1,12 @@
 /** The revisions of releases, as the labels of Helm's records describe them, and the records themselves. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { kindOf, pathOf } from '../cluster/kinds.ts';
-import type { Row } from '../cluster/live-table.ts';
-import { ask, persistently } from '../cluster/request.ts';
-import type { Tone } from '../parts/state.tsx';
-import { releaseIn, type Release } from './release.ts';
+import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
+import type { LiveTableRow } from '../cluster/live-table.ts';
+import { fetchClusterJson, withRequestRetries } from '../cluster/request.ts';
+import type { StatusTone } from '../parts/state.tsx';
+import { decodeHelmRelease, type HelmRelease } from './release.ts';
 
-export interface Revision {
+export interface HelmRevision {
   namespace: string;
   release: string;
   version: number;
@@ -18,7 +18,7 @@ export interface Revision {
   atMs: number;
 }
 
-export const revisionOf = ({ namespace, name, labels, createdMs }: Row): Revision => ({
+export const helmRevisionFromRow = ({ namespace, name, labels, createdMs }: LiveTableRow): HelmRevision => ({
   namespace,
   record: name,
   atMs: createdMs,
@@ -32,24 +32,24 @@ export const revisionOf = ({ namespace, name, labels, createdMs }: Row): Revisio
 const READ_MAX = 200;
 const AT_ONCE = 4;
 
-export const toneOfRelease = (status: string): Tone =>
+export const toneOfRelease = (status: string): StatusTone =>
   status === 'deployed' ? 'good' : status === 'failed' ? 'bad' : status.startsWith('pending') ? 'wait' : 'calm';
 
 /** The records of these revisions that have been read so far, by `key`. */
-export function useRecords(revisions: readonly Revision[]): ReadonlyMap<string, Release> {
-  const [read, setRead] = useState<ReadonlyMap<string, Release>>(new Map());
+export function useHelmReleaseRecords(revisions: readonly HelmRevision[]): ReadonlyMap<string, HelmRelease> {
+  const [read, setRead] = useState<ReadonlyMap<string, HelmRelease>>(new Map());
   const keys = revisions.map(({ key }) => key);
   useEffect(() => {
-    const secrets = kindOf('', 'secrets');
+    const secrets = discoveredKindOf('', 'secrets');
     const left = revisions.slice(0, READ_MAX).filter(({ key }) => !read.has(key));
     let isOpen = true;
     const work = async (): Promise<void> => {
       for (let next = left.shift(); next !== undefined && isOpen && secrets !== undefined; next = left.shift()) {
         const { record, namespace, key } = next;
         // A record that was deleted or cannot be read leaves its table cells empty.
-        const path = pathOf(secrets, namespace, record);
-        const found = await persistently(() => ask<{ data?: Record<string, string> }>(path))
-          .then(releaseIn)
+        const path = apiPathForKind(secrets, namespace, record);
+        const found = await withRequestRetries(() => fetchClusterJson<{ data?: Record<string, string> }>(path))
+          .then(decodeHelmRelease)
           .catch(() => undefined);
         if (found !== undefined && isOpen) setRead((before) => new Map([...before, [key, found]]));
       }

@@ -1,27 +1,30 @@
 /** The objects of a Helm release, and the steps from one revision to another, performed as Helm does. */
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
-import { kindNamed, kindOf } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/object.ts';
-import type { Step } from '../edit/steps.ts';
-import { recordOf, type Release } from './release.ts';
+import { discoveredKindNamed, discoveredKindOf } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/object.ts';
+import type { WriteStep } from '../edit/steps.ts';
+import { encodeHelmReleaseSecret, type HelmRelease } from './release.ts';
 
 /** Helm's own field manager. With another one, its next server-side apply would conflict with the page's. */
 const HELM = 'helm';
 const KEPT = 'helm.sh/resource-policy';
 /** Whether the chart has hooks for this action, which only Helm itself can run. */
-export const hasHooks = ({ hooks }: Release, act: 'rollback' | 'upgrade'): boolean =>
+export const hasHelmHooks = ({ hooks }: HelmRelease, act: 'rollback' | 'upgrade'): boolean =>
   (hooks ?? []).some(({ events = [] }) => events.some((event) => [`pre-${act}`, `post-${act}`].includes(event)));
 
 /**
  * Returns the objects of a release in the order in which Helm creates them. Objects of kinds that the cluster lacks are
  * listed in `unknown`.
  */
-export function objectsOf({ manifest = '', namespace }: Release): { objects: KubeObject[]; unknown: string[] } {
+export function helmReleaseObjects({ manifest = '', namespace }: HelmRelease): {
+  objects: PageObject[];
+  unknown: string[];
+} {
   const unknown: string[] = [];
-  const objects = readYamlDocuments(manifest).flatMap((document): KubeObject[] => {
-    const object = structuredClone(document) as KubeObject | null;
+  const objects = readYamlDocuments(manifest).flatMap((document): PageObject[] => {
+    const object = structuredClone(document) as PageObject | null;
     if (object?.kind === undefined || object.metadata === undefined) return [];
-    const kind = kindNamed(object.kind, object.apiVersion);
+    const kind = discoveredKindNamed(object.kind, object.apiVersion);
     if (kind === undefined) {
       unknown.push(`${object.kind} ${object.metadata.name}`);
       return [];
@@ -32,11 +35,11 @@ export function objectsOf({ manifest = '', namespace }: Release): { objects: Kub
   return { objects, unknown };
 }
 
-const keyOf = ({ apiVersion = '', kind, metadata }: KubeObject): string =>
+const keyOf = ({ apiVersion = '', kind, metadata }: PageObject): string =>
   `${apiVersion.split('/').slice(0, -1).join()}/${kind}/${metadata.namespace}/${metadata.name}`;
 
 /** Adds the marks by which Helm recognizes a release's objects. Helm does not touch objects without them. */
-const marked = (object: KubeObject, { name, namespace }: Release): KubeObject => ({
+const marked = (object: PageObject, { name, namespace }: HelmRelease): PageObject => ({
   ...object,
   metadata: {
     ...object.metadata,
@@ -54,34 +57,37 @@ const marked = (object: KubeObject, { name, namespace }: Release): KubeObject =>
  * revisions that Helm considers running; after a failed upgrade that is not the newest one.
  */
 export async function releaseSteps(
-  { now, next, deployed }: { now: Release; next: Release; deployed: readonly Release[] },
+  { now, next, deployed }: { now: HelmRelease; next: HelmRelease; deployed: readonly HelmRelease[] },
   nowMs: number,
-): Promise<Step[]> {
-  const secrets = kindOf('', 'secrets');
+): Promise<WriteStep[]> {
+  const secrets = discoveredKindOf('', 'secrets');
   if (secrets === undefined) return [];
-  const after = objectsOf(next).objects;
+  const after = helmReleaseObjects(next).objects;
   // After a failed upgrade, objects of both revisions exist.
   const old = new Map(
-    [now, ...deployed].flatMap((one) => objectsOf(one).objects).map((object) => [keyOf(object), object]),
+    [now, ...deployed].flatMap((one) => helmReleaseObjects(one).objects).map((object) => [keyOf(object), object]),
   );
   const wanted = new Set(after.map(keyOf));
-  const placeOf = (object: KubeObject) => ({
-    kind: kindNamed(object.kind ?? '', object.apiVersion)!,
+  const placeOf = (object: PageObject) => ({
+    kind: discoveredKindNamed(object.kind ?? '', object.apiVersion)!,
     namespace: object.metadata.namespace,
     name: object.metadata.name,
     manager: HELM,
   });
   const info = { ...next.info, status: 'deployed', last_deployed: new Date(nowMs).toISOString(), deleted: '' };
-  const record = await recordOf({ ...next, version: now.version + 1, info }, nowMs);
+  const record = await encodeHelmReleaseSecret({ ...next, version: now.version + 1, info }, nowMs);
   const superseded = await Promise.all(
     deployed.map(async (one) => {
-      const { metadata, data } = await recordOf({ ...one, info: { ...one.info, status: 'superseded' } }, nowMs);
+      const { metadata, data } = await encodeHelmReleaseSecret(
+        { ...one, info: { ...one.info, status: 'superseded' } },
+        nowMs,
+      );
       return { name: metadata.name, patch: { metadata: { labels: { status: 'superseded' } }, data } };
     }),
   );
   const place = { kind: secrets, namespace: now.namespace, manager: HELM };
   return [
-    ...after.map((object): Step => {
+    ...after.map((object): WriteStep => {
       const since = old.get(keyOf(object));
       const wants = marked(object, now);
       return {
@@ -97,40 +103,40 @@ export async function releaseSteps(
     }),
     ...[...old.values()]
       .filter((object) => !wanted.has(keyOf(object)))
-      .map((object): Step => ({
+      .map((object): WriteStep => ({
         ...placeOf(object),
         check: (live) => live !== undefined && live.metadata.annotations?.[KEPT] !== 'keep',
         does: { by: 'delete', uid: undefined },
       })),
     { ...place, name: record.metadata.name, does: { by: 'create', object: record } },
-    ...superseded.map(({ name, patch }): Step => ({ ...place, name, does: { by: 'merge', patch } })),
+    ...superseded.map(({ name, patch }): WriteStep => ({ ...place, name, does: { by: 'merge', patch } })),
   ];
 }
 
-const isOwned = ({ metadata: { annotations } }: KubeObject, { name, namespace }: Release): boolean =>
+const isOwned = ({ metadata: { annotations } }: PageObject, { name, namespace }: HelmRelease): boolean =>
   annotations?.['meta.helm.sh/release-name'] === name && annotations['meta.helm.sh/release-namespace'] === namespace;
 
-const notOwned = ({ kind, metadata }: KubeObject, { name }: Release): string =>
+const notOwned = ({ kind, metadata }: PageObject, { name }: HelmRelease): string =>
   `${kind} ${metadata.name} already exists and does not belong to the release ${name}. Delete or rename it, or use helm upgrade --take-ownership.`;
 
-const emptied = ({ metadata: { name } }: KubeObject): KubeObject => ({ metadata: { name } });
+const emptied = ({ metadata: { name } }: PageObject): PageObject => ({ metadata: { name } });
 
-export const rolledBack = (target: Release): Release => ({
+export const asRollbackRelease = (target: HelmRelease): HelmRelease => ({
   ...target,
   info: { ...target.info, description: `Rollback to ${target.version}` },
 });
 
 export interface ReleaseChange {
-  steps: Step[];
+  steps: WriteStep[];
   /**
    * For Undo: a rollback to the currently running revision. `back` is empty if that needs hooks, or if no revision is
    * running.
    */
-  release: { key: string; revision: number; back: Step[] };
+  release: { key: string; revision: number; back: WriteStep[] };
 }
 
-export async function changeOf(
-  of: { now: Release; next: Release; deployed: readonly Release[] },
+export async function planReleaseChange(
+  of: { now: HelmRelease; next: HelmRelease; deployed: readonly HelmRelease[] },
   nowMs: number,
 ): Promise<ReleaseChange> {
   const { now, next } = of;
@@ -139,8 +145,8 @@ export async function changeOf(
     version: now.version + 1,
     info: { ...next.info, last_deployed: new Date(nowMs).toISOString() },
   };
-  const canUndo = now.info.status === 'deployed' && !hasHooks(now, 'rollback');
-  const back = canUndo ? await releaseSteps({ now: then, next: rolledBack(now), deployed: [then] }, nowMs) : [];
+  const canUndo = now.info.status === 'deployed' && !hasHelmHooks(now, 'rollback');
+  const back = canUndo ? await releaseSteps({ now: then, next: asRollbackRelease(now), deployed: [then] }, nowMs) : [];
   return {
     steps: await releaseSteps(of, nowMs),
     release: { key: `${now.namespace}/${now.name}`, revision: then.version, back },

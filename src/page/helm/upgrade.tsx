@@ -8,20 +8,20 @@ import { ChartProblem, readChart, parseChartYaml, applyChartValues, type Chart }
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import { checkReleaseReproducible } from '#src/dashboard/helm/installed.ts';
 import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.ts';
-import { kindNamed, kinds, pathOf } from '../cluster/kinds.ts';
-import { ask, Refusal, wordsOf } from '../cluster/request.ts';
+import { apiPathForKind, discoveredKindNamed, discoveredKinds } from '../cluster/kinds.ts';
+import { ApiRejectionError, fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
-import { Command } from '../parts/command.tsx';
+import { CopyableCommand } from '../parts/command.tsx';
 import { Dialog } from '../parts/dialog.tsx';
-import { Notice } from '../parts/notice.tsx';
-import type { Release } from './release.ts';
-import { changeOf, hasHooks, objectsOf, type ReleaseChange } from './steps.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import type { HelmRelease } from './release.ts';
+import { hasHelmHooks, helmReleaseObjects, planReleaseChange, type ReleaseChange } from './steps.ts';
 
 const NOT_FOUND = 404;
 
-export function Upgrade(props: {
-  now: Release;
-  deployed: readonly Release[];
+export function HelmUpgradeDialog(props: {
+  now: HelmRelease;
+  deployed: readonly HelmRelease[];
   archive: File;
   /** The chart's name as used on Helm's command line, if the archive came from a repository. */
   named?: string | undefined;
@@ -34,7 +34,7 @@ export function Upgrade(props: {
   );
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
-  const [made, setMade] = useState<{ next: Release; change: ReleaseChange }>();
+  const [made, setMade] = useState<{ next: HelmRelease; change: ReleaseChange }>();
   useEffect(() => {
     const read = async (): Promise<void> => setChart(await readChart(new Uint8Array(await archive.arrayBuffer())));
     read().catch((error: unknown) => setProblem(reasonOf(error)));
@@ -53,19 +53,19 @@ export function Upgrade(props: {
       const cluster = await clusterNow();
       const next = await nextOf(now, { chart, text, cluster });
       await checkReleaseReproducible(deployed[0] ?? now, chart, cluster);
-      const { unknown } = objectsOf(next);
+      const { unknown } = helmReleaseObjects(next);
       if (unknown.length > 0) throw new ChartProblem(`kinds unknown to this cluster: ${unknown.join(', ')}`);
-      setMade({ next, change: await changeOf({ now, next, deployed }, Date.now()) });
+      setMade({ next, change: await planReleaseChange({ now, next, deployed }, Date.now()) });
     } catch (error) {
       setProblem(reasonOf(error));
     }
     setBusy(false);
   };
-  if (made !== undefined && hasHooks(made.next, 'upgrade'))
+  if (made !== undefined && hasHelmHooks(made.next, 'upgrade'))
     return (
       <Dialog title={title} close={close}>
         <p>This chart has upgrade hooks, which the dashboard cannot run. Use Helm:</p>
-        <Command text={command} />
+        <CopyableCommand text={command} />
       </Dialog>
     );
   if (made !== undefined)
@@ -91,10 +91,10 @@ export function Upgrade(props: {
         </p>
       )}
       {problem !== '' && (
-        <Notice>
+        <NoticeBox>
           {problem}. You can upgrade with Helm instead:
-          <Command text={command} />
-        </Notice>
+          <CopyableCommand text={command} />
+        </NoticeBox>
       )}
       {chart !== undefined && (
         <label>
@@ -120,13 +120,15 @@ export function Upgrade(props: {
 }
 
 const reasonOf = (error: unknown): string =>
-  error instanceof ChartProblem ? error.message.replace(/^./, (letter) => letter.toUpperCase()) : wordsOf(error);
+  error instanceof ChartProblem
+    ? error.message.replace(/^./, (letter) => letter.toUpperCase())
+    : requestErrorMessage(error);
 
 /** Renders the next revision with its objects. @throws `ChartProblem` */
 async function nextOf(
-  now: Release,
+  now: HelmRelease,
   { chart, text, cluster }: { chart: Chart; text: string; cluster: HelmTargetCluster },
-): Promise<Release> {
+): Promise<HelmRelease> {
   const config = parseChartYaml(text, 'the overrides');
   const { name, namespace, version } = now;
   const { manifest, hooks, notes } = await renderChart({
@@ -159,8 +161,8 @@ async function nextOf(
 }
 
 async function clusterNow(): Promise<HelmTargetCluster> {
-  const { gitVersion } = await ask<{ gitVersion: string }>('/version');
-  const versions = kinds.value.map(({ group, version, kind }) => ({
+  const { gitVersion } = await fetchClusterJson<{ gitVersion: string }>('/version');
+  const versions = discoveredKinds.value.map(({ group, version, kind }) => ({
     version: group === '' ? version : `${group}/${version}`,
     kind,
   }));
@@ -168,12 +170,14 @@ async function clusterNow(): Promise<HelmTargetCluster> {
     version: gitVersion,
     apis: [...new Set(versions.flatMap((one) => [one.version, `${one.version}/${one.kind}`]))],
     async lookup(apiVersion, kind, namespace, name) {
-      const found = kindNamed(kind, apiVersion);
+      const found = discoveredKindNamed(kind, apiVersion);
       if (found === undefined) return {};
       try {
-        return await ask(pathOf(found, found.isNamespaced ? namespace : undefined, name || undefined));
+        return await fetchClusterJson(
+          apiPathForKind(found, found.isNamespaced ? namespace : undefined, name || undefined),
+        );
       } catch (error) {
-        if (error instanceof Refusal && error.status === NOT_FOUND) return {};
+        if (error instanceof ApiRejectionError && error.status === NOT_FOUND) return {};
         throw error;
       }
     },

@@ -8,7 +8,7 @@ const PARTS = [0, 0.5, 0.9, 1];
 const TICKS = 4;
 
 /** A piece of a variant's line, for the legend. */
-export function LineSample({ at }: { at: number }): JSX.Element {
+export function LegendLineSample({ at }: { at: number }): JSX.Element {
   return (
     <svg width="42" height="8" aria-hidden="true">
       <line
@@ -23,7 +23,7 @@ export function LineSample({ at }: { at: number }): JSX.Element {
   );
 }
 
-export function Distribution(props: {
+export function DistributionChart(props: {
   variants: readonly { name: string; values: readonly number[] }[];
   unit: string;
 }): JSX.Element {

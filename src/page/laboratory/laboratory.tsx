@@ -1,17 +1,17 @@
 /** Results and traces of experiments, opened from a file. The browser reads it; nothing is sent. */
 import type { JSX } from 'preact';
 import { useRef, useState, useEffect, useMemo } from 'preact/hooks';
-import { wordsOf } from '../cluster/request.ts';
-import { Command } from '../parts/command.tsx';
+import { requestErrorMessage } from '../cluster/request.ts';
+import { CopyableCommand } from '../parts/command.tsx';
 import { FileButton } from '../parts/file-button.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { Store, useStore } from '../parts/store.ts';
-import { Code } from '../object/why.tsx';
-import { openTexts, type Opened, type ResultsShown } from './opened.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import { ObservableValue, useStore } from '../parts/store.ts';
+import { TextWithCommands } from '../object/why.tsx';
+import { parseLabFiles, type OpenedLabFile, type LabResultsView } from './opened.ts';
 import { EXPERIMENT_MEASURES } from '#src/lab/measures.ts';
-import { State } from '../parts/state.tsx';
-import { Distribution, LineSample } from './distribution.tsx';
-import { Table } from '../parts/table.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { DistributionChart, LegendLineSample } from './distribution.tsx';
+import { DataTable } from '../parts/table.tsx';
 import {
   TRACE_TRUNCATED_NOTE,
   formatTraceRow,
@@ -19,10 +19,16 @@ import {
   type TraceRow,
   type RunTrace,
 } from '#src/lab/trace.ts';
-import { firstStep, statesAt, stepBy, walkOf, type Walk } from './walk.ts';
+import {
+  initialTraceStep,
+  memberStatesAtStep,
+  traceStepForKey,
+  buildTraceTimeline,
+  type TraceTimeline,
+} from './walk.ts';
 
 /** The files stay open while the user looks at other views. */
-const opened = new Store<Opened | undefined>(undefined);
+const opened = new ObservableValue<OpenedLabFile | undefined>(undefined);
 /** The maximum total size of the files. The page keeps their text and everything computed from it in memory. */
 const BYTES_MAX = 256 * 1024 * 1024;
 
@@ -36,13 +42,13 @@ export function LaboratoryView(): JSX.Element {
       if (files.reduce((sum, { size }) => sum + size, 0) > BYTES_MAX)
         throw new Error('the files are larger than 256 MB; use fewer seeds or a shorter trace');
       const texts = await Promise.all(files.map(async (file) => ({ name: file.name, text: await file.text() })));
-      const next = openTexts(texts);
+      const next = parseLabFiles(texts);
       // The counter makes each newly opened trace start at its own first step, even if it has the same title.
       count.current += 1;
       opened.set(next);
       setProblem('');
     } catch (error) {
-      setProblem(wordsOf(error));
+      setProblem(requestErrorMessage(error));
     }
   };
   return (
@@ -61,9 +67,9 @@ export function LaboratoryView(): JSX.Element {
         </FileButton>
       </header>
       {problem !== '' && (
-        <Notice>
-          <Code text={problem} />
-        </Notice>
+        <NoticeBox>
+          <TextWithCommands text={problem} />
+        </NoticeBox>
       )}
       {current === undefined && <Start />}
       {current?.kind === 'results' && <ResultsView results={current.results} />}
@@ -86,7 +92,7 @@ function Start(): JSX.Element {
           <div key={command}>
             <dt>{shows}</dt>
             <dd>
-              <Command text={command} />
+              <CopyableCommand text={command} />
             </dd>
           </div>
         ))}
@@ -97,14 +103,14 @@ function Start(): JSX.Element {
 }
 
 /** The results of an experiment: its verdict, the distribution of each measure, and the figures with their intervals. */
-function ResultsView({ results }: { results: ResultsShown }): JSX.Element {
+function ResultsView({ results }: { results: LabResultsView }): JSX.Element {
   const { title, question, isAsExpected, headline, verdicts, figures, differences, measures, about } = results;
   const names = measures[0]?.variants.map(({ name }) => name) ?? [];
   return (
     <>
       <section class="card">
         <h2>
-          {title} {headline !== undefined && <State state={headline} tone={isAsExpected ? 'good' : 'bad'} />}
+          {title} {headline !== undefined && <StatusBadge state={headline} tone={isAsExpected ? 'good' : 'bad'} />}
         </h2>
         {question !== '' && <p>{question}</p>}
         <ul class="verdicts">
@@ -129,7 +135,7 @@ function ResultsView({ results }: { results: ResultsShown }): JSX.Element {
         <p class="row">
           {names.map((name, at) => (
             <span key={name}>
-              <LineSample at={at} /> {name}
+              <LegendLineSample at={at} /> {name}
             </span>
           ))}
         </p>
@@ -139,7 +145,7 @@ function ResultsView({ results }: { results: ResultsShown }): JSX.Element {
               <figcaption>
                 {measure} <span class="soft">{EXPERIMENT_MEASURES[measure]?.meaning}</span>
               </figcaption>
-              <Distribution variants={variants} unit={EXPERIMENT_MEASURES[measure]?.unit ?? ''} />
+              <DistributionChart variants={variants} unit={EXPERIMENT_MEASURES[measure]?.unit ?? ''} />
             </figure>
           ))}
         </div>
@@ -158,7 +164,7 @@ function Figures(props: { label: string; rows: readonly string[][] }): JSX.Eleme
     rows: [head = [], ...rows],
   } = props;
   return (
-    <Table
+    <DataTable
       label={label}
       rows={rows}
       columns={head.map((title, at) => ({
@@ -186,15 +192,15 @@ const WIDTH = 1_000;
 
 /** One run: a time line with the role of each member and the faults, and the steps one by one. */
 function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
-  const walk = useMemo(() => walkOf(trace), [trace]);
+  const walk = useMemo(() => buildTraceTimeline(trace), [trace]);
   const { rows } = walk;
-  const [at, setAt] = useState(() => firstStep(rows));
+  const [at, setAt] = useState(() => initialTraceStep(rows));
   const steps = useRef<HTMLOListElement>(null);
   useEffect(() => steps.current?.focus({ preventScroll: true }), []);
-  const states = useMemo(() => statesAt(rows, at), [rows, at]);
+  const states = useMemo(() => memberStatesAtStep(rows, at), [rows, at]);
   const press = (event: KeyboardEvent): void => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
-    const to = stepBy(rows, at, event.key);
+    const to = traceStepForKey(rows, at, event.key);
     if (to === undefined) return;
     event.preventDefault();
     event.stopPropagation();
@@ -213,7 +219,7 @@ function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
       </section>
       <section class="card">
         <h2>Members after this step</h2>
-        <Table
+        <DataTable
           label="Members"
           rows={[states]}
           columns={trace.members.map((member) => ({
@@ -246,7 +252,7 @@ function StepLine({ row, isChosen, choose }: { row: TraceRow; isChosen: boolean;
   );
 }
 
-function TimeLine(props: { trace: RunTrace; walk: Walk; at: number; go: (at: number) => void }): JSX.Element {
+function TimeLine(props: { trace: RunTrace; walk: TraceTimeline; at: number; go: (at: number) => void }): JSX.Element {
   const { trace, walk, at, go } = props;
   const { rows, fromMs, toMs, stretches } = walk;
   const x = (ms: number): number => ((ms - fromMs) / (toMs - fromMs || 1)) * WIDTH;

@@ -16,13 +16,13 @@ import {
 } from '#src/lab/text.ts';
 import type { RunTrace, TraceStep } from '#src/lab/trace.ts';
 
-export interface Text {
+export interface OpenedFileText {
   name: string;
   text: string;
 }
 
 /** The results as the page shows them. They are computed once, so that a malformed file is rejected as a whole. */
-export interface ResultsShown {
+export interface LabResultsView {
   title: string;
   question: string;
   isAsExpected: boolean;
@@ -36,7 +36,7 @@ export interface ResultsShown {
   about: string;
 }
 
-export type Opened = { kind: 'results'; results: ResultsShown } | { kind: 'trace'; trace: RunTrace };
+export type OpenedLabFile = { kind: 'results'; results: LabResultsView } | { kind: 'trace'; trace: RunTrace };
 
 /** The maximum number of measures that get a plot; the table lists all of them. */
 const PLOTS_MAX = 6;
@@ -46,7 +46,7 @@ const FORMAT = 'kontiki-trace-1';
  * Opens a trace or results files; several results are compared with each other. @throws Error with the name of the file
  * that cannot be used.
  */
-export function openTexts(texts: readonly Text[]): Opened {
+export function parseLabFiles(texts: readonly OpenedFileText[]): OpenedLabFile {
   const parsed = texts.map(({ name, text }) => ({ name, value: parse(name, text) }));
   const trace = parsed.find(({ value }) => value['format'] === FORMAT);
   if (trace !== undefined) {
@@ -89,7 +89,7 @@ function numbersOf(results: ExperimentResults, variant: string, measure: string)
   return values;
 }
 
-function shownOf(results: ExperimentResults): ResultsShown {
+function shownOf(results: ExperimentResults): LabResultsView {
   const { experiment, outcomes, version, tookMs } = results;
   const { first, count } = experiment.seeds;
   const names = experiment.variants

@@ -2,28 +2,28 @@
 import { traceRowsOf, type TracedMemberState, type TraceRow, type RunTrace } from '#src/lab/trace.ts';
 
 /** A period in which a member had one role. */
-export interface Stretch {
+export interface RolePeriod {
   member: string;
   role: string;
   fromMs: number;
   toMs: number;
 }
 
-export interface Walk {
+export interface TraceTimeline {
   rows: readonly TraceRow[];
   fromMs: number;
   toMs: number;
-  stretches: readonly Stretch[];
+  stretches: readonly RolePeriod[];
 }
 
 const DOWN = 'down';
 
-export function walkOf(trace: RunTrace): Walk {
+export function buildTraceTimeline(trace: RunTrace): TraceTimeline {
   const rows = traceRowsOf(trace);
   const fromMs = rows[0]?.atMs ?? 0;
   const toMs = rows.at(-1)?.atMs ?? 0;
-  const current = new Map<string, Stretch>();
-  const stretches: Stretch[] = [];
+  const current = new Map<string, RolePeriod>();
+  const stretches: RolePeriod[] = [];
   for (const { step, atMs } of rows) {
     if (step.type !== 'state') continue;
     const { member, state } = step;
@@ -39,7 +39,7 @@ export function walkOf(trace: RunTrace): Walk {
 }
 
 /** Returns the state of each member after a step. */
-export function statesAt(rows: readonly TraceRow[], at: number): Map<string, TracedMemberState | undefined> {
+export function memberStatesAtStep(rows: readonly TraceRow[], at: number): Map<string, TracedMemberState | undefined> {
   const states = new Map<string, TracedMemberState | undefined>();
   for (const { step } of rows.slice(0, at + 1)) if (step.type === 'state') states.set(step.member, step.state);
   return states;
@@ -51,7 +51,7 @@ const isVerdict = ({ step }: TraceRow): boolean => step.type === 'fault' && step
 /**
  * Returns the step that a key press navigates to, with the same keys as `kontiki lab trace`; undefined for other keys.
  */
-export function stepBy(rows: readonly TraceRow[], at: number, key: string): number | undefined {
+export function traceStepForKey(rows: readonly TraceRow[], at: number, key: string): number | undefined {
   const last = rows.length - 1;
   const within = (to: number): number => Math.max(0, Math.min(last, to));
   const found = (to: number): number => (to === -1 ? at : to);
@@ -71,7 +71,7 @@ export function stepBy(rows: readonly TraceRow[], at: number, key: string): numb
  * Returns the initial step: the verdict for a failed run, otherwise the point where all members have reported their
  * first state.
  */
-export function firstStep(rows: readonly TraceRow[]): number {
+export function initialTraceStep(rows: readonly TraceRow[]): number {
   const verdict = rows.findLastIndex(isVerdict);
   if (verdict !== -1) return verdict;
   const changed = rows.findIndex(({ step, atMs }) => step.type !== 'state' || atMs !== rows[0]?.atMs);

@@ -2,17 +2,23 @@
 import type { JSX } from 'preact';
 import { useRef, useMemo, useEffect, useState } from 'preact/hooks';
 import { NamespaceSelect, useNamespaces } from '../parts/namespace-select.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { useKeys } from '../parts/keys.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import { useKeyboardShortcuts } from '../parts/keys.ts';
 import { useStore } from '../parts/store.ts';
-import { go, route, viewHref } from '../route.ts';
-import { isFollowed, questionPath } from './question.ts';
+import { currentPageRoute, navigateTo, viewHref } from '../route.ts';
+import { isFollowingLogs, logSearchPath } from './question.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { Sign, type Tone } from '../parts/state.tsx';
-import { LongTable, type Column } from '../parts/table.tsx';
-import { pause } from '../cluster/live-table.ts';
-import { linesOf, Refusal, request, token, wordsOf } from '../cluster/request.ts';
-import { withoutCodes } from '../object/log-text.ts';
+import { StatusIcon, type StatusTone } from '../parts/state.tsx';
+import { LongTable, type DataTableColumn } from '../parts/table.tsx';
+import { waitOrReconnect } from '../cluster/live-table.ts';
+import {
+  ApiRejectionError,
+  fetchFromCluster,
+  readResponseLines,
+  requestErrorMessage,
+  sessionToken,
+} from '../cluster/request.ts';
+import { stripTerminalCodes } from '../object/log-text.ts';
 
 type Query = Readonly<Record<string, string>>;
 
@@ -31,7 +37,7 @@ const FIELDS: readonly { name: string; title: string; hint: string; help?: strin
 ];
 
 export function LogSearchView(): JSX.Element {
-  const { query } = useStore(route);
+  const { query } = useStore(currentPageRoute);
   return (
     <div class="log-search">
       <header class="title">
@@ -48,14 +54,14 @@ function Question({ query }: { query: Query }): JSX.Element {
   const form = useRef<HTMLFormElement>(null);
   const text = useRef<HTMLInputElement>(null);
   const { names } = useNamespaces();
-  useKeys({ f: () => text.current?.focus() }, []);
+  useKeyboardShortcuts({ f: () => text.current?.focus() }, []);
   const change = (): void => {
     if (form.current === null) return;
     const given = [...new FormData(form.current)].map(([name, value]) => [
       name,
       typeof value === 'string' ? value.trim() : '',
     ]);
-    go(viewHref('logs', Object.fromEntries(given)), { isSame: true });
+    navigateTo(viewHref('logs', Object.fromEntries(given)), { isSame: true });
   };
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -77,7 +83,7 @@ function Question({ query }: { query: Query }): JSX.Element {
       </label>
       <NamespaceSelect names={names} name="ns" chosen={query['ns'] ?? ''} />
       <label>
-        <input type="checkbox" name="follow" value="true" checked={isFollowed(query)} /> follow
+        <input type="checkbox" name="follow" value="true" checked={isFollowingLogs(query)} /> follow
       </label>
       <button type="submit">Search</button>
       <div class="fields">
@@ -89,7 +95,7 @@ function Question({ query }: { query: Query }): JSX.Element {
               placeholder={hint}
               spellcheck={false}
               autocomplete="off"
-              disabled={name === 'until' && isFollowed(query)}
+              disabled={name === 'until' && isFollowingLogs(query)}
               value={query[name] ?? ''}
             />
           </label>
@@ -111,7 +117,7 @@ function Answer({ query }: { query: Query }): JSX.Element {
         {isCut && ' Older lines exist. '}
         {isCut && more > limit && <a href={viewHref('logs', { ...query, limit: String(more) })}>Show more</a>}
       </p>
-      {problem !== '' && <Notice tone="wait">{problem}</Notice>}
+      {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}
       {rows.length > 0 && <LogRows rows={rows} isEverywhere={!query['ns']} />}
       {state === 'following' && rows.length === 0 && <p class="soft">No lines yet.</p>}
     </>
@@ -138,7 +144,7 @@ function LogRows({ rows, isEverywhere }: { rows: readonly Row[]; isEverywhere: b
   return <LongTable label="Lines" columns={columns} rows={rows} keyOf={({ id }) => String(id)} endsFirst wraps />;
 }
 
-function columnsOf(rows: readonly Row[], isEverywhere: boolean): Column<Row>[] {
+function columnsOf(rows: readonly Row[], isEverywhere: boolean): DataTableColumn<Row>[] {
   const widest = (lengthOf: (row: Row) => number): number =>
     rows.reduce((width, row) => Math.max(width, lengthOf(row) + 3), 0);
   const named = (width: number): number => Math.min(Math.max(width, NAME_WIDTH.min), NAME_WIDTH.max);
@@ -181,10 +187,10 @@ function Moment({ time }: { time: string }): JSX.Element {
 
 function Said({ row: { kind, type, text } }: { row: Row }): JSX.Element {
   if (kind === 'line') return <span class="said">{text}</span>;
-  const tone: Tone = kind === 'away' ? 'bad' : kind === 'restart' || type === 'Warning' ? 'wait' : 'calm';
+  const tone: StatusTone = kind === 'away' ? 'bad' : kind === 'restart' || type === 'Warning' ? 'wait' : 'calm';
   return (
     <span class="state happened">
-      <Sign tone={tone} />
+      <StatusIcon tone={tone} />
       {text}
     </span>
   );
@@ -234,7 +240,7 @@ let lastId = 0;
 
 function rowOf(entry: Entry): Row {
   const { kind, type, reason, why, time = new Date().toISOString() } = entry;
-  const said = withoutCodes((entry.text ?? '').slice(0, LINE_CHARACTERS_MAX)).replaceAll(LINE_SEPARATOR, ' ↵ ');
+  const said = stripTerminalCodes((entry.text ?? '').slice(0, LINE_CHARACTERS_MAX)).replaceAll(LINE_SEPARATOR, ' ↵ ');
   const text =
     kind === 'away'
       ? `Logs of this node are unavailable: ${why}`
@@ -248,9 +254,9 @@ function rowOf(entry: Entry): Row {
 /** A hook that returns the lines a search finds and what happened to their Pods, adding new lines as they arrive. */
 function useFound(query: Readonly<Record<string, string>>): Found {
   const [found, setFound] = useState<Found>(NONE);
-  const path = questionPath(query);
-  const isFollowing = isFollowed(query);
-  const session = useStore(token);
+  const path = logSearchPath(query);
+  const isFollowing = isFollowingLogs(query);
+  const session = useStore(sessionToken);
   useEffect(() => {
     const work = new AbortController();
     const { signal } = work;
@@ -263,11 +269,11 @@ function useFound(query: Readonly<Record<string, string>>): Found {
           if (!isFollowing) return;
         } catch (error) {
           if (signal.aborted) return;
-          setFound((before) => ({ ...before, state: 'done', problem: wordsOf(error) }));
+          setFound((before) => ({ ...before, state: 'done', problem: requestErrorMessage(error) }));
           // An invalid query is not retried; a busy or unreachable node may respond later.
-          if (error instanceof Refusal && error.status < 429) return;
+          if (error instanceof ApiRejectionError && error.status < 429) return;
         }
-        await pause(RETRY_MS, signal);
+        await waitOrReconnect(RETRY_MS, signal);
       }
     };
     void go();
@@ -279,7 +285,7 @@ function useFound(query: Readonly<Record<string, string>>): Found {
 type OnFound = (found: Found) => void;
 
 async function search(path: string, signal: AbortSignal, onFound: OnFound): Promise<void> {
-  const answer = await request(path, { signal });
+  const answer = await fetchFromCluster(path, { signal });
   const { entries, isCut, away } = (await answer.json()) as { entries: Entry[]; isCut: boolean; away: Entry[] };
   const missing = away.map((one) => ({ ...one, kind: 'away' as const }));
   if (!signal.aborted) onFound({ state: 'done', rows: [...entries, ...missing].map(rowOf), isCut, problem: '' });
@@ -287,7 +293,7 @@ async function search(path: string, signal: AbortSignal, onFound: OnFound): Prom
 
 /** Streams new lines until the response ends. */
 async function follow(path: string, signal: AbortSignal, onFound: OnFound): Promise<void> {
-  const answer = await request(path, { accept: '*/*', signal });
+  const answer = await fetchFromCluster(path, { accept: '*/*', signal });
   let rows: Row[] = [];
   let timer: ReturnType<typeof setTimeout> | undefined;
   const draw = (): void => {
@@ -296,7 +302,7 @@ async function follow(path: string, signal: AbortSignal, onFound: OnFound): Prom
   };
   draw();
   try {
-    for await (const lines of linesOf(answer)) {
+    for await (const lines of readResponseLines(answer)) {
       for (const line of lines) rows.push(rowOf(JSON.parse(line) as Entry));
       if (rows.length > ROWS_MAX) rows = rows.slice(-ROWS_MAX);
       timer ??= setTimeout(draw, DRAW_MS);

@@ -1,8 +1,8 @@
 /**
  * The log search query, as it appears in the page's URL and as `GET /telemetry/v1/logs` accepts it (docs/metrics.md).
  */
-import { ask, Refusal } from '../cluster/request.ts';
-import { Store } from '../parts/store.ts';
+import { ApiRejectionError, fetchClusterJson } from '../cluster/request.ts';
+import { ObservableValue } from '../parts/store.ts';
 import { viewHref } from '../route.ts';
 
 const PATH = '/telemetry/v1/logs';
@@ -10,28 +10,28 @@ const PATH = '/telemetry/v1/logs';
 const SAME = ['pod', 'container', 'node', 'labelSelector', 'since', 'until', 'limit'] as const;
 
 /** Whether this node supports log search, and the user may use it in some namespace. */
-export const searchesLogs = new Store(false);
+export const canSearchLogs = new ObservableValue(false);
 
-export async function readWhetherSearched(): Promise<void> {
+export async function detectLogSearch(): Promise<void> {
   try {
     // The probe uses a node name that cannot exist, so that no node has to search.
-    await ask(`${PATH}?node=-&limit=1`);
-    searchesLogs.set(true);
+    await fetchClusterJson(`${PATH}?node=-&limit=1`);
+    canSearchLogs.set(true);
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    searchesLogs.set(![401, 403, 404].includes(error.status));
+    if (!(error instanceof ApiRejectionError)) throw error;
+    canSearchLogs.set(![401, 403, 404].includes(error.status));
   }
 }
 
-export const isFollowed = (query: Readonly<Record<string, string>>): boolean => query['follow'] === 'true';
+export const isFollowingLogs = (query: Readonly<Record<string, string>>): boolean => query['follow'] === 'true';
 
-export function questionPath(query: Readonly<Record<string, string>>): string {
+export function logSearchPath(query: Readonly<Record<string, string>>): string {
   const given: Record<string, string | undefined> = {
     ...Object.fromEntries(SAME.map((name) => [name, query[name]])),
     namespace: query['ns'],
     [query['regexp'] === 'true' ? 'regexp' : 'search']: query['text'],
     // Following logs has no end time.
-    ...(isFollowed(query) ? { follow: 'true', until: undefined } : {}),
+    ...(isFollowingLogs(query) ? { follow: 'true', until: undefined } : {}),
   };
   const pairs = Object.entries(given).filter((pair): pair is [string, string] => Boolean(pair[1]));
   return `${PATH}?${new URLSearchParams(pairs).toString()}`;

@@ -9,15 +9,15 @@ import type {
   ExternalRoute,
   ServiceSummary,
 } from '#src/dashboard/network/answer.ts';
-import { Missing, Notice } from '../parts/notice.tsx';
+import { IncompleteViewNotice, NoticeBox } from '../parts/notice.tsx';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useStore } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
-import { route, viewHref } from '../route.ts';
-import { ReachForm } from './reach.tsx';
-import { Table, type Column } from '../parts/table.tsx';
-import { State } from '../parts/state.tsx';
+import { currentPageRoute, viewHref } from '../route.ts';
+import { ReachabilityForm } from './reach.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
+import { StatusBadge } from '../parts/state.tsx';
 
 const EVERY_MS = 5_000;
 
@@ -38,7 +38,7 @@ const PARTS: readonly [Part, ...Part[]] = [
     needs: 'networkpolicies',
     show: (now, ns) => (
       <>
-        <ReachForm now={now} namespace={ns} />
+        <ReachabilityForm now={now} namespace={ns} />
         <TalkList talks={now.talks} />
       </>
     ),
@@ -46,7 +46,7 @@ const PARTS: readonly [Part, ...Part[]] = [
 ];
 
 export function NetworkView(): JSX.Element {
-  const { parts, query } = useStore(route);
+  const { parts, query } = useStore(currentPageRoute);
   const { ns = '' } = query;
   const part = PARTS.find(({ id }) => id === parts[0]) ?? PARTS[0];
   const asked = new URLSearchParams({ namespace: ns, ...(part.id === 'policies' ? { talks: 'true' } : {}) });
@@ -77,15 +77,15 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
   const { value, problem } = usePolled<NetworkResponse>(path, EVERY_MS);
   return (
     <>
-      {problem !== '' && <Notice tone="wait">{problem}</Notice>}
+      {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}
       {value === undefined && problem === '' && <p class="opening">Loading …</p>}
       {value !== undefined && !value.hidden.includes(part.needs) && part.show(value, ns)}
-      {value !== undefined && <Missing now={value} needs={part.needs} namespace={ns} />}
+      {value !== undefined && <IncompleteViewNotice now={value} needs={part.needs} namespace={ns} />}
     </>
   );
 }
 
-const TALK_COLUMNS: readonly Column<AllowedTraffic>[] = [
+const TALK_COLUMNS: readonly DataTableColumn<AllowedTraffic>[] = [
   { title: 'From', value: ({ from }) => from.text, cell: ({ from }) => <Side party={from} /> },
   { title: 'To', value: ({ to }) => to.text, cell: ({ to }) => <Side party={to} /> },
   {
@@ -114,7 +114,9 @@ function TalkList({ talks }: { talks: readonly AllowedTraffic[] }): JSX.Element 
     <section class="card">
       <h2>Rules</h2>
       {talks.length === 0 && <p class="soft">No NetworkPolicies and no Pods.</p>}
-      {talks.length > 0 && <Table label="Rules" columns={TALK_COLUMNS} rows={talks} keyOf={(_, at) => String(at)} />}
+      {talks.length > 0 && (
+        <DataTable label="Rules" columns={TALK_COLUMNS} rows={talks} keyOf={(_, at) => String(at)} />
+      )}
       <p class="soft">
         Rules are additive. A connection must be allowed by both the source’s egress rules and the destination’s ingress
         rules.
@@ -147,7 +149,7 @@ function WayList({ ways }: { ways: readonly ExternalRoute[] }): JSX.Element {
   if (ways.length === 0) return <p class="soft">No Ingresses or Gateway routes.</p>;
   return (
     <section class="card">
-      <Table
+      <DataTable
         label="External routes"
         columns={WAY_COLUMNS}
         rows={ways}
@@ -158,7 +160,7 @@ function WayList({ ways }: { ways: readonly ExternalRoute[] }): JSX.Element {
   );
 }
 
-const WAY_COLUMNS: readonly Column<ExternalRoute>[] = [
+const WAY_COLUMNS: readonly DataTableColumn<ExternalRoute>[] = [
   {
     title: 'Address',
     isName: true,
@@ -174,7 +176,7 @@ const WAY_COLUMNS: readonly Column<ExternalRoute>[] = [
         )}
         {trouble !== undefined && (
           <p>
-            <State state="Not served" tone="bad" /> {trouble}
+            <StatusBadge state="Not served" tone="bad" /> {trouble}
           </p>
         )}
       </>
@@ -217,7 +219,7 @@ function ServiceList({ services }: { services: readonly ServiceSummary[] }): JSX
   if (services.length === 0) return <p class="soft">There are no Services.</p>;
   return (
     <section class="card">
-      <Table
+      <DataTable
         isTight
         label="Services"
         columns={SERVICE_COLUMNS}
@@ -228,7 +230,7 @@ function ServiceList({ services }: { services: readonly ServiceSummary[] }): JSX
   );
 }
 
-const SERVICE_COLUMNS: readonly Column<ServiceSummary>[] = [
+const SERVICE_COLUMNS: readonly DataTableColumn<ServiceSummary>[] = [
   {
     title: 'Service',
     isName: true,
@@ -276,12 +278,12 @@ const SERVICE_COLUMNS: readonly Column<ServiceSummary>[] = [
 
 function Endpoints({ service }: { service: ServiceSummary }): JSX.Element {
   const { namespace, type, endpoints, count, isAtNodes, trouble } = service;
-  if (isAtNodes) return <State state="Served by every node" tone="good" />;
+  if (isAtNodes) return <StatusBadge state="Served by every node" tone="good" />;
   if (type === 'ExternalName') return <span class="soft">external name</span>;
   const rest = count.all - endpoints.length;
   return (
     <>
-      <State state={`${count.ready}/${count.all}`} tone={count.ready === 0 ? 'bad' : undefined} />{' '}
+      <StatusBadge state={`${count.ready}/${count.all}`} tone={count.ready === 0 ? 'bad' : undefined} />{' '}
       {endpoints.map(({ address, pod, node, isReady }) => (
         <span key={address} class="endpoint" title={`${address}${node === undefined ? '' : ` on ${node}`}`}>
           {pod === undefined ? address : <ObjectLink kind="Pod" namespace={namespace} name={pod} />}

@@ -2,34 +2,37 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { NetworkResponse, ReachabilityResponse } from '#src/dashboard/network/answer.ts';
-import { Notice } from '../parts/notice.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { State } from '../parts/state.tsx';
+import { StatusBadge } from '../parts/state.tsx';
 import { useStore } from '../parts/store.ts';
-import { go, route, viewHref } from '../route.ts';
+import { currentPageRoute, navigateTo, viewHref } from '../route.ts';
 
 const EVERY_MS = 10_000;
 
-export function ReachForm({ now, namespace }: { now: NetworkResponse; namespace: string }): JSX.Element {
-  const { query } = useStore(route);
+export function ReachabilityForm({ now, namespace }: { now: NetworkResponse; namespace: string }): JSX.Element {
+  const { query } = useStore(currentPageRoute);
   const { from = '', to = '', port = '' } = query;
   const { senders, receivers } = useMemo(() => placesIn(now), [now]);
   const isAsked = from !== '' && to !== '';
   const asked = new URLSearchParams({ from: placeIn(from, namespace), to: placeIn(to, namespace), port }).toString();
-  const ask = (event: Event): void => {
+  const submitQuery = (event: Event): void => {
     event.preventDefault();
     const given = new FormData(event.currentTarget as HTMLFormElement);
     const field = (name: string): string => {
       const value = given.get(name);
       return typeof value === 'string' ? value.trim() : '';
     };
-    go(viewHref('network/policies', { ns: namespace, from: field('from'), to: field('to'), port: field('port') }), {
-      isSame: true,
-    });
+    navigateTo(
+      viewHref('network/policies', { ns: namespace, from: field('from'), to: field('to'), port: field('port') }),
+      {
+        isSame: true,
+      },
+    );
   };
   return (
     <section class="card">
-      <form class="question" onSubmit={ask}>
+      <form class="question" onSubmit={submitQuery}>
         <label>
           Can
           <input name="from" value={from} list="senders" placeholder="shop/web" required spellcheck={false} />
@@ -54,7 +57,7 @@ export function ReachForm({ now, namespace }: { now: NetworkResponse; namespace:
 
 function Answer({ question }: { question: string }): JSX.Element {
   const { value, problem } = usePolled<ReachabilityResponse>(`/ui/api/reach?${question}`, EVERY_MS);
-  if (problem !== '') return <Notice tone="wait">{problem}</Notice>;
+  if (problem !== '') return <NoticeBox tone="wait">{problem}</NoticeBox>;
   return value === undefined ? <p class="soft">Checking …</p> : <Verdict reach={value} />;
 }
 
@@ -62,7 +65,7 @@ function Verdict({ reach: { passes, steps, decides, from } }: { reach: Reachabil
   return (
     <div role="status">
       <p>
-        <State state={passes ? 'Allowed:' : 'Blocked:'} tone={passes ? 'good' : 'bad'} /> {decides}.
+        <StatusBadge state={passes ? 'Allowed:' : 'Blocked:'} tone={passes ? 'good' : 'bad'} /> {decides}.
       </p>
       <ol class="steps">
         <li class="soft">from Pod {from}</li>

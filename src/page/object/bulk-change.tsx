@@ -1,27 +1,27 @@
 /** Changes several objects at once. What would change in each of them is shown first. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { Kind } from '../cluster/kinds.ts';
-import type { Row } from '../cluster/live-table.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import type { LiveTableRow } from '../cluster/live-table.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
-import type { Step } from '../edit/steps.ts';
-import { Notice } from '../parts/notice.tsx';
-import { plural } from '../parts/words.ts';
+import type { WriteStep } from '../edit/steps.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import { pluralizeKind } from '../parts/words.ts';
 import { DeleteDialog } from './delete.tsx';
-import { RESTARTED } from './patches.ts';
+import { RESTARTED_AT_ANNOTATION } from './patches.ts';
 
 /** The delay after typing, so that not every keystroke causes a request. */
 const TYPED_MS = 400;
 
-export type Together = 'delete' | 'restart' | 'scale' | 'label';
+export type BulkAction = 'delete' | 'restart' | 'scale' | 'label';
 
 interface Props {
-  kind: Kind;
-  rows: readonly Row[];
+  kind: DiscoveredKind;
+  rows: readonly LiveTableRow[];
   close: (isDone: boolean) => void;
 }
 
-export function TogetherDialog({ act, ...props }: Props & { act: Together }): JSX.Element {
+export function BulkChangeDialog({ act, ...props }: Props & { act: BulkAction }): JSX.Element {
   const { kind, rows, close } = props;
   if (act === 'delete')
     return <DeleteDialog kind={kind} objects={rows} close={(outcomes) => close(outcomes !== undefined)} />;
@@ -30,14 +30,14 @@ export function TogetherDialog({ act, ...props }: Props & { act: Together }): JS
 }
 
 const countOf = ({ kind, rows }: Props): string =>
-  rows.length === 1 ? `${kind.kind} ${rows[0]?.name}` : `${rows.length} ${plural(kind.kind)}`;
+  rows.length === 1 ? `${kind.kind} ${rows[0]?.name}` : `${rows.length} ${pluralizeKind(kind.kind)}`;
 
-const stepsOf = ({ kind, rows }: Props, does: Step['does']): Step[] =>
+const stepsOf = ({ kind, rows }: Props, does: WriteStep['does']): WriteStep[] =>
   rows.map(({ namespace, name }) => ({ kind, namespace, name, does }));
 
 function RestartAll(props: Props): JSX.Element {
   const [steps] = useState(() => {
-    const annotations = { [RESTARTED]: new Date().toISOString() };
+    const annotations = { [RESTARTED_AT_ANNOTATION]: new Date().toISOString() };
     return stepsOf(props, { by: 'merge', patch: { spec: { template: { metadata: { annotations } } } } });
   });
   const what = countOf(props);
@@ -84,7 +84,7 @@ function ScaleAll(props: Props): JSX.Element {
           onInput={({ currentTarget }) => setText(currentTarget.value)}
         />
       </label>
-      {typed === '0' && <Notice tone="wait">Scaling to 0 stops all Pods.</Notice>}
+      {typed === '0' && <NoticeBox tone="wait">Scaling to 0 stops all Pods.</NoticeBox>}
     </ChangeDialog>
   );
 }

@@ -1,17 +1,24 @@
 /** The entries of a ConfigMap or Secret, edited like files. A Secret's values are shown only when the user asks, one at a time. */
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { ask, wordsOf, type Refusal } from '../cluster/request.ts';
-import { may, rightsStore } from '../cluster/rights.ts';
-import { ChangeDialog, Conflicts } from '../edit/change-dialog.tsx';
-import { asBefore, bytesOf, entriesOf, nameTrouble, withEntry, type Entry } from '../edit/entries.ts';
-import { proposalOf } from '../edit/proposal.ts';
+import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { fetchClusterJson, requestErrorMessage, type ApiRejectionError } from '../cluster/request.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import { ChangeDialog, ConflictNotice } from '../edit/change-dialog.tsx';
+import {
+  preserveLineEndings,
+  configEntryBytes,
+  configDataEntriesOf,
+  validateConfigKey,
+  withConfigEntry,
+  type ConfigDataEntry,
+} from '../edit/entries.ts';
+import { rebaseUserEdit } from '../edit/proposal.ts';
 import { bytesText } from '../parts/amounts.ts';
-import { save } from '../parts/save.ts';
+import { saveBlobAsFile } from '../parts/save.ts';
 import { FileButton } from '../parts/file-button.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
 
 /** Longer values are shown in full only on request, since a megabyte of text takes the browser a while. */
@@ -21,32 +28,34 @@ const BYTES_MAX = 1024 * 1024;
 const FIELD_LINES = { min: 3, max: 24 };
 
 interface Proposal {
-  object: KubeObject;
+  object: PageObject;
   conflicts: string[];
-  before: KubeObject;
+  before: PageObject;
 }
 
-export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
-  useStore(rightsStore);
+export function ConfigPanel({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
+  useStore(permissionsStore);
   /** The object as it was when the user began to edit; `edited` is the user's version. */
   const base = useRef(object);
-  const [edited, setEdited] = useState<KubeObject>();
+  const [edited, setEdited] = useState<PageObject>();
   const [proposal, setProposal] = useState<Proposal>();
   const [problem, setProblem] = useState('');
   const { namespace = '', name } = object.metadata;
   const isFixed = object['immutable'] === true;
-  const mayWrite = !isFixed && may({ verb: 'update', kind, namespace, name });
+  const mayWrite = !isFixed && isActionAllowed({ verb: 'update', kind, namespace, name });
   const shown = edited ?? object;
-  const entries = entriesOf(shown);
-  const before = new Map(entriesOf(edited === undefined ? object : base.current).map((one) => [one.name, one]));
+  const entries = configDataEntriesOf(shown);
+  const before = new Map(
+    configDataEntriesOf(edited === undefined ? object : base.current).map((one) => [one.name, one]),
+  );
   const size = entries.reduce((sum, { bytes }) => sum + bytes, 0);
   const put = (entry: string, bytes: Uint8Array<ArrayBuffer> | undefined): void => {
     if (edited === undefined) base.current = object;
-    setEdited((now) => withEntry(now ?? object, entry, bytes));
+    setEdited((now) => withConfigEntry(now ?? object, entry, bytes));
   };
   const bring = async (files: readonly File[]): Promise<void> => {
     for (const file of files) {
-      const trouble = nameTrouble(file.name, []);
+      const trouble = validateConfigKey(file.name, []);
       if (trouble === undefined) put(file.name, new Uint8Array(await file.arrayBuffer()));
       setProblem(trouble === undefined ? '' : `${file.name}: ${trouble}`);
     }
@@ -54,10 +63,10 @@ export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }
   const propose = async (): Promise<void> => {
     setProblem('');
     try {
-      const newest = await ask<KubeObject>(pathOf(kind, namespace, name));
-      setProposal({ ...proposalOf({ base: base.current, mine: shown, newest }), before: newest });
+      const newest = await fetchClusterJson<PageObject>(apiPathForKind(kind, namespace, name));
+      setProposal({ ...rebaseUserEdit({ base: base.current, mine: shown, newest }), before: newest });
     } catch (error) {
-      setProblem(wordsOf(error));
+      setProblem(requestErrorMessage(error));
     }
   };
   return (
@@ -72,17 +81,17 @@ export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }
           isSecret={kind.kind === 'Secret'}
           mayWrite={mayWrite}
           put={(bytes) => put(entry.name, bytes)}
-          take={() => save(new Blob([bytesOf(shown, entry.name)]), entry.name)}
+          take={() => saveBlobAsFile(new Blob([configEntryBytes(shown, entry.name)]), entry.name)}
         />
       ))}
       {isFixed && <p class="soft">This object is immutable. To change it, delete it and create it again.</p>}
       {mayWrite && <NewEntry entries={entries} put={put} bring={(files) => void bring(files)} />}
       {size > BYTES_MAX && (
-        <Notice>
+        <NoticeBox>
           The data is {bytesText(size)}, and the limit is {bytesText(BYTES_MAX)}. Split it into several objects.
-        </Notice>
+        </NoticeBox>
       )}
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       {edited !== undefined && (
         <footer class="buttons">
           <button type="button" onClick={() => setEdited(undefined)}>
@@ -103,9 +112,9 @@ export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }
             setProposal(undefined);
             if (outcomes !== undefined) setEdited(undefined);
           }}
-          refused={({ reason }: Refusal) => void (reason === 'Conflict' && propose())}
+          refused={({ reason }: ApiRejectionError) => void (reason === 'Conflict' && propose())}
         >
-          <Conflicts fields={proposal.conflicts} />
+          <ConflictNotice fields={proposal.conflicts} />
           <p class="soft">
             Mounted files are updated within a minute or two. Environment variables change only when the Pod restarts.
           </p>
@@ -116,7 +125,7 @@ export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }
 }
 
 function EntryView(props: {
-  entry: Entry;
+  entry: ConfigDataEntry;
   isChanged: boolean;
   isSecret: boolean;
   mayWrite: boolean;
@@ -173,7 +182,11 @@ function EntryView(props: {
         </span>
       </div>
       {isEdited && text !== undefined && (
-        <TextField label={name} text={text} change={(typed) => put(new TextEncoder().encode(asBefore(typed, text)))} />
+        <TextField
+          label={name}
+          text={text}
+          change={(typed) => put(new TextEncoder().encode(preserveLineEndings(typed, text)))}
+        />
       )}
       {isOpen && !isEdited && shown !== undefined && <pre tabIndex={0}>{shown}</pre>}
       {isOpen && !isEdited && shown !== undefined && text !== undefined && shown.length < text.length && (
@@ -206,7 +219,7 @@ function TextField(props: { label: string; text: string; change: (text: string) 
 }
 
 function NewEntry(props: {
-  entries: readonly Entry[];
+  entries: readonly ConfigDataEntry[];
   put: (name: string, bytes: Uint8Array<ArrayBuffer>) => void;
   bring: (files: readonly File[]) => void;
 }): JSX.Element {
@@ -216,7 +229,7 @@ function NewEntry(props: {
   const [problem, setProblem] = useState('');
   const add = (event: Event): void => {
     event.preventDefault();
-    const trouble = nameTrouble(name.trim(), entries);
+    const trouble = validateConfigKey(name.trim(), entries);
     setProblem(trouble ?? '');
     if (trouble !== undefined) return;
     put(name.trim(), new TextEncoder().encode(text));
@@ -249,7 +262,7 @@ function NewEntry(props: {
           value={text}
           onInput={({ currentTarget }) => setText(currentTarget.value)}
         />
-        {problem !== '' && <Notice>{problem}</Notice>}
+        {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       </form>
     </details>
   );

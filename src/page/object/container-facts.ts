@@ -1,8 +1,8 @@
 /** Describes a container's command, variables, mounts and probes as text. Pure. */
-import type { KubeObject } from '../cluster/object.ts';
+import type { PageObject } from '../cluster/object.ts';
 
 /** The object that a variable or mount comes from. */
-export interface From {
+export interface ValueSourceRef {
   kind: string;
   name: string;
   key?: string;
@@ -14,7 +14,7 @@ interface KeyRef {
   optional?: boolean;
 }
 
-export interface Variable {
+export interface ContainerEnvVariable {
   name: string;
   value?: string;
   valueFrom?: {
@@ -32,27 +32,27 @@ interface Handler {
   exec?: { command?: string[] };
 }
 
-export interface Probe extends Handler {
+export interface ContainerProbeSpec extends Handler {
   periodSeconds?: number;
   timeoutSeconds?: number;
   failureThreshold?: number;
   initialDelaySeconds?: number;
 }
 
-export interface Container {
+export interface PageContainer {
   name: string;
   image?: string;
   command?: string[];
   args?: string[];
   workingDir?: string;
-  env?: Variable[];
+  env?: ContainerEnvVariable[];
   envFrom?: { prefix?: string; configMapRef?: { name: string }; secretRef?: { name: string } }[];
   ports?: { name?: string; containerPort: number; protocol?: string }[];
   resources?: { requests?: Record<string, string>; limits?: Record<string, string> };
   volumeMounts?: { name: string; mountPath: string; subPath?: string; readOnly?: boolean }[];
-  livenessProbe?: Probe;
-  readinessProbe?: Probe;
-  startupProbe?: Probe;
+  livenessProbe?: ContainerProbeSpec;
+  readinessProbe?: ContainerProbeSpec;
+  startupProbe?: ContainerProbeSpec;
   restartPolicy?: string;
 }
 
@@ -77,17 +77,17 @@ interface Volume {
 const quoted = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 /** Returns the command as it could be typed into a shell; undefined if the image defines it. */
-export function commandText({ command = [], args = [] }: Container): string | undefined {
+export function formatContainerCommand({ command = [], args = [] }: PageContainer): string | undefined {
   const words = [...command, ...args].map(quoted).join(' ');
   if (words === '') return undefined;
   return command.length === 0 ? `… ${words}` : words;
 }
 
 /** The value of a variable as far as the Pod itself determines it, and where it comes from. */
-export function variableOf(
-  { name, value, valueFrom }: Variable,
-  pod: KubeObject,
-): { name: string; value?: string; from?: From | string } {
+export function resolveEnvVariable(
+  { name, value, valueFrom }: ContainerEnvVariable,
+  pod: PageObject,
+): { name: string; value?: string; from?: ValueSourceRef | string } {
   const { configMapKeyRef, secretKeyRef, fieldRef, resourceFieldRef } = valueFrom ?? {};
   if (configMapKeyRef)
     return { name, from: { kind: 'ConfigMap', name: configMapKeyRef.name ?? '', key: configMapKeyRef.key } };
@@ -101,7 +101,7 @@ export function variableOf(
 }
 
 /** Reads spec.nodeName, status.podIP or metadata.labels['app']. */
-function fieldIn(pod: KubeObject, path: string): string | undefined {
+function fieldIn(pod: PageObject, path: string): string | undefined {
   const [, map, key] = /^metadata\.(labels|annotations)\['(.+)'\]$/.exec(path) ?? [];
   if (key !== undefined) return pod.metadata[map as 'labels' | 'annotations']?.[key];
   const found = path
@@ -110,13 +110,13 @@ function fieldIn(pod: KubeObject, path: string): string | undefined {
   return typeof found === 'string' ? found : undefined;
 }
 
-export interface Mount {
+export interface MountDescription {
   path: string;
-  from: From | string;
+  from: ValueSourceRef | string;
   notes: string;
 }
 
-export function mountsOf({ volumeMounts = [] }: Container, volumes: readonly Volume[]): Mount[] {
+export function describeMounts({ volumeMounts = [] }: PageContainer, volumes: readonly Volume[]): MountDescription[] {
   return volumeMounts.map(({ name, mountPath, subPath, readOnly }) => ({
     path: mountPath,
     from: sourceOf(volumes.find((volume) => volume.name === name)),
@@ -124,7 +124,7 @@ export function mountsOf({ volumeMounts = [] }: Container, volumes: readonly Vol
   }));
 }
 
-function sourceOf(volume: Volume | undefined): From | string {
+function sourceOf(volume: Volume | undefined): ValueSourceRef | string {
   const { configMap, secret, persistentVolumeClaim, hostPath, emptyDir, nfs, csi, projected } = volume ?? {};
   if (configMap) return { kind: 'ConfigMap', name: configMap.name ?? '' };
   if (secret) return { kind: 'Secret', name: secret.secretName };
@@ -146,9 +146,9 @@ function checkOf({ httpGet, tcpSocket, grpc, exec }: Handler): string {
 }
 
 /** Describes each probe in one sentence. */
-export function probesOf({ startupProbe, readinessProbe, livenessProbe }: Container): string[] {
-  const rhythm = ({ periodSeconds = 10 }: Probe): string => `every ${periodSeconds} s`;
-  const times = ({ failureThreshold = 3 }: Probe): string =>
+export function describeProbes({ startupProbe, readinessProbe, livenessProbe }: PageContainer): string[] {
+  const rhythm = ({ periodSeconds = 10 }: ContainerProbeSpec): string => `every ${periodSeconds} s`;
+  const times = ({ failureThreshold = 3 }: ContainerProbeSpec): string =>
     failureThreshold === 1 ? 'once' : `${failureThreshold} times in a row`;
   return [
     startupProbe && `Startup probe, ${rhythm(startupProbe)}: ${checkOf(startupProbe)}`,

@@ -1,29 +1,39 @@
 /** A container at a glance: its command, variables and files, and its resource usage against its limits. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { kindOf, pathOf } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { ask } from '../cluster/request.ts';
+import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { fetchClusterJson } from '../cluster/request.ts';
 import { bytesText } from '../parts/amounts.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { Table, type Column } from '../parts/table.tsx';
-import { at } from './facts.tsx';
-import { commandText, mountsOf, probesOf, variableOf, type Container, type From } from './container-facts.ts';
-import { amountOf, type Top } from './usage.ts';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
+import { valueAtPath } from './facts.tsx';
+import {
+  formatContainerCommand,
+  describeMounts,
+  describeProbes,
+  resolveEnvVariable,
+  type PageContainer,
+  type ValueSourceRef,
+} from './container-facts.ts';
+import { parseUsageQuantity, type ResourceMetricsResponse } from './usage.ts';
 
 /** Shows a container's details. `pod` is the Pod, or a workload's Pod template. */
-export function ContainerFacts(props: {
-  container: Container;
-  pod: KubeObject;
+export function ContainerDetails(props: {
+  container: PageContainer;
+  pod: PageObject;
   namespace: string;
-  top: Top | undefined;
+  top: ResourceMetricsResponse | undefined;
 }): JSX.Element {
   const { container, pod, namespace, top } = props;
   const used = usedBy(top, container.name);
   const { resources, workingDir } = container;
-  const command = commandText(container);
-  const mounts = mountsOf(container, (at(pod, 'spec', 'volumes') ?? []) as Parameters<typeof mountsOf>[1]);
-  const probes = probesOf(container);
+  const command = formatContainerCommand(container);
+  const mounts = describeMounts(
+    container,
+    (valueAtPath(pod, 'spec', 'volumes') ?? []) as Parameters<typeof describeMounts>[1],
+  );
+  const probes = describeProbes(container);
   return (
     <dl class="facts container">
       <div>
@@ -68,9 +78,12 @@ export function ContainerFacts(props: {
   );
 }
 
-const usedBy = (top: Top | undefined, container: string): { cores: number; bytes: number } | undefined => {
+const usedBy = (
+  top: ResourceMetricsResponse | undefined,
+  container: string,
+): { cores: number; bytes: number } | undefined => {
   const usage = top?.containers?.find(({ name }) => name === container)?.usage;
-  return usage && { cores: amountOf(usage.cpu), bytes: amountOf(usage.memory) };
+  return usage && { cores: parseUsageQuantity(usage.cpu), bytes: parseUsageQuantity(usage.memory) };
 };
 
 const coresText = (cores: number): string => (cores < 1 ? `${Math.round(cores * 1000)}m` : cores.toFixed(2));
@@ -80,7 +93,7 @@ const TIGHT = 0.85;
 function Amount(props: {
   title: string;
   of: 'cpu' | 'memory';
-  resources: Container['resources'];
+  resources: PageContainer['resources'];
   used: number | undefined;
   text: (amount: number) => string;
 }): JSX.Element | null {
@@ -88,7 +101,7 @@ function Amount(props: {
   const asked = requests[of];
   const most = limits[of];
   if (used === undefined && asked === undefined && most === undefined) return null;
-  const whole = amountOf(most ?? asked ?? '0');
+  const whole = parseUsageQuantity(most ?? asked ?? '0');
   const part = used === undefined || whole === 0 ? undefined : Math.min(1, used / whole);
   const words = [
     used !== undefined && `uses ${text(used)}`,
@@ -112,7 +125,7 @@ function Amount(props: {
   );
 }
 
-function Origin({ from, namespace }: { from: From | string; namespace: string }): JSX.Element {
+function Origin({ from, namespace }: { from: ValueSourceRef | string; namespace: string }): JSX.Element {
   if (typeof from === 'string') return <span class="soft">{from}</span>;
   return (
     <>
@@ -122,20 +135,20 @@ function Origin({ from, namespace }: { from: From | string; namespace: string })
   );
 }
 
-type Variable = ReturnType<typeof variableOf>;
+type Variable = ReturnType<typeof resolveEnvVariable>;
 
 /** The number of variable names shown while the list is collapsed. */
 const NAMED = 4;
 
 /** Values from ConfigMaps are read when the user opens the list; those of Secrets are not read. */
-function Variables(props: { container: Container; pod: KubeObject; namespace: string }): JSX.Element | null {
+function Variables(props: { container: PageContainer; pod: PageObject; namespace: string }): JSX.Element | null {
   const {
     container: { env = [], envFrom = [] },
     pod,
     namespace,
   } = props;
   const [isOpen, setOpen] = useState(false);
-  const own = env.map((one) => variableOf(one, pod));
+  const own = env.map((one) => resolveEnvVariable(one, pod));
   const names = [
     ...own.flatMap(({ from }) => (typeof from === 'object' && from.kind === 'ConfigMap' ? [from.name] : [])),
     ...envFrom.flatMap(({ configMapRef }) => (configMapRef ? [configMapRef.name] : [])),
@@ -144,7 +157,7 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
   if (env.length + envFrom.length === 0) return null;
   // As in the container, an `env` variable takes precedence over one of the same name from `envFrom`.
   const others = envFrom.flatMap(({ prefix = '', configMapRef, secretRef }): Variable[] => {
-    const from: From = configMapRef
+    const from: ValueSourceRef = configMapRef
       ? { kind: 'ConfigMap', name: configMapRef.name }
       : { kind: 'Secret', name: secretRef?.name ?? '' };
     const values = configMapRef && maps.get(configMapRef.name);
@@ -156,7 +169,7 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
   const valueOf = ({ value, from }: Variable): string | undefined =>
     value ??
     (typeof from === 'object' && from.kind === 'ConfigMap' ? maps.get(from.name)?.[from.key ?? ''] : undefined);
-  const columns: readonly Column<Variable>[] = [
+  const columns: readonly DataTableColumn<Variable>[] = [
     { title: 'Name', value: ({ name }) => name, cell: ({ name }) => <code>{name}</code> },
     { title: 'Value', value: valueOf, cell: (one) => <code>{valueOf(one)}</code> },
     {
@@ -176,7 +189,7 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
               .join(', ')}
             {(own.length > NAMED || envFrom.length > 0) && ' …'}
           </summary>
-          <Table label="Variables" rows={[...own, ...others]} columns={columns} keyOf={({ name }) => name} />
+          <DataTable label="Variables" rows={[...own, ...others]} columns={columns} keyOf={({ name }) => name} />
         </details>
       </dd>
     </div>
@@ -188,10 +201,10 @@ type Values = Record<string, string>;
 function useConfigMaps(namespace: string, names: readonly string[]): ReadonlyMap<string, Values> {
   const [read, setRead] = useState<ReadonlyMap<string, Values>>(new Map());
   useEffect(() => {
-    const kind = kindOf('', 'configmaps');
+    const kind = discoveredKindOf('', 'configmaps');
     for (const name of new Set(names))
       if (kind !== undefined && !read.has(name))
-        ask<{ data?: Values }>(pathOf(kind, namespace, name)).then(
+        fetchClusterJson<{ data?: Values }>(apiPathForKind(kind, namespace, name)).then(
           ({ data = {} }) => setRead((before) => new Map([...before, [name, data]])),
           // If a ConfigMap is missing or the user may not read it, its values are left out.
           () => undefined,

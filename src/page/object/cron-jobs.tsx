@@ -1,21 +1,21 @@
 /** The Jobs of a CronJob, including those that were started by hand, which its status does not list. */
 import type { JSX } from 'preact';
-import type { KubeObject } from '../cluster/live-object.ts';
+import type { PageObject } from '../cluster/live-object.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { State } from '../parts/state.tsx';
-import { at } from './facts.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { valueAtPath } from './facts.tsx';
 
 const EVERY_MS = 3_000;
 
-export function useJobsOf({
+export function useJobsOfCronJob({
   metadata: { namespace = '', uid },
-}: KubeObject): { name: string; state: string }[] | undefined {
-  const { value } = usePolled<{ items: KubeObject[] }>(`/apis/batch/v1/namespaces/${namespace}/jobs`, EVERY_MS);
+}: PageObject): { name: string; state: string }[] | undefined {
+  const { value } = usePolled<{ items: PageObject[] }>(`/apis/batch/v1/namespaces/${namespace}/jobs`, EVERY_MS);
   return value?.items
     .filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
     .map((job) => {
-      const conditions = (at(job, 'status', 'conditions') ?? []) as { type: string; status: string }[];
+      const conditions = (valueAtPath(job, 'status', 'conditions') ?? []) as { type: string; status: string }[];
       const end = conditions.find(
         ({ type, status }) => status === 'True' && ['Complete', 'Failed', 'Suspended'].includes(type),
       );
@@ -23,8 +23,8 @@ export function useJobsOf({
     });
 }
 
-export function JobsOfCronJob({ cronJob }: { cronJob: KubeObject }): JSX.Element | null {
-  const jobs = useJobsOf(cronJob);
+export function JobsOfCronJob({ cronJob }: { cronJob: PageObject }): JSX.Element | null {
+  const jobs = useJobsOfCronJob(cronJob);
   if (jobs === undefined) return null;
   return (
     <section class="card">
@@ -33,7 +33,7 @@ export function JobsOfCronJob({ cronJob }: { cronJob: KubeObject }): JSX.Element
       {jobs.map(({ name, state }) => (
         <p key={name}>
           <ObjectLink kind="Job" apiVersion="batch/v1" namespace={cronJob.metadata.namespace} name={name} />{' '}
-          <State state={state} />
+          <StatusBadge state={state} />
         </p>
       ))}
     </section>

@@ -1,28 +1,28 @@
 /** The current state of an object: what it waits for, its main fields, its Pods, conditions and Events. */
 import type { JSX } from 'preact';
-import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { Later } from '../parts/lazy.tsx';
+import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { LazyComponent } from '../parts/lazy.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { Sign } from '../parts/state.tsx';
-import { Age } from '../parts/time.tsx';
-import { FactList, factsOf, at } from './facts.tsx';
+import { StatusIcon } from '../parts/state.tsx';
+import { LiveAge } from '../parts/time.tsx';
+import { FieldSummaryList, summarizeObjectFields, valueAtPath } from './facts.tsx';
 import { PodPanel, TemplatePanel } from './pod-panel.tsx';
 import { JobsOfCronJob } from './cron-jobs.tsx';
 import { IngressRules } from './ingress-rules.tsx';
-import { OpenPort } from './open-port.tsx';
+import { OpenPortButton } from './open-port.tsx';
 import { podSelectorOf } from './pods-of.ts';
-import { hasUsage } from './usage-queries.ts';
+import { hasUsageCharts } from './usage-queries.ts';
 import { WhyChain } from './why.tsx';
 import type { OverviewResponse } from '#src/dashboard/answers.ts';
 import { usePolled } from '../parts/polled.ts';
-import { RoomLeft } from '../views/overview.tsx';
-import { Command } from '../parts/command.tsx';
-import { tableOf, type Row } from '../cluster/live-table.ts';
-import { Cell, LAST_SEEN, sinceMsOf, textIn } from '../parts/cell.tsx';
+import { FreeCapacityCard } from '../views/overview.tsx';
+import { CopyableCommand } from '../parts/command.tsx';
+import { sharedLiveTable, type LiveTableRow } from '../cluster/live-table.ts';
+import { ageCellTimestampMs, cellTextAt, LAST_SEEN_COLUMN, LiveTableCell } from '../parts/cell.tsx';
 import { useRedraw } from '../parts/store.ts';
 import { listHref } from '../route.ts';
-import { Table } from '../parts/table.tsx';
+import { DataTable } from '../parts/table.tsx';
 
 interface Condition {
   type: string;
@@ -32,11 +32,11 @@ interface Condition {
   lastTransitionTime?: string;
 }
 
-export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
+export function CurrentStateTab({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
   const { namespace = '', name, uid = '' } = object.metadata;
   const selector = podSelectorOf(object);
-  const pods = kindOf('', 'pods');
-  const events = kindOf('', 'events');
+  const pods = discoveredKindOf('', 'pods');
+  const events = discoveredKindOf('', 'events');
   // Events about nodes have the node's name in place of its uid.
   const isNode = kind.kind === 'Node' && kind.group === '';
   const about = encodeURIComponent(
@@ -52,14 +52,14 @@ export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JS
         {is('Ingress') && kind.group === 'networking.k8s.io' && <IngressRules ingress={object} />}
         {is('CronJob') && kind.group === 'batch' && <JobsOfCronJob cronJob={object} />}
         {is('ConfigMap', 'Secret') && kind.group === '' && (
-          <Later load={async () => (await import('./config-panel.tsx')).ConfigPanel} props={{ kind, object }} />
+          <LazyComponent load={async () => (await import('./config-panel.tsx')).ConfigPanel} props={{ kind, object }} />
         )}
         {is('Node') && kind.group === '' && <NodePanel node={object} />}
         {pods !== undefined && selector !== undefined && (
           <SmallTable
             title="Pods"
             kind={pods}
-            path={pathOf(pods, namespace)}
+            path={apiPathForKind(pods, namespace)}
             query={`&labelSelector=${encodeURIComponent(selector)}`}
             columns={['Name', 'Ready', 'Status', 'Restarts', 'Age', 'Node']}
           />
@@ -71,7 +71,7 @@ export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JS
           <SmallTable
             title="Events"
             kind={events}
-            path={pathOf(events, namespace || 'default')}
+            path={apiPathForKind(events, namespace || 'default')}
             query={`&fieldSelector=${about}`}
             columns={['Last Seen', 'Type', 'Reason', 'Message']}
             isNewestFirst
@@ -81,10 +81,10 @@ export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JS
       <div>
         <section class="card">
           <h2>Details</h2>
-          <FactList facts={factsOf(object)} />
+          <FieldSummaryList facts={summarizeObjectFields(object)} />
         </section>
-        {hasUsage(object) && (
-          <Later load={async () => (await import('./usage-panel.tsx')).UsagePanel} props={{ object }} isQuiet />
+        {hasUsageCharts(object) && (
+          <LazyComponent load={async () => (await import('./usage-panel.tsx')).UsagePanel} props={{ object }} isQuiet />
         )}
         <Conditions of={object} />
         <Labels object={object} />
@@ -96,7 +96,7 @@ export function NowTab({ kind, object }: { kind: Kind; object: KubeObject }): JS
 /** Conditions that are good when their status is not True. */
 const INVERSE = /Pressure$|Unavailable$|Failure$|^Failed$|^Stalled$|^Disrupt/;
 
-function Conditions({ of }: { of: KubeObject }): JSX.Element | null {
+function Conditions({ of }: { of: PageObject }): JSX.Element | null {
   const conditions = of.status?.['conditions'];
   if (!Array.isArray(conditions) || conditions.length === 0) return null;
   return (
@@ -107,10 +107,10 @@ function Conditions({ of }: { of: KubeObject }): JSX.Element | null {
           const isGood = INVERSE.test(type) ? status === 'False' : status === 'True';
           return (
             <li key={type}>
-              <Sign tone={isGood ? 'good' : status === 'Unknown' ? 'bad' : 'wait'} />
+              <StatusIcon tone={isGood ? 'good' : status === 'Unknown' ? 'bad' : 'wait'} />
               <div>
                 <b>{type}</b> <span class="soft">{status === 'True' ? '' : status.toLowerCase()}</span>{' '}
-                <Age since={lastTransitionTime} />
+                <LiveAge since={lastTransitionTime} />
                 {(message || reason) && !isGood && <p>{message || reason}</p>}
               </div>
             </li>
@@ -121,7 +121,7 @@ function Conditions({ of }: { of: KubeObject }): JSX.Element | null {
   );
 }
 
-function Labels({ object }: { object: KubeObject }): JSX.Element {
+function Labels({ object }: { object: PageObject }): JSX.Element {
   const { labels = {}, annotations: all = {}, ownerReferences = [], namespace } = object.metadata;
   // This annotation is hidden because it is a copy of the whole object, and for a Secret it contains the values that
   // are shown only on request.
@@ -166,19 +166,19 @@ function Pairs({ title, pairs }: { title: string; pairs: Record<string, string> 
 const EVERY_MS = 5_000;
 
 /** The free capacity of a node, and its Pods. */
-function NodePanel({ node }: { node: KubeObject }): JSX.Element {
+function NodePanel({ node }: { node: PageObject }): JSX.Element {
   const { name } = node.metadata;
   const { value } = usePolled<OverviewResponse>('/ui/api/overview', EVERY_MS);
   const room = value?.room?.filter((one) => one.name === name) ?? [];
-  const pods = kindOf('', 'pods');
+  const pods = discoveredKindOf('', 'pods');
   return (
     <>
-      {room.length > 0 && <RoomLeft nodes={room} />}
+      {room.length > 0 && <FreeCapacityCard nodes={room} />}
       {pods !== undefined && (
         <SmallTable
           title="Pods"
           kind={pods}
-          path={pathOf(pods)}
+          path={apiPathForKind(pods)}
           query={`&fieldSelector=${encodeURIComponent(`spec.nodeName=${name}`)}`}
           columns={['Name', 'Ready', 'Status', 'Restarts', 'Age']}
         />
@@ -196,20 +196,20 @@ interface Port {
 }
 
 /** The ports of a Service, and how to reach them. */
-function ServicePorts({ service }: { service: KubeObject }): JSX.Element {
+function ServicePorts({ service }: { service: PageObject }): JSX.Element {
   const { name, namespace = '' } = service.metadata;
   return (
     <section class="card">
       <h2>Ports</h2>
       <ul class="containers">
-        {((at(service, 'spec', 'ports') ?? []) as Port[]).map((one) => (
+        {((valueAtPath(service, 'spec', 'ports') ?? []) as Port[]).map((one) => (
           <li key={`${one.protocol}${one.port}`}>
             <b>{one.port}</b> {one.name} <span class="soft">{one.protocol}</span> → target port {one.targetPort}
             {one.nodePort !== undefined && <>, node port {one.nodePort}</>}{' '}
             {(one.protocol ?? 'TCP') === 'TCP' && (
-              <OpenPort namespace={namespace} port={one.port} service={name} portName={one.name ?? ''} />
+              <OpenPortButton namespace={namespace} port={one.port} service={name} portName={one.name ?? ''} />
             )}
-            <Command text={`kubectl port-forward -n ${namespace} service/${name} ${one.port}`} />
+            <CopyableCommand text={`kubectl port-forward -n ${namespace} service/${name} ${one.port}`} />
           </li>
         ))}
       </ul>
@@ -224,18 +224,18 @@ const WRAPS: Readonly<Record<string, true | 'wide'>> = { Status: true, Message: 
 /** A short live table inside the view of an object: its Pods, its Events. */
 function SmallTable(props: {
   title: string;
-  kind: Kind;
+  kind: DiscoveredKind;
   path: string;
   query: string;
   columns: readonly string[];
   isNewestFirst?: boolean;
 }): JSX.Element | null {
   const { title, kind, path, query, columns, isNewestFirst = false } = props;
-  const table = tableOf(path, query);
+  const table = sharedLiveTable(path, query);
   useRedraw((redraw) => table.onChange(redraw), [table]);
   const places = columns.map((name) => table.columns.findIndex((column) => column.name === name));
-  const seenMs = (row: Row): number =>
-    sinceMsOf(row, LAST_SEEN, textIn(row, places[columns.indexOf(LAST_SEEN)] ?? -1)) ?? 0;
+  const seenMs = (row: LiveTableRow): number =>
+    ageCellTimestampMs(row, LAST_SEEN_COLUMN, cellTextAt(row, places[columns.indexOf(LAST_SEEN_COLUMN)] ?? -1)) ?? 0;
   const rows = isNewestFirst ? table.rows.toSorted((a, b) => seenMs(b) - seenMs(a)) : table.rows;
   if (table.state === 'refused')
     return (
@@ -251,15 +251,18 @@ function SmallTable(props: {
       </h2>
       {rows.length === 0 && <p class="soft">{table.state === 'loading' ? 'Loading …' : 'None.'}</p>}
       {rows.length > 0 && (
-        <Table
+        <DataTable
           isTight
           label={title}
           rows={rows.slice(0, ROWS_MAX)}
           columns={columns.map((name, at) => ({
             title: name,
             isText: WRAPS[name] ?? false,
-            value: (row: Row) => sinceMsOf(row, name, textIn(row, places[at] ?? -1)) ?? textIn(row, places[at] ?? -1),
-            cell: (row: Row) => <Cell kind={kind} column={name} row={row} text={textIn(row, places[at] ?? -1)} />,
+            value: (row: LiveTableRow) =>
+              ageCellTimestampMs(row, name, cellTextAt(row, places[at] ?? -1)) ?? cellTextAt(row, places[at] ?? -1),
+            cell: (row: LiveTableRow) => (
+              <LiveTableCell kind={kind} column={name} row={row} text={cellTextAt(row, places[at] ?? -1)} />
+            ),
           }))}
           keyOf={({ uid, name }) => uid || name}
         />

@@ -2,20 +2,20 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { DeletePreview } from '#src/dashboard/answers.ts';
-import type { Kind } from '../cluster/kinds.ts';
-import type { Owner } from '../cluster/live-object.ts';
-import { ask, wordsOf } from '../cluster/request.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageOwnerReference } from '../cluster/live-object.ts';
+import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
-import { HEAVY, type Outcome } from '../edit/steps.ts';
-import { Notice } from '../parts/notice.tsx';
-import { plural } from '../parts/words.ts';
+import { HIGH_IMPACT_KINDS, type WriteStepOutcome } from '../edit/steps.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import { pluralizeKind } from '../parts/words.ts';
 
-export interface Chosen {
+export interface ObjectToDelete {
   namespace?: string | undefined;
   name: string;
   uid?: string | undefined;
   finalizers?: string[];
-  ownerReferences?: Owner[];
+  ownerReferences?: PageOwnerReference[];
 }
 
 /** The number of uids per request, limited by the length of a URL. */
@@ -26,23 +26,23 @@ const ASKED = 100;
  * or much else is deleted with them.
  */
 export function DeleteDialog(props: {
-  kind: Kind;
-  objects: readonly Chosen[];
-  close: (outcomes?: readonly Outcome[]) => void;
+  kind: DiscoveredKind;
+  objects: readonly ObjectToDelete[];
+  close: (outcomes?: readonly WriteStepOutcome[]) => void;
 }): JSX.Element {
   const { kind, objects, close } = props;
   const [first] = objects;
   const isOne = objects.length === 1;
-  const what = isOne ? `${kind.kind} ${first?.name}` : `${objects.length} ${plural(kind.kind)}`;
+  const what = isOne ? `${kind.kind} ${first?.name}` : `${objects.length} ${pluralizeKind(kind.kind)}`;
   const [along, setAlong] = useState<DeletePreview>();
   const [typed, setTyped] = useState('');
   const [problem, setProblem] = useState('');
-  const isHeavy = HEAVY.includes(kind.kind);
+  const isHeavy = HIGH_IMPACT_KINDS.includes(kind.kind);
   const word = isOne ? (first?.name ?? '') : `delete ${objects.length}`;
   useEffect(() => {
     alongWith(kind, objects).then(setAlong, (error: unknown) => {
       setAlong({ kinds: [] });
-      setProblem(`Could not list the dependent objects: ${wordsOf(error)}`);
+      setProblem(`Could not list the dependent objects: ${requestErrorMessage(error)}`);
     });
   }, []);
   const owner = isOne ? first?.ownerReferences?.find(({ controller }) => controller) : undefined;
@@ -65,7 +65,7 @@ export function DeleteDialog(props: {
           <ul class="along">
             {along.kinds.map((one) => (
               <li key={one.kind}>
-                <b>{one.count}</b> {one.count === 1 ? one.kind : plural(one.kind)}{' '}
+                <b>{one.count}</b> {one.count === 1 ? one.kind : pluralizeKind(one.kind)}{' '}
                 <span class="soft">
                   {one.names.join(', ')}
                   {one.names.length > 0 && one.count > one.names.length ? ' …' : ''}
@@ -78,26 +78,26 @@ export function DeleteDialog(props: {
       {along?.kinds.length === 0 && problem === '' && <p>No dependent objects.</p>}
       {along?.isInPart && <p class="soft">There may be more objects that you cannot list.</p>}
       {owner !== undefined && (
-        <Notice tone="wait">
+        <NoticeBox tone="wait">
           {owner.kind} {owner.name} will create a replacement.
-        </Notice>
+        </NoticeBox>
       )}
       {finalizers.length > 0 && <p class="soft">Deletion waits for these finalizers: {finalizers.join(', ')}</p>}
       {isHeavy && (
         <>
-          <Notice tone="wait">This cannot be undone. Dependent objects and data are lost.</Notice>
+          <NoticeBox tone="wait">This cannot be undone. Dependent objects and data are lost.</NoticeBox>
           <label>
             Type {isOne ? 'its name' : <b>{word}</b>} to confirm
             <input value={typed} spellcheck={false} onInput={({ currentTarget }) => setTyped(currentTarget.value)} />
           </label>
         </>
       )}
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
     </ChangeDialog>
   );
 }
 
-async function alongWith(kind: Kind, objects: readonly Chosen[]): Promise<DeletePreview> {
+async function alongWith(kind: DiscoveredKind, objects: readonly ObjectToDelete[]): Promise<DeletePreview> {
   const places = new Set(objects.map(({ namespace = '' }) => namespace));
   const [place = ''] = places.size === 1 ? places : [''];
   const uids = objects.map(({ uid = '' }) => uid);
@@ -110,7 +110,8 @@ async function alongWith(kind: Kind, objects: readonly Chosen[]): Promise<Delete
         });
   const answers: DeletePreview[] = [];
   // The requests are sent one at a time, because each reads many objects.
-  for (const question of questions) answers.push(await ask<DeletePreview>(`/ui/api/along?${question.toString()}`));
+  for (const question of questions)
+    answers.push(await fetchClusterJson<DeletePreview>(`/ui/api/along?${question.toString()}`));
   const kinds = Map.groupBy(
     answers.flatMap((one) => one.kinds),
     (one) => one.kind,

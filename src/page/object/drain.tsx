@@ -1,15 +1,15 @@
 /** Drains a node: it cordons the node and evicts its Pods as fast as their disruption budgets allow. */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { kindOf, pathOf } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { pause } from '../cluster/live-table.ts';
-import { ask, Refusal, request, wordsOf } from '../cluster/request.ts';
+import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { waitOrReconnect } from '../cluster/live-table.ts';
+import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
 import { countText } from '../parts/amounts.ts';
 import { Dialog } from '../parts/dialog.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { State } from '../parts/state.tsx';
-import { at } from './facts.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { valueAtPath } from './facts.tsx';
 
 const MERGE = 'application/merge-patch+json';
 const AGAIN_MS = 1_000;
@@ -17,12 +17,12 @@ const GONE = 'evicted';
 const MIRROR = 'kubernetes.io/config.mirror';
 
 interface Fate {
-  pod: KubeObject;
+  pod: PageObject;
   /** The progress of the eviction; '' before it was requested. */
   state: string;
 }
 
-export function DrainDialog({ node, close }: { node: KubeObject; close: () => void }): JSX.Element {
+export function DrainDialog({ node, close }: { node: PageObject; close: () => void }): JSX.Element {
   const { name } = node.metadata;
   const [fates, setFates] = useState<readonly Fate[]>();
   const [problem, setProblem] = useState('');
@@ -33,16 +33,20 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
     podsOn(name).then((pods) => setFates(pods.filter(mayGo).map((pod) => ({ pod, state: '' }))), failed);
     return () => work.current.abort();
   }, [name]);
-  const failed = (error: unknown): void => setProblem(wordsOf(error));
+  const failed = (error: unknown): void => setProblem(requestErrorMessage(error));
 
   async function drain(): Promise<void> {
-    const nodes = kindOf('', 'nodes');
+    const nodes = discoveredKindOf('', 'nodes');
     if (nodes === undefined || fates === undefined) return;
     setRunning(true);
     setBegun(true);
     setProblem('');
     try {
-      await request(pathOf(nodes, '', name), { method: 'PATCH', type: MERGE, body: { spec: { unschedulable: true } } });
+      await fetchFromCluster(apiPathForKind(nodes, '', name), {
+        method: 'PATCH',
+        type: MERGE,
+        body: { spec: { unschedulable: true } },
+      });
       await Promise.all(fates.map(async ({ pod }) => await evict(pod)));
     } catch (error) {
       failed(error);
@@ -50,26 +54,26 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
     setRunning(false);
   }
 
-  async function evict(pod: KubeObject): Promise<void> {
+  async function evict(pod: PageObject): Promise<void> {
     const show = (state: string): void =>
       setFates((all) => all?.map((fate) => (fate.pod === pod ? { pod, state } : fate)));
-    const pods = kindOf('', 'pods');
+    const pods = discoveredKindOf('', 'pods');
     const { namespace = '', name: podName } = pod.metadata;
-    const path = `${pods ? pathOf(pods, namespace, podName) : ''}/eviction`;
+    const path = `${pods ? apiPathForKind(pods, namespace, podName) : ''}/eviction`;
     const body = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { namespace, name: podName } };
     while (!work.current.signal.aborted) {
       try {
-        await request(path, { method: 'POST', body, signal: work.current.signal });
+        await fetchFromCluster(path, { method: 'POST', body, signal: work.current.signal });
         show('terminating …');
         await untilGone(pod, work.current.signal);
         show(GONE);
         return;
       } catch (error) {
-        const status = error instanceof Refusal ? error.status : 0;
-        show(status === 404 ? GONE : wordsOf(error));
+        const status = error instanceof ApiRejectionError ? error.status : 0;
+        show(status === 404 ? GONE : requestErrorMessage(error));
         // Status 429 means that the disruption budget allows no eviction at the moment.
         if (status !== 429) return;
-        await pause(AGAIN_MS, work.current.signal);
+        await waitOrReconnect(AGAIN_MS, work.current.signal);
       }
     }
   }
@@ -79,7 +83,7 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
   return (
     <Dialog title={`Drain ${name}`} close={close} size="large">
       <p>Cordons the node and evicts these Pods. DaemonSet Pods stay. Pods without a controller are not recreated.</p>
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       <ul class="along">
         {fates?.map(({ pod, state }) => (
           <li key={pod.metadata.uid}>
@@ -92,7 +96,7 @@ export function DrainDialog({ node, close }: { node: KubeObject; close: () => vo
       </ul>
       {hasBegun && problem === '' && (
         <p role="status">
-          <State state={saidOf(left, isRunning)} tone={left === 0 ? 'good' : isRunning ? 'wait' : 'bad'} />
+          <StatusBadge state={saidOf(left, isRunning)} tone={left === 0 ? 'good' : isRunning ? 'wait' : 'bad'} />
         </p>
       )}
       <footer class="buttons">
@@ -121,24 +125,24 @@ function saidOf(left: number, isRunning: boolean): string {
  * Waits until the Pod has terminated. The uid is compared, because a StatefulSet's Pod is recreated under the same
  * name.
  */
-async function untilGone({ metadata: { namespace, name, uid } }: KubeObject, signal: AbortSignal): Promise<void> {
-  const pods = kindOf('', 'pods');
+async function untilGone({ metadata: { namespace, name, uid } }: PageObject, signal: AbortSignal): Promise<void> {
+  const pods = discoveredKindOf('', 'pods');
   while (pods !== undefined && !signal.aborted) {
-    const now = await ask<KubeObject>(pathOf(pods, namespace, name), { signal });
+    const now = await fetchClusterJson<PageObject>(apiPathForKind(pods, namespace, name), { signal });
     if (now.metadata.uid !== uid) return;
-    await pause(AGAIN_MS, signal);
+    await waitOrReconnect(AGAIN_MS, signal);
   }
 }
 
-async function podsOn(node: string): Promise<KubeObject[]> {
-  const pods = kindOf('', 'pods');
+async function podsOn(node: string): Promise<PageObject[]> {
+  const pods = discoveredKindOf('', 'pods');
   if (pods === undefined) return [];
   const selector = encodeURIComponent(`spec.nodeName=${node}`);
-  return (await ask<{ items: KubeObject[] }>(`${pathOf(pods)}?fieldSelector=${selector}`)).items;
+  return (await fetchClusterJson<{ items: PageObject[] }>(`${apiPathForKind(pods)}?fieldSelector=${selector}`)).items;
 }
 
-function mayGo(pod: KubeObject): boolean {
+function mayGo(pod: PageObject): boolean {
   const { ownerReferences = [], annotations = {} } = pod.metadata;
-  const isEnded = ['Succeeded', 'Failed'].includes(String(at(pod, 'status', 'phase')));
+  const isEnded = ['Succeeded', 'Failed'].includes(String(valueAtPath(pod, 'status', 'phase')));
   return !isEnded && !(MIRROR in annotations) && !ownerReferences.some(({ kind }) => kind === 'DaemonSet');
 }

@@ -4,18 +4,18 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { runIn, type ContainerPlace } from '../cluster/exec.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { wordsOf } from '../cluster/request.ts';
+import { execAndCollectOutput, type PodContainerRef } from '../cluster/exec.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { requestErrorMessage } from '../cluster/request.ts';
 import { bytesText } from '../parts/amounts.ts';
-import { save } from '../parts/save.ts';
+import { saveBlobAsFile } from '../parts/save.ts';
 import { Dialog } from '../parts/dialog.tsx';
 import { FileButton } from '../parts/file-button.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { Age } from '../parts/time.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
+import { LiveAge } from '../parts/time.tsx';
 import { ContainerChoice } from './container-choice.tsx';
-import { containersOf } from './pod-panel.tsx';
-import { Table, type Column } from '../parts/table.tsx';
+import { allPodContainers } from './pod-panel.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 const LIST_BYTES_MAX = 4 * 1024 * 1024;
@@ -34,8 +34,8 @@ interface File {
   changedMs: number;
 }
 
-export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
-  const containers = containersOf(object);
+export function FilesTab({ object }: { object: PageObject }): JSX.Element {
+  const containers = allPodContainers(object);
   const [container, setContainer] = useState(containers[0]?.name ?? '');
   const [folder, setFolder] = useState('/');
   const [edition, setEdition] = useState(0);
@@ -52,28 +52,28 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
     setProblem('');
     filesIn(place, folder).then(
       (files) => isOpen && setRead(files),
-      (error: unknown) => isOpen && setProblem(wordsOf(error)),
+      (error: unknown) => isOpen && setProblem(requestErrorMessage(error)),
     );
     return () => void (isOpen = false);
   }, [namespace, name, container, folder, edition]);
   const act = async (what: string, work: () => Promise<void>): Promise<void> => {
     setBusy(what);
     setProblem('');
-    await work().catch((error: unknown) => setProblem(wordsOf(error)));
+    await work().catch((error: unknown) => setProblem(requestErrorMessage(error)));
     setBusy('');
   };
   const take = (file: File): Promise<void> =>
-    act(`Reading ${file.name} …`, async () => save(await contentOf(place, folder + file.name), file.name));
+    act(`Reading ${file.name} …`, async () => saveBlobAsFile(await contentOf(place, folder + file.name), file.name));
   const bring = (file: globalThis.File): Promise<void> =>
     act(`Writing ${file.name} …`, async () => {
       const input = new Uint8Array(await file.arrayBuffer());
       const command = ['sh', '-c', BRING, 'sh', folder + file.name, String(input.length)];
-      await runIn(place, command, { input, outputBytesMax: LIST_BYTES_MAX });
+      await execAndCollectOutput(place, command, { input, outputBytesMax: LIST_BYTES_MAX });
       setEdition((before) => before + 1);
     });
   const known = (wanted: string): File | undefined => read?.find((one) => one.name === wanted && !one.isFolder);
   const replaced = asked && known(asked.name);
-  const columns: readonly Column<File>[] = [
+  const columns: readonly DataTableColumn<File>[] = [
     {
       title: 'Name',
       value: ({ name }) => name,
@@ -97,7 +97,7 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
     {
       title: 'Modified',
       value: ({ changedMs }) => -changedMs,
-      cell: ({ changedMs }) => <Age since={changedMs} />,
+      cell: ({ changedMs }) => <LiveAge since={changedMs} />,
     },
   ];
   return (
@@ -138,12 +138,18 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
           {busy}
         </span>
       </div>
-      {problem !== '' && <Notice tone="wait">{problem}</Notice>}
+      {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}
       {read === undefined && problem === '' && <p class="soft">Loading …</p>}
       {read?.length === 0 && <p class="soft">This directory is empty, or the container’s user cannot read it.</p>}
       {read !== undefined && read.length > 0 && (
         <div class="card files">
-          <Table isTight label="Files" rows={read.slice(0, SHOWN_MAX)} columns={columns} keyOf={({ name }) => name} />
+          <DataTable
+            isTight
+            label="Files"
+            rows={read.slice(0, SHOWN_MAX)}
+            columns={columns}
+            keyOf={({ name }) => name}
+          />
           {read.length > SHOWN_MAX && <p class="soft">{read.length - SHOWN_MAX} more are not shown.</p>}
         </div>
       )}
@@ -173,8 +179,10 @@ function Path({ folder, open }: { folder: string; open: (folder: string) => void
   );
 }
 
-async function filesIn(place: ContainerPlace, folder: string): Promise<File[]> {
-  const answer = await runIn(place, ['sh', '-c', LIST, 'sh', folder], { outputBytesMax: LIST_BYTES_MAX });
+async function filesIn(place: PodContainerRef, folder: string): Promise<File[]> {
+  const answer = await execAndCollectOutput(place, ['sh', '-c', LIST, 'sh', folder], {
+    outputBytesMax: LIST_BYTES_MAX,
+  });
   const files = (await answer.text()).split('\n').flatMap((line): File[] => {
     const [, mode = '', bytes, seconds, name = ''] = /^([0-9a-f]+) (\d+) (\d+) (.+)$/.exec(line) ?? [];
     if (name === '') return [];
@@ -184,5 +192,5 @@ async function filesIn(place: ContainerPlace, folder: string): Promise<File[]> {
   return files.toSorted((a, b) => Number(b.isFolder) - Number(a.isFolder) || (a.name < b.name ? -1 : 1));
 }
 
-const contentOf = (place: ContainerPlace, path: string): Promise<Blob> =>
-  runIn(place, ['cat', '--', path], { outputBytesMax: FILE_BYTES_MAX });
+const contentOf = (place: PodContainerRef, path: string): Promise<Blob> =>
+  execAndCollectOutput(place, ['cat', '--', path], { outputBytesMax: FILE_BYTES_MAX });

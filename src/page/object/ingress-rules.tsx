@@ -1,8 +1,8 @@
 /** The hosts and paths of an Ingress, and the Services that they lead to. */
 import type { JSX } from 'preact';
-import type { KubeObject } from '../cluster/live-object.ts';
+import type { PageObject } from '../cluster/live-object.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { Table, type Column } from '../parts/table.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
 interface Backend {
   service?: { name: string; port?: { name?: string; number?: number } };
@@ -21,14 +21,14 @@ interface Rule {
   backend: Backend;
 }
 
-export function IngressRules({ ingress }: { ingress: KubeObject }): JSX.Element {
+export function IngressRules({ ingress }: { ingress: PageObject }): JSX.Element {
   const { namespace } = ingress.metadata;
   const { rules = [], tls = [], defaultBackend } = (ingress.spec ?? {}) as Spec;
   const rows: Rule[] = rules.flatMap(({ host = '*', http }) =>
     (http?.paths ?? []).map(({ path = '/', backend }) => ({ host, path, backend })),
   );
   if (defaultBackend !== undefined) rows.push({ host: '*', path: '(default)', backend: defaultBackend });
-  const columns: Column<Rule>[] = [
+  const columns: DataTableColumn<Rule>[] = [
     { title: 'Host', isText: true, value: ({ host }) => host },
     { title: 'Path', value: ({ path }) => path },
     {
@@ -62,7 +62,7 @@ export function IngressRules({ ingress }: { ingress: KubeObject }): JSX.Element 
   return (
     <section class="card">
       <h2>Rules</h2>
-      <Table isTight label="Rules" columns={columns} rows={rows} keyOf={(rule) => String(rows.indexOf(rule))} />
+      <DataTable isTight label="Rules" columns={columns} rows={rows} keyOf={(rule) => String(rows.indexOf(rule))} />
     </section>
   );
 }

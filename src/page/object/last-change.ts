@@ -1,17 +1,17 @@
 /** The last change that this page made, kept so that the user can undo it in the view that shows its effect. */
-import type { Kind } from '../cluster/kinds.ts';
-import { request } from '../cluster/request.ts';
-import type { Outcome, Step } from '../edit/steps.ts';
-import { Store } from '../parts/store.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import { fetchFromCluster } from '../cluster/request.ts';
+import type { WriteStep, WriteStepOutcome } from '../edit/steps.ts';
+import { ObservableValue } from '../parts/store.ts';
 
 export interface LastChange {
   /** A summary of the change, such as 'Scaled from 3 to 5'. */
   said: string;
   atMs: number;
   /** The objects that were changed. */
-  of: readonly Pick<Outcome, 'step' | 'before' | 'after'>[];
+  of: readonly Pick<WriteStepOutcome, 'step' | 'before' | 'after'>[];
   /** The steps that undo the change; empty if it cannot be undone. */
-  back: readonly Step[];
+  back: readonly WriteStep[];
   /** Whether Undo runs without a dialog, because the summary already describes the whole change. */
   isQuick: boolean;
   /** `NAMESPACE/NAME` of the Helm release that was upgraded or rolled back. */
@@ -20,13 +20,13 @@ export interface LastChange {
   revision?: number;
 }
 
-export const lastChange = new Store<LastChange | undefined>(undefined);
+export const lastChange = new ObservableValue<LastChange | undefined>(undefined);
 
 const MERGE = 'application/merge-patch+json';
 
 /** Scales a workload and records the change for Undo. `path` is the workload's API path. */
-export async function scale(of: {
-  kind: Kind;
+export async function scaleWorkload(of: {
+  kind: DiscoveredKind;
   namespace: string | undefined;
   name: string;
   uid: string;
@@ -35,8 +35,8 @@ export async function scale(of: {
   to: number;
 }): Promise<void> {
   const { uid, path, from, to, ...place } = of;
-  await request(`${path}/scale`, { method: 'PATCH', type: MERGE, body: { spec: { replicas: to } } });
-  const stepTo = (replicas: number): Step => ({
+  await fetchFromCluster(`${path}/scale`, { method: 'PATCH', type: MERGE, body: { spec: { replicas: to } } });
+  const stepTo = (replicas: number): WriteStep => ({
     ...place,
     does: { by: 'merge', subresource: 'scale', patch: { spec: { replicas } } },
   });

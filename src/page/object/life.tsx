@@ -3,20 +3,20 @@ import lives, { type Graph } from 'virtual:lives';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { decisionText, machineEventText, stateText, transitionText } from '#src/base/state-texts.ts';
-import type { Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { reachable } from '../parts/reachable.ts';
-import { Age } from '../parts/time.tsx';
-import { useWhy, type Step } from './why.tsx';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { makeKeyboardScrollable } from '../parts/reachable.ts';
+import { LiveAge } from '../parts/time.tsx';
+import { useWhy, type WhyTransition } from './why.tsx';
 
 /**
  * Whether a kind has a lifecycle chart. The group is checked too, because a custom resource may have the same kind name
  * as a built-in one.
  */
-export const hasLife = ({ kind, group }: Kind): boolean =>
+export const hasLifecycleChart = ({ kind, group }: DiscoveredKind): boolean =>
   kind in lives && (!group.includes('.') || group.endsWith('.k8s.io'));
 
-export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
+export function LifecycleTab({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
   const { value } = useWhy(kind, object);
   const graph = lives[kind.kind];
   const link = value?.chain[0];
@@ -80,7 +80,7 @@ function Transitions({ kind, graph }: { kind: string; graph: Graph }): JSX.Eleme
   return (
     <section class="card">
       <h2>Guards and actions</h2>
-      <div class="scroll-x" ref={reachable}>
+      <div class="scroll-x" ref={makeKeyboardScrollable}>
         <table class="plain tight" aria-label="Guards and actions">
           <thead>
             <tr>
@@ -119,7 +119,7 @@ function Chart({ kind, graph, current }: { kind: string; graph: Graph; current: 
   const leaving = [...own, ...graph.arrows.filter(isInherited)].filter(({ to }) => to !== focus);
   return (
     <>
-      <div class="scroll-x" ref={reachable}>
+      <div class="scroll-x" ref={makeKeyboardScrollable}>
         <svg
           class="chart"
           viewBox={`0 0 ${layout.width} ${layout.height}`}
@@ -199,7 +199,7 @@ function StateBox(props: {
   );
 }
 
-function Steps({ kind, steps }: { kind: string; steps: readonly Step[] }): JSX.Element | null {
+function Steps({ kind, steps }: { kind: string; steps: readonly WhyTransition[] }): JSX.Element | null {
   if (steps.length === 0) return null;
   return (
     <section class="card">
@@ -207,7 +207,7 @@ function Steps({ kind, steps }: { kind: string; steps: readonly Step[] }): JSX.E
       <ol class="changes">
         {steps.toReversed().map((step) => (
           <li key={step.at + step.event + step.to}>
-            <Age since={step.at} />
+            <LiveAge since={step.at} />
             <span>{transitionText(kind, step)}</span>
           </li>
         ))}

@@ -2,10 +2,10 @@
  * Merges the logs of several containers in time order. Each stream resumes automatically after a restart or a lost
  * connection.
  */
-import { kindOf, pathOf } from '../cluster/kinds.ts';
-import { pause } from '../cluster/live-table.ts';
-import { linesOf, Refusal, request, wordsOf } from '../cluster/request.ts';
-import { levelOf, withoutCodes, type Level } from './log-text.ts';
+import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
+import { waitOrReconnect } from '../cluster/live-table.ts';
+import { ApiRejectionError, fetchFromCluster, readResponseLines, requestErrorMessage } from '../cluster/request.ts';
+import { detectLineLevel, stripTerminalCodes, type DetectedLogLevel } from './log-text.ts';
 
 /** The maximum number of lines kept; older ones are dropped. */
 const LINES_MAX = 5_000;
@@ -17,50 +17,53 @@ const DRAW_MS = 100;
 const RETRY_MS = 2_000;
 const RETRY_MS_MAX = 30_000;
 
-export interface Source {
+export interface LogFeedSource {
   namespace: string;
   pod: string;
   container: string;
 }
 
-export interface Line {
+export interface LogFeedLine {
   id: number;
   /** The line's timestamp with nanoseconds, as the kubelet records it. */
   time: string;
-  source: Source;
+  source: LogFeedSource;
   /** The index of the line's source, which determines its color. */
   number: number;
   text: string;
   /**
    * The log level. A line without one inherits the previous line's level, so that a stack trace stays with its error.
    */
-  level: Level | undefined;
+  level: DetectedLogLevel | undefined;
 }
 
-export interface Feed {
-  lines: readonly Line[];
+export interface LogFeedState {
+  lines: readonly LogFeedLine[];
   problems: readonly string[];
   /** Whether all output of these containers has been read, and no more is coming for now. */
   isEnd: boolean;
 }
 
-export interface OpenFeed {
+export interface LogFeedHandle {
   /** Adds sources to read. The lines of sources that no longer exist are kept. */
-  want(sources: readonly Source[]): void;
+  want(sources: readonly LogFeedSource[]): void;
   close(): void;
 }
 
 /** Opens a merged log feed. `share` is the number of containers among which the initial lines are divided. */
-export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (feed: Feed) => void): OpenFeed {
+export function openLogFeed(
+  of: { isPrevious: boolean; share: number },
+  onChange: (feed: LogFeedState) => void,
+): LogFeedHandle {
   const { isPrevious, share } = of;
   const work = new AbortController();
   const { signal } = work;
-  const open = new Map<string, Source>();
-  const problems = new Map<Source, string>();
-  const ended = new Set<Source>();
+  const open = new Map<string, LogFeedSource>();
+  const problems = new Map<LogFeedSource, string>();
+  const ended = new Set<LogFeedSource>();
   /** The time of each source's last line, from which its log resumes after a lost connection. */
-  const reached = new Map<Source, string>();
-  let lines: Line[] = [];
+  const reached = new Map<LogFeedSource, string>();
+  let lines: LogFeedLine[] = [];
   let lastId = 0;
   let isInOrder = true;
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -73,10 +76,10 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
   };
   const changed = (): void => void (timer ??= setTimeout(draw, DRAW_MS));
 
-  async function read(source: Source, number: number): Promise<void> {
+  async function read(source: LogFeedSource, number: number): Promise<void> {
     const after = reached.get(source) ?? '';
     const { namespace, pod, container } = source;
-    const pods = kindOf('', 'pods');
+    const pods = discoveredKindOf('', 'pods');
     if (pods === undefined) return;
     const first = Math.max(FIRST_LINES_MIN, Math.ceil(FIRST_LINES / share));
     const query = new URLSearchParams({
@@ -86,17 +89,20 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
       // `sinceTime` has whole seconds only, so the lines of the last second are sent again.
       ...(after === '' ? { tailLines: String(first) } : { sinceTime: `${after.slice(0, 19)}Z` }),
     });
-    const answer = await request(`${pathOf(pods, namespace, pod)}/log?${query.toString()}`, { accept: '*/*', signal });
-    let level: Level | undefined;
+    const answer = await fetchFromCluster(`${apiPathForKind(pods, namespace, pod)}/log?${query.toString()}`, {
+      accept: '*/*',
+      signal,
+    });
+    let level: DetectedLogLevel | undefined;
     problems.delete(source);
     changed();
-    for await (const some of linesOf(answer)) {
+    for await (const some of readResponseLines(answer)) {
       for (const whole of some) {
         const [time, line] = timed(whole);
         if (time <= after) continue;
         ended.delete(source);
-        const text = withoutCodes(line.slice(0, LINE_CHARACTERS_MAX));
-        level = levelOf(text) ?? (/^\s|^$/.test(text) ? level : undefined);
+        const text = stripTerminalCodes(line.slice(0, LINE_CHARACTERS_MAX));
+        level = detectLineLevel(text) ?? (/^\s|^$/.test(text) ? level : undefined);
         lastId += 1;
         isInOrder &&= time >= (lines.at(-1)?.time ?? '');
         lines.push({ id: lastId, time, source, number, text, level });
@@ -106,7 +112,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
     }
   }
 
-  async function follow(source: Source, number: number): Promise<void> {
+  async function follow(source: LogFeedSource, number: number): Promise<void> {
     let waitMs = RETRY_MS;
     while (!signal.aborted) {
       const before = reached.get(source);
@@ -117,7 +123,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
         if (isPrevious) return;
       } catch (error) {
         if (signal.aborted) return;
-        const status = error instanceof Refusal ? error.status : 0;
+        const status = error instanceof ApiRejectionError ? error.status : 0;
         // A deleted Pod logs nothing more; its lines are kept.
         if (status === 404 && reached.has(source)) ended.add(source);
         else problems.set(source, sentenceOf(error, { isPrevious, hasBegun: reached.has(source) }));
@@ -126,7 +132,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
       }
       // A container that has not started yet, or is restarting, will have a log soon, so the request is retried.
       waitMs = reached.get(source) === before ? Math.min(waitMs * 1.5, RETRY_MS_MAX) : RETRY_MS;
-      await pause(waitMs, signal);
+      await waitOrReconnect(waitMs, signal);
     }
   }
 
@@ -156,7 +162,7 @@ function timed(line: string): [time: string, text: string] {
 }
 
 function sentenceOf(error: unknown, { isPrevious, hasBegun }: { isPrevious: boolean; hasBegun: boolean }): string {
-  const words = wordsOf(error);
+  const words = requestErrorMessage(error);
   if (isPrevious && words.includes('previous')) return 'The container has not restarted, so there is no previous log.';
   return hasBegun ? `The log stream was interrupted: ${words}` : `No log yet: ${words}`;
 }
@@ -168,11 +174,11 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
  * Returns the complete logs as a file. With several containers, each line starts with its time and the names of its Pod
  * and container.
  */
-export async function fileOf(
-  sources: readonly Source[],
+export async function downloadLogsAsBlob(
+  sources: readonly LogFeedSource[],
   of: { isPrevious: boolean; hasTimes: boolean },
 ): Promise<Blob> {
-  const pods = kindOf('', 'pods');
+  const pods = discoveredKindOf('', 'pods');
   if (pods === undefined) return new Blob([]);
   const isOne = sources.length === 1;
   const found: { time: string; text: string }[] = [];
@@ -183,7 +189,9 @@ export async function fileOf(
       ...(container === '' ? {} : { container }),
       ...(of.isPrevious ? { previous: 'true' } : {}),
     });
-    const answer = await request(`${pathOf(pods, namespace, pod)}/log?${query.toString()}`, { accept: '*/*' });
+    const answer = await fetchFromCluster(`${apiPathForKind(pods, namespace, pod)}/log?${query.toString()}`, {
+      accept: '*/*',
+    });
     const text = await answer.text();
     bytes += text.length;
     if (bytes > FILE_BYTES_MAX) throw new Error('the logs are larger than 256 MB; select one Pod, or use kubectl logs');

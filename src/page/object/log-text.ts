@@ -4,12 +4,12 @@
 const CODES =
   /\u001B(?:\[[0-?]*[ -/]*[@-~]|\][^\u0007\u001B]*(?:\u0007|\u001B\\)|[@-Z\\-_])|[\u0000-\u0008\u000B-\u001F\u007F]/g;
 
-export const withoutCodes = (text: string): string => text.replace(CODES, '');
+export const stripTerminalCodes = (text: string): string => text.replace(CODES, '');
 
-export type Level = 'error' | 'warning' | 'info' | 'debug';
+export type DetectedLogLevel = 'error' | 'warning' | 'info' | 'debug';
 
 /** The level names that common programs use, in lower case. */
-const WORDS: Readonly<Record<string, Level>> = {
+const WORDS: Readonly<Record<string, DetectedLogLevel>> = {
   ...Object.fromEntries(
     ['emerg', 'alert', 'crit', 'critical', 'fatal', 'panic', 'error', 'err'].map((w) => [w, 'error']),
   ),
@@ -18,9 +18,9 @@ const WORDS: Readonly<Record<string, Level>> = {
   ...Object.fromEntries(['debug', 'trace', 'verbose'].map((w) => [w, 'debug'])),
 };
 /** The letters that klog begins its lines with: E0131 09:00:00. */
-const KLOG: Readonly<Record<string, Level>> = { E: 'error', F: 'error', W: 'warning', I: 'info' };
+const KLOG: Readonly<Record<string, DetectedLogLevel>> = { E: 'error', F: 'error', W: 'warning', I: 'info' };
 /** The numeric levels of pino and bunyan. */
-const NUMBERS: readonly [from: number, level: Level][] = [
+const NUMBERS: readonly [from: number, level: DetectedLogLevel][] = [
   [50, 'error'],
   [40, 'warning'],
   [30, 'info'],
@@ -38,7 +38,7 @@ const ALONE =
   /(?:^|[\s[(|])(EMERG|ALERT|CRIT|CRITICAL|FATAL|PANIC|ERROR|ERR|WARNING|WARN|NOTICE|INFO|DEBUG|TRACE)(?=$|[\s\]):|])|[[(](emerg|alert|crit|critical|fatal|panic|error|warning|warn|notice|info|debug|trace)[\])]/;
 
 /** Returns the log level of a line; undefined if the line has none. */
-export function levelOf(text: string): Level | undefined {
+export function detectLineLevel(text: string): DetectedLogLevel | undefined {
   const [, named] = NAMED.exec(text) ?? [];
   if (named !== undefined) {
     const number = Number(named);
@@ -52,7 +52,9 @@ export function levelOf(text: string): Level | undefined {
 }
 
 /** The fields of a line that is JSON, or ends with it. Undefined if it is plain text. */
-export function fieldsOf(text: string): { before: string; fields: [name: string, value: string][] } | undefined {
+export function parseJsonLogFields(
+  text: string,
+): { before: string; fields: [name: string, value: string][] } | undefined {
   const from = text.indexOf('{');
   if (from === -1 || !text.trimEnd().endsWith('}')) return undefined;
   try {

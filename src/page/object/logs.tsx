@@ -1,21 +1,28 @@
 /** Follows the log of a Pod, or the merged logs of all Pods of a workload. Log text is never interpreted as markup. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { tableOf } from '../cluster/live-table.ts';
-import { wordsOf } from '../cluster/request.ts';
-import { searchesLogs } from '../logs/question.ts';
+import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { sharedLiveTable } from '../cluster/live-table.ts';
+import { requestErrorMessage } from '../cluster/request.ts';
+import { canSearchLogs } from '../logs/question.ts';
 import { countText } from '../parts/amounts.ts';
-import { useAtEnd } from '../parts/at-end.ts';
-import { save } from '../parts/save.ts';
-import { Notice } from '../parts/notice.tsx';
+import { useStickToBottom } from '../parts/at-end.ts';
+import { saveBlobAsFile } from '../parts/save.ts';
+import { NoticeBox } from '../parts/notice.tsx';
 import { useRedraw, useStore } from '../parts/store.ts';
 import { viewHref } from '../route.ts';
-import { at } from './facts.tsx';
-import { fileOf, openFeed, type Feed, type OpenFeed, type Source, type Line } from './log-feed.ts';
-import { type Level, fieldsOf } from './log-text.ts';
-import { containersOf } from './pod-panel.tsx';
+import { valueAtPath } from './facts.tsx';
+import {
+  downloadLogsAsBlob,
+  openLogFeed,
+  type LogFeedState,
+  type LogFeedHandle,
+  type LogFeedSource,
+  type LogFeedLine,
+} from './log-feed.ts';
+import { type DetectedLogLevel, parseJsonLogFields } from './log-text.ts';
+import { allPodContainers } from './pod-panel.tsx';
 import { podSelectorOf } from './pods-of.ts';
 import { Dialog } from '../parts/dialog.tsx';
 
@@ -24,27 +31,27 @@ const SOURCES_MAX = 40;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 const ALL = '*';
 
-export function LogsTab({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
+export function LogsTab({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
   if (kind.kind === 'Pod') return <Logs pods={[object.metadata.name]} of={object} template={object} />;
   return <WorkloadLogs object={object} />;
 }
 
-function WorkloadLogs({ object }: { object: KubeObject }): JSX.Element {
-  const pods = kindOf('', 'pods');
+function WorkloadLogs({ object }: { object: PageObject }): JSX.Element {
+  const pods = discoveredKindOf('', 'pods');
   const selector = encodeURIComponent(podSelectorOf(object) ?? '');
-  const table = tableOf(
-    pods === undefined ? '' : pathOf(pods, object.metadata.namespace),
+  const table = sharedLiveTable(
+    pods === undefined ? '' : apiPathForKind(pods, object.metadata.namespace),
     `&labelSelector=${selector}`,
   );
   useRedraw((redraw) => table.onChange(redraw), [table]);
   // The newest Pods come first, so that they are the ones read if there are too many.
   const names = table.rows.toSorted((a, b) => b.createdMs - a.createdMs).map(({ name }) => name);
-  const template = at(object, 'spec', 'template') as KubeObject | undefined;
+  const template = valueAtPath(object, 'spec', 'template') as PageObject | undefined;
   if (names.length === 0) return <p class="soft">{table.state === 'loading' ? 'Loading …' : 'No Pods.'}</p>;
   return <Logs pods={names} of={object} template={template} />;
 }
 
-const LEVELS: readonly { title: string; has: readonly (Level | undefined)[] | undefined }[] = [
+const LEVELS: readonly { title: string; has: readonly (DetectedLogLevel | undefined)[] | undefined }[] = [
   { title: 'all levels', has: undefined },
   { title: 'without debug', has: ['error', 'warning', 'info', undefined] },
   { title: 'warnings and errors', has: ['error', 'warning'] },
@@ -52,10 +59,10 @@ const LEVELS: readonly { title: string; has: readonly (Level | undefined)[] | un
 ];
 
 /** Shows the logs of the given Pods. `template` is the Pod or a workload's Pod template; a Service has none. */
-function Logs(props: { pods: readonly string[]; of: KubeObject; template: KubeObject | undefined }): JSX.Element {
+function Logs(props: { pods: readonly string[]; of: PageObject; template: PageObject | undefined }): JSX.Element {
   const { pods, of, template } = props;
   const { namespace = '', name, annotations } = of.metadata;
-  const containers = template === undefined ? [] : containersOf(template).map((one) => one.name);
+  const containers = template === undefined ? [] : allPodContainers(template).map((one) => one.name);
   const usual = template?.metadata?.annotations?.[DEFAULT_CONTAINER] ?? annotations?.[DEFAULT_CONTAINER];
   const [pod, setPod] = useState(ALL);
   const [container, setContainer] = useState(usual ?? containers[0] ?? '');
@@ -83,10 +90,10 @@ function Logs(props: { pods: readonly string[]; of: KubeObject; template: KubeOb
   const take = async (): Promise<void> => {
     setSaid('Loading …');
     try {
-      save(await fileOf(sources, { isPrevious, hasTimes }), `${name}.log`);
+      saveBlobAsFile(await downloadLogsAsBlob(sources, { isPrevious, hasTimes }), `${name}.log`);
       setSaid('');
     } catch (error) {
-      setSaid(wordsOf(error));
+      setSaid(requestErrorMessage(error));
     }
   };
   const isCut = pods.length > 1 && pod === ALL && sources.length === SOURCES_MAX;
@@ -131,9 +138,9 @@ function Logs(props: { pods: readonly string[]; of: KubeObject; template: KubeOb
         </span>
       </div>
       {problems.slice(0, 3).map((problem) => (
-        <Notice key={problem} tone="wait">
+        <NoticeBox key={problem} tone="wait">
           {problem}
-        </Notice>
+        </NoticeBox>
       ))}
       <LogLines lines={shown} isNamed={sources.length > 1} hasTimes={hasTimes} isWrapped={isWrapped} />
     </section>
@@ -169,22 +176,22 @@ function Choice(props: {
 /** A link to the log search, which has the lines of deleted Pods if the cluster keeps logs. */
 function Older(props: { namespace: string; pod: string | undefined; labels: string | undefined }): JSX.Element | null {
   const { namespace: ns, pod, labels: labelSelector } = props;
-  if (!useStore(searchesLogs)) return null;
+  if (!useStore(canSearchLogs)) return null;
   return <a href={viewHref('logs', pod === undefined ? { ns, labelSelector } : { ns, pod })}>Older lines</a>;
 }
 
-const NOTHING: Feed = { lines: [], problems: [], isEnd: false };
+const NOTHING: LogFeedState = { lines: [], problems: [], isEnd: false };
 
 /**
  * A hook for the merged log feed. When `choice`, the user's selection, changes, everything is read again. Pods that
  * appear later are added to the feed.
  */
-function useFeed(sources: readonly Source[], choice: string, isPrevious: boolean): Feed {
+function useFeed(sources: readonly LogFeedSource[], choice: string, isPrevious: boolean): LogFeedState {
   const [feed, setFeed] = useState(NOTHING);
-  const open = useRef<OpenFeed>(undefined);
+  const open = useRef<LogFeedHandle>(undefined);
   useEffect(() => {
     setFeed(NOTHING);
-    const opened = openFeed({ isPrevious, share: sources.length }, setFeed);
+    const opened = openLogFeed({ isPrevious, share: sources.length }, setFeed);
     open.current = opened;
     opened.want(sources);
     return () => opened.close();
@@ -198,13 +205,13 @@ const PART_LINES = 200;
 const COLOURS = 8;
 
 interface Part {
-  lines: readonly Line[];
+  lines: readonly LogFeedLine[];
   element: JSX.Element;
 }
 
 /** Renders the lines of a log. An expanded line is shown in full, with JSON as fields. */
 function LogLines(props: {
-  lines: readonly Line[];
+  lines: readonly LogFeedLine[];
   /** Whether each line starts with the name of its Pod, in that Pod's color. */
   isNamed: boolean;
   hasTimes: boolean;
@@ -213,11 +220,11 @@ function LogLines(props: {
   const { lines, isNamed, hasTimes, isWrapped } = props;
   const ref = useRef<HTMLPreElement>(null);
   const before = useRef<readonly Part[]>([]);
-  const [opened, setOpened] = useState<Line>();
-  const scrolled = useAtEnd(ref, lines);
+  const [opened, setOpened] = useState<LogFeedLine>();
+  const scrolled = useStickToBottom(ref, lines);
   const parts = useMemo(() => partsOf(lines, before.current), [lines]);
   before.current = parts;
-  const lineOf = (element: EventTarget | null): Line | undefined => {
+  const lineOf = (element: EventTarget | null): LogFeedLine | undefined => {
     const id = (element as HTMLElement | null)?.closest<HTMLElement>('[data-id]')?.dataset['id'];
     return id === undefined ? undefined : lines.find((line) => line.id === Number(id));
   };
@@ -276,7 +283,7 @@ function neighbourOf(log: HTMLElement, from: HTMLElement, isUp: boolean): HTMLEl
 }
 
 /** Splits the lines into blocks, reusing the blocks that have not changed. */
-function partsOf(lines: readonly Line[], before: readonly Part[]): Part[] {
+function partsOf(lines: readonly LogFeedLine[], before: readonly Part[]): Part[] {
   const known = new Map(before.map((part) => [part.lines[0], part]));
   const parts: Part[] = [];
   for (let from = 0; from < lines.length;) {
@@ -298,15 +305,15 @@ function partsOf(lines: readonly Line[], before: readonly Part[]): Part[] {
 /** Whether a block is complete. The last block grows until it is full. */
 const isFull = (
   part: Part,
-  lines: readonly Line[],
+  lines: readonly LogFeedLine[],
   from: number,
-  known: ReadonlyMap<Line | undefined, Part>,
+  known: ReadonlyMap<LogFeedLine | undefined, Part>,
 ): boolean => {
   const next = from + part.lines.length;
   return part.lines.length >= PART_LINES || next >= lines.length || known.has(lines[next]);
 };
 
-const drawn = ({ id, time, source, number, text, level }: Line): JSX.Element => (
+const drawn = ({ id, time, source, number, text, level }: LogFeedLine): JSX.Element => (
   <span key={id} data-id={id} tabIndex={-1} class={`line of-${number % COLOURS} ${level ?? ''}`}>
     <time>{time.slice(0, 23).replace('T', ' ')} </time>
     <b title={nameOf(source)}>{source.pod} </b>
@@ -315,11 +322,11 @@ const drawn = ({ id, time, source, number, text, level }: Line): JSX.Element => 
   </span>
 );
 
-const nameOf = ({ pod, container }: Source): string => (container === '' ? pod : `${pod}/${container}`);
+const nameOf = ({ pod, container }: LogFeedSource): string => (container === '' ? pod : `${pod}/${container}`);
 
-function WholeLine({ line, close }: { line: Line; close: () => void }): JSX.Element {
+function WholeLine({ line, close }: { line: LogFeedLine; close: () => void }): JSX.Element {
   const { time, text, source } = line;
-  const found = fieldsOf(text);
+  const found = parseJsonLogFields(text);
   return (
     <Dialog title={nameOf(source)} close={close} size="large">
       <p class="soft">

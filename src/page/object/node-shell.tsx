@@ -6,15 +6,15 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { openAttach } from '../cluster/exec.ts';
-import { kindOf, pathOf } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { pause } from '../cluster/live-table.ts';
-import { ask, Refusal, request, wordsOf } from '../cluster/request.ts';
-import { may, rightsStore } from '../cluster/rights.ts';
-import { Notice } from '../parts/notice.tsx';
+import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { waitOrReconnect } from '../cluster/live-table.ts';
+import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
-import { at } from './facts.tsx';
-import { openShell } from './terminal.tsx';
+import { valueAtPath } from './facts.tsx';
+import { openTerminalSession } from './terminal.tsx';
 
 /** The namespace of the shell Pod. Only administrators create Pods there, and it usually allows privileged ones. */
 const NAMESPACE = 'kube-system';
@@ -29,13 +29,13 @@ const MOVE_MS = 60_000;
 /** Containers of this runtime are already host processes, with the node's privileges. */
 const OWN_RUNTIME = 'kontiki-process:';
 
-const jobOn = (node: KubeObject, image: string): KubeObject => ({
+const jobOn = (node: PageObject, image: string): PageObject => ({
   apiVersion: 'batch/v1',
   kind: 'Job',
   metadata: {
     generateName: `shell-${node.metadata.name.slice(0, 40)}-`,
     namespace: NAMESPACE,
-  } as unknown as KubeObject['metadata'],
+  } as unknown as PageObject['metadata'],
   spec: {
     backoffLimit: 0,
     activeDeadlineSeconds: DEADLINE_SECONDS,
@@ -44,8 +44,10 @@ const jobOn = (node: KubeObject, image: string): KubeObject => ({
   },
 });
 
-function podSpec(node: KubeObject, image: string): object {
-  const isOnMachine = String(at(node, 'status', 'nodeInfo', 'containerRuntimeVersion')).startsWith(OWN_RUNTIME);
+function podSpec(node: PageObject, image: string): object {
+  const isOnMachine = String(valueAtPath(node, 'status', 'nodeInfo', 'containerRuntimeVersion')).startsWith(
+    OWN_RUNTIME,
+  );
   const common = {
     nodeName: node.metadata.name,
     restartPolicy: 'Never',
@@ -72,8 +74,8 @@ function podSpec(node: KubeObject, image: string): object {
   };
 }
 
-export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
-  useStore(rightsStore);
+export function NodeShellTab({ node }: { node: PageObject }): JSX.Element {
+  useStore(permissionsStore);
   const { name } = node.metadata;
   const [image, setImage] = useState(IMAGE);
   const [state, setState] = useState('');
@@ -81,8 +83,9 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
   const [pod, setPod] = useState<string>();
   const work = useRef<AbortController>(undefined);
   const place = useRef<HTMLDivElement>(null);
-  const jobs = kindOf('batch', 'jobs');
-  const isAllowed = jobs !== undefined && may({ kind: jobs, namespace: NAMESPACE, name: '', verb: 'create' });
+  const jobs = discoveredKindOf('batch', 'jobs');
+  const isAllowed =
+    jobs !== undefined && isActionAllowed({ kind: jobs, namespace: NAMESPACE, name: '', verb: 'create' });
 
   const end = (why = ''): void => {
     work.current?.abort();
@@ -92,7 +95,11 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
   useEffect(() => () => work.current?.abort(), []);
   useEffect(() => {
     if (pod === undefined || place.current === null) return undefined;
-    return openShell(place.current, () => openAttach({ namespace: NAMESPACE, name: pod, container: CONTAINER }), end);
+    return openTerminalSession(
+      place.current,
+      () => openAttach({ namespace: NAMESPACE, name: pod, container: CONTAINER }),
+      end,
+    );
   }, [pod]);
 
   async function begin(): Promise<void> {
@@ -106,7 +113,7 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
     } catch (error) {
       if (own.signal.aborted) return;
       end();
-      setProblem(wordsOf(error));
+      setProblem(requestErrorMessage(error));
     }
   }
 
@@ -138,7 +145,7 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
           </div>
         </>
       )}
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       {pod !== undefined && (
         <div class="tools">
           <span class="soft">Connected to node {name}. Press Ctrl+D to exit.</span>
@@ -157,46 +164,52 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
  * signal is aborted.
  */
 async function startedOn(
-  node: KubeObject,
+  node: PageObject,
   image: string,
   { signal, onState }: { signal: AbortSignal; onState: (state: string) => void },
 ): Promise<string> {
-  const jobs = kindOf('batch', 'jobs');
-  const pods = kindOf('', 'pods');
+  const jobs = discoveredKindOf('batch', 'jobs');
+  const pods = discoveredKindOf('', 'pods');
   if (jobs === undefined || pods === undefined) throw new Error('The cluster has no Jobs.');
   // The Pod is tried as a dry run first, because a rejection during the Job controller's create would go unnoticed.
   const trial = { apiVersion: 'v1', kind: 'Pod', metadata: { generateName: 'shell-' }, spec: podSpec(node, image) };
-  await request(`${pathOf(pods, NAMESPACE)}?dryRun=All`, { method: 'POST', body: trial, signal });
-  const job = await ask<KubeObject>(pathOf(jobs, NAMESPACE), { method: 'POST', body: jobOn(node, image) });
-  const path = pathOf(jobs, NAMESPACE, job.metadata.name);
+  await fetchFromCluster(`${apiPathForKind(pods, NAMESPACE)}?dryRun=All`, { method: 'POST', body: trial, signal });
+  const job = await fetchClusterJson<PageObject>(apiPathForKind(jobs, NAMESPACE), {
+    method: 'POST',
+    body: jobOn(node, image),
+  });
+  const path = apiPathForKind(jobs, NAMESPACE, job.metadata.name);
   const beganMs = Date.now();
   const timer = setInterval(() => {
     const seconds = Math.round((Date.now() - beganMs) / 1000) + DEADLINE_SECONDS;
     const body = { spec: { activeDeadlineSeconds: seconds } };
-    request(path, { method: 'PATCH', type: 'application/merge-patch+json', body }).catch(() => undefined);
+    fetchFromCluster(path, { method: 'PATCH', type: 'application/merge-patch+json', body }).catch(() => undefined);
   }, MOVE_MS);
   const remove = (): void => {
     clearInterval(timer);
     const body = { kind: 'DeleteOptions', apiVersion: 'v1', propagationPolicy: 'Background' };
     // The Job may already be deleted, since the cluster removes it after the shell exits.
-    request(path, { method: 'DELETE', body }).catch(() => undefined);
+    fetchFromCluster(path, { method: 'DELETE', body }).catch(() => undefined);
   };
   if (signal.aborted) remove();
   signal.addEventListener('abort', remove, { once: true });
   const selector = encodeURIComponent(`job-name=${job.metadata.name}`);
-  let last: KubeObject | undefined;
+  let last: PageObject | undefined;
   while (!signal.aborted && Date.now() - beganMs < START_MS_MAX) {
-    const { items } = await ask<{ items: KubeObject[] }>(`${pathOf(pods, NAMESPACE)}?labelSelector=${selector}`, {
-      signal,
-    });
+    const { items } = await fetchClusterJson<{ items: PageObject[] }>(
+      `${apiPathForKind(pods, NAMESPACE)}?labelSelector=${selector}`,
+      {
+        signal,
+      },
+    );
     const [pod] = items;
-    if (at(pod, 'status', 'phase') === 'Running' && pod !== undefined) return pod.metadata.name;
+    if (valueAtPath(pod, 'status', 'phase') === 'Running' && pod !== undefined) return pod.metadata.name;
     last = pod ?? last;
-    const hasPodEnded = ['Failed', 'Succeeded'].includes(String(at(pod, 'status', 'phase')));
+    const hasPodEnded = ['Failed', 'Succeeded'].includes(String(valueAtPath(pod, 'status', 'phase')));
     if (hasPodEnded || (pod === undefined && (await hasEnded(path, signal))))
       throw new Error(`The shell failed to start: ${await failureOf(job, last)}`);
     onState(pod === undefined ? 'Waiting for the Pod …' : (waitingIn(pod) ?? 'Starting …'));
-    await pause(LOOK_MS, signal);
+    await waitOrReconnect(LOOK_MS, signal);
   }
   throw new Error(`The shell did not start within ${START_MS_MAX / 60_000} minutes.`);
 }
@@ -204,28 +217,30 @@ async function startedOn(
 /** Whether the Job has ended. A missing Job counts as ended, because a failed Job is deleted at once. */
 async function hasEnded(path: string, signal: AbortSignal): Promise<boolean> {
   try {
-    const job = await ask<KubeObject>(path, { signal });
-    const conditions = (at(job, 'status', 'conditions') ?? []) as { type: string; status: string }[];
+    const job = await fetchClusterJson<PageObject>(path, { signal });
+    const conditions = (valueAtPath(job, 'status', 'conditions') ?? []) as { type: string; status: string }[];
     return conditions.some(({ type, status }) => ['Failed', 'Complete'].includes(type) && status === 'True');
   } catch (error) {
-    if (error instanceof Refusal && error.status === NOT_FOUND) return true;
+    if (error instanceof ApiRejectionError && error.status === NOT_FOUND) return true;
     throw error;
   }
 }
 
 /** Returns why the shell failed. The Job and its Pod have been deleted by now, but their Events remain. */
-async function failureOf(job: KubeObject, pod: KubeObject | undefined): Promise<string> {
-  const { items } = await ask<{ items: { message?: string; involvedObject: { name?: string } }[] }>(
+async function failureOf(job: PageObject, pod: PageObject | undefined): Promise<string> {
+  const { items } = await fetchClusterJson<{ items: { message?: string; involvedObject: { name?: string } }[] }>(
     `/api/v1/namespaces/${NAMESPACE}/events?fieldSelector=type%3DWarning`,
   ).catch(() => ({ items: [] })); // The user may not be allowed to list Events.
   const own = items.filter(({ involvedObject }) => involvedObject.name?.startsWith(job.metadata.name));
-  const ended = at(pod, 'status', 'containerStatuses', 0, 'state', 'terminated', 'message') as string | undefined;
+  const ended = valueAtPath(pod, 'status', 'containerStatuses', 0, 'state', 'terminated', 'message') as
+    | string
+    | undefined;
   const messages = new Set([ended, ...own.map(({ message }) => message)].filter(Boolean));
   return [...messages].join('; ') || (pod && waitingIn(pod)) || 'its Pod exited. Check that the image has a shell.';
 }
 
-function waitingIn(pod: KubeObject): string | undefined {
-  const [status] = (at(pod, 'status', 'containerStatuses') ?? []) as {
+function waitingIn(pod: PageObject): string | undefined {
+  const [status] = (valueAtPath(pod, 'status', 'containerStatuses') ?? []) as {
     state?: { waiting?: { reason?: string; message?: string } };
   }[];
   const { reason, message = '' } = status?.state?.waiting ?? {};

@@ -1,27 +1,27 @@
 /** The view of one object: its state and the reason for it, its logs, state machine and text, and the actions for it. */
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useReducer, useState } from 'preact/hooks';
-import { kindOf, kinds, type Kind } from '../cluster/kinds.ts';
-import { LiveObject, type KubeObject } from '../cluster/live-object.ts';
-import { podLogsHref, searchesLogs } from '../logs/question.ts';
-import { useKeys } from '../parts/keys.ts';
-import { Later } from '../parts/lazy.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { discoveredKindOf, discoveredKinds, type DiscoveredKind } from '../cluster/kinds.ts';
+import { LiveObject, type PageObject } from '../cluster/live-object.ts';
+import { canSearchLogs, podLogsHref } from '../logs/question.ts';
+import { useKeyboardShortcuts } from '../parts/keys.ts';
+import { LazyComponent } from '../parts/lazy.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
 import { Tabs } from '../parts/dialog.tsx';
-import { Age, now } from '../parts/time.tsx';
-import { go, listHref, objectHref, viewHref } from '../route.ts';
-import { Refused } from '../views/forbidden.tsx';
-import { plural } from '../parts/words.ts';
-import { LifeTab, hasLife } from './life.tsx';
-import { NowTab } from './current-state.tsx';
+import { LiveAge, pageClock } from '../parts/time.tsx';
+import { listHref, navigateTo, objectHref, viewHref } from '../route.ts';
+import { ForbiddenNotice } from '../views/forbidden.tsx';
+import { pluralizeKind } from '../parts/words.ts';
+import { LifecycleTab, hasLifecycleChart } from './life.tsx';
+import { CurrentStateTab } from './current-state.tsx';
 import { podSelectorOf } from './pods-of.ts';
-import { TakeBack } from './undo-notice.tsx';
-import { may, rightsStore, type Act } from '../cluster/rights.ts';
-import { at } from './facts.tsx';
-import { patchesOf, type Patch } from './patches.ts';
+import { UndoNotice } from './undo-notice.tsx';
+import { isActionAllowed, permissionsStore, type UserAction } from '../cluster/rights.ts';
+import { valueAtPath } from './facts.tsx';
+import { quickPatchActionsFor, type QuickPatchAction } from './patches.ts';
 
-export interface Place {
+export interface NamespacedObjectName {
   namespace: string;
   name: string;
 }
@@ -29,21 +29,24 @@ export interface Place {
 interface Tab {
   id: string;
   title: string;
-  show: (object: KubeObject) => JSX.Element;
+  show: (object: PageObject) => JSX.Element;
 }
 
-function tabsOf(kind: Kind, object: KubeObject): Tab[] {
+function tabsOf(kind: DiscoveredKind, object: PageObject): Tab[] {
   const isPod = kind.kind === 'Pod' && kind.group === '';
   const common = { kind };
   return [
-    { id: '', title: 'Summary', show: (now) => <NowTab {...common} object={now} /> },
+    { id: '', title: 'Summary', show: (now) => <CurrentStateTab {...common} object={now} /> },
     ...(isPod || podSelectorOf(object) !== undefined
       ? [
           {
             id: 'logs',
             title: 'Logs',
-            show: (now: KubeObject) => (
-              <Later load={async () => (await import('./logs.tsx')).LogsTab} props={{ ...common, object: now }} />
+            show: (now: PageObject) => (
+              <LazyComponent
+                load={async () => (await import('./logs.tsx')).LogsTab}
+                props={{ ...common, object: now }}
+              />
             ),
           },
         ]
@@ -53,15 +56,15 @@ function tabsOf(kind: Kind, object: KubeObject): Tab[] {
           {
             id: 'terminal',
             title: 'Terminal',
-            show: (now: KubeObject) => (
-              <Later load={async () => (await import('./terminal.tsx')).TerminalTab} props={{ object: now }} />
+            show: (now: PageObject) => (
+              <LazyComponent load={async () => (await import('./terminal.tsx')).TerminalTab} props={{ object: now }} />
             ),
           },
           {
             id: 'files',
             title: 'Files',
-            show: (now: KubeObject) => (
-              <Later load={async () => (await import('./files.tsx')).FilesTab} props={{ object: now }} />
+            show: (now: PageObject) => (
+              <LazyComponent load={async () => (await import('./files.tsx')).FilesTab} props={{ object: now }} />
             ),
           },
         ]
@@ -71,35 +74,43 @@ function tabsOf(kind: Kind, object: KubeObject): Tab[] {
           {
             id: 'shell',
             title: 'Shell',
-            show: (now: KubeObject) => (
-              <Later load={async () => (await import('./node-shell.tsx')).NodeShellTab} props={{ node: now }} />
+            show: (now: PageObject) => (
+              <LazyComponent load={async () => (await import('./node-shell.tsx')).NodeShellTab} props={{ node: now }} />
             ),
           },
         ]
       : []),
-    ...(hasLife(kind)
-      ? [{ id: 'life', title: 'Lifecycle', show: (now: KubeObject) => <LifeTab {...common} object={now} /> }]
+    ...(hasLifecycleChart(kind)
+      ? [{ id: 'life', title: 'Lifecycle', show: (now: PageObject) => <LifecycleTab {...common} object={now} /> }]
       : []),
     {
       id: 'yaml',
       title: 'YAML',
       show: (now) => (
-        <Later load={async () => (await import('../edit/edit.tsx')).EditTab} props={{ kind, live: now }} />
+        <LazyComponent load={async () => (await import('../edit/edit.tsx')).EditTab} props={{ kind, live: now }} />
       ),
     },
   ];
 }
 
-export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab: string }): JSX.Element {
+export function ObjectView({
+  kind,
+  place,
+  tab,
+}: {
+  kind: DiscoveredKind;
+  place: NamespacedObjectName;
+  tab: string;
+}): JSX.Element {
   const live = useLive(kind, place);
   const { object, state, problem } = live ?? {};
   const tabs = object === undefined ? [] : tabsOf(kind, object);
-  const hasHistory = useStore(searchesLogs) && kind.kind === 'Pod' && kind.group === '';
+  const hasHistory = useStore(canSearchLogs) && kind.kind === 'Pod' && kind.group === '';
   // A deleted Pod has no log, so the link leads to the node's log history instead.
   const hrefOf = (id = ''): string =>
     id === 'logs' && state === 'deleted' && hasHistory ? podLogsHref(place) : objectHref(kind, place, id);
-  const open = (id = ''): void => go(hrefOf(id));
-  useKeys(
+  const open = (id = ''): void => navigateTo(hrefOf(id));
+  useKeyboardShortcuts(
     {
       ...Object.fromEntries(tabs.map(({ id }, at) => [String(at + 1), () => open(id)])),
       e: () => open('yaml'),
@@ -116,20 +127,20 @@ export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab
         isForLogs={tab === 'logs'}
       />
     ) : (
-      <Refused verb={verb} kind={kind} namespace={place.namespace || undefined} why={problem ?? ''} />
+      <ForbiddenNotice verb={verb} kind={kind} namespace={place.namespace || undefined} why={problem ?? ''} />
     );
   }
   if (object === undefined)
-    return state === 'lost' ? <Notice>{problem}</Notice> : <p class="opening">Loading {place.name} …</p>;
+    return state === 'lost' ? <NoticeBox>{problem}</NoticeBox> : <p class="opening">Loading {place.name} …</p>;
   const current = tabs.find(({ id }) => id === tab) ?? tabs[0];
   return (
     <div class="object">
       <header class="title">
         <div class="crumbs">
-          <a href={listHref(kind, { ns: place.namespace || undefined })}>{plural(kind.kind)}</a>
+          <a href={listHref(kind, { ns: place.namespace || undefined })}>{pluralizeKind(kind.kind)}</a>
           {place.namespace !== '' && <span class="soft"> in {place.namespace}</span>}
           <span class="soft">
-            , <Age since={object.metadata.creationTimestamp} /> old{' · '}
+            , <LiveAge since={object.metadata.creationTimestamp} /> old{' · '}
           </span>
           <a
             href={viewHref('access', {
@@ -153,14 +164,14 @@ export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab
         <h1>{place.name}</h1>
         <Actions kind={kind} object={object} />
       </header>
-      {state === 'deleted' && <Notice tone="wait">This object was deleted. This is its last known state.</Notice>}
+      {state === 'deleted' && <NoticeBox tone="wait">This object was deleted. This is its last known state.</NoticeBox>}
       {state !== 'deleted' && object.metadata.deletionTimestamp !== undefined && (
-        <Notice tone="wait">
-          This object is terminating (<Age since={object.metadata.deletionTimestamp} />
+        <NoticeBox tone="wait">
+          This object is terminating (<LiveAge since={object.metadata.deletionTimestamp} />
           ).
-        </Notice>
+        </NoticeBox>
       )}
-      {state !== 'deleted' && <TakeBack kind={kind} uid={object.metadata.uid ?? ''} />}
+      {state !== 'deleted' && <UndoNotice kind={kind} uid={object.metadata.uid ?? ''} />}
       <Tabs
         label="Views of this object"
         tabs={tabs.map(({ id, title }) => ({ id, title, href: hrefOf(id) }))}
@@ -171,7 +182,7 @@ export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab
   );
 }
 
-function useLive(kind: Kind, { namespace, name }: Place): LiveObject | undefined {
+function useLive(kind: DiscoveredKind, { namespace, name }: NamespacedObjectName): LiveObject | undefined {
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0);
   const [live, setLive] = useState<LiveObject>();
   useEffect(() => {
@@ -182,45 +193,53 @@ function useLive(kind: Kind, { namespace, name }: Place): LiveObject | undefined
   return live;
 }
 
-function NotFound(props: { kind: Kind; place: Place; logs: string | undefined; isForLogs: boolean }): JSX.Element {
+function NotFound(props: {
+  kind: DiscoveredKind;
+  place: NamespacedObjectName;
+  logs: string | undefined;
+  isForLogs: boolean;
+}): JSX.Element {
   const { kind, place, logs, isForLogs } = props;
-  useStore(kinds);
+  useStore(discoveredKinds);
   useEffect(() => {
-    if (isForLogs && logs !== undefined) go(logs, { isSame: true });
+    if (isForLogs && logs !== undefined) navigateTo(logs, { isSame: true });
   }, [isForLogs, logs]);
   return (
-    <Notice tone="wait">
+    <NoticeBox tone="wait">
       There is no {kind.kind} {place.name}
       {place.namespace === '' ? '' : ` in ${place.namespace}`}.{' '}
       <a href={listHref(kind, { ns: place.namespace || undefined })}>Back to the list</a>
       {logs !== undefined && ' · '}
       {logs !== undefined && <a href={logs}>Search its logs</a>}
-    </Notice>
+    </NoticeBox>
   );
 }
 
-type Open = { what: 'scale' | 'delete' | 'drain' | 'undo' | 'run' } | { what: 'patch'; patch: Patch } | undefined;
+type Open =
+  | { what: 'scale' | 'delete' | 'drain' | 'undo' | 'run' }
+  | { what: 'patch'; patch: QuickPatchAction }
+  | undefined;
 
 interface Button {
   title: string;
   open: NonNullable<Open>;
-  needs: Pick<Act, 'verb' | 'subresource'> & Partial<Pick<Act, 'kind' | 'name'>>;
+  needs: Pick<UserAction, 'verb' | 'subresource'> & Partial<Pick<UserAction, 'kind' | 'name'>>;
 }
 
 /** The actions for an object. Those that the user may not take are shown, but disabled. */
-function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
-  useStore(rightsStore);
+function Actions({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element {
+  useStore(permissionsStore);
   // Permissions are refreshed periodically, even if the object does not change.
-  useStore(now);
+  useStore(pageClock);
   const [open, setOpen] = useState<Open>();
   const { namespace = '', name } = object.metadata;
   const close = (): void => setOpen(undefined);
   const buttons = buttonsOf(kind, object);
-  const jobs = kindOf('batch', 'jobs');
+  const jobs = discoveredKindOf('batch', 'jobs');
   return (
     <div class="actions">
       {buttons.map(({ title, open: its, needs }) => {
-        const isAllowed = may({ kind, namespace, name, ...needs });
+        const isAllowed = isActionAllowed({ kind, namespace, name, ...needs });
         return (
           <button
             key={title}
@@ -239,35 +258,38 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Elem
         );
       })}
       {open?.what === 'scale' && (
-        <Later load={async () => (await import('./scale.tsx')).ScaleDialog} props={{ kind, object, close }} />
+        <LazyComponent load={async () => (await import('./scale.tsx')).ScaleDialog} props={{ kind, object, close }} />
       )}
       {open?.what === 'delete' && (
-        <Later
+        <LazyComponent
           load={async () => (await import('./delete.tsx')).DeleteDialog}
           props={{
             kind,
             objects: [object.metadata],
             close(outcomes) {
               close();
-              if (outcomes !== undefined) go(listHref(kind, { ns: namespace }));
+              if (outcomes !== undefined) navigateTo(listHref(kind, { ns: namespace }));
             },
           }}
         />
       )}
       {open?.what === 'drain' && (
-        <Later load={async () => (await import('./drain.tsx')).DrainDialog} props={{ node: object, close }} />
+        <LazyComponent load={async () => (await import('./drain.tsx')).DrainDialog} props={{ node: object, close }} />
       )}
       {open?.what === 'run' && jobs !== undefined && (
-        <Later
+        <LazyComponent
           load={async () => (await import('./run-now.tsx')).RunNowDialog}
           props={{ jobs, cronJob: object, close }}
         />
       )}
       {open?.what === 'undo' && (
-        <Later load={async () => (await import('./undo.tsx')).UndoDialog} props={{ kind, object, close }} />
+        <LazyComponent
+          load={async () => (await import('./undo.tsx')).RolloutUndoDialog}
+          props={{ kind, object, close }}
+        />
       )}
       {open?.what === 'patch' && (
-        <Later
+        <LazyComponent
           key={open.patch.title}
           load={async () => (await import('./patch-dialog.tsx')).PatchDialog}
           props={{ kind, object, patch: open.patch, close }}
@@ -277,14 +299,14 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Elem
   );
 }
 
-function buttonsOf(kind: Kind, object: KubeObject): Button[] {
+function buttonsOf(kind: DiscoveredKind, object: PageObject): Button[] {
   const buttons: Button[] = [];
-  if (kind.subresources.includes('scale') && at(object, 'spec', 'replicas') !== undefined)
+  if (kind.subresources.includes('scale') && valueAtPath(object, 'spec', 'replicas') !== undefined)
     buttons.push({ title: 'Scale', open: { what: 'scale' }, needs: { verb: 'patch', subresource: 'scale' } });
-  const jobs = kindOf('batch', 'jobs');
+  const jobs = discoveredKindOf('batch', 'jobs');
   if (kind.group === 'batch' && kind.kind === 'CronJob' && jobs !== undefined)
     buttons.push({ title: 'Run now', open: { what: 'run' }, needs: { verb: 'create', kind: jobs, name: '' } });
-  for (const patch of patchesOf(kind, object))
+  for (const patch of quickPatchActionsFor(kind, object))
     buttons.push({ title: patch.title, open: { what: 'patch', patch }, needs: { verb: 'patch' } });
   if (kind.group === 'apps' && kind.kind === 'Deployment')
     buttons.push({ title: 'Roll back', open: { what: 'undo' }, needs: { verb: 'patch' } });

@@ -2,31 +2,37 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { PortForwardTicket } from '#src/dashboard/answers.ts';
-import { kindOf } from '../cluster/kinds.ts';
-import { ask, wordsOf } from '../cluster/request.ts';
-import { may } from '../cluster/rights.ts';
+import { discoveredKindOf } from '../cluster/kinds.ts';
+import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
+import { isActionAllowed } from '../cluster/rights.ts';
 
 type Props = { namespace: string; port: number } & ({ pod: string } | { service: string; portName: string });
 
-export function OpenPort(props: Props): JSX.Element {
+export function OpenPortButton(props: Props): JSX.Element {
   const { namespace, port } = props;
   const [said, setSaid] = useState('');
-  const kind = kindOf('', 'pods');
+  const kind = discoveredKindOf('', 'pods');
   const isAllowed =
     kind === undefined ||
-    may({ verb: 'create', kind, subresource: 'portforward', namespace, name: 'pod' in props ? props.pod : '' });
+    isActionAllowed({
+      verb: 'create',
+      kind,
+      subresource: 'portforward',
+      namespace,
+      name: 'pod' in props ? props.pod : '',
+    });
   const begin = async (): Promise<void> => {
     setSaid('Connecting …');
     try {
       const target = 'pod' in props ? { pod: props.pod, port } : await endpointOf(props);
       const query = new URLSearchParams({ namespace, pod: target.pod, port: String(target.port) });
-      const door = await ask<PortForwardTicket>(`/ui/api/open?${query.toString()}`, { method: 'POST' });
+      const door = await fetchClusterJson<PortForwardTicket>(`/ui/api/open?${query.toString()}`, { method: 'POST' });
       const address = `https://${location.hostname}:${door.port}${door.path}`;
       // `noopener` keeps the opened page from accessing this one.
       open(address, '_blank', 'noopener');
       setSaid('');
     } catch (error) {
-      setSaid(wordsOf(error));
+      setSaid(requestErrorMessage(error));
     }
   };
   return (
@@ -62,7 +68,7 @@ async function endpointOf(of: {
   portName: string;
 }): Promise<{ pod: string; port: number }> {
   const query = new URLSearchParams({ labelSelector: `kubernetes.io/service-name=${of.service}` });
-  const { items } = await ask<{ items: EndpointSlice[] }>(
+  const { items } = await fetchClusterJson<{ items: EndpointSlice[] }>(
     `/apis/discovery.k8s.io/v1/namespaces/${of.namespace}/endpointslices?${query.toString()}`,
   );
   for (const { ports, endpoints } of items) {

@@ -1,10 +1,10 @@
 /** Shows a small change of an object before it is made. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
-import type { Patch } from './patches.ts';
+import type { QuickPatchAction } from './patches.ts';
 
 /** The confirmation text for each action, keyed by the action's title. */
 const DONE: Readonly<Record<string, string>> = {
@@ -16,7 +16,12 @@ const DONE: Readonly<Record<string, string>> = {
   Uncordon: 'Uncordoned',
 };
 
-export function PatchDialog(props: { kind: Kind; object: KubeObject; patch: Patch; close: () => void }): JSX.Element {
+export function PatchDialog(props: {
+  kind: DiscoveredKind;
+  object: PageObject;
+  patch: QuickPatchAction;
+  close: () => void;
+}): JSX.Element {
   const { kind, object, patch, close } = props;
   // The patch is built only once, because it may contain the current time.
   const [body] = useState(patch.body);

@@ -1,9 +1,9 @@
 /** Actions that make one small change to an object. */
-import type { Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { at } from './facts.tsx';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { valueAtPath } from './facts.tsx';
 
-export interface Patch {
+export interface QuickPatchAction {
   title: string;
   /** The effect of the action, in a sentence. */
   meaning: string;
@@ -12,20 +12,24 @@ export interface Patch {
 }
 
 /** The annotation by which `kubectl rollout restart` changes the template. */
-export const RESTARTED = 'kubectl.kubernetes.io/restartedAt';
+export const RESTARTED_AT_ANNOTATION = 'kubectl.kubernetes.io/restartedAt';
 
-export function patchesOf({ group, kind }: Kind, object: KubeObject): Patch[] {
-  const patches: Patch[] = [];
+export function quickPatchActionsFor({ group, kind }: DiscoveredKind, object: PageObject): QuickPatchAction[] {
+  const patches: QuickPatchAction[] = [];
   if (group === 'apps' && ['Deployment', 'StatefulSet', 'DaemonSet'].includes(kind))
     patches.push({
       title: 'Restart',
       meaning: 'Replaces the Pods with new ones, following the update strategy.',
       body: () => ({
-        spec: { template: { metadata: { annotations: { [RESTARTED]: new Date().toISOString() } } } },
+        spec: { template: { metadata: { annotations: { [RESTARTED_AT_ANNOTATION]: new Date().toISOString() } } } },
       }),
     });
-  const toggle = (field: string, [on, off]: [Patch['title'], Patch['title']], meanings: [string, string]): void => {
-    const isOn = at(object, 'spec', field) === true;
+  const toggle = (
+    field: string,
+    [on, off]: [QuickPatchAction['title'], QuickPatchAction['title']],
+    meanings: [string, string],
+  ): void => {
+    const isOn = valueAtPath(object, 'spec', field) === true;
     patches.push({
       title: isOn ? off : on,
       meaning: meanings[isOn ? 1 : 0],

@@ -1,16 +1,16 @@
 /** The containers of a Pod or of a workload's Pod template: their state and configuration. */
 import type { JSX } from 'preact';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { Command } from '../parts/command.tsx';
-import { Later } from '../parts/lazy.tsx';
+import type { PageObject } from '../cluster/live-object.ts';
+import { CopyableCommand } from '../parts/command.tsx';
+import { LazyComponent } from '../parts/lazy.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { State } from '../parts/state.tsx';
-import { Age } from '../parts/time.tsx';
-import { plainWords } from '../parts/words.ts';
-import type { Container } from './container-facts.ts';
-import { at } from './facts.tsx';
-import { TOP, type Top } from './usage.ts';
-import { OpenPort } from './open-port.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { LiveAge } from '../parts/time.tsx';
+import { shortenStatusMessage } from '../parts/words.ts';
+import type { PageContainer } from './container-facts.ts';
+import { valueAtPath } from './facts.tsx';
+import { RESOURCE_METRICS_PATH, type ResourceMetricsResponse } from './usage.ts';
+import { OpenPortButton } from './open-port.tsx';
 
 interface ContainerStatus {
   name: string;
@@ -29,16 +29,19 @@ const ROLES: Readonly<Record<(typeof FIELDS)[number], string>> = {
   ephemeralContainers: 'ephemeral container',
 };
 
-export const containersOf = (pod: KubeObject): Container[] =>
-  FIELDS.flatMap((field) => (at(pod, 'spec', field) ?? []) as Container[]);
+export const allPodContainers = (pod: PageObject): PageContainer[] =>
+  FIELDS.flatMap((field) => (valueAtPath(pod, 'spec', field) ?? []) as PageContainer[]);
 
-export function PodPanel({ pod }: { pod: KubeObject }): JSX.Element {
+export function PodPanel({ pod }: { pod: PageObject }): JSX.Element {
   const statuses = ['containerStatuses', 'initContainerStatuses', 'ephemeralContainerStatuses'].flatMap(
-    (field) => (at(pod, 'status', field) ?? []) as ContainerStatus[],
+    (field) => (valueAtPath(pod, 'status', field) ?? []) as ContainerStatus[],
   );
   const { name: podName, namespace = '' } = pod.metadata;
-  const isRunning = at(pod, 'status', 'phase') === 'Running';
-  const top = usePolled<Top>(isRunning ? `${TOP}/namespaces/${namespace}/pods/${podName}` : undefined, USED_EVERY_MS);
+  const isRunning = valueAtPath(pod, 'status', 'phase') === 'Running';
+  const top = usePolled<ResourceMetricsResponse>(
+    isRunning ? `${RESOURCE_METRICS_PATH}/namespaces/${namespace}/pods/${podName}` : undefined,
+    USED_EVERY_MS,
+  );
   return (
     <Containers template={pod} namespace={namespace} top={top.value}>
       {({ name, ports = [] }) => {
@@ -50,22 +53,22 @@ export function PodPanel({ pod }: { pod: KubeObject }): JSX.Element {
         return {
           state: (
             <>
-              <State state={state} {...(tone === undefined ? {} : { tone })} />
+              <StatusBadge state={state} {...(tone === undefined ? {} : { tone })} />
               {exitCode !== undefined && <span class="soft">exit code {exitCode}</span>}
-              {startedAt !== undefined && word === 'running' && <Age since={startedAt} />}
+              {startedAt !== undefined && word === 'running' && <LiveAge since={startedAt} />}
               {(status?.restartCount ?? 0) > 0 && <span class="soft">{status?.restartCount} restarts</span>}
             </>
           ),
           more: (
             <>
-              {message !== undefined && <p>{plainWords(message)}</p>}
+              {message !== undefined && <p>{shortenStatusMessage(message)}</p>}
               {ports.map(({ name: portName, containerPort, protocol = 'TCP' }) => (
                 <div key={`${protocol}${containerPort}`} class="port">
                   <b>{containerPort}</b> {portName} {protocol === 'TCP' ? '' : protocol}{' '}
                   {protocol === 'TCP' && isRunning && (
-                    <OpenPort namespace={namespace} port={containerPort} pod={podName} />
+                    <OpenPortButton namespace={namespace} port={containerPort} pod={podName} />
                   )}
-                  <Command text={`kubectl port-forward -n ${namespace} ${podName} ${containerPort}`} />
+                  <CopyableCommand text={`kubectl port-forward -n ${namespace} ${podName} ${containerPort}`} />
                 </div>
               ))}
             </>
@@ -77,12 +80,11 @@ export function PodPanel({ pod }: { pod: KubeObject }): JSX.Element {
 }
 
 /** Shows a workload's Pod template. */
-export function TemplatePanel({ object }: { object: KubeObject }): JSX.Element | null {
-  const template = (at(object, 'spec', 'jobTemplate', 'spec', 'template') ?? at(object, 'spec', 'template')) as
-    | KubeObject
-    | undefined;
-  if (template === undefined || containersOf(template).length === 0) return null;
-  const ports = ({ ports: own = [] }: Container): string => own.map((one) => one.containerPort).join(', ');
+export function TemplatePanel({ object }: { object: PageObject }): JSX.Element | null {
+  const template = (valueAtPath(object, 'spec', 'jobTemplate', 'spec', 'template') ??
+    valueAtPath(object, 'spec', 'template')) as PageObject | undefined;
+  if (template === undefined || allPodContainers(template).length === 0) return null;
+  const ports = ({ ports: own = [] }: PageContainer): string => own.map((one) => one.containerPort).join(', ');
   return (
     <Containers template={template} namespace={object.metadata.namespace ?? ''} top={undefined}>
       {(container) => ({ more: ports(container) !== '' && <p class="soft">Ports: {ports(container)}</p> })}
@@ -91,10 +93,10 @@ export function TemplatePanel({ object }: { object: KubeObject }): JSX.Element |
 }
 
 function Containers(props: {
-  template: KubeObject;
+  template: PageObject;
   namespace: string;
-  top: Top | undefined;
-  children: (container: Container) => { state?: JSX.Element; more?: JSX.Element | false };
+  top: ResourceMetricsResponse | undefined;
+  children: (container: PageContainer) => { state?: JSX.Element; more?: JSX.Element | false };
 }): JSX.Element {
   const { template, namespace, top, children } = props;
   return (
@@ -102,7 +104,7 @@ function Containers(props: {
       <h2>Containers</h2>
       <ul class="containers">
         {FIELDS.flatMap((field) =>
-          ((at(template, 'spec', field) ?? []) as Container[]).map((container) => {
+          ((valueAtPath(template, 'spec', field) ?? []) as PageContainer[]).map((container) => {
             const { state, more } = children(container);
             const role = container.restartPolicy === 'Always' ? 'sidecar' : ROLES[field];
             return (
@@ -112,8 +114,8 @@ function Containers(props: {
                 </div>
                 <code>{container.image}</code>
                 {more}
-                <Later
-                  load={async () => (await import('./container-panel.tsx')).ContainerFacts}
+                <LazyComponent
+                  load={async () => (await import('./container-panel.tsx')).ContainerDetails}
                   props={{ container, pod: template, namespace, top }}
                   isQuiet
                 />

@@ -1,21 +1,21 @@
 /** Starts a Job from a CronJob, as `kubectl create job --from=cronjob/NAME` does. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { useJobsOf } from './cron-jobs.tsx';
-import { at } from './facts.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
+import { useJobsOfCronJob } from './cron-jobs.tsx';
+import { valueAtPath } from './facts.tsx';
 
 /** The maximum length of the name's prefix, so that the Job's name with its suffix still fits into a label value. */
 const PREFIX_CHARACTERS_MAX = 48;
 
-export function RunNowDialog(props: { jobs: Kind; cronJob: KubeObject; close: () => void }): JSX.Element {
+export function RunNowDialog(props: { jobs: DiscoveredKind; cronJob: PageObject; close: () => void }): JSX.Element {
   const { jobs, cronJob, close } = props;
   const [object] = useState(() => jobOf(cronJob));
   const { namespace, name } = object.metadata;
-  const running = useJobsOf(cronJob)?.find((job) => job.state === 'Running' && job.name !== name);
+  const running = useJobsOfCronJob(cronJob)?.find((job) => job.state === 'Running' && job.name !== name);
   return (
     <ChangeDialog
       title={`Run ${cronJob.metadata.name} now`}
@@ -27,17 +27,17 @@ export function RunNowDialog(props: { jobs: Kind; cronJob: KubeObject; close: ()
     >
       <p>Creates a Job from the template of this CronJob. The schedule does not change.</p>
       {running !== undefined && (
-        <Notice tone="wait">
+        <NoticeBox tone="wait">
           Job {running.name} is still running. The concurrency policy does not apply to a manual run, so both will run.
-        </Notice>
+        </NoticeBox>
       )}
     </ChangeDialog>
   );
 }
 
-function jobOf(cronJob: KubeObject): KubeObject {
+function jobOf(cronJob: PageObject): PageObject {
   const { namespace, name, uid = '' } = cronJob.metadata;
-  const { metadata, spec } = at(cronJob, 'spec', 'jobTemplate') as Partial<KubeObject>;
+  const { metadata, spec } = valueAtPath(cronJob, 'spec', 'jobTemplate') as Partial<PageObject>;
   const suffix = crypto.getRandomValues(new Uint8Array(3)).toHex();
   return {
     apiVersion: 'batch/v1',

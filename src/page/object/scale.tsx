@@ -1,20 +1,20 @@
 /** Sets the number of Pods of a workload. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { wordsOf } from '../cluster/request.ts';
+import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { requestErrorMessage } from '../cluster/request.ts';
 import { Dialog } from '../parts/dialog.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { at } from './facts.tsx';
-import { scale } from './last-change.ts';
+import { NoticeBox } from '../parts/notice.tsx';
+import { valueAtPath } from './facts.tsx';
+import { scaleWorkload } from './last-change.ts';
 
 const REPLICAS_MAX = 2_147_483_647;
 
-export function ScaleDialog(props: { kind: Kind; object: KubeObject; close: () => void }): JSX.Element {
+export function ScaleDialog(props: { kind: DiscoveredKind; object: PageObject; close: () => void }): JSX.Element {
   const { kind, object, close } = props;
   const { namespace, name, uid = '' } = object.metadata;
-  const now = Number(at(object, 'spec', 'replicas') ?? 1);
+  const now = Number(valueAtPath(object, 'spec', 'replicas') ?? 1);
   const [text, setText] = useState(String(now));
   const [problem, setProblem] = useState('');
   const wanted = /^\d+$/.test(text) ? Number(text) : NaN;
@@ -22,10 +22,18 @@ export function ScaleDialog(props: { kind: Kind; object: KubeObject; close: () =
   async function apply(event: Event): Promise<void> {
     event.preventDefault();
     try {
-      await scale({ kind, namespace, name, uid, path: pathOf(kind, namespace, name), from: now, to: wanted });
+      await scaleWorkload({
+        kind,
+        namespace,
+        name,
+        uid,
+        path: apiPathForKind(kind, namespace, name),
+        from: now,
+        to: wanted,
+      });
       close();
     } catch (error) {
-      setProblem(wordsOf(error));
+      setProblem(requestErrorMessage(error));
     }
   }
   return (
@@ -45,8 +53,8 @@ export function ScaleDialog(props: { kind: Kind; object: KubeObject; close: () =
           />
         </label>
         <p class="soft">{isRight ? `From ${now} to ${wanted}.` : `Current replicas: ${now}.`}</p>
-        {wanted === 0 && now > 0 && <Notice tone="wait">Scaling to 0 stops all Pods.</Notice>}
-        {problem !== '' && <Notice>{problem}</Notice>}
+        {wanted === 0 && now > 0 && <NoticeBox tone="wait">Scaling to 0 stops all Pods.</NoticeBox>}
+        {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
         <footer class="buttons">
           <button type="button" onClick={close}>
             Cancel

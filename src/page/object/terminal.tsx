@@ -3,18 +3,18 @@ import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { openExec, RESIZE, STATUS, STDIN } from '../cluster/exec.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { Notice } from '../parts/notice.tsx';
+import { EXEC_RESIZE_CHANNEL, EXEC_STATUS_CHANNEL, EXEC_STDIN_CHANNEL, openExec } from '../cluster/exec.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { NoticeBox } from '../parts/notice.tsx';
 import { styleNonce } from '../parts/nonce.ts';
 import { ContainerChoice } from './container-choice.tsx';
-import { containersOf } from './pod-panel.tsx';
+import { allPodContainers } from './pod-panel.tsx';
 
 const SHELL = 'command -v bash >/dev/null && exec bash; exec sh';
 const COMMAND = ['env', 'TERM=xterm-256color', 'sh', '-c', SHELL];
 
-export function TerminalTab({ object }: { object: KubeObject }): JSX.Element {
-  const containers = containersOf(object);
+export function TerminalTab({ object }: { object: PageObject }): JSX.Element {
+  const containers = allPodContainers(object);
   const [container, setContainer] = useState(containers[0]?.name ?? '');
   const [run, setRun] = useState(1);
   const [end, setEnd] = useState('');
@@ -23,7 +23,7 @@ export function TerminalTab({ object }: { object: KubeObject }): JSX.Element {
   useEffect(() => {
     if (place.current === null) return undefined;
     setEnd('');
-    return openShell(
+    return openTerminalSession(
       place.current,
       () => openExec({ namespace, name, container }, COMMAND, { isTerminal: true }),
       setEnd,
@@ -36,19 +36,23 @@ export function TerminalTab({ object }: { object: KubeObject }): JSX.Element {
         <span class="soft">Shell in {container}. Press Ctrl+D to exit.</span>
       </div>
       {end !== '' && (
-        <Notice tone="wait">
+        <NoticeBox tone="wait">
           {end}{' '}
           <button type="button" onClick={() => setRun(run + 1)}>
             Reconnect
           </button>
-        </Notice>
+        </NoticeBox>
       )}
       <div ref={place} class="screen" />
     </section>
   );
 }
 
-export function openShell(place: HTMLElement, connect: () => WebSocket, ended: (why: string) => void): () => void {
+export function openTerminalSession(
+  place: HTMLElement,
+  connect: () => WebSocket,
+  ended: (why: string) => void,
+): () => void {
   const style = getComputedStyle(place);
   const terminal = new Terminal({
     fontFamily: style.fontFamily,
@@ -67,17 +71,17 @@ export function openShell(place: HTMLElement, connect: () => WebSocket, ended: (
   const early: string[] = [];
   const send = (channel: number, text: string): void => {
     if (socket.readyState === WebSocket.OPEN) socket.send(new Uint8Array([channel, ...encoder.encode(text)]));
-    else if (socket.readyState === WebSocket.CONNECTING && channel === STDIN) early.push(text);
+    else if (socket.readyState === WebSocket.CONNECTING && channel === EXEC_STDIN_CHANNEL) early.push(text);
   };
-  const resize = (): void => send(RESIZE, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
+  const resize = (): void => send(EXEC_RESIZE_CHANNEL, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
   let why = '';
   socket.onopen = () => {
     resize();
-    for (const text of early) send(STDIN, text);
+    for (const text of early) send(EXEC_STDIN_CHANNEL, text);
   };
   socket.onmessage = ({ data }) => {
     const bytes = new Uint8Array(data as ArrayBuffer);
-    if (bytes[0] !== STATUS) terminal.write(bytes.subarray(1));
+    if (bytes[0] !== EXEC_STATUS_CHANNEL) terminal.write(bytes.subarray(1));
     else why = endOf(new TextDecoder().decode(bytes.subarray(1)));
   };
   socket.onclose = ({ wasClean }) =>
@@ -87,7 +91,7 @@ export function openShell(place: HTMLElement, connect: () => WebSocket, ended: (
           ? 'The shell has ended.'
           : 'Could not open a shell: the image has none, the container is not running, or you lack permission.'),
     );
-  terminal.onData((text) => send(STDIN, text));
+  terminal.onData((text) => send(EXEC_STDIN_CHANNEL, text));
   terminal.onResize(resize);
   const observer = new ResizeObserver(() => fit.fit());
   observer.observe(place);

@@ -1,45 +1,45 @@
 /** Shows the change that was just made here, with an Undo button. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { pathOf, type Kind } from '../cluster/kinds.ts';
-import { wordsOf } from '../cluster/request.ts';
-import { Later } from '../parts/lazy.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import { requestErrorMessage } from '../cluster/request.ts';
+import { LazyComponent } from '../parts/lazy.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
-import { Age, now } from '../parts/time.tsx';
-import { lastChange, scale, type LastChange } from './last-change.ts';
+import { LiveAge, pageClock } from '../parts/time.tsx';
+import { lastChange, scaleWorkload, type LastChange } from './last-change.ts';
 
 /** After this long the undo is no longer offered: the user has moved on. */
 const OFFERED_MS = 15 * 60_000;
 
 /** The page that offers Undo: a Helm release, one object (`uid`), or the list of a kind. */
-type Place = { release: string; revision: number } | { kind: Kind; uid?: string | undefined };
+type Place = { release: string; revision: number } | { kind: DiscoveredKind; uid?: string | undefined };
 
-export function TakeBack(place: Place): JSX.Element | null {
+export function UndoNotice(place: Place): JSX.Element | null {
   const change = useStore(lastChange);
-  const nowMs = useStore(now);
+  const nowMs = useStore(pageClock);
   const [problem, setProblem] = useState('');
   const [taken, setTaken] = useState<LastChange>();
   const close = (): void => setTaken(undefined);
   if (change === undefined || !belongsTo(change, place) || nowMs - change.atMs > OFFERED_MS) return null;
   const begin = (): void => {
     setProblem('');
-    if (change.isQuick) scaleBack(change).catch((error: unknown) => setProblem(wordsOf(error)));
+    if (change.isQuick) scaleBack(change).catch((error: unknown) => setProblem(requestErrorMessage(error)));
     else setTaken(change);
   };
   return (
     <>
-      <Notice tone="good">
-        {summaryOf(change)}, <Age since={change.atMs} /> ago.{' '}
+      <NoticeBox tone="good">
+        {summaryOf(change)}, <LiveAge since={change.atMs} /> ago.{' '}
         {change.back.length > 0 && (
           <button type="button" onClick={begin}>
             Undo
           </button>
         )}
         {problem !== '' && <p>{problem}</p>}
-      </Notice>
+      </NoticeBox>
       {taken !== undefined && (
-        <Later
+        <LazyComponent
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
             title: `Undo: ${summaryOf(taken)}`,
@@ -91,5 +91,5 @@ async function scaleBack({ of: [changed], back: [step] }: LastChange): Promise<v
   const from = replicasIn(changed.step.does.patch);
   const to = replicasIn(step.does.patch);
   const uid = changed.after?.metadata.uid ?? '';
-  await scale({ kind, namespace, name, uid, path: pathOf(kind, namespace, name), from, to });
+  await scaleWorkload({ kind, namespace, name, uid, path: apiPathForKind(kind, namespace, name), from, to });
 }

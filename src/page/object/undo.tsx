@@ -1,33 +1,33 @@
 /** Rolls a Deployment back to an earlier version, which one of its ReplicaSets holds. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { ask, wordsOf } from '../cluster/request.ts';
+import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
 import { Dialog } from '../parts/dialog.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { Age } from '../parts/time.tsx';
-import { at } from './facts.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
+import { LiveAge } from '../parts/time.tsx';
+import { valueAtPath } from './facts.tsx';
 
 const REVISION = 'deployment.kubernetes.io/revision';
 const HASH = 'pod-template-hash';
 
-export function UndoDialog(props: { kind: Kind; object: KubeObject; close: () => void }): JSX.Element {
+export function RolloutUndoDialog(props: { kind: DiscoveredKind; object: PageObject; close: () => void }): JSX.Element {
   const { kind, object, close } = props;
-  const [versions, setVersions] = useState<readonly KubeObject[]>();
-  const [chosen, setChosen] = useState<KubeObject>();
+  const [versions, setVersions] = useState<readonly PageObject[]>();
+  const [chosen, setChosen] = useState<PageObject>();
   const [problem, setProblem] = useState('');
   const { namespace, name, uid } = object.metadata;
   useEffect(() => {
-    const sets = kindOf('apps', 'replicasets');
+    const sets = discoveredKindOf('apps', 'replicasets');
     if (sets === undefined) return;
-    ask<{ items: KubeObject[] }>(pathOf(sets, namespace)).then(
+    fetchClusterJson<{ items: PageObject[] }>(apiPathForKind(sets, namespace)).then(
       ({ items }) => {
         const own = items.filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid));
         setVersions(own.toSorted((a, b) => numberOf(b) - numberOf(a)).slice(1));
       },
-      (error: unknown) => setProblem(wordsOf(error)),
+      (error: unknown) => setProblem(requestErrorMessage(error)),
     );
   }, [uid]);
   if (chosen !== undefined) {
@@ -44,13 +44,13 @@ export function UndoDialog(props: { kind: Kind; object: KubeObject; close: () =>
   }
   return (
     <Dialog title={`Previous revisions of ${name}`} close={close}>
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       {versions?.length === 0 && <p>There is no previous revision.</p>}
       <ul class="versions">
         {versions?.map((set) => (
           <li key={set.metadata.uid}>
             <button type="button" onClick={() => setChosen(set)}>
-              <b>Revision {numberOf(set)}</b> <Age since={set.metadata.creationTimestamp} />
+              <b>Revision {numberOf(set)}</b> <LiveAge since={set.metadata.creationTimestamp} />
               <br />
               <code>{imagesOf(set)}</code>
             </button>
@@ -61,16 +61,18 @@ export function UndoDialog(props: { kind: Kind; object: KubeObject; close: () =>
   );
 }
 
-const numberOf = ({ metadata }: KubeObject): number => Number(metadata.annotations?.[REVISION] ?? 0);
+const numberOf = ({ metadata }: PageObject): number => Number(metadata.annotations?.[REVISION] ?? 0);
 
-const imagesOf = (set: KubeObject): string =>
-  ((at(set, 'spec', 'template', 'spec', 'containers') ?? []) as { image?: string }[])
+const imagesOf = (set: PageObject): string =>
+  ((valueAtPath(set, 'spec', 'template', 'spec', 'containers') ?? []) as { image?: string }[])
     .map(({ image }) => image)
     .join(', ');
 
 /** Returns the template without the label that distinguishes revisions, since the Deployment sets it again. */
-function templateOf(set: KubeObject): object {
-  const template = structuredClone(at(set, 'spec', 'template')) as { metadata?: { labels?: Record<string, string> } };
+function templateOf(set: PageObject): object {
+  const template = structuredClone(valueAtPath(set, 'spec', 'template')) as {
+    metadata?: { labels?: Record<string, string> };
+  };
   delete template.metadata?.labels?.[HASH];
   return template;
 }

@@ -2,14 +2,14 @@
 import uPlot from 'uplot';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import type { KubeObject } from '../cluster/live-object.ts';
+import type { PageObject } from '../cluster/live-object.ts';
 import { bytesText } from '../parts/amounts.ts';
 import { useUsage } from './usage.ts';
 
 const HEIGHT = 76;
 const coresText = (cores: number): string => `${cores.toFixed(2)} cores`;
 
-export function UsagePanel({ object }: { object: KubeObject }): JSX.Element | null {
+export function UsagePanel({ object }: { object: PageObject }): JSX.Element | null {
   const usage = useUsage(object);
   if (usage === undefined || usage.times.length === 0) return null;
   const { times, cores, bytes, hasHistory } = usage;

@@ -29,7 +29,7 @@ export interface UsageQueries {
   bytes: string;
 }
 
-export const hasUsage = ({ kind = '' }: Pick<Named, 'kind'>): boolean => kind === 'Node' || kind in PODS_OF;
+export const hasUsageCharts = ({ kind = '' }: Pick<Named, 'kind'>): boolean => kind === 'Node' || kind in PODS_OF;
 
 export function usageQueries({ kind = '', metadata }: Named): UsageQueries {
   const { name, namespace = '' } = metadata;

@@ -3,13 +3,13 @@
  * begin when the page is opened (metrics.k8s.io, as in `kubectl top`).
  */
 import { useEffect, useState } from 'preact/hooks';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { askFirst, isClosed } from '../cluster/metrics.ts';
-import { ask, Refusal } from '../cluster/request.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { fetchFromFirstAllowedRoot, isForbiddenOrNotFound } from '../cluster/metrics.ts';
+import { ApiRejectionError, fetchClusterJson } from '../cluster/request.ts';
 import { podSelectorOf } from './pods-of.ts';
 import { usageQueries } from './usage-queries.ts';
 
-export interface Usage {
+export interface UsageChartSeries {
   /** The sample times, in seconds since 1970. */
   times: number[];
   cores: (number | null)[];
@@ -22,31 +22,31 @@ const STEP_SECONDS = 30;
 const EVERY_MS = 10_000;
 /** The maximum number of samples kept when the page collects them itself. */
 const SAMPLES_MAX = 360;
-export const TOP = '/apis/metrics.k8s.io/v1beta1';
+export const RESOURCE_METRICS_PATH = '/apis/metrics.k8s.io/v1beta1';
 
-export function useUsage(object: KubeObject): Usage | undefined {
-  const [usage, setUsage] = useState<Usage>();
+export function useUsage(object: PageObject): UsageChartSeries | undefined {
+  const [usage, setUsage] = useState<UsageChartSeries>();
   const { uid } = object.metadata;
   useEffect(() => {
     let isOpen = true;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let kept: Usage = { times: [], cores: [], bytes: [], hasHistory: true };
-    const look = async (): Promise<void> => {
+    let kept: UsageChartSeries = { times: [], cores: [], bytes: [], hasHistory: true };
+    const pollUsage = async (): Promise<void> => {
       let waitMs = EVERY_MS;
       try {
         kept = kept.hasHistory ? await historyOf(object) : withSample(kept, await sampleOf(object));
         if (isOpen) setUsage(kept);
       } catch (error) {
-        if (isClosed(error) && kept.hasHistory) {
+        if (isForbiddenOrNotFound(error) && kept.hasHistory) {
           // The cluster keeps no metrics, or this user may not read them, so the page falls back to the data behind
           // `kubectl top`.
           kept = { times: [], cores: [], bytes: [], hasHistory: false };
           waitMs = 0;
-        } else if (error instanceof Refusal && error.status === 403) return;
+        } else if (error instanceof ApiRejectionError && error.status === 403) return;
       }
-      if (isOpen) timer = setTimeout(() => void look(), waitMs);
+      if (isOpen) timer = setTimeout(() => void pollUsage(), waitMs);
     };
-    void look();
+    void pollUsage();
     return () => {
       isOpen = false;
       clearTimeout(timer);
@@ -59,14 +59,17 @@ interface Answer {
   data?: { result?: { values?: [number, string][] }[] };
 }
 
-async function historyOf(object: KubeObject): Promise<Usage> {
+async function historyOf(object: PageObject): Promise<UsageChartSeries> {
   const { roots, ...queries } = usageQueries(object);
   const end = Math.floor(Date.now() / 1000 / STEP_SECONDS) * STEP_SECONDS;
   const start = end - HOUR_SECONDS;
   const [cores = new Map<number, number>(), bytes = new Map<number, number>()] = await Promise.all(
     [queries.cores, queries.bytes].map(async (query) => {
       const range = { query, start: String(start), end: String(end), step: String(STEP_SECONDS) };
-      const answer = await askFirst<Answer>(roots, `/query_range?${new URLSearchParams(range).toString()}`);
+      const answer = await fetchFromFirstAllowedRoot<Answer>(
+        roots,
+        `/query_range?${new URLSearchParams(range).toString()}`,
+      );
       return new Map((answer.data?.result?.[0]?.values ?? []).map(([at, value]) => [at, Number(value)]));
     }),
   );
@@ -81,26 +84,26 @@ interface Sample {
 }
 
 /** A response from metrics.k8s.io: an object, or a list of objects. */
-export interface Top {
+export interface ResourceMetricsResponse {
   metadata?: { name?: string; namespace?: string };
   usage?: { cpu?: string; memory?: string };
   containers?: { name?: string; usage?: { cpu?: string; memory?: string } }[];
-  items?: Top[];
+  items?: ResourceMetricsResponse[];
 }
 
-async function sampleOf(object: KubeObject): Promise<Sample> {
+async function sampleOf(object: PageObject): Promise<Sample> {
   const { name, namespace = '' } = object.metadata;
   const selector = podSelectorOf(object);
-  const pods = `${TOP}/namespaces/${namespace}/pods`;
-  const path = object.kind === 'Node' ? `${TOP}/nodes/${name}` : `${pods}/${name}`;
-  const answer = await ask<Top>(
+  const pods = `${RESOURCE_METRICS_PATH}/namespaces/${namespace}/pods`;
+  const path = object.kind === 'Node' ? `${RESOURCE_METRICS_PATH}/nodes/${name}` : `${pods}/${name}`;
+  const answer = await fetchClusterJson<ResourceMetricsResponse>(
     selector === undefined ? path : `${pods}?labelSelector=${encodeURIComponent(selector)}`,
   );
   const all = (answer.items ?? [answer]).flatMap((one) => one.containers ?? [one]);
   return all.reduce<Sample>(
     (sum, { usage }) => ({
-      cores: sum.cores + amountOf(usage?.cpu),
-      bytes: sum.bytes + amountOf(usage?.memory),
+      cores: sum.cores + parseUsageQuantity(usage?.cpu),
+      bytes: sum.bytes + parseUsageQuantity(usage?.memory),
     }),
     { cores: 0, bytes: 0 },
   );
@@ -109,12 +112,12 @@ async function sampleOf(object: KubeObject): Promise<Sample> {
 const UNITS: Record<string, number> = { n: 1e-9, u: 1e-6, m: 1e-3, Ki: 1024, Mi: 1024 ** 2, Gi: 1024 ** 3 };
 
 /** Parses a CPU or memory quantity, such as 250m or 64Mi. */
-export function amountOf(quantity = '0'): number {
+export function parseUsageQuantity(quantity = '0'): number {
   const [, number = '0', unit = ''] = /^([\d.]+)([a-zA-Z]*)$/.exec(quantity) ?? [];
   return Number(number) * (UNITS[unit] ?? 1);
 }
 
-function withSample({ times, cores, bytes }: Usage, sample: Sample): Usage {
+function withSample({ times, cores, bytes }: UsageChartSeries, sample: Sample): UsageChartSeries {
   return {
     times: [...times, Date.now() / 1000].slice(-SAMPLES_MAX),
     cores: [...cores, sample.cores].slice(-SAMPLES_MAX),

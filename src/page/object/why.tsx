@@ -1,18 +1,18 @@
 /** Shows `kontiki why` as a chain: what the object waits for, what that waits for, down to the cause. Each link leads to its object. */
 import type { JSX } from 'preact';
 import { whyLinkStateText } from '#src/base/state-texts.ts';
-import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { Command } from '../parts/command.tsx';
+import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { CopyableCommand } from '../parts/command.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { State, toneOf } from '../parts/state.tsx';
-import { isEmptyWarning, plainWords } from '../parts/words.ts';
+import { StatusBadge, statusToneOf } from '../parts/state.tsx';
+import { isRedundantWarning, shortenStatusMessage } from '../parts/words.ts';
 import { useEffect, useState } from 'preact/hooks';
-import { request } from '../cluster/request.ts';
-import { withoutCodes } from './log-text.ts';
+import { fetchFromCluster } from '../cluster/request.ts';
+import { stripTerminalCodes } from './log-text.ts';
 
-export interface Step {
+export interface WhyTransition {
   at: string;
   event: string;
   from: string;
@@ -23,7 +23,7 @@ export interface Step {
 }
 
 /** The response of GET /cluster/v1/why (src/node/health/why/why.ts). */
-export interface Explanation {
+export interface WhyResponse {
   chain: {
     kind: string;
     namespace?: string;
@@ -31,7 +31,7 @@ export interface Explanation {
     state: string;
     waitsFor?: string;
     actor?: { state: string; waitsFor: string; lifecycleState?: string; guards?: string[]; actions?: string[] };
-    transitions: readonly Step[];
+    transitions: readonly WhyTransition[];
     placement?: {
       fits: readonly { node: string }[];
       refused: readonly { reason: string; nodes: readonly string[]; remedy?: string }[];
@@ -44,14 +44,17 @@ export interface Explanation {
 
 const EVERY_MS = 3_000;
 
-export function useWhy({ resource, group }: Kind, { metadata }: KubeObject): ReturnType<typeof usePolled<Explanation>> {
+export function useWhy(
+  { resource, group }: DiscoveredKind,
+  { metadata }: PageObject,
+): ReturnType<typeof usePolled<WhyResponse>> {
   const type = group === '' ? resource : `${resource}.${group}`;
   const { name, namespace = '' } = metadata;
   const query = new URLSearchParams({ type, name, ...(namespace === '' ? {} : { namespace }) });
-  return usePolled<Explanation>(`/cluster/v1/why?${query.toString()}`, EVERY_MS);
+  return usePolled<WhyResponse>(`/cluster/v1/why?${query.toString()}`, EVERY_MS);
 }
 
-export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element | null {
+export function WhyChain({ kind, object }: { kind: DiscoveredKind; object: PageObject }): JSX.Element | null {
   const { value } = useWhy(kind, object);
   const chain = value?.chain ?? [];
   const [first] = chain;
@@ -62,9 +65,14 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
   if (!isWaiting && value?.remedy === undefined && value?.problems === undefined)
     return (
       <section class="card why calm">
-        <State state={wordsOf(whyLinkStateText(first))} tone={toneOf(first.state)} />{' '}
+        <StatusBadge state={wordsOf(whyLinkStateText(first))} tone={statusToneOf(first.state)} />{' '}
         <span class="soft">
-          · {first.waitsFor === undefined ? 'No problems found.' : <Code text={`Waits for ${first.waitsFor}.`} />}
+          ·{' '}
+          {first.waitsFor === undefined ? (
+            'No problems found.'
+          ) : (
+            <TextWithCommands text={`Waits for ${first.waitsFor}.`} />
+          )}
         </span>
       </section>
     );
@@ -79,17 +87,19 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
           <li key={`${type}/${name}`} class={at === chain.length - 1 ? 'cause' : ''}>
             <div>
               {at === 0 ? <b>{name}</b> : <ObjectLink kind={type} namespace={namespace} name={name} withKind />}{' '}
-              <State
+              <StatusBadge
                 state={wordsOf(whyLinkStateText({ kind: type, state, actor }), waitsFor)}
                 tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'}
               />
             </div>
             {waitsFor !== undefined && (
               <p>
-                waits for <Code text={plainWords(waitsFor)} />
+                waits for <TextWithCommands text={shortenStatusMessage(waitsFor)} />
               </p>
             )}
-            {warning !== undefined && !isEmptyWarning(warning) && <p class="soft">{plainWords(warning)}</p>}
+            {warning !== undefined && !isRedundantWarning(warning) && (
+              <p class="soft">{shortenStatusMessage(warning)}</p>
+            )}
             {type === 'Pod' && (
               <LastWords namespace={namespace ?? ''} pod={name} state={state} waitsFor={waitsFor ?? ''} />
             )}
@@ -111,7 +121,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
       ))}
       {value?.remedy !== undefined && (
         <p class="remedy">
-          <b>Suggested fix:</b> <Code text={value.remedy} />
+          <b>Suggested fix:</b> <TextWithCommands text={value.remedy} />
         </p>
       )}
     </section>
@@ -128,12 +138,12 @@ const wordsOf = (state: string, waitsFor?: string): string =>
 const COMMAND = /^(kubectl|kontiki) /;
 
 /** Renders a remedy, in which commands are marked with backticks as in Markdown. */
-export function Code({ text }: { text: string }): JSX.Element {
+export function TextWithCommands({ text }: { text: string }): JSX.Element {
   return (
     <>
       {text.split('`').map((part, at) => {
         if (at % 2 === 0) return part;
-        return COMMAND.test(part) ? <Command key={at} text={part} /> : <code key={at}>{part}</code>;
+        return COMMAND.test(part) ? <CopyableCommand key={at} text={part} /> : <code key={at}>{part}</code>;
       })}
     </>
   );
@@ -151,10 +161,10 @@ function LastWords(props: { namespace: string; pod: string; state: string; waits
   const container = again ?? ENDED.exec(state)?.[1];
   const [text, setText] = useState('');
   useEffect(() => {
-    const pods = kindOf('', 'pods');
+    const pods = discoveredKindOf('', 'pods');
     if (pods === undefined || container === undefined) return;
     const query = new URLSearchParams({ container, previous: String(again !== undefined), tailLines: String(LINES) });
-    request(`${pathOf(pods, namespace, pod)}/log?${query.toString()}`, { accept: '*/*' })
+    fetchFromCluster(`${apiPathForKind(pods, namespace, pod)}/log?${query.toString()}`, { accept: '*/*' })
       .then((answer) => answer.text())
       // If the log cannot be read, or is gone already, the rest of the page is shown without it.
       .then(setText, () => undefined);
@@ -163,7 +173,7 @@ function LastWords(props: { namespace: string; pod: string; state: string; waits
   return (
     <div class="entry">
       <p class="soft">Last log lines:</p>
-      <pre tabIndex={0}>{withoutCodes(text.trimEnd())}</pre>
+      <pre tabIndex={0}>{stripTerminalCodes(text.trimEnd())}</pre>
     </div>
   );
 }

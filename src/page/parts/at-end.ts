@@ -9,7 +9,7 @@ const NEAR_PX = 24;
  * Returns the handler for the box's scroll events. These arrive late, when more text may have been added, so the
  * distance from the bottom is unreliable; only scrolling up stops the following.
  */
-export function useAtEnd(ref: RefObject<HTMLElement | null>, content: unknown, isOn = true): () => void {
+export function useStickToBottom(ref: RefObject<HTMLElement | null>, content: unknown, isOn = true): () => void {
   const isAtEnd = useRef(true);
   const top = useRef(0);
   const follow = (): void => {

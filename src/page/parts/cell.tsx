@@ -3,15 +3,15 @@
  * objects.
  */
 import type { JSX } from 'preact';
-import type { Kind } from '../cluster/kinds.ts';
-import { durationMsOf, type Row } from '../cluster/live-table.ts';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import { type LiveTableRow, parseAgeCellMs } from '../cluster/live-table.ts';
 import { objectHref } from '../route.ts';
-import { State, toneOf } from './state.tsx';
-import { Age } from './time.tsx';
+import { StatusBadge, statusToneOf } from './state.tsx';
+import { LiveAge } from './time.tsx';
 
-export const LAST_SEEN = 'Last Seen';
+export const LAST_SEEN_COLUMN = 'Last Seen';
 /** Columns whose text is an age. */
-const AGES = [LAST_SEEN, 'First Seen', 'Last Schedule'];
+const AGES = [LAST_SEEN_COLUMN, 'First Seen', 'Last Schedule'];
 /** Columns whose text is a Kubernetes status. */
 const STATES = ['Status', 'Ready', 'Phase', 'State', 'Type'];
 /** Matches "3 (5m ago)": the number of restarts, and the time since the last one. */
@@ -19,29 +19,39 @@ const RESTARTS = /^(\d+) \((\S+) ago\)$/;
 /** Matches the server's placeholder for a cell without a value. */
 const NONE = /^<none>$/;
 
-export const isState = (column: string): boolean => STATES.includes(column);
+export const isStateColumn = (column: string): boolean => STATES.includes(column);
 
-export const textIn = ({ cells }: Row, at: number): string => (cells[at] ?? '').replace(NONE, '');
+export const cellTextAt = ({ cells }: LiveTableRow, at: number): string => (cells[at] ?? '').replace(NONE, '');
 
 /** The timestamp behind a cell that shows an age; undefined if it shows none. */
-export function sinceMsOf({ sentMs, cells }: Row, column: string, text: string): number | undefined {
+export function ageCellTimestampMs({ sentMs, cells }: LiveTableRow, column: string, text: string): number | undefined {
   const isRunning = column === 'Duration' && cells.includes('Running');
-  const ageMs = AGES.includes(column) || isRunning ? durationMsOf(text) : undefined;
+  const ageMs = AGES.includes(column) || isRunning ? parseAgeCellMs(text) : undefined;
   return ageMs === undefined ? undefined : sentMs - ageMs;
 }
 
-export function Cell({ kind, column, row, text }: { kind: Kind; column: string; row: Row; text: string }): JSX.Element {
+export function LiveTableCell({
+  kind,
+  column,
+  row,
+  text,
+}: {
+  kind: DiscoveredKind;
+  column: string;
+  row: LiveTableRow;
+  text: string;
+}): JSX.Element {
   if (column === 'Name') return <a href={objectHref(kind, row)}>{row.name}</a>;
-  if (column === 'Age') return <Age since={row.createdMs} />;
-  const sinceMs = sinceMsOf(row, column, text);
-  if (sinceMs !== undefined) return <Age since={sinceMs} />;
+  if (column === 'Age') return <LiveAge since={row.createdMs} />;
+  const sinceMs = ageCellTimestampMs(row, column, text);
+  if (sinceMs !== undefined) return <LiveAge since={sinceMs} />;
   const [, count, ago] = RESTARTS.exec(text) ?? [];
   if (ago !== undefined)
     return (
       <>
-        {count} (<Age since={row.sentMs - (durationMsOf(ago) ?? 0)} /> ago)
+        {count} (<LiveAge since={row.sentMs - (parseAgeCellMs(ago) ?? 0)} /> ago)
       </>
     );
-  if (text === 'Warning') return <State state={text} tone="bad" />;
-  return isState(column) && toneOf(text) !== 'calm' ? <State state={text} /> : <>{text}</>;
+  if (text === 'Warning') return <StatusBadge state={text} tone="bad" />;
+  return isStateColumn(column) && statusToneOf(text) !== 'calm' ? <StatusBadge state={text} /> : <>{text}</>;
 }

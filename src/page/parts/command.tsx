@@ -1,11 +1,11 @@
 /** Shows a one-line command to run elsewhere, with a copy button. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { reachable } from './reachable.ts';
+import { makeKeyboardScrollable } from './reachable.ts';
 
 const SAID_MS = 2_000;
 
-export function Command({ text }: { text: string }): JSX.Element {
+export function CopyableCommand({ text }: { text: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   const copy = async (): Promise<void> => {
     await navigator.clipboard.writeText(text);
@@ -14,7 +14,7 @@ export function Command({ text }: { text: string }): JSX.Element {
   };
   return (
     <span class="command">
-      <span class="scroll-x" ref={reachable}>
+      <span class="scroll-x" ref={makeKeyboardScrollable}>
         <code>{text}</code>
       </span>
       {/* Browsers allow clipboard access only on HTTPS pages. */}

@@ -1,7 +1,7 @@
 /** A modal dialog. The browser keeps the focus inside it and closes it on Escape. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
-import { kindNamed } from '../cluster/kinds.ts';
+import { discoveredKindNamed } from '../cluster/kinds.ts';
 import { objectHref } from '../route.ts';
 
 export function Dialog(props: {
@@ -89,7 +89,7 @@ export function ObjectLink(props: {
   tab?: string;
 }): JSX.Element {
   const { kind, apiVersion, namespace, name, withKind = false, tab } = props;
-  const known = kindNamed(kind, apiVersion);
+  const known = discoveredKindNamed(kind, apiVersion);
   const text = (
     <>
       {withKind && <span class="kind">{kind} </span>}

@@ -7,7 +7,7 @@ const TYPING = 'input, textarea, select, [contenteditable=true], .xterm, .cm-edi
  * A hook that registers keyboard shortcuts. They are ignored while the user types in a field, and if they belong to the
  * browser.
  */
-export function useKeys(keys: Record<string, (() => void) | undefined>, of: readonly unknown[]): void {
+export function useKeyboardShortcuts(keys: Record<string, (() => void) | undefined>, of: readonly unknown[]): void {
   useEffect(() => {
     let before = '';
     const press = (event: KeyboardEvent): void => {

@@ -1,10 +1,10 @@
 /** Loads a part of the page when it is first needed. */
 import type { ComponentType, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { persistently } from '../cluster/request.ts';
-import { Notice } from './notice.tsx';
+import { withRequestRetries } from '../cluster/request.ts';
+import { NoticeBox } from './notice.tsx';
 
-export function Later<Props extends object>(of: {
+export function LazyComponent<Props extends object>(of: {
   load: () => Promise<ComponentType<Props>>;
   props: Props;
   /** Marks a non-essential component: nothing is shown while it is loading, or if it cannot be loaded. */
@@ -12,7 +12,7 @@ export function Later<Props extends object>(of: {
 }): JSX.Element | null {
   const [part, setPart] = useState<{ view?: ComponentType<Props>; isLost?: true }>({});
   useEffect(() => {
-    persistently(of.load).then(
+    withRequestRetries(of.load).then(
       (view) => setPart({ view }),
       () => setPart({ isLost: true }),
     );
@@ -22,12 +22,12 @@ export function Later<Props extends object>(of: {
   if (View === undefined && of.isQuiet) return null;
   if (isLost)
     return (
-      <Notice tone="wait">
+      <NoticeBox tone="wait">
         This part of the page failed to load. The node may have been upgraded.{' '}
         <button type="button" onClick={() => location.reload()}>
           Reload
         </button>
-      </Notice>
+      </NoticeBox>
     );
   return View === undefined ? <p class="opening">Loading …</p> : <View {...of.props} />;
 }

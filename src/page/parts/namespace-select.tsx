@@ -1,8 +1,8 @@
 /** A choice among the namespaces that the user may see. */
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { tableOf } from '../cluster/live-table.ts';
-import { go } from '../route.ts';
+import { sharedLiveTable } from '../cluster/live-table.ts';
+import { navigateTo } from '../route.ts';
 import { usePolled } from './polled.ts';
 import { useRedraw } from './store.ts';
 
@@ -14,7 +14,7 @@ const OWN_EVERY_MS = 60_000;
  * the user may see something.
  */
 export function useNamespaces(): { names: readonly string[]; own: readonly string[] | undefined } {
-  const table = tableOf(NAMESPACES);
+  const table = sharedLiveTable(NAMESPACES);
   useRedraw((redraw) => table.onChange(redraw), [table]);
   const own = usePolled<string[]>(table.state === 'refused' ? '/ui/api/namespaces' : undefined, OWN_EVERY_MS).value;
   return { names: own ?? table.rows.map(({ name }) => name), own };
@@ -60,7 +60,7 @@ export function NamespaceChoice(props: {
   // A user who may not list Namespaces starts in the first one that has something for them to see.
   const first = listed === undefined ? undefined : (listed[0] ?? own?.[0]);
   useEffect(() => {
-    if (chosen === '' && first !== undefined) go(hrefOf(first), { isSame: true });
+    if (chosen === '' && first !== undefined) navigateTo(hrefOf(first), { isSame: true });
   }, [chosen, first]);
-  return <NamespaceSelect names={names} chosen={chosen} change={(ns) => go(hrefOf(ns))} />;
+  return <NamespaceSelect names={names} chosen={chosen} change={(ns) => navigateTo(hrefOf(ns))} />;
 }

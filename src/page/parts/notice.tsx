@@ -1,12 +1,12 @@
 /** A message about a problem and its remedy. */
 import type { ComponentChildren, JSX } from 'preact';
 import { countText } from './amounts.ts';
-import { Sign, type Tone } from './state.tsx';
+import { StatusIcon, type StatusTone } from './state.tsx';
 
-export function Notice({ tone = 'bad', children }: { tone?: Tone; children: ComponentChildren }): JSX.Element {
+export function NoticeBox({ tone = 'bad', children }: { tone?: StatusTone; children: ComponentChildren }): JSX.Element {
   return (
     <div class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
-      <Sign tone={tone} />
+      <StatusIcon tone={tone} />
       <div>{children}</div>
     </div>
   );
@@ -16,7 +16,7 @@ export function Notice({ tone = 'bad', children }: { tone?: Tone; children: Comp
  * Tells the user what a view leaves out, for lack of permission or because there is too much, so that a partial view is
  * not mistaken for a complete one.
  */
-export function Missing(props: {
+export function IncompleteViewNotice(props: {
   now: { hidden: readonly string[]; cut: Readonly<Record<string, number>> };
   /** The resource that the user must be able to read for the view to show anything. */
   needs: string;
@@ -27,10 +27,10 @@ export function Missing(props: {
   return (
     <>
       {now.hidden.includes(needs) && (
-        <Notice tone="wait">
+        <NoticeBox tone="wait">
           You may not list {needs}{' '}
           {namespace === '' ? 'in all namespaces. Select one that you have access to.' : `in ${namespace}.`}
-        </Notice>
+        </NoticeBox>
       )}
       {Object.entries(now.cut).map(([list, all]) => (
         <p key={list} class="soft">

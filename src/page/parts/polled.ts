@@ -1,39 +1,39 @@
 /** Repeats a request as long as its result is shown. */
 import { useEffect, useState } from 'preact/hooks';
-import { ask, Refusal, token, wordsOf } from '../cluster/request.ts';
+import { ApiRejectionError, fetchClusterJson, requestErrorMessage, sessionToken } from '../cluster/request.ts';
 import { useStore } from './store.ts';
 
-export interface Polled<T> {
+export interface PolledResult<T> {
   value: T | undefined;
   problem: string;
   /** The user may not read this, or the node does not have it; the request is not repeated. */
   isRefused: boolean;
 }
 
-export function usePolled<T>(path: string | undefined, everyMs: number): Polled<T> {
-  const [answer, setAnswer] = useState<Polled<T>>({ value: undefined, problem: '', isRefused: false });
-  const session = useStore(token);
+export function usePolled<T>(path: string | undefined, everyMs: number): PolledResult<T> {
+  const [answer, setAnswer] = useState<PolledResult<T>>({ value: undefined, problem: '', isRefused: false });
+  const session = useStore(sessionToken);
   useEffect(() => {
     if (path === undefined) return undefined;
     const work = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       let isRefused = false;
       try {
         if (document.visibilityState === 'visible') {
-          const value = await ask<T>(path, { signal: work.signal });
+          const value = await fetchClusterJson<T>(path, { signal: work.signal });
           if (!work.signal.aborted) setAnswer({ value, problem: '', isRefused: false });
         }
       } catch (error) {
         if (work.signal.aborted) return;
         // A forbidden or unknown path is not retried, since that will not change.
-        isRefused = error instanceof Refusal && [403, 404].includes(error.status);
+        isRefused = error instanceof ApiRejectionError && [403, 404].includes(error.status);
         // The last value is kept, because it is better than nothing while a node is unreachable.
-        setAnswer((before) => ({ ...before, problem: wordsOf(error), isRefused }));
+        setAnswer((before) => ({ ...before, problem: requestErrorMessage(error), isRefused }));
       }
-      if (!work.signal.aborted && !isRefused) timer = setTimeout(() => void look(), everyMs);
+      if (!work.signal.aborted && !isRefused) timer = setTimeout(() => void poll(), everyMs);
     };
-    void look();
+    void poll();
     return () => {
       work.abort();
       clearTimeout(timer);

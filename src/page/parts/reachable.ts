@@ -16,7 +16,7 @@ const watcher = new ResizeObserver((entries) => {
  * The `ref` callback for an element with the class scroll-x. Its content can grow while it keeps its size, so both are
  * observed.
  */
-export function reachable(box: HTMLElement | null): void {
+export function makeKeyboardScrollable(box: HTMLElement | null): void {
   if (box === null) return;
   watcher.observe(box);
   if (box.firstElementChild !== null) watcher.observe(box.firstElementChild);

@@ -1,6 +1,6 @@
 /** Saves a file on the user's machine. */
 
-export function save(content: Blob, name: string): void {
+export function saveBlobAsFile(content: Blob, name: string): void {
   const link = document.createElement('a');
   link.href = URL.createObjectURL(content);
   link.download = name;

@@ -1,7 +1,7 @@
 /** Shows a state by icon, color and word, so that no user depends on just one of them. */
 import type { ComponentChildren, JSX } from 'preact';
 
-export type Tone = 'good' | 'wait' | 'bad' | 'calm';
+export type StatusTone = 'good' | 'wait' | 'bad' | 'calm';
 
 const GOOD = ['running', 'ready', 'active', 'bound', 'available', 'healthy', 'leader', 'follower', 'approved,issued'];
 const DONE = ['completed', 'complete', 'succeeded', 'terminated'];
@@ -11,7 +11,7 @@ const BAD =
   /(backoff|error|err[a-z]*pull|failed|notready|silent|oomkilled|evicted|lost|invalid|unknown|unschedulable|pressure|nopods|notscheduled|notscaling|expired|notvalid|nocertificate|exceeded|deadline|unavailable|contentremains|warning|down|nodelost)/;
 
 /** Returns the tone for a Kubernetes status text. */
-export function toneOf(state: string): Tone {
+export function statusToneOf(state: string): StatusTone {
   const word = state.toLowerCase();
   if (word.startsWith('ready,') || word.startsWith('notready')) return word.startsWith('not') ? 'bad' : 'wait';
   if (GOOD.includes(word)) return 'good';
@@ -23,7 +23,7 @@ export function toneOf(state: string): Tone {
   return 'calm';
 }
 
-export function Sign({ tone }: { tone: Tone }): JSX.Element {
+export function StatusIcon({ tone }: { tone: StatusTone }): JSX.Element {
   return (
     <svg class={`sign ${tone}`} viewBox="0 0 12 12" aria-hidden="true">
       {tone === 'good' && <circle cx="6" cy="6" r="4" />}
@@ -43,10 +43,10 @@ export function Sign({ tone }: { tone: Tone }): JSX.Element {
 const breakable = (state: string): ComponentChildren =>
   state.split(/(?<=[a-z])(?=[A-Z])/).map((part, at) => (at === 0 ? part : [<wbr key={at} />, part]));
 
-export function State({ state, tone = toneOf(state) }: { state: string; tone?: Tone }): JSX.Element {
+export function StatusBadge({ state, tone = statusToneOf(state) }: { state: string; tone?: StatusTone }): JSX.Element {
   return (
     <span class={`state ${tone}`}>
-      <Sign tone={tone} />
+      <StatusIcon tone={tone} />
       <span>{breakable(state)}</span>
     </span>
   );

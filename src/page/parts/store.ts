@@ -1,7 +1,7 @@
 /** An observable value that some components show and others change. */
 import { useEffect, useReducer } from 'preact/hooks';
 
-export class Store<T> {
+export class ObservableValue<T> {
   #value: T;
   readonly #listeners = new Set<() => void>();
 
@@ -27,7 +27,7 @@ export class Store<T> {
 }
 
 /** Returns the store's value, and re-renders the component when it changes. */
-export function useStore<T>(store: Store<T>): T {
+export function useStore<T>(store: ObservableValue<T>): T {
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0);
   const drawn = store.value;
   useEffect(() => {

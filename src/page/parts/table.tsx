@@ -5,10 +5,10 @@
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
-import { useAtEnd } from './at-end.ts';
-import { reachable } from './reachable.ts';
+import { useStickToBottom } from './at-end.ts';
+import { makeKeyboardScrollable } from './reachable.ts';
 
-export interface Column<T> {
+export interface DataTableColumn<T> {
   title: string;
   /** The column's header, in place of its title. */
   head?: ComponentChildren;
@@ -29,7 +29,7 @@ export interface Column<T> {
 
 interface TableProps<T> {
   label: string;
-  columns: readonly Column<T>[];
+  columns: readonly DataTableColumn<T>[];
   rows: readonly T[];
   keyOf: (row: T, at: number) => string;
   /** The title of the column by which the rows are sorted at first; without it, they keep their order. */
@@ -51,14 +51,14 @@ interface Shown<T> extends TableProps<T> {
 }
 
 /** A table that renders all its rows, for use in a card. With `isTight`, names, addresses and amounts do not wrap. */
-export function Table<T>(props: TableProps<T> & { isTight?: boolean }): JSX.Element {
+export function DataTable<T>(props: TableProps<T> & { isTight?: boolean }): JSX.Element {
   const { label, rows, keyOf, isTight = false, ...shown } = useSorted(props);
   const ref = useRef<HTMLTableElement>(null);
   const lineOf = (at: number): Element | undefined => ref.current?.tBodies[0]?.rows[at];
   return (
     <div
       class="scroll-x"
-      ref={reachable}
+      ref={makeKeyboardScrollable}
       onKeyDown={(event) => {
         const at = rowFor(event, rows.length);
         const link = at === undefined ? null : linkIn(lineOf(at));
@@ -128,7 +128,7 @@ function Head<T>({ columns, sorted, sort }: Pick<Shown<T>, 'columns' | 'sorted' 
 function Line<T>(props: {
   row: T;
   at: number;
-  columns: readonly Column<T>[];
+  columns: readonly DataTableColumn<T>[];
   classOf?: (row: T) => string;
 }): JSX.Element {
   const { row, at, columns, classOf } = props;
@@ -192,7 +192,7 @@ const STEP = 4;
  * The vertical positions of the rows. With wrapping, a row's height is known only once it has been rendered; until then
  * it counts as one line.
  */
-class Places {
+class RowPositions {
   readonly #heights = new Map<string, number>();
   #tops = new Float64Array(1);
   #rows = 0;
@@ -259,14 +259,14 @@ export function LongTable<T>(
   const [place, setPlace] = useState({ first: 0, count: 40 });
   const wanted = useRef<number>(undefined);
   const drawn = useRef<{ columns: unknown; rows: Map<T, Drawn> }>({ columns, rows: new Map() });
-  const [places] = useState(() => new Places());
+  const [places] = useState(() => new RowPositions());
   const [edition, remeasure] = useReducer<number, void>((count) => count + 1, 0);
   const arranged = useMemo(() => {
     places.set(rows, keyOf, wraps);
     return {};
   }, [rows, edition, wraps]);
-  const scrolled = useAtEnd(ref, arranged, endsFirst);
-  const look = (): void => {
+  const scrolled = useStickToBottom(ref, arranged, endsFirst);
+  const updateVisibleRange = (): void => {
     const { scrollTop = 0, clientHeight = 0 } = ref.current ?? {};
     const first = Math.max(0, Math.floor(places.at(scrollTop) / STEP) * STEP - SPARE);
     const count = Math.ceil(clientHeight / ROW_PX) + 2 * SPARE + STEP;
@@ -280,7 +280,7 @@ export function LongTable<T>(
         places.forget();
         remeasure();
       }
-      look();
+      updateVisibleRange();
     });
     if (ref.current) observer.observe(ref.current);
     return () => observer.disconnect();
@@ -315,7 +315,7 @@ export function LongTable<T>(
     else if (top > box.scrollTop + box.clientHeight - 3 * ROW_PX) box.scrollTop = top - box.clientHeight + 3 * ROW_PX;
     wanted.current = at;
     const link = linkIn(box.querySelector(`tr[data-at="${at}"]`));
-    if (link === null) look();
+    if (link === null) updateVisibleRange();
     else link.focus({ preventScroll: true });
   }
 
@@ -339,7 +339,7 @@ export function LongTable<T>(
       ref={ref}
       onScroll={() => {
         scrolled();
-        look();
+        updateVisibleRange();
       }}
       onKeyDown={move}
       tabIndex={-1}

@@ -1,6 +1,6 @@
 /** Shows times in everyday wording, with the exact time in the title. */
 import type { JSX } from 'preact';
-import { Store, useStore } from './store.ts';
+import { ObservableValue, useStore } from './store.ts';
 
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;
@@ -11,11 +11,11 @@ const EXACT = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyl
 /** The interval at which ages are re-rendered. */
 const TICK_MS = 5 * SECOND;
 
-export const now = new Store(Date.now());
-setInterval(() => document.visibilityState === 'visible' && now.set(Date.now()), TICK_MS);
+export const pageClock = new ObservableValue(Date.now());
+setInterval(() => document.visibilityState === 'visible' && pageClock.set(Date.now()), TICK_MS);
 
 /** Formats an age as kubectl does: 45s, 12m, 5h, 3d. */
-export function ageOf(sinceMs: number, nowMs: number): string {
+export function formatShortAge(sinceMs: number, nowMs: number): string {
   const ms = Math.max(0, nowMs - sinceMs);
   if (!Number.isFinite(ms)) return '';
   if (ms < 2 * MINUTE) return `${Math.floor(ms / SECOND)}s`;
@@ -24,13 +24,13 @@ export function ageOf(sinceMs: number, nowMs: number): string {
   return `${Math.floor(ms / DAY)}d`;
 }
 
-export function Age({ since }: { since: number | string | undefined }): JSX.Element | null {
-  const nowMs = useStore(now);
+export function LiveAge({ since }: { since: number | string | undefined }): JSX.Element | null {
+  const nowMs = useStore(pageClock);
   const ms = typeof since === 'number' ? since : Date.parse(since ?? '');
   if (!Number.isFinite(ms)) return null;
   return (
     <time class="age" dateTime={new Date(ms).toISOString()} title={EXACT.format(ms)}>
-      {ageOf(ms, nowMs)}
+      {formatShortAge(ms, nowMs)}
     </time>
   );
 }

@@ -8,14 +8,14 @@ const BACK_OFF = /back-off (\d+\w*) restarting failed container=\S+ pod=[^;\s]+/
 /** Matches the part in which the scheduler explains why preemption would not help either. */
 const PREEMPTION = / (?:no new claims to deallocate, )?preemption: .*$/;
 
-export const plainWords = (text: string): string =>
+export const shortenStatusMessage = (text: string): string =>
   text.replace(BACK_OFF, 'next restart after $1').replace(PREEMPTION, '');
 
 /** Whether an Event's message says no more than the state next to it. */
-export const isEmptyWarning = (text: string): boolean => text.startsWith('Back-off restarting failed container');
+export const isRedundantWarning = (text: string): boolean => text.startsWith('Back-off restarting failed container');
 
 /** Returns the plural of a kind's name: Ingresses, NetworkPolicies. */
-export function plural(kind: string): string {
+export function pluralizeKind(kind: string): string {
   if (/(s|x|ch)$/.test(kind) && kind !== 'Endpoints') return `${kind}es`;
   return kind.endsWith('y') && !/[aeiou]y$/.test(kind)
     ? `${kind.slice(0, -1)}ies`

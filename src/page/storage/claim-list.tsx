@@ -2,16 +2,16 @@
 import type { JSX } from 'preact';
 import type { ClaimSummary, VolumeSummary } from '#src/dashboard/storage/answer.ts';
 import { bytesText } from '../parts/amounts.ts';
-import { plainWords } from '../parts/words.ts';
+import { shortenStatusMessage } from '../parts/words.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { State } from '../parts/state.tsx';
-import { Code, type Explanation } from '../object/why.tsx';
-import { Table, type Column } from '../parts/table.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { TextWithCommands, type WhyResponse } from '../object/why.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 import { useEffect, useState } from 'preact/hooks';
 import { metricRoots } from '../cluster/metric-roots.ts';
-import { isClosed, samplesOf } from '../cluster/metrics.ts';
-import { ask } from '../cluster/request.ts';
+import { isForbiddenOrNotFound, queryInstantSamples } from '../cluster/metrics.ts';
+import { fetchClusterJson } from '../cluster/request.ts';
 
 const WHY_EVERY_MS = 10_000;
 /** The maximum number of unbound claims for which the page asks the cluster what they are waiting for. */
@@ -31,7 +31,7 @@ export function ClaimList(props: {
   const waiting = claims.filter(({ state }) => state !== 'Bound');
   const asked = new Set(waiting.slice(0, ASKED_MAX));
   const spaceOf = ({ namespace: its, name }: ClaimSummary): Space | undefined => spaces.of.get(`${its}/${name}`);
-  const columns: Column<ClaimSummary>[] = [
+  const columns: DataTableColumn<ClaimSummary>[] = [
     {
       title: 'Claim',
       isName: true,
@@ -49,7 +49,7 @@ export function ClaimList(props: {
       value: ({ state }) => state,
       cell: (claim) => (
         <>
-          <State state={claim.state} />
+          <StatusBadge state={claim.state} />
           {asked.has(claim) && <WaitsFor claim={claim} />}
         </>
       ),
@@ -89,7 +89,7 @@ export function ClaimList(props: {
   ];
   return (
     <section class="card">
-      <Table
+      <DataTable
         isTight
         label="Claims"
         columns={columns}
@@ -106,15 +106,15 @@ export function ClaimList(props: {
 /** Shows what a claim is waiting for, as `kontiki why` does. */
 function WaitsFor({ claim: { namespace, name } }: { claim: ClaimSummary }): JSX.Element | null {
   const query = new URLSearchParams({ type: 'persistentvolumeclaims', namespace, name });
-  const { value } = usePolled<Explanation>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
+  const { value } = usePolled<WhyResponse>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
   const waits = value?.chain.findLast(({ waitsFor }) => waitsFor !== undefined);
   if (waits?.waitsFor === undefined) return null;
   return (
     <p class="soft">
-      waits for {plainWords(waits.waitsFor)}
+      waits for {shortenStatusMessage(waits.waitsFor)}
       {value?.remedy !== undefined && (
         <>
-          . Suggested fix: <Code text={value.remedy} />
+          . Suggested fix: <TextWithCommands text={value.remedy} />
         </>
       )}
     </p>
@@ -183,22 +183,22 @@ function useSpaces(namespace: string): Spaces {
     const work = new AbortController();
     const { signal } = work;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const look = async (): Promise<void> => {
+    const pollVolumeUsage = async (): Promise<void> => {
       try {
         const of = await fromMetrics(namespace, signal).catch(async (error: unknown) => {
-          if (!isClosed(error)) throw error;
+          if (!isForbiddenOrNotFound(error)) throw error;
           return await fromNodes(signal);
         });
         if (!signal.aborted) setSpaces({ of, state: 'known' });
       } catch (error) {
-        if (!signal.aborted && isClosed(error)) {
+        if (!signal.aborted && isForbiddenOrNotFound(error)) {
           setSpaces({ of: new Map(), state: 'refused' });
           return;
         }
       }
-      if (!signal.aborted) timer = setTimeout(() => void look(), EVERY_MS);
+      if (!signal.aborted) timer = setTimeout(() => void pollVolumeUsage(), EVERY_MS);
     };
-    void look();
+    void pollVolumeUsage();
     return () => {
       work.abort();
       clearTimeout(timer);
@@ -210,7 +210,7 @@ function useSpaces(namespace: string): Spaces {
 async function fromMetrics(namespace: string, signal: AbortSignal): Promise<Map<string, Space>> {
   const query = `{__name__=~"kubelet_volume_stats_(used|available|capacity)_bytes"}`;
   const found = new Map<string, Space>();
-  for (const { metric, value } of await samplesOf(query, { roots: metricRoots(namespace), signal })) {
+  for (const { metric, value } of await queryInstantSamples(query, { roots: metricRoots(namespace), signal })) {
     const [, what = ''] = /_(used|available|capacity)_bytes$/.exec(metric['__name__'] ?? '') ?? [];
     const field = NAMES[what as keyof typeof NAMES];
     const key = `${metric['namespace']}/${metric['persistentvolumeclaim']}`;
@@ -231,13 +231,18 @@ interface Summary {
 }
 
 async function fromNodes(signal: AbortSignal): Promise<Map<string, Space>> {
-  const { items } = await ask<{ items: { metadata: { name: string } }[] }>(`/api/v1/nodes?limit=${NODES_MAX}`, {
-    signal,
-  });
-  const answers = await Promise.allSettled(
-    items.map(({ metadata }) => ask<Summary>(`/api/v1/nodes/${metadata.name}/proxy/stats/summary`, { signal })),
+  const { items } = await fetchClusterJson<{ items: { metadata: { name: string } }[] }>(
+    `/api/v1/nodes?limit=${NODES_MAX}`,
+    {
+      signal,
+    },
   );
-  const refused = answers.find((answer) => answer.status === 'rejected' && isClosed(answer.reason));
+  const answers = await Promise.allSettled(
+    items.map(({ metadata }) =>
+      fetchClusterJson<Summary>(`/api/v1/nodes/${metadata.name}/proxy/stats/summary`, { signal }),
+    ),
+  );
+  const refused = answers.find((answer) => answer.status === 'rejected' && isForbiddenOrNotFound(answer.reason));
   if (refused?.status === 'rejected') throw refused.reason;
   // Failures of individual nodes are ignored, so that a node that is down does not hide the others' measurements.
   const pods = answers.flatMap((answer) => (answer.status === 'fulfilled' ? (answer.value.pods ?? []) : []));

@@ -7,15 +7,15 @@ import type {
   VolumeSummary,
 } from '#src/dashboard/storage/answer.ts';
 import { bytesText } from '../parts/amounts.ts';
-import { Missing, Notice } from '../parts/notice.tsx';
+import { IncompleteViewNotice, NoticeBox } from '../parts/notice.tsx';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useStore } from '../parts/store.ts';
 import { Tabs, ObjectLink } from '../parts/dialog.tsx';
-import { route, viewHref } from '../route.ts';
+import { currentPageRoute, viewHref } from '../route.ts';
 import { ClaimList } from './claim-list.tsx';
-import { State } from '../parts/state.tsx';
-import { Table, type Column } from '../parts/table.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
 const EVERY_MS = 5_000;
 
@@ -42,8 +42,8 @@ const PARTS: readonly [Part, ...Part[]] = [
   { id: 'classes', title: 'Classes', needs: 'storageclasses', show: ({ classes }) => <ClassList classes={classes} /> },
 ];
 
-export function StorageView(): JSX.Element {
-  const { parts, query } = useStore(route);
+export function StoragePageView(): JSX.Element {
+  const { parts, query } = useStore(currentPageRoute);
   const { ns = '' } = query;
   const part = PARTS.find(({ id }) => id === parts[0]) ?? PARTS[0];
   const path = `/ui/api/storage${ns === '' ? '' : `?namespace=${encodeURIComponent(ns)}`}`;
@@ -73,10 +73,10 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
   const { value, problem } = usePolled<StorageResponse>(path, EVERY_MS);
   return (
     <>
-      {problem !== '' && <Notice tone="wait">{problem}</Notice>}
+      {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}
       {value === undefined && problem === '' && <p class="opening">Loading …</p>}
       {value !== undefined && !value.hidden.includes(part.needs) && part.show(value, ns)}
-      {value !== undefined && <Missing now={value} needs={part.needs} namespace={ns} />}
+      {value !== undefined && <IncompleteViewNotice now={value} needs={part.needs} namespace={ns} />}
     </>
   );
 }
@@ -85,14 +85,14 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
 const afterText = (policy: string): string =>
   policy === 'Delete' ? 'Delete (with the claim)' : policy === 'Retain' ? 'Retain' : policy;
 
-const VOLUME_COLUMNS: readonly Column<VolumeSummary>[] = [
+const VOLUME_COLUMNS: readonly DataTableColumn<VolumeSummary>[] = [
   {
     title: 'Volume',
     isName: true,
     value: ({ name }) => name,
     cell: ({ name }) => <ObjectLink kind="PersistentVolume" name={name} />,
   },
-  { title: 'State', value: ({ state }) => state, cell: ({ state }) => <State state={state} /> },
+  { title: 'State', value: ({ state }) => state, cell: ({ state }) => <StatusBadge state={state} /> },
   { title: 'Size', value: ({ bytes }) => bytes, cell: ({ bytes }) => bytesText(bytes) },
   {
     title: 'Claim',
@@ -131,7 +131,7 @@ function VolumeList({ volumes }: { volumes: readonly VolumeSummary[] }): JSX.Ele
   if (volumes.length === 0) return <p class="soft">There are no volumes.</p>;
   return (
     <section class="card">
-      <Table label="Volumes" columns={VOLUME_COLUMNS} rows={volumes} keyOf={({ name }) => name} />
+      <DataTable label="Volumes" columns={VOLUME_COLUMNS} rows={volumes} keyOf={({ name }) => name} />
     </section>
   );
 }
@@ -162,7 +162,7 @@ function Copies({ of: { copies, wanted, loss, snapshots } }: { of: VolumeCopiesS
   );
 }
 
-const CLASS_COLUMNS: readonly Column<StorageClassSummary>[] = [
+const CLASS_COLUMNS: readonly DataTableColumn<StorageClassSummary>[] = [
   {
     title: 'Class',
     isName: true,
@@ -185,7 +185,7 @@ function ClassList({ classes }: { classes: readonly StorageClassSummary[] }): JS
     return <p class="soft">No StorageClasses. Claims can only bind to existing PersistentVolumes.</p>;
   return (
     <section class="card">
-      <Table label="Classes" columns={CLASS_COLUMNS} rows={classes} keyOf={({ name }) => name} />
+      <DataTable label="Classes" columns={CLASS_COLUMNS} rows={classes} keyOf={({ name }) => name} />
     </section>
   );
 }

@@ -1,6 +1,6 @@
 /** Compares the rows of a list at a past revision with the current rows. Pure. */
 
-export interface ThenRow {
+export interface SnapshotTableRow {
   namespace: string;
   name: string;
   uid: string;
@@ -9,29 +9,29 @@ export interface ThenRow {
   cells: readonly string[];
 }
 
-export type Since = 'gone' | 'changed' | 'new' | 'same';
+export type RowChangeKind = 'gone' | 'changed' | 'new' | 'same';
 
-export interface Compared extends ThenRow {
+export interface ComparedTableRow extends SnapshotTableRow {
   /** What has happened to the object since then. The cells of a new object are its current ones. */
-  since: Since;
+  since: RowChangeKind;
 }
 
-const RANK: Record<Since, number> = { gone: 0, new: 1, changed: 2, same: 3 };
+const RANK: Record<RowChangeKind, number> = { gone: 0, new: 1, changed: 2, same: 3 };
 
 /**
  * Compares the rows, listing changed objects first. An object that was deleted and recreated under the same name
  * appears as both 'gone' and 'new'.
  */
-export function compareRows(then: readonly ThenRow[], now: readonly ThenRow[]): Compared[] {
+export function compareRows(then: readonly SnapshotTableRow[], now: readonly SnapshotTableRow[]): ComparedTableRow[] {
   const present = new Map(now.map((row) => [row.uid, row]));
   const past = new Set(then.map(({ uid }) => uid));
   const rows = [
-    ...then.map((row): Compared => {
+    ...then.map((row): ComparedTableRow => {
       const after = present.get(row.uid);
       const since = after === undefined ? 'gone' : after.version === row.version ? 'same' : 'changed';
       return { ...row, since };
     }),
-    ...now.filter(({ uid }) => !past.has(uid)).map((row): Compared => ({ ...row, since: 'new' })),
+    ...now.filter(({ uid }) => !past.has(uid)).map((row): ComparedTableRow => ({ ...row, since: 'new' })),
   ];
   return rows.toSorted((a, b) => RANK[a.since] - RANK[b.since]);
 }

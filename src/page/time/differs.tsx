@@ -5,16 +5,16 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChangedField, ChangedObject, HistoryDiffResponse } from '#src/dashboard/answers.ts';
-import { kindOf } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { ask, Refusal, wordsOf } from '../cluster/request.ts';
-import type { Outcome, Step } from '../edit/steps.ts';
+import { discoveredKindOf } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { ApiRejectionError, fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
+import type { WriteStep, WriteStepOutcome } from '../edit/steps.ts';
 import { countText } from '../parts/amounts.ts';
-import { Later } from '../parts/lazy.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { LazyComponent } from '../parts/lazy.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { thenPath } from './exact.tsx';
-import { clockText } from './moment.ts';
+import { pastObjectPath } from './exact.tsx';
+import { formatClockTime } from './moment.ts';
 
 const AGAIN_MS = 10_000;
 const SHOWN = 12;
@@ -27,7 +27,11 @@ const WORDS: Record<ChangedObject['what'], string> = {
 };
 
 /** Lists the changes between `atMs` and `untilMs`, which is undefined for the present. */
-export function Differs(props: { atMs: number; untilMs: number | undefined; namespace: string }): JSX.Element {
+export function ClusterChangesPanel(props: {
+  atMs: number;
+  untilMs: number | undefined;
+  namespace: string;
+}): JSX.Element {
   const { atMs, untilMs, namespace } = props;
   const [read, setRead] = useState<HistoryDiffResponse | string>();
   const [count, setCount] = useState(0);
@@ -36,19 +40,23 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
     const query = new URLSearchParams({ since: new Date(atMs).toISOString(), namespace });
     if (untilMs !== undefined) query.set('until', new Date(untilMs).toISOString());
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const look = async (): Promise<void> => {
+    const pollChanges = async (): Promise<void> => {
       try {
         if (document.visibilityState === 'visible')
-          setRead(await ask<HistoryDiffResponse>(`/ui/api/changed?${query.toString()}`, { signal: work.signal }));
+          setRead(
+            await fetchClusterJson<HistoryDiffResponse>(`/ui/api/changed?${query.toString()}`, { signal: work.signal }),
+          );
       } catch (error) {
         if (work.signal.aborted) return;
-        setRead(error instanceof Refusal && error.status === GONE ? goneText(error) : wordsOf(error));
+        setRead(
+          error instanceof ApiRejectionError && error.status === GONE ? goneText(error) : requestErrorMessage(error),
+        );
       }
       // Only a comparison with the present is refreshed; the changes between two past times are fixed.
-      if (untilMs === undefined && !work.signal.aborted) timer = setTimeout(() => void look(), AGAIN_MS);
+      if (untilMs === undefined && !work.signal.aborted) timer = setTimeout(() => void pollChanges(), AGAIN_MS);
     };
     setRead(undefined);
-    void look();
+    void pollChanges();
     return () => {
       work.abort();
       clearTimeout(timer);
@@ -57,12 +65,12 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
   return (
     <section class="card differs">
       <h2>
-        Changes <span class="soft">{untilMs === undefined ? 'since then' : `until ${clockText(untilMs)}`}</span>
+        Changes <span class="soft">{untilMs === undefined ? 'since then' : `until ${formatClockTime(untilMs)}`}</span>
       </h2>
       {read === undefined && <p class="soft">Loading …</p>}
       {typeof read === 'string' && <p class="soft">{read}</p>}
       {typeof read === 'object' && read.isShort && (
-        <p class="soft">Since {clockText(read.fromMs)}. Earlier changes were not recorded.</p>
+        <p class="soft">Since {formatClockTime(read.fromMs)}. Earlier changes were not recorded.</p>
       )}
       {typeof read === 'object' && (
         <Found found={read} isPresent={untilMs === undefined} again={() => setCount(count + 1)} />
@@ -72,8 +80,8 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
 }
 
 /** Returns the error text with the node's ISO timestamp, which tells how far its history reaches, in local format. */
-const goneText = (error: Refusal): string =>
-  wordsOf(error).replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/, (time) => clockText(Date.parse(time)));
+const goneText = (error: ApiRejectionError): string =>
+  requestErrorMessage(error).replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/, (time) => formatClockTime(Date.parse(time)));
 
 function Found({
   found,
@@ -86,7 +94,7 @@ function Found({
 }): JSX.Element {
   const [isWhole, setWhole] = useState(false);
   const [looked, setLooked] = useState<ChangedObject>();
-  const [put, setPut] = useState<readonly Step[]>();
+  const [put, setPut] = useState<readonly WriteStep[]>();
   const [problem, setProblem] = useState('');
   const { changed, passed, isCut, fromMs, untilMs } = found;
   const own = changed.filter((one) => !isFollowing(one));
@@ -96,17 +104,20 @@ function Found({
     return <p>No changes. {passed > 0 && `${countText(passed, 'object')} created and deleted in between.`}</p>;
   const putBack = (one: ChangedObject): void => {
     setProblem('');
-    stepsBack(one, fromMs).then(setPut, (error: unknown) => setProblem(wordsOf(error)));
+    stepsBack(one, fromMs).then(setPut, (error: unknown) => setProblem(requestErrorMessage(error)));
   };
   return (
     <>
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       {own.length === 0 && !isWhole && <p>Nobody has changed anything; only states differ.</p>}
       <ol class="changes at-clock">
         {shown.map((one) => (
           <li key={`${one.group}/${one.resource}/${one.namespace}/${one.name}`}>
-            <span class="soft" title={one.firstMs === one.lastMs ? undefined : `first at ${clockText(one.firstMs)}`}>
-              {clockText(one.lastMs)}
+            <span
+              class="soft"
+              title={one.firstMs === one.lastMs ? undefined : `first at ${formatClockTime(one.firstMs)}`}
+            >
+              {formatClockTime(one.lastMs)}
             </span>
             <div>
               <ObjectLink
@@ -151,7 +162,7 @@ function Found({
       {passed > 0 && <p class="soft">{countText(passed, 'object')} came and went in between.</p>}
       {isCut && <p class="soft">The list is truncated. Select a namespace or a shorter time range.</p>}
       {looked !== undefined && (
-        <Later
+        <LazyComponent
           load={async () => (await import('./changed-dialog.tsx')).ChangedDialog}
           props={{
             name: looked.name,
@@ -161,14 +172,14 @@ function Found({
         />
       )}
       {put !== undefined && (
-        <Later
+        <LazyComponent
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
-            title: `Restore the state of ${clockText(fromMs)}`,
+            title: `Restore the state of ${formatClockTime(fromMs)}`,
             act: 'Restore',
             done: 'Restored',
             steps: put,
-            close(outcomes?: readonly Outcome[]) {
+            close(outcomes?: readonly WriteStepOutcome[]) {
               setPut(undefined);
               if (outcomes !== undefined) again();
             },
@@ -200,8 +211,8 @@ function Field({ field: { path, from, to } }: { field: ChangedField }): JSX.Elem
   );
 }
 
-const objectAt = async ({ group, resource, namespace, name }: ChangedObject, atMs: number): Promise<KubeObject> =>
-  await ask<KubeObject>(thenPath({ group, resource, namespace: namespace ?? '', name, atMs }));
+const objectAt = async ({ group, resource, namespace, name }: ChangedObject, atMs: number): Promise<PageObject> =>
+  await fetchClusterJson<PageObject>(pastObjectPath({ group, resource, namespace: namespace ?? '', name, atMs }));
 
 /**
  * The kinds that cannot be restored: deleting them removes other objects or data, and the values of Secrets are not
@@ -222,14 +233,14 @@ const canPutBack = (one: ChangedObject): boolean =>
   !isFollowing(one) &&
   !NEVER_BACK.includes(one.kind);
 
-async function stepsBack(one: ChangedObject, atMs: number): Promise<readonly Step[]> {
-  const kind = kindOf(one.group, one.resource);
+async function stepsBack(one: ChangedObject, atMs: number): Promise<readonly WriteStep[]> {
+  const kind = discoveredKindOf(one.group, one.resource);
   if (kind === undefined) throw new Error(`The cluster has no ${one.kind} any more.`);
-  const { undoOf } = await import('../edit/steps.ts');
+  const { undoStepsFor } = await import('../edit/steps.ts');
   const before = await objectAt(one, atMs);
   const place = { kind, namespace: one.namespace, name: one.name };
   if (one.what === 'deleted')
-    return undoOf([
+    return undoStepsFor([
       { step: { ...place, does: { by: 'delete', uid: undefined } }, state: 'gone', lines: [], problem: '', before },
     ]);
   const after = await objectAt(one, Date.now());

@@ -4,24 +4,24 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { kinds, pathOf, type Kind } from '../cluster/kinds.ts';
-import type { KubeObject } from '../cluster/live-object.ts';
-import { TABLE, type Column, type TableAnswer } from '../cluster/live-table.ts';
-import { ask, Refusal, request, wordsOf } from '../cluster/request.ts';
-import { Later } from '../parts/lazy.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { discoveredKinds, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
+import type { PageObject } from '../cluster/live-object.ts';
+import { TABLE_ACCEPT_HEADER, type LiveTableColumn, type TableResponse } from '../cluster/live-table.ts';
+import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
+import { LazyComponent } from '../parts/lazy.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { plural } from '../parts/words.ts';
-import { State, toneOf } from '../parts/state.tsx';
+import { pluralizeKind } from '../parts/words.ts';
+import { StatusBadge, statusToneOf } from '../parts/state.tsx';
 import { useStore } from '../parts/store.ts';
-import { ageOf } from '../parts/time.tsx';
-import { compareRows, type Compared, type Since, type ThenRow } from './compare.ts';
-import { change, type Query } from './moment.ts';
-import { Table } from '../parts/table.tsx';
+import { formatShortAge } from '../parts/time.tsx';
+import { compareRows, type ComparedTableRow, type RowChangeKind, type SnapshotTableRow } from './compare.ts';
+import { type TimeViewQuery, updateTimeViewUrl } from './moment.ts';
+import { DataTable } from '../parts/table.tsx';
 
 const ROWS_MAX = 500;
 const GONE = 410;
-const SINCE: Record<Since, string> = {
+const SINCE: Record<RowChangeKind, string> = {
   gone: 'deleted since',
   new: 'created since',
   changed: 'changed since',
@@ -29,13 +29,13 @@ const SINCE: Record<Since, string> = {
 };
 
 interface Read {
-  columns: readonly Column[];
-  rows: readonly Compared[];
+  columns: readonly LiveTableColumn[];
+  rows: readonly ComparedTableRow[];
   isCut: boolean;
 }
 
 interface Place {
-  kind: Kind;
+  kind: DiscoveredKind;
   namespace: string;
   atMs: number;
   /** The store revision at that time; undefined if the store no longer has it. */
@@ -44,7 +44,7 @@ interface Place {
 
 const exactly = (revision: number): string => `resourceVersion=${revision}&resourceVersionMatch=Exact`;
 
-export const thenPath = (of: {
+export const pastObjectPath = (of: {
   group: string;
   resource: string;
   namespace: string;
@@ -56,15 +56,15 @@ export const thenPath = (of: {
 };
 
 /** Shows the objects at a past time. `instead` is shown if they are unknown. */
-export function Exact(props: {
-  query: Query;
+export function PastObjectsPanel(props: {
+  query: TimeViewQuery;
   atMs: number;
   revision: number | undefined;
   instead?: JSX.Element;
 }): JSX.Element {
   const { query, atMs, revision, instead } = props;
   const [isLost, setLost] = useState(false);
-  const served = useStore(kinds);
+  const served = useStore(discoveredKinds);
   const { kind: wanted = '|pods', ns = '' } = query;
   const choices = served.filter(({ verbs }) => verbs.includes('watch') && verbs.includes('list'));
   const kind = choices.find(({ group, resource }) => `${group}|${resource}` === wanted) ?? choices[0];
@@ -76,11 +76,11 @@ export function Exact(props: {
         <select
           aria-label="Kind"
           value={wanted}
-          onChange={({ currentTarget }) => change(query, { kind: currentTarget.value })}
+          onChange={({ currentTarget }) => updateTimeViewUrl(query, { kind: currentTarget.value })}
         >
           {choices.map((one) => (
             <option key={`${one.group}|${one.resource}`} value={`${one.group}|${one.resource}`}>
-              {plural(one.kind)}
+              {pluralizeKind(one.kind)}
               {one.group.includes('.') && !one.group.endsWith('.k8s.io') ? ` (${one.group})` : ''}
             </option>
           ))}
@@ -100,31 +100,33 @@ export function Exact(props: {
 
 function Rows({ place, lost }: { place: Place; lost: () => void }): JSX.Element {
   const [read, setRead] = useState<Read | string>();
-  const [looked, setLooked] = useState<Compared>();
+  const [looked, setLooked] = useState<ComparedTableRow>();
   useEffect(() => {
     const work = new AbortController();
     readBoth(place, work.signal).then(setRead, (error: unknown) => {
       if (work.signal.aborted) return;
-      const isGone = error instanceof Refusal && error.status === GONE;
+      const isGone = error instanceof ApiRejectionError && error.status === GONE;
       if (isGone && place.revision === undefined) lost();
-      setRead(isGone ? 'The history for this time has just been compacted. Select a later time.' : wordsOf(error));
+      setRead(
+        isGone ? 'The history for this time has just been compacted. Select a later time.' : requestErrorMessage(error),
+      );
     });
     return () => work.abort();
   }, []);
   if (read === undefined) return <p class="soft">Loading …</p>;
-  if (typeof read === 'string') return <Notice tone="wait">{read}</Notice>;
+  if (typeof read === 'string') return <NoticeBox tone="wait">{read}</NoticeBox>;
   if (read.rows.length === 0) return <p class="soft">No objects at that time.</p>;
   const columns = read.columns.map((column, at) => ({ ...column, at })).filter(({ priority }) => priority === 0);
   const { kind } = place;
   return (
     <>
-      <Table
-        label={plural(kind.kind)}
+      <DataTable
+        label={pluralizeKind(kind.kind)}
         rows={read.rows}
         columns={[
           {
             title: 'Since then',
-            value: ({ since }: Compared) => SINCE[since],
+            value: ({ since }: ComparedTableRow) => SINCE[since],
             cell: (row) =>
               row.since === 'changed' ? (
                 <button type="button" class="link" onClick={() => setLooked(row)}>
@@ -135,12 +137,12 @@ function Rows({ place, lost }: { place: Place; lost: () => void }): JSX.Element 
               ),
           },
           ...(kind.isNamespaced && place.namespace === ''
-            ? [{ title: 'Namespace', value: ({ namespace }: Compared) => namespace }]
+            ? [{ title: 'Namespace', value: ({ namespace }: ComparedTableRow) => namespace }]
             : []),
           ...columns.map(({ name, at }) => ({
             title: name,
-            value: ({ cells, createdMs }: Compared) => (name === 'Age' ? -createdMs : cells[at]),
-            cell: (row: Compared) => (
+            value: ({ cells, createdMs }: ComparedTableRow) => (name === 'Age' ? -createdMs : cells[at]),
+            cell: (row: ComparedTableRow) => (
               <Cell kind={kind} row={row} name={name} text={row.cells[at] ?? ''} atMs={place.atMs} />
             ),
           })),
@@ -150,7 +152,7 @@ function Rows({ place, lost }: { place: Place; lost: () => void }): JSX.Element 
       />
       {read.isCut && <p class="soft">There were more than {ROWS_MAX}; choose a namespace.</p>}
       {looked !== undefined && (
-        <Later
+        <LazyComponent
           load={async () => (await import('./changed-dialog.tsx')).ChangedDialog}
           props={{
             name: looked.name,
@@ -163,24 +165,31 @@ function Rows({ place, lost }: { place: Place; lost: () => void }): JSX.Element 
   );
 }
 
-function Cell(props: { kind: Kind; row: Compared; name: string; text: string; atMs: number }): JSX.Element {
+function Cell(props: {
+  kind: DiscoveredKind;
+  row: ComparedTableRow;
+  name: string;
+  text: string;
+  atMs: number;
+}): JSX.Element {
   const { kind, row, name, text, atMs } = props;
   if (name === 'Name')
     return <ObjectLink kind={kind.kind} apiVersion={apiVersionOf(kind)} namespace={row.namespace} name={row.name} />;
   // The age is recomputed for the selected time, because the server computes it relative to now.
-  if (name === 'Age') return <>{row.since === 'new' ? '' : ageOf(row.createdMs, atMs)}</>;
-  const isState = ['Status', 'Ready', 'Phase'].includes(name) && toneOf(text) !== 'calm';
-  return isState ? <State state={text} /> : <>{text}</>;
+  if (name === 'Age') return <>{row.since === 'new' ? '' : formatShortAge(row.createdMs, atMs)}</>;
+  const isState = ['Status', 'Ready', 'Phase'].includes(name) && statusToneOf(text) !== 'calm';
+  return isState ? <StatusBadge state={text} /> : <>{text}</>;
 }
 
-const apiVersionOf = ({ group, version }: Kind): string => (group === '' ? version : `${group}/${version}`);
+const apiVersionOf = ({ group, version }: DiscoveredKind): string => (group === '' ? version : `${group}/${version}`);
 
 async function readBoth({ kind, namespace, revision, atMs }: Place, signal: AbortSignal): Promise<Read> {
-  const read = async (path: string): Promise<TableAnswer> =>
-    (await (await request(path, { accept: TABLE, signal })).json()) as TableAnswer;
-  const list = `${pathOf(kind, namespace)}?limit=${ROWS_MAX}`;
+  const read = async (path: string): Promise<TableResponse> =>
+    (await (await fetchFromCluster(path, { accept: TABLE_ACCEPT_HEADER, signal })).json()) as TableResponse;
+  const list = `${apiPathForKind(kind, namespace)}?limit=${ROWS_MAX}`;
   const { group, resource } = kind;
-  const past = revision === undefined ? thenPath({ group, resource, namespace, atMs }) : `${list}&${exactly(revision)}`;
+  const past =
+    revision === undefined ? pastObjectPath({ group, resource, namespace, atMs }) : `${list}&${exactly(revision)}`;
   const [then, now] = await Promise.all([read(past), read(list)]);
   const isCut = Boolean(then.metadata?.continue) || Boolean(now.metadata?.continue);
   return {
@@ -193,7 +202,7 @@ async function readBoth({ kind, namespace, revision, atMs }: Place, signal: Abor
   };
 }
 
-function rowsOf({ rows }: TableAnswer): ThenRow[] {
+function rowsOf({ rows }: TableResponse): SnapshotTableRow[] {
   return (rows ?? []).map(({ cells, object }) => {
     const {
       namespace = '',
@@ -215,17 +224,17 @@ function rowsOf({ rows }: TableAnswer): ThenRow[] {
  */
 async function bothVersions(
   { kind, revision, atMs }: Place,
-  { namespace, name }: Compared,
-): Promise<[KubeObject, KubeObject]> {
+  { namespace, name }: ComparedTableRow,
+): Promise<[PageObject, PageObject]> {
   if (revision === undefined) {
     const { group, resource } = kind;
-    const at = (ms: number): string => thenPath({ group, resource, namespace, name, atMs: ms });
-    return await Promise.all([ask<KubeObject>(at(atMs)), ask<KubeObject>(at(Date.now()))]);
+    const at = (ms: number): string => pastObjectPath({ group, resource, namespace, name, atMs: ms });
+    return await Promise.all([fetchClusterJson<PageObject>(at(atMs)), fetchClusterJson<PageObject>(at(Date.now()))]);
   }
   const selector = `fieldSelector=${encodeURIComponent(`metadata.name=${name}`)}`;
   const [list, now] = await Promise.all([
-    ask<{ items: KubeObject[] }>(`${pathOf(kind, namespace)}?${selector}&${exactly(revision)}`),
-    ask<KubeObject>(pathOf(kind, namespace, name)),
+    fetchClusterJson<{ items: PageObject[] }>(`${apiPathForKind(kind, namespace)}?${selector}&${exactly(revision)}`),
+    fetchClusterJson<PageObject>(apiPathForKind(kind, namespace, name)),
   ]);
   const [then] = list.items;
   if (then === undefined) throw new Error('this version is no longer stored');

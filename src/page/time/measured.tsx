@@ -2,13 +2,13 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { metricRoots } from '../cluster/metric-roots.ts';
-import { isClosed, samplesOf, type Sample } from '../cluster/metrics.ts';
-import { wordsOf } from '../cluster/request.ts';
+import { isForbiddenOrNotFound, queryInstantSamples, type InstantQuerySample } from '../cluster/metrics.ts';
+import { requestErrorMessage } from '../cluster/request.ts';
 import { countText } from '../parts/amounts.ts';
-import { Notice } from '../parts/notice.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { State } from '../parts/state.tsx';
-import { LongTable, type Column } from '../parts/table.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { LongTable, type DataTableColumn } from '../parts/table.tsx';
 
 interface PodThen {
   namespace: string;
@@ -34,7 +34,7 @@ const QUERIES = {
   alerts: 'ALERTS{alertstate="firing"}',
 } as const;
 
-export function Measured({ atMs, namespace }: { atMs: number; namespace: string }): JSX.Element {
+export function PastMetricsPanel({ atMs, namespace }: { atMs: number; namespace: string }): JSX.Element {
   const [read, setRead] = useState<{ then?: Then; problem?: string }>({});
   useEffect(() => {
     const work = new AbortController();
@@ -42,24 +42,24 @@ export function Measured({ atMs, namespace }: { atMs: number; namespace: string 
       (then) => setRead({ then }),
       (error: unknown) => {
         if (work.signal.aborted) return;
-        const problem = isClosed(error)
+        const problem = isForbiddenOrNotFound(error)
           ? 'The objects of that time are no longer stored, and no metrics are available to you.'
-          : wordsOf(error);
+          : requestErrorMessage(error);
         setRead({ problem });
       },
     );
     return () => work.abort();
   }, [atMs, namespace]);
   const { then, problem } = read;
-  if (problem !== undefined) return <Notice tone="wait">{problem}</Notice>;
+  if (problem !== undefined) return <NoticeBox tone="wait">{problem}</NoticeBox>;
   if (then === undefined) return <p class="opening">Loading …</p>;
   if (then.pods.length === 0 && then.nodes.length === 0)
     return (
-      <Notice tone="wait">
+      <NoticeBox tone="wait">
         {namespace === ''
           ? 'No metrics for that time: the cluster was not running, or they have expired.'
           : `No metrics for Pods in ${namespace} at that time: there were no Pods, the cluster was not running, or the metrics have expired.`}
-      </Notice>
+      </NoticeBox>
     );
   return (
     <>
@@ -79,7 +79,7 @@ export function Measured({ atMs, namespace }: { atMs: number; namespace: string 
   );
 }
 
-const COLUMNS: readonly Column<PodThen>[] = [
+const COLUMNS: readonly DataTableColumn<PodThen>[] = [
   { title: 'Namespace', width: 16, value: ({ namespace }) => namespace },
   {
     title: 'Name',
@@ -91,7 +91,7 @@ const COLUMNS: readonly Column<PodThen>[] = [
     title: 'State',
     width: 16,
     value: ({ phase }) => phase,
-    cell: ({ phase, isReady }) => <State state={phase === 'Running' && !isReady ? 'NotReady' : phase} />,
+    cell: ({ phase, isReady }) => <StatusBadge state={phase === 'Running' && !isReady ? 'NotReady' : phase} />,
   },
   { title: 'Restarts', width: 9, isNumber: true, value: ({ restarts }) => restarts },
   { title: 'Node', width: 14, value: ({ node }) => node },
@@ -105,7 +105,7 @@ function NodesAndAlerts({ then: { nodes, alerts } }: { then: Then }): JSX.Elemen
       <p class="row">
         {nodes.map(({ name, isReady }) => (
           <span key={name}>
-            <State state={isReady ? 'Ready' : 'NotReady'} /> <ObjectLink kind="Node" name={name} />
+            <StatusBadge state={isReady ? 'Ready' : 'NotReady'} /> <ObjectLink kind="Node" name={name} />
           </span>
         ))}
       </p>
@@ -113,7 +113,8 @@ function NodesAndAlerts({ then: { nodes, alerts } }: { then: Then }): JSX.Elemen
       <ul>
         {alerts.map(({ name, severity, about }) => (
           <li key={name + about}>
-            <State state={name} tone={severity === 'critical' ? 'bad' : 'wait'} /> <span class="soft">{about}</span>
+            <StatusBadge state={name} tone={severity === 'critical' ? 'bad' : 'wait'} />{' '}
+            <span class="soft">{about}</span>
           </li>
         ))}
       </ul>
@@ -122,17 +123,17 @@ function NodesAndAlerts({ then: { nodes, alerts } }: { then: Then }): JSX.Elemen
 }
 
 async function thenAt({ atMs, namespace }: { atMs: number; namespace: string }, signal: AbortSignal): Promise<Then> {
-  const ask = (query: string): Promise<readonly Sample[]> =>
-    samplesOf(query, { roots: metricRoots(namespace), atMs, signal });
+  const querySamples = (query: string): Promise<readonly InstantQuerySample[]> =>
+    queryInstantSamples(query, { roots: metricRoots(namespace), atMs, signal });
   const [phases, places, ready, restarts, nodes, alerts] = await Promise.all([
-    ask(QUERIES.phases),
-    ask(QUERIES.places),
-    ask(QUERIES.ready),
-    ask(QUERIES.restarts),
-    ask(QUERIES.nodes),
-    ask(QUERIES.alerts),
+    querySamples(QUERIES.phases),
+    querySamples(QUERIES.places),
+    querySamples(QUERIES.ready),
+    querySamples(QUERIES.restarts),
+    querySamples(QUERIES.nodes),
+    querySamples(QUERIES.alerts),
   ]);
-  const keyOf = ({ metric }: Sample): string => `${metric['namespace']}/${metric['pod']}`;
+  const keyOf = ({ metric }: InstantQuerySample): string => `${metric['namespace']}/${metric['pod']}`;
   const nodeOf = new Map(places.map((one) => [keyOf(one), one.metric['node'] ?? '']));
   const isReady = new Set(ready.map(keyOf));
   const restartsOf = new Map(restarts.map((one) => [keyOf(one), Number(one.value[1])]));

@@ -1,9 +1,9 @@
 /** The point in time that the page shows, as given in its URL, and how far back each kind of history reaches. */
 import { useEffect, useState } from 'preact/hooks';
 import type { RevisionsResponse } from '#src/dashboard/answers.ts';
-import { go, viewHref } from '../route.ts';
+import { navigateTo, viewHref } from '../route.ts';
 
-export interface Span {
+export interface HistoryTimeSpan {
   id: string;
   title: string;
   ms: number;
@@ -13,35 +13,36 @@ export interface Span {
 
 const SECOND_MS = 1_000;
 const MINUTE_MS = 60 * SECOND_MS;
-export const SPANS: readonly [Span, ...Span[]] = [
+export const HISTORY_TIME_SPANS: readonly [HistoryTimeSpan, ...HistoryTimeSpan[]] = [
   { id: '5m', title: '5 minutes', ms: 5 * MINUTE_MS, stepMs: SECOND_MS },
   { id: '1h', title: 'hour', ms: 60 * MINUTE_MS, stepMs: 10 * SECOND_MS },
   { id: '24h', title: '24 hours', ms: 24 * 60 * MINUTE_MS, stepMs: 5 * MINUTE_MS },
 ];
 
-export type Query = Readonly<Record<string, string>>;
+export type TimeViewQuery = Readonly<Record<string, string>>;
 
-export const spanIn = ({ span }: Query): Span => SPANS.find(({ id }) => id === span) ?? SPANS[0];
+export const selectedTimeSpan = ({ span }: TimeViewQuery): HistoryTimeSpan =>
+  HISTORY_TIME_SPANS.find(({ id }) => id === span) ?? HISTORY_TIME_SPANS[0];
 
 /** Returns the selected time; undefined for the present, and for an invalid time. */
-export function momentIn({ at = '' }: Query): number | undefined {
+export function selectedTimeMs({ at = '' }: TimeViewQuery): number | undefined {
   const ms = Date.parse(at);
   return Number.isFinite(ms) ? ms : undefined;
 }
 
 /** Returns the later time with which the selected one is compared; undefined for the present. */
-export function untilIn({ until = '' }: Query, atMs: number): number | undefined {
+export function comparisonTimeMs({ until = '' }: TimeViewQuery, atMs: number): number | undefined {
   const ms = Date.parse(until);
   return ms > atMs ? ms : undefined;
 }
 
-export function change(
-  query: Query,
+export function updateTimeViewUrl(
+  query: TimeViewQuery,
   part: { span?: string; atMs?: number | undefined; kind?: string; ns?: string; until?: string },
 ): void {
   const { atMs, ...others } = part;
   const at = 'atMs' in part ? (atMs === undefined ? undefined : new Date(atMs).toISOString()) : query['at'];
-  go(viewHref('time', { ...query, ...others, at }), { isSame: true });
+  navigateTo(viewHref('time', { ...query, ...others, at }), { isSame: true });
 }
 
 /** Returns the newest revision that existed at the given time; undefined if the store no longer has it. */
@@ -50,7 +51,7 @@ export function revisionAt({ moments }: RevisionsResponse, atMs: number): number
 }
 
 /** Debounces a value: returns it once it has been stable for `ms`, so that dragging a slider sends no requests. */
-export function useSettled<T>(value: T, ms: number): T {
+export function useDebouncedValue<T>(value: T, ms: number): T {
   const [settled, setSettled] = useState(value);
   useEffect(() => {
     const timer = setTimeout(() => setSettled(value), ms);
@@ -63,7 +64,7 @@ const CLOCK = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-d
 const DAY_AND_CLOCK = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
 
 const HOUR = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-digit' });
-export const hourText = (ms: number): string => HOUR.format(ms);
+export const formatHourMinute = (ms: number): string => HOUR.format(ms);
 
-export const clockText = (ms: number): string =>
+export const formatClockTime = (ms: number): string =>
   (new Date(ms).toDateString() === new Date().toDateString() ? CLOCK : DAY_AND_CLOCK).format(ms);

@@ -9,44 +9,44 @@ import { countText } from '../parts/amounts.ts';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useStore } from '../parts/store.ts';
-import { now } from '../parts/time.tsx';
-import { route, viewHref } from '../route.ts';
-import { Differs } from './differs.tsx';
-import { Exact } from './exact.tsx';
-import { Measured } from './measured.tsx';
+import { pageClock } from '../parts/time.tsx';
+import { currentPageRoute, viewHref } from '../route.ts';
+import { ClusterChangesPanel } from './differs.tsx';
+import { PastObjectsPanel } from './exact.tsx';
+import { PastMetricsPanel } from './measured.tsx';
 import {
-  change,
-  clockText,
-  hourText,
-  momentIn,
+  updateTimeViewUrl,
+  formatClockTime,
+  formatHourMinute,
+  selectedTimeMs,
   revisionAt,
-  spanIn,
-  SPANS,
-  untilIn,
-  useSettled,
-  type Query,
-  type Span,
+  selectedTimeSpan,
+  HISTORY_TIME_SPANS,
+  comparisonTimeMs,
+  useDebouncedValue,
+  type TimeViewQuery,
+  type HistoryTimeSpan,
 } from './moment.ts';
-import { useCourse, POINTS, type Course, type Point } from './timeline.ts';
+import { useClusterTimeline, TIMELINE_POINT_COUNT, type ClusterTimeline, type TimelinePoint } from './timeline.ts';
 import { useEffect, useState } from 'preact/hooks';
-import { ask, Refusal, wordsOf } from '../cluster/request.ts';
+import { ApiRejectionError, fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { State } from '../parts/state.tsx';
-import { plainWords } from '../parts/words.ts';
+import { StatusBadge } from '../parts/state.tsx';
+import { shortenStatusMessage } from '../parts/words.ts';
 
 const EVERY_MS = 5_000;
 /** How long the slider must rest before the cluster is queried. */
 const REST_MS = 300;
 
 export function TimeView(): JSX.Element {
-  const { query } = useStore(route);
-  const nowMs = useStore(now);
-  const span = spanIn(query);
-  const atMs = momentIn(query);
-  const settledMs = useSettled(atMs, REST_MS);
+  const { query } = useStore(currentPageRoute);
+  const nowMs = useStore(pageClock);
+  const span = selectedTimeSpan(query);
+  const atMs = selectedTimeMs(query);
+  const settledMs = useDebouncedValue(atMs, REST_MS);
   const { value: known } = usePolled<RevisionsResponse>('/ui/api/moments', EVERY_MS);
   const { ns = '' } = query;
-  const course = useCourse(span, ns);
+  const course = useClusterTimeline(span, ns);
   // Revision times come from the node's clock, so its offset from the browser's clock is needed.
   const aheadMs = known === undefined ? 0 : known.nowMs - Date.now();
   const revision =
@@ -57,7 +57,7 @@ export function TimeView(): JSX.Element {
   return (
     <div class="time">
       <header class="title">
-        <h1>{atMs === undefined ? 'Now' : clockText(atMs)}</h1>
+        <h1>{atMs === undefined ? 'Now' : formatClockTime(atMs)}</h1>
         <p class="soft">
           {atMs === undefined ? 'Select a time to see what has changed since.' : 'the cluster as it was'}
         </p>
@@ -66,12 +66,12 @@ export function TimeView(): JSX.Element {
       <Slider query={query} span={span} nowMs={nowMs} atMs={atMs} course={course} />
       {settledMs !== undefined && (
         <>
-          <Differs atMs={settledMs} untilMs={untilIn(query, settledMs)} namespace={ns} />
+          <ClusterChangesPanel atMs={settledMs} untilMs={comparisonTimeMs(query, settledMs)} namespace={ns} />
           <Happened atMs={settledMs} namespace={ns} />
-          <Exact
+          <PastObjectsPanel
             key={revision ?? settledMs}
             {...{ query, atMs: settledMs, revision }}
-            instead={<Measured atMs={settledMs} namespace={ns} />}
+            instead={<PastMetricsPanel atMs={settledMs} namespace={ns} />}
           />
         </>
       )}
@@ -100,7 +100,7 @@ function Reaches(props: {
         <div>
           <dt>Every object, to the second</dt>
           <dd>
-            {oldestMs === undefined ? 'this node has just started' : `since ${clockText(oldestMs)}`}
+            {oldestMs === undefined ? 'this node has just started' : `since ${formatClockTime(oldestMs)}`}
             <span class="soft">: the store keeps 5 minutes of changes, or 32 MB if that is less</span>
           </dd>
         </div>
@@ -117,7 +117,7 @@ function Reaches(props: {
               ? 'no metrics are available to you'
               : courseMs === undefined
                 ? '24 hours'
-                : `24 hours; in this range since ${clockText(courseMs)}`}
+                : `24 hours; in this range since ${formatClockTime(courseMs)}`}
             <span class="soft">: measured every 30 seconds</span>
           </dd>
         </div>
@@ -158,16 +158,16 @@ function Happened({ atMs, namespace }: { atMs: number; namespace: string }): JSX
   useEffect(() => {
     const work = new AbortController();
     const place = namespace === '' ? '' : `namespaces/${encodeURIComponent(namespace)}/`;
-    ask<{ items: Event[] }>(`/api/v1/${place}events?limit=${EVENTS_MAX}`, { signal: work.signal }).then(
+    fetchClusterJson<{ items: Event[] }>(`/api/v1/${place}events?limit=${EVENTS_MAX}`, { signal: work.signal }).then(
       ({ items }) => setRead({ events: items, problem: '' }),
       (error: unknown) => {
         if (work.signal.aborted) return;
-        const isRefused = error instanceof Refusal && error.status === 403;
+        const isRefused = error instanceof ApiRejectionError && error.status === 403;
         setRead({
           events: [],
           problem: isRefused
             ? `You may not list the Events ${namespace === '' ? 'of all namespaces' : `in ${namespace}`}.`
-            : wordsOf(error),
+            : requestErrorMessage(error),
         });
       },
     );
@@ -189,9 +189,9 @@ function Happened({ atMs, namespace }: { atMs: number; namespace: string }): JSX
       <ol class="changes at-clock">
         {shown.map(({ event: { metadata, involvedObject = {}, type, reason, message }, ms }) => (
           <li key={`${metadata.namespace}/${metadata.name}`}>
-            <span class="soft">{clockText(ms)}</span>
+            <span class="soft">{formatClockTime(ms)}</span>
             <span>
-              {type === 'Warning' && <State state={reason ?? type} tone="bad" />}{' '}
+              {type === 'Warning' && <StatusBadge state={reason ?? type} tone="bad" />}{' '}
               <ObjectLink
                 kind={involvedObject.kind ?? ''}
                 apiVersion={involvedObject.apiVersion}
@@ -199,7 +199,7 @@ function Happened({ atMs, namespace }: { atMs: number; namespace: string }): JSX
                 name={involvedObject.name ?? ''}
                 withKind
               />{' '}
-              <span class="soft">{plainWords(message ?? '')}</span>
+              <span class="soft">{shortenStatusMessage(message ?? '')}</span>
             </span>
           </li>
         ))}
@@ -227,11 +227,11 @@ const GAP_MS_MIN = 45_000;
 
 /** The time slider, with a chart of the cluster's history above it that shows where something happened. */
 function Slider(props: {
-  query: Query;
-  span: Span;
+  query: TimeViewQuery;
+  span: HistoryTimeSpan;
   nowMs: number;
   atMs: number | undefined;
-  course: Course;
+  course: ClusterTimeline;
 }): JSX.Element {
   const { query, span, nowMs, atMs, course } = props;
   const { ms, stepMs } = span;
@@ -239,15 +239,20 @@ function Slider(props: {
   // The slider's last position is reserved for the present, so that the user can return to it from any time.
   const back = atMs === undefined ? 0 : Math.min(steps, Math.max(1, Math.round((nowMs - atMs) / stepMs)));
   const move = (value: number): void =>
-    change(query, { atMs: value >= steps ? undefined : nowMs - (steps - value) * stepMs });
+    updateTimeViewUrl(query, { atMs: value >= steps ? undefined : nowMs - (steps - value) * stepMs });
   const near = course.points.findLast((point) => atMs === undefined || point.atMs <= atMs);
   return (
     <section class="card slider">
       <div class="tools">
         <span>Range</span>
         <div class="row" role="group" aria-label="Span">
-          {SPANS.map(({ id, title }) => (
-            <button key={id} type="button" aria-pressed={id === span.id} onClick={() => change(query, { span: id })}>
+          {HISTORY_TIME_SPANS.map(({ id, title }) => (
+            <button
+              key={id}
+              type="button"
+              aria-pressed={id === span.id}
+              onClick={() => updateTimeViewUrl(query, { span: id })}
+            >
               {title}
             </button>
           ))}
@@ -260,11 +265,15 @@ function Slider(props: {
             value={localText(atMs ?? nowMs)}
             onChange={({ currentTarget }) => {
               const typed = Date.parse(currentTarget.value);
-              if (Number.isFinite(typed)) change(query, { atMs: typed, span: spanFor(nowMs - typed) });
+              if (Number.isFinite(typed)) updateTimeViewUrl(query, { atMs: typed, span: spanFor(nowMs - typed) });
             }}
           />
         </label>
-        <button type="button" disabled={atMs === undefined} onClick={() => change(query, { atMs: undefined })}>
+        <button
+          type="button"
+          disabled={atMs === undefined}
+          onClick={() => updateTimeViewUrl(query, { atMs: undefined })}
+        >
           Now
         </button>
       </div>
@@ -274,7 +283,7 @@ function Slider(props: {
           <button
             key={title}
             type="button"
-            onClick={() => change(query, { atMs: at, span: spanFor(nowMs - at), until: '' })}
+            onClick={() => updateTimeViewUrl(query, { atMs: at, span: spanFor(nowMs - at), until: '' })}
           >
             {title}
           </button>
@@ -285,10 +294,10 @@ function Slider(props: {
             <input
               type="datetime-local"
               step="1"
-              value={localText(untilIn(query, atMs) ?? nowMs)}
+              value={localText(comparisonTimeMs(query, atMs) ?? nowMs)}
               onChange={({ currentTarget }) => {
                 const typed = Date.parse(currentTarget.value);
-                if (Number.isFinite(typed)) change(query, { until: new Date(typed).toISOString() });
+                if (Number.isFinite(typed)) updateTimeViewUrl(query, { until: new Date(typed).toISOString() });
               }}
             />
           </label>
@@ -301,11 +310,11 @@ function Slider(props: {
         max={steps}
         value={steps - back}
         aria-label="Moment"
-        aria-valuetext={atMs === undefined ? 'now' : clockText(atMs)}
+        aria-valuetext={atMs === undefined ? 'now' : formatClockTime(atMs)}
         onInput={({ currentTarget }) => move(Number(currentTarget.value))}
       />
       <div class="ends soft">
-        <span>{clockText(nowMs - ms)}</span>
+        <span>{formatClockTime(nowMs - ms)}</span>
         <span>{near !== undefined && pointText(near)}</span>
         <span>now</span>
       </div>
@@ -319,12 +328,12 @@ function momentsToAsk(nowMs: number): { title: string; ms: number }[] {
   return [
     { title: 'a minute ago', ms: nowMs - MINUTE_MS },
     { title: '10 minutes ago', ms: nowMs - 10 * MINUTE_MS },
-    ...[0, 1, 2].map((back) => hour - back * HOUR_MS).map((ms) => ({ title: `at ${hourText(ms)}`, ms })),
+    ...[0, 1, 2].map((back) => hour - back * HOUR_MS).map((ms) => ({ title: `at ${formatHourMinute(ms)}`, ms })),
     { title: 'this time yesterday', ms: nowMs - 24 * HOUR_MS + MINUTE_MS },
   ];
 }
 
-const pointText = ({ running, others, alerts }: Point): string =>
+const pointText = ({ running, others, alerts }: TimelinePoint): string =>
   [
     `${countText(running, 'Pod')} running`,
     others > 0 && `${others} not running`,
@@ -334,7 +343,8 @@ const pointText = ({ running, others, alerts }: Point): string =>
     .join(', ');
 
 /** Returns the shortest time span that includes the given time. */
-const spanFor = (backMs: number): string => (SPANS.find(({ ms }) => backMs <= ms) ?? SPANS.at(-1) ?? SPANS[0]).id;
+const spanFor = (backMs: number): string =>
+  (HISTORY_TIME_SPANS.find(({ ms }) => backMs <= ms) ?? HISTORY_TIME_SPANS.at(-1) ?? HISTORY_TIME_SPANS[0]).id;
 
 /** Formats a time for a datetime-local input: 2026-01-31T15:00:00. */
 function localText(ms: number): string {
@@ -343,8 +353,8 @@ function localText(ms: number): string {
 }
 
 /** Splits the points into runs without gaps. Nothing was measured while the cluster was not running. */
-function stretchesOf(points: readonly Point[], gapMs: number): Point[][] {
-  const stretches: Point[][] = [];
+function stretchesOf(points: readonly TimelinePoint[], gapMs: number): TimelinePoint[][] {
+  const stretches: TimelinePoint[][] = [];
   for (const point of points) {
     const current = stretches.at(-1);
     if (current === undefined || point.atMs - (current.at(-1)?.atMs ?? 0) > gapMs) stretches.push([point]);
@@ -358,20 +368,24 @@ function CourseChart({
   fromMs,
   toMs,
 }: {
-  points: readonly Point[];
+  points: readonly TimelinePoint[];
   fromMs: number;
   toMs: number;
 }): JSX.Element {
   const most = Math.max(1, ...points.map(({ running, others }) => running + others));
-  const x = ({ atMs }: Point): number => ((atMs - fromMs) / (toMs - fromMs)) * WIDTH;
+  const x = ({ atMs }: TimelinePoint): number => ((atMs - fromMs) / (toMs - fromMs)) * WIDTH;
   const y = (count: number): number => HEIGHT - (count / most) * (HEIGHT - 4);
-  const all = ({ running, others }: Point): number => running + others;
-  const area = (stretch: readonly Point[], top: (point: Point) => number, bottom: (point: Point) => number): string =>
+  const all = ({ running, others }: TimelinePoint): number => running + others;
+  const area = (
+    stretch: readonly TimelinePoint[],
+    top: (point: TimelinePoint) => number,
+    bottom: (point: TimelinePoint) => number,
+  ): string =>
     [
       ...stretch.map((point) => `${x(point).toFixed(1)},${y(top(point)).toFixed(1)}`),
       ...stretch.toReversed().map((point) => `${x(point).toFixed(1)},${y(bottom(point)).toFixed(1)}`),
     ].join(' ');
-  const stretches = stretchesOf(points, Math.max(GAP_MS_MIN, (2.5 * (toMs - fromMs)) / POINTS));
+  const stretches = stretchesOf(points, Math.max(GAP_MS_MIN, (2.5 * (toMs - fromMs)) / TIMELINE_POINT_COUNT));
   return (
     <svg class="course" viewBox={`0 0 ${WIDTH} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
       {stretches.map((stretch) => (
@@ -383,10 +397,10 @@ function CourseChart({
       {points
         .filter(({ alerts }) => alerts > 0)
         .map((point) => (
-          <rect key={point.atMs} class="alert" x={x(point)} y={0} width={WIDTH / POINTS} height={3} />
+          <rect key={point.atMs} class="alert" x={x(point)} y={0} width={WIDTH / TIMELINE_POINT_COUNT} height={3} />
         ))}
     </svg>
   );
 }
 
-const runningOf = ({ running }: Point): number => running;
+const runningOf = ({ running }: TimelinePoint): number => running;

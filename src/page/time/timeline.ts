@@ -1,11 +1,11 @@
 /** The cluster's history over a time span: the number of running Pods, of other Pods, and of alerts. */
 import { useEffect, useState } from 'preact/hooks';
 import { metricRoots } from '../cluster/metric-roots.ts';
-import { askFirst, isClosed } from '../cluster/metrics.ts';
-import type { Span } from './moment.ts';
+import { fetchFromFirstAllowedRoot, isForbiddenOrNotFound } from '../cluster/metrics.ts';
+import type { HistoryTimeSpan } from './moment.ts';
 
 const EVERY_MS = 30_000;
-export const POINTS = 120;
+export const TIMELINE_POINT_COUNT = 120;
 /** The smallest query step. Metrics are sampled at this interval, so a smaller step would repeat values. */
 const STEP_MS_MIN = 15_000;
 const QUERIES = {
@@ -14,41 +14,41 @@ const QUERIES = {
   alerts: 'count(ALERTS{alertstate="firing"})',
 } as const;
 
-export interface Point {
+export interface TimelinePoint {
   atMs: number;
   running: number;
   others: number;
   alerts: number;
 }
 
-export interface Course {
-  points: readonly Point[];
+export interface ClusterTimeline {
+  points: readonly TimelinePoint[];
   oldestMs: number | undefined;
   state: 'asking' | 'known' | 'refused';
 }
 
-const NONE: Course = { points: [], oldestMs: undefined, state: 'asking' };
+const NONE: ClusterTimeline = { points: [], oldestMs: undefined, state: 'asking' };
 
 /** A hook that loads the history of one namespace, or of all. */
-export function useCourse({ ms }: Span, namespace: string): Course {
-  const [course, setCourse] = useState<Course>(NONE);
+export function useClusterTimeline({ ms }: HistoryTimeSpan, namespace: string): ClusterTimeline {
+  const [course, setCourse] = useState<ClusterTimeline>(NONE);
   useEffect(() => {
     const work = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
     setCourse(NONE);
-    const look = async (): Promise<void> => {
+    const pollTimeline = async (): Promise<void> => {
       try {
         const points = await pointsOf({ ms, namespace }, work.signal);
         if (!work.signal.aborted) setCourse({ points, oldestMs: points[0]?.atMs, state: 'known' });
       } catch (error) {
-        if (!work.signal.aborted && isClosed(error)) {
+        if (!work.signal.aborted && isForbiddenOrNotFound(error)) {
           setCourse({ ...NONE, state: 'refused' });
           return;
         }
       }
-      if (!work.signal.aborted) timer = setTimeout(() => void look(), EVERY_MS);
+      if (!work.signal.aborted) timer = setTimeout(() => void pollTimeline(), EVERY_MS);
     };
-    void look();
+    void pollTimeline();
     return () => {
       work.abort();
       clearTimeout(timer);
@@ -61,15 +61,18 @@ interface Answer {
   data?: { result?: { values?: [number, string][] }[] };
 }
 
-async function pointsOf({ ms, namespace }: { ms: number; namespace: string }, signal: AbortSignal): Promise<Point[]> {
-  const stepMs = Math.max(STEP_MS_MIN, ms / POINTS);
+async function pointsOf(
+  { ms, namespace }: { ms: number; namespace: string },
+  signal: AbortSignal,
+): Promise<TimelinePoint[]> {
+  const stepMs = Math.max(STEP_MS_MIN, ms / TIMELINE_POINT_COUNT);
   const end = Math.floor(Date.now() / stepMs) * stepMs;
   const range = { start: String((end - ms) / 1000), end: String(end / 1000), step: String(stepMs / 1000) };
-  const points = new Map<number, Point>();
+  const points = new Map<number, TimelinePoint>();
   await Promise.all(
     Object.entries(QUERIES).map(async ([name, query]) => {
       const asked = new URLSearchParams({ query, ...range }).toString();
-      const { data } = await askFirst<Answer>(metricRoots(namespace), `/query_range?${asked}`, signal);
+      const { data } = await fetchFromFirstAllowedRoot<Answer>(metricRoots(namespace), `/query_range?${asked}`, signal);
       for (const [seconds, value] of data?.result?.[0]?.values ?? []) {
         const atMs = seconds * 1000;
         const before = points.get(atMs) ?? { atMs, running: 0, others: 0, alerts: 0 };

@@ -2,24 +2,24 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { OtherCluster, OverviewResponse } from '#src/dashboard/answers.ts';
-import { kindOf } from '../cluster/kinds.ts';
-import { may, rightsStore } from '../cluster/rights.ts';
-import { pause } from '../cluster/live-table.ts';
-import { ask, request, wordsOf } from '../cluster/request.ts';
-import type { Step } from '../edit/steps.ts';
+import { discoveredKindOf } from '../cluster/kinds.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import { waitOrReconnect } from '../cluster/live-table.ts';
+import { fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
+import type { WriteStep } from '../edit/steps.ts';
 import { countText } from '../parts/amounts.ts';
 import { FileButton } from '../parts/file-button.tsx';
-import { Later } from '../parts/lazy.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { Table, type Column } from '../parts/table.tsx';
-import { State } from '../parts/state.tsx';
+import { LazyComponent } from '../parts/lazy.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
+import { StatusBadge } from '../parts/state.tsx';
 import { useStore } from '../parts/store.ts';
-import { apiRootOf, clusterHref, objectHref, otherCluster } from '../route.ts';
+import { apiRootOf, clusterHref, objectHref, shownRemoteCluster } from '../route.ts';
 
 const AGAIN_MS = 15_000;
 const KEPT = { namespace: 'kube-system', type: 'kontiki.io/kubeconfig' };
 
-interface Look {
+interface ClusterSummary {
   nodes: number;
   ready: number;
   pods: number;
@@ -32,20 +32,20 @@ export function ClustersView(): JSX.Element {
   const [problem, setProblem] = useState('');
   const [count, setCount] = useState(0);
   useEffect(() => {
-    ask<OtherCluster[]>('/ui/api/clusters', { isHome: true }).then(setOthers, (error: unknown) =>
-      setProblem(wordsOf(error)),
+    fetchClusterJson<OtherCluster[]>('/ui/api/clusters', { isHome: true }).then(setOthers, (error: unknown) =>
+      setProblem(requestErrorMessage(error)),
     );
   }, [count]);
-  const looks = useLooks(others ?? []);
+  const looks = useClusterSummaries(others ?? []);
   return (
     <>
       <header class="title">
         <h1>Clusters</h1>
         <p class="soft">Select a cluster to show it in the dashboard.</p>
       </header>
-      {problem !== '' && <Notice>{problem}</Notice>}
+      {problem !== '' && <NoticeBox>{problem}</NoticeBox>}
       <section class="card">
-        <Table
+        <DataTable
           label="Clusters"
           columns={columnsOf(looks)}
           rows={[undefined, ...(others ?? [])]}
@@ -63,17 +63,17 @@ type Shown = OtherCluster | undefined;
 const keyOf = (cluster: Shown): string => (cluster === undefined ? '' : `${cluster.by}/${cluster.name}`);
 
 /** A hook that returns each cluster's summary, or the reason why it has none. */
-function useLooks(clusters: readonly OtherCluster[]): ReadonlyMap<string, Look | string> {
-  const [looks, setLooks] = useState<ReadonlyMap<string, Look | string>>(new Map());
+function useClusterSummaries(clusters: readonly OtherCluster[]): ReadonlyMap<string, ClusterSummary | string> {
+  const [looks, setLooks] = useState<ReadonlyMap<string, ClusterSummary | string>>(new Map());
   useEffect(() => {
     const work = new AbortController();
     const { signal } = work;
     const follow = async (cluster: Shown): Promise<void> => {
       while (!signal.aborted) {
-        const found = await lookAt(apiRootOf(cluster), signal).catch(wordsOf);
+        const found = await fetchClusterSummary(apiRootOf(cluster), signal).catch(requestErrorMessage);
         if (signal.aborted) return;
         setLooks((before) => new Map(before).set(keyOf(cluster), found));
-        await pause(AGAIN_MS, signal);
+        await waitOrReconnect(AGAIN_MS, signal);
       }
     };
     for (const cluster of [undefined, ...clusters]) void follow(cluster);
@@ -82,8 +82,8 @@ function useLooks(clusters: readonly OtherCluster[]): ReadonlyMap<string, Look |
   return looks;
 }
 
-function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
-  const lookOf = (cluster: Shown): Look | undefined => {
+function columnsOf(looks: ReadonlyMap<string, ClusterSummary | string>): DataTableColumn<Shown>[] {
+  const lookOf = (cluster: Shown): ClusterSummary | undefined => {
     const look = looks.get(keyOf(cluster));
     return typeof look === 'object' ? look : undefined;
   };
@@ -97,7 +97,7 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
       isName: true,
       value: (cluster) => cluster?.name ?? '',
       cell: (cluster) => (
-        <a href={clusterHref(cluster)} aria-current={otherCluster === cluster?.name ? 'true' : undefined}>
+        <a href={clusterHref(cluster)} aria-current={shownRemoteCluster === cluster?.name ? 'true' : undefined}>
           {cluster?.name ?? 'This cluster'}
         </a>
       ),
@@ -108,12 +108,12 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
       span: (cluster) => (problem(cluster) === undefined ? 1 : 3),
       cell(cluster) {
         const known = lookOf(cluster);
-        if (known !== undefined) return <State state={`${known.ready}/${known.nodes}`} />;
+        if (known !== undefined) return <StatusBadge state={`${known.ready}/${known.nodes}`} />;
         const why = problem(cluster);
         return (
           why !== undefined && (
             <>
-              <State state="Unreachable" tone="bad" /> <span class="soft">{why}</span>
+              <StatusBadge state="Unreachable" tone="bad" /> <span class="soft">{why}</span>
             </>
           )
         );
@@ -127,9 +127,9 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
         const troubles = lookOf(cluster)?.troubles;
         if (troubles === undefined) return null;
         return troubles === 0 ? (
-          <State state="nothing" tone="good" />
+          <StatusBadge state="nothing" tone="good" />
         ) : (
-          <State state={countText(troubles, 'object')} tone="bad" />
+          <StatusBadge state={countText(troubles, 'object')} tone="bad" />
         );
       },
     },
@@ -147,8 +147,8 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
 
 /** Links to a cluster's kubeconfig Secret, which only the cluster that serves the page has. */
 function Kubeconfig({ name }: { name: string }): JSX.Element {
-  const secrets = kindOf('', 'secrets');
-  if (secrets === undefined || otherCluster !== undefined) return <>kubeconfig</>;
+  const secrets = discoveredKindOf('', 'secrets');
+  if (secrets === undefined || shownRemoteCluster !== undefined) return <>kubeconfig</>;
   return <a href={objectHref(secrets, { namespace: KEPT.namespace, name })}>kubeconfig</a>;
 }
 
@@ -156,10 +156,10 @@ function Kubeconfig({ name }: { name: string }): JSX.Element {
  * Fetches a cluster's summary. Kontiki clusters report everything in one response; for others the Nodes and Pods are
  * counted.
  */
-async function lookAt(root: string, signal: AbortSignal): Promise<Look> {
+async function fetchClusterSummary(root: string, signal: AbortSignal): Promise<ClusterSummary> {
   const asked = { signal, isHome: true };
   try {
-    const { counts, room = [], troubles } = await ask<OverviewResponse>(`${root}/ui/api/overview`, asked);
+    const { counts, room = [], troubles } = await fetchClusterJson<OverviewResponse>(`${root}/ui/api/overview`, asked);
     const ready = room.filter(({ isReady }) => isReady).length;
     return {
       nodes: counts.nodes,
@@ -172,8 +172,8 @@ async function lookAt(root: string, signal: AbortSignal): Promise<Look> {
   }
   const accept = 'application/json';
   const [nodes, pods] = await Promise.all([
-    request(`${root}/api/v1/nodes`, { ...asked, accept }),
-    request(`${root}/api/v1/pods?limit=1`, { ...asked, accept }),
+    fetchFromCluster(`${root}/api/v1/nodes`, { ...asked, accept }),
+    fetchFromCluster(`${root}/api/v1/pods?limit=1`, { ...asked, accept }),
   ]);
   const { items } = (await nodes.json()) as {
     items: { status?: { conditions?: { type: string; status: string }[] } }[];
@@ -192,13 +192,13 @@ async function lookAt(root: string, signal: AbortSignal): Promise<Look> {
 }
 
 function Add({ added }: { added: () => void }): JSX.Element | null {
-  useStore(rightsStore);
+  useStore(permissionsStore);
   const [name, setName] = useState('');
-  const [steps, setSteps] = useState<readonly Step[]>();
-  const kind = kindOf('', 'secrets');
+  const [steps, setSteps] = useState<readonly WriteStep[]>();
+  const kind = discoveredKindOf('', 'secrets');
   // The Secret belongs to the cluster that serves the page.
-  if (kind === undefined || otherCluster !== undefined) return null;
-  const isAllowed = may({ kind, namespace: KEPT.namespace, name: '', verb: 'create' });
+  if (kind === undefined || shownRemoteCluster !== undefined) return null;
+  const isAllowed = isActionAllowed({ kind, namespace: KEPT.namespace, name: '', verb: 'create' });
   const open = async (file: File | undefined): Promise<void> => {
     if (file === undefined) return;
     const data = { kubeconfig: new Uint8Array(await file.arrayBuffer()).toBase64() };
@@ -235,7 +235,7 @@ function Add({ added }: { added: () => void }): JSX.Element | null {
         )}
       </div>
       {steps !== undefined && (
-        <Later
+        <LazyComponent
           load={async () => (await import('../edit/change-dialog.tsx')).ChangeDialog}
           props={{
             title: `Add cluster ${name}`,

@@ -1,26 +1,31 @@
 /** Shows an action that the user may not perform, with a link to the subjects who may. */
 import type { JSX } from 'preact';
-import type { Kind } from '../cluster/kinds.ts';
-import { Notice } from '../parts/notice.tsx';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import { NoticeBox } from '../parts/notice.tsx';
 import { viewHref } from '../route.ts';
-import { plural } from '../parts/words.ts';
+import { pluralizeKind } from '../parts/words.ts';
 
-export function Refused(props: { verb: string; kind: Kind; namespace?: string | undefined; why: string }): JSX.Element {
+export function ForbiddenNotice(props: {
+  verb: string;
+  kind: DiscoveredKind;
+  namespace?: string | undefined;
+  why: string;
+}): JSX.Element {
   const { verb, kind, namespace, why } = props;
   const isForbidden = why.includes('forbidden');
   const { group, resource } = kind;
   const where = kind.isNamespaced ? (namespace ? ` in ${namespace}` : ' in all namespaces') : '';
   return (
-    <Notice tone={isForbidden ? 'wait' : 'bad'}>
+    <NoticeBox tone={isForbidden ? 'wait' : 'bad'}>
       {isForbidden ? (
         <>
-          You may not {verb} {plural(kind.kind)}
+          You may not {verb} {pluralizeKind(kind.kind)}
           {where}. {kind.isNamespaced && !namespace && 'Select a namespace that you have access to. '}
           <a href={viewHref('access', { verb, group, resource, ns: namespace })}>Who can?</a>
         </>
       ) : (
         why
       )}
-    </Notice>
+    </NoticeBox>
   );
 }

@@ -1,22 +1,22 @@
 /** The live list of a kind's objects, in the columns that the server defines, with a filter. */
 import type { JSX } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
-import { type Kind, kinds, pathOf } from '../cluster/kinds.ts';
-import { type LiveTable, type Row, tableOf } from '../cluster/live-table.ts';
-import { TakeBack } from '../object/undo-notice.tsx';
-import { amountOf, TOP, type Top } from '../object/usage.ts';
+import { apiPathForKind, type DiscoveredKind, discoveredKinds } from '../cluster/kinds.ts';
+import { type LiveTable, type LiveTableRow, sharedLiveTable } from '../cluster/live-table.ts';
+import { UndoNotice } from '../object/undo-notice.tsx';
+import { parseUsageQuantity, RESOURCE_METRICS_PATH, type ResourceMetricsResponse } from '../object/usage.ts';
 import { bytesText } from '../parts/amounts.ts';
-import { Cell, isState, LAST_SEEN, sinceMsOf, textIn } from '../parts/cell.tsx';
-import { useKeys } from '../parts/keys.ts';
+import { ageCellTimestampMs, cellTextAt, isStateColumn, LAST_SEEN_COLUMN, LiveTableCell } from '../parts/cell.tsx';
+import { useKeyboardShortcuts } from '../parts/keys.ts';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
-import { Notice } from '../parts/notice.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { useRedraw, useStore } from '../parts/store.ts';
-import { type Column, LongTable } from '../parts/table.tsx';
-import { plural } from '../parts/words.ts';
-import { go, listHref, objectHref, route, viewHref } from '../route.ts';
-import { Chosen, ChosenBar, chosenColumn, keyOf } from './selection.tsx';
-import { Refused } from './forbidden.tsx';
+import { type DataTableColumn, LongTable } from '../parts/table.tsx';
+import { pluralizeKind } from '../parts/words.ts';
+import { currentPageRoute, listHref, navigateTo, objectHref, viewHref } from '../route.ts';
+import { RowSelection, SelectionActionBar, selectionColumn, tableRowKeyOf } from './selection.tsx';
+import { ForbiddenNotice } from './forbidden.tsx';
 
 /** The kinds that users never create by hand. */
 const MADE_BY_THE_CLUSTER = ['Event', 'Node', 'EndpointSlice', 'Endpoints', 'Lease', 'ControllerRevision'];
@@ -27,23 +27,23 @@ const USED_WIDTH = 9;
 /** The width of the icon before a state. */
 const SIGN_WIDTH = 3;
 
-export function ListView({ kind }: { kind: Kind }): JSX.Element {
-  const { query } = useStore(route);
+export function ListView({ kind }: { kind: DiscoveredKind }): JSX.Element {
+  const { query } = useStore(currentPageRoute);
   const namespace = kind.isNamespaced ? query['ns'] : undefined;
-  const table = tableOf(pathOf(kind, namespace));
+  const table = sharedLiveTable(apiPathForKind(kind, namespace));
   useRedraw((redraw) => table.onChange(redraw), [table]);
   const [text, setText] = useState(query['q'] ?? '');
   const filter = useRef<HTMLInputElement>(null);
-  useKeys({ f: () => filter.current?.focus() }, []);
+  useKeyboardShortcuts({ f: () => filter.current?.focus() }, []);
   const shown = useFiltered(table, text);
   const [isWide, setWide] = useState(false);
   const isWritten =
     kind.verbs.includes('create') && kind.verbs.includes('patch') && !MADE_BY_THE_CLUSTER.includes(kind.kind);
   const newHref = viewHref('new', { group: kind.group, resource: kind.resource, ns: query['ns'] });
-  const title = plural(kind.kind);
+  const title = pluralizeKind(kind.kind);
   const type = (typed: string): void => {
     setText(typed);
-    go(listHref(kind, { ns: query['ns'], q: typed }), { isSame: true });
+    navigateTo(listHref(kind, { ns: query['ns'], q: typed }), { isSame: true });
   };
   return (
     <div class="list">
@@ -75,9 +75,11 @@ export function ListView({ kind }: { kind: Kind }): JSX.Element {
           </a>
         )}
       </header>
-      <TakeBack kind={kind} />
-      {table.state === 'refused' && <Refused verb="list" kind={kind} namespace={namespace} why={table.problem} />}
-      {table.state === 'lost' && <Notice tone="wait">Not up to date: {table.problem}. Retrying.</Notice>}
+      <UndoNotice kind={kind} />
+      {table.state === 'refused' && (
+        <ForbiddenNotice verb="list" kind={kind} namespace={namespace} why={table.problem} />
+      )}
+      {table.state === 'lost' && <NoticeBox tone="wait">Not up to date: {table.problem}. Retrying.</NoticeBox>}
       {table.state === 'loading' && table.rows.length === 0 && <p class="opening">Loading …</p>}
       {table.state !== 'refused' && table.rows.length > 0 && (
         <Rows kind={kind} table={table} rows={shown} isWide={isWide} />
@@ -103,22 +105,27 @@ function countOf(shown: number, { rows, state }: LiveTable): string {
 }
 
 /** Filters rows by text. Each word must occur in the row; a word preceded by a minus must not. */
-function useFiltered(table: LiveTable, text: string): readonly Row[] {
+function useFiltered(table: LiveTable, text: string): readonly LiveTableRow[] {
   return useMemo(() => {
     const words = text
       .toLowerCase()
       .split(/\s+/)
       .filter((word) => word !== '' && word !== '-');
     if (words.length === 0) return table.rows;
-    const fits = ({ text: its }: Row): boolean =>
+    const fits = ({ text: its }: LiveTableRow): boolean =>
       words.every((word) => (word.startsWith('-') ? !its.includes(word.slice(1)) : its.includes(word)));
     return table.rows.filter(fits);
   }, [table, table.edition, text]);
 }
 
-function Rows(props: { kind: Kind; table: LiveTable; rows: readonly Row[]; isWide: boolean }): JSX.Element {
+function Rows(props: {
+  kind: DiscoveredKind;
+  table: LiveTable;
+  rows: readonly LiveTableRow[];
+  isWide: boolean;
+}): JSX.Element {
   const { kind, table, rows, isWide } = props;
-  const { query } = useStore(route);
+  const { query } = useStore(currentPageRoute);
   const isEverywhere = kind.isNamespaced && !query['ns'];
   const own = useMemo(
     () => columnsOf(kind, table, { isEverywhere, isWide }),
@@ -126,14 +133,14 @@ function Rows(props: { kind: Kind; table: LiveTable; rows: readonly Row[]; isWid
     // reading.
     [table, table.columns, isEverywhere, isWide, table.rows.length === 0, table.state],
   );
-  const [chosen] = useState(() => new Chosen());
+  const [chosen] = useState(() => new RowSelection());
   const isChosen = kind.kind !== 'Event' && ['patch', 'delete'].some((verb) => kind.verbs.includes(verb));
   const used = useListUsage(kind, query['ns'] ?? '', table.rows.length);
-  const columns = useMemo((): Column<Row>[] => {
-    const choice = isChosen ? [chosenColumn(chosen)] : [];
+  const columns = useMemo((): DataTableColumn<LiveTableRow>[] => {
+    const choice = isChosen ? [selectionColumn(chosen)] : [];
     return [...choice, ...own, ...(used === undefined ? [] : usageColumns(used))];
   }, [own, used]);
-  useKeys(
+  useKeyboardShortcuts(
     {
       x: () => {
         const at = document.activeElement?.closest<HTMLElement>('tr[data-at]')?.dataset['at'];
@@ -145,15 +152,15 @@ function Rows(props: { kind: Kind; table: LiveTable; rows: readonly Row[]; isWid
   );
   return (
     <>
-      {isChosen && <ChosenBar kind={kind} chosen={chosen} rows={table.rows} />}
+      {isChosen && <SelectionActionBar kind={kind} chosen={chosen} rows={table.rows} />}
       <LongTable
-        label={plural(kind.kind)}
+        label={pluralizeKind(kind.kind)}
         columns={columns}
         rows={rows}
         wraps={kind.kind === 'Event'}
-        keyOf={keyOf}
+        keyOf={tableRowKeyOf}
         // Only Events have this column; the newest are listed first.
-        sortedBy={LAST_SEEN}
+        sortedBy={LAST_SEEN_COLUMN}
         ordered={(shown) => (chosen.shown = shown)}
       />
     </>
@@ -161,14 +168,14 @@ function Rows(props: { kind: Kind; table: LiveTable; rows: readonly Row[]; isWid
 }
 
 /** The CPU and memory columns. They come after the others, so that the sort order is kept when they appear. */
-function usageColumns(used: ReadonlyMap<string, Used>): Column<Row>[] {
-  const of = ({ namespace, name }: Row): Used | undefined => used.get(`${namespace}/${name}`);
+function usageColumns(used: ReadonlyMap<string, Used>): DataTableColumn<LiveTableRow>[] {
+  const of = ({ namespace, name }: LiveTableRow): Used | undefined => used.get(`${namespace}/${name}`);
   const column = (
     title: string,
     hint: string,
     value: (used: Used) => number,
     text: (used: Used) => string,
-  ): Column<Row> => ({
+  ): DataTableColumn<LiveTableRow> => ({
     title,
     hint,
     width: USED_WIDTH,
@@ -198,28 +205,36 @@ function usageColumns(used: ReadonlyMap<string, Used>): Column<Row>[] {
 /**
  * Whether a column is shown by default because users look for it first, although the server lists it as a wide column.
  */
-const isAsked = (kind: Kind, column: string): boolean => kind.kind === 'Pod' && column === 'Node';
+const isAsked = (kind: DiscoveredKind, column: string): boolean => kind.kind === 'Pod' && column === 'Node';
 
-function columnsOf(kind: Kind, table: LiveTable, of: { isEverywhere: boolean; isWide: boolean }): Column<Row>[] {
+function columnsOf(
+  kind: DiscoveredKind,
+  table: LiveTable,
+  of: { isEverywhere: boolean; isWide: boolean },
+): DataTableColumn<LiveTableRow>[] {
   const { isEverywhere, isWide } = of;
-  const columns = table.columns.flatMap(({ name, type, description, priority }, at): Column<Row>[] => {
-    if (priority > 0 && !isWide && !isAsked(kind, name)) return [];
-    const text = (row: Row): string => textIn(row, at);
-    const isNumber = type === 'integer' || type === 'number';
-    const width = widthOf(name, table.rows, text) + (isState(name) ? SIGN_WIDTH : 0);
-    const common = { title: name, hint: description, isNumber, width };
-    const cell = (row: Row): JSX.Element => <Cell kind={kind} column={name} row={row} text={text(row)} />;
-    if (name === 'Age') return [{ ...common, width: WIDTH.min, value: (row) => -row.createdMs, cell }];
-    if (name === 'Object' && kind.kind === 'Event')
-      return [{ ...common, value: text, cell: (row) => <About text={text(row)} of={row} /> }];
-    const value = (row: Row): string | number => {
-      const sinceMs = sinceMsOf(row, name, text(row));
-      return sinceMs === undefined ? text(row) : -sinceMs;
-    };
-    return [{ ...common, value, cell }];
-  });
+  const columns = table.columns.flatMap(
+    ({ name, type, description, priority }, at): DataTableColumn<LiveTableRow>[] => {
+      if (priority > 0 && !isWide && !isAsked(kind, name)) return [];
+      const text = (row: LiveTableRow): string => cellTextAt(row, at);
+      const isNumber = type === 'integer' || type === 'number';
+      const width = widthOf(name, table.rows, text) + (isStateColumn(name) ? SIGN_WIDTH : 0);
+      const common = { title: name, hint: description, isNumber, width };
+      const cell = (row: LiveTableRow): JSX.Element => (
+        <LiveTableCell kind={kind} column={name} row={row} text={text(row)} />
+      );
+      if (name === 'Age') return [{ ...common, width: WIDTH.min, value: (row) => -row.createdMs, cell }];
+      if (name === 'Object' && kind.kind === 'Event')
+        return [{ ...common, value: text, cell: (row) => <About text={text(row)} of={row} /> }];
+      const value = (row: LiveTableRow): string | number => {
+        const sinceMs = ageCellTimestampMs(row, name, text(row));
+        return sinceMs === undefined ? text(row) : -sinceMs;
+      };
+      return [{ ...common, value, cell }];
+    },
+  );
   if (!isEverywhere) return columns;
-  const value = (row: Row): string => row.namespace;
+  const value = (row: LiveTableRow): string => row.namespace;
   const width = widthOf('Namespace', table.rows, value);
   const place = { title: 'Namespace', width, value };
   // On a phone the name and the state come first.
@@ -227,15 +242,15 @@ function columnsOf(kind: Kind, table: LiveTable, of: { isEverywhere: boolean; is
 }
 
 /** Links to the object that an Event is about; the table names it in the form pod/web-1. */
-function About({ text, of }: { text: string; of: Row }): JSX.Element {
+function About({ text, of }: { text: string; of: LiveTableRow }): JSX.Element {
   const [type = '', name = ''] = text.split('/', 2);
-  const about = kinds.value.find((kind) => kind.kind.toLowerCase() === type);
+  const about = discoveredKinds.value.find((kind) => kind.kind.toLowerCase() === type);
   if (about === undefined || name === '') return <>{text}</>;
   const namespace = about.isNamespaced ? of.namespace : undefined;
   return <a href={objectHref(about, { namespace, name })}>{text}</a>;
 }
 
-function widthOf(title: string, rows: readonly Row[], value: (row: Row) => string): number {
+function widthOf(title: string, rows: readonly LiveTableRow[], value: (row: LiveTableRow) => string): number {
   let width = title.length + 2;
   for (const row of rows.slice(0, SAMPLE)) width = Math.max(width, value(row).length + 3);
   return Math.min(Math.max(width, WIDTH.min), WIDTH.max);
@@ -254,15 +269,18 @@ interface Used {
  * Returns the current usage of each Pod or node in a list, as `kubectl top` shows it, keyed by namespace/name. Returns
  * undefined if there are no metrics, or if the list is too long.
  */
-function useListUsage(kind: Kind, namespace: string, rows: number): ReadonlyMap<string, Used> | undefined {
+function useListUsage(kind: DiscoveredKind, namespace: string, rows: number): ReadonlyMap<string, Used> | undefined {
   const isMeasured = kind.group === '' && ['pods', 'nodes'].includes(kind.resource) && rows > 0 && rows <= ROWS_MAX;
   const place = namespace === '' ? '' : `namespaces/${encodeURIComponent(namespace)}/`;
-  const { value } = usePolled<Top>(isMeasured ? `${TOP}/${place}${kind.resource}` : undefined, EVERY_MS);
+  const { value } = usePolled<ResourceMetricsResponse>(
+    isMeasured ? `${RESOURCE_METRICS_PATH}/${place}${kind.resource}` : undefined,
+    EVERY_MS,
+  );
   return useMemo(() => {
     if (!isMeasured || value?.items === undefined) return undefined;
     const used = value.items.map(({ metadata, usage, containers }): [string, Used] => {
       const all = (containers ?? [{ usage }]).map((one) => one.usage ?? {});
-      const sum = (of: 'cpu' | 'memory'): number => all.reduce((total, one) => total + amountOf(one[of]), 0);
+      const sum = (of: 'cpu' | 'memory'): number => all.reduce((total, one) => total + parseUsageQuantity(one[of]), 0);
       return [`${metadata?.namespace ?? ''}/${metadata?.name ?? ''}`, { cores: sum('cpu'), bytes: sum('memory') }];
     });
     return new Map(used);

@@ -2,12 +2,12 @@
 import type { ComponentChildren, JSX } from 'preact';
 import type { MembersResponse, MemberStatus, NodeCapacityUsage, OverviewResponse } from '#src/dashboard/answers.ts';
 import { countText } from '../parts/amounts.ts';
-import { Notice } from '../parts/notice.tsx';
+import { NoticeBox } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { State } from '../parts/state.tsx';
-import { Age } from '../parts/time.tsx';
+import { StatusBadge } from '../parts/state.tsx';
+import { LiveAge } from '../parts/time.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
-import { Table, type Column } from '../parts/table.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 
 const EVERY_MS = 1_500;
 const ROOM_EVERY_MS = 5_000;
@@ -19,12 +19,12 @@ export function MembersView(): JSX.Element {
   const objects = usePolled<OverviewResponse>('/ui/api/overview', ROOM_EVERY_MS);
   if (isRefused)
     return (
-      <Notice tone="wait">
+      <NoticeBox tone="wait">
         Consensus is shown to administrators, and to those whose role allows <code>get</code> for the path{' '}
         <code>/ui/api/members</code>.
-      </Notice>
+      </NoticeBox>
     );
-  if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <Notice>{problem}</Notice>;
+  if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <NoticeBox>{problem}</NoticeBox>;
   const { nodes, silent, survival, ifLost = {} } = value;
   const own = nodes.find(({ name }) => name === value.by) ?? nodes[0];
   const leader = own?.replica.leader;
@@ -37,7 +37,7 @@ export function MembersView(): JSX.Element {
         <p class="soft">Raft term {own?.replica.term}</p>
       </header>
       {alarms.map((alarm) => (
-        <Notice key={alarm}>{alarm}</Notice>
+        <NoticeBox key={alarm}>{alarm}</NoticeBox>
       ))}
       <section class="card picture">
         <MembersPicture now={value} />
@@ -63,7 +63,7 @@ export function MembersView(): JSX.Element {
       </section>
       <section class="card wide">
         <h2>Members</h2>
-        <Table
+        <DataTable
           label="Members"
           columns={memberColumns(value)}
           rows={[...seen, ...Object.entries(silent).map(([name, why]) => ({ name, why }))]}
@@ -78,7 +78,7 @@ export function MembersView(): JSX.Element {
             .slice(0, DECISIONS_MAX)
             .map(({ atMs, reason }) => (
               <li key={`${atMs}${reason}`}>
-                <Age since={atMs} />
+                <LiveAge since={atMs} />
                 <span>{reason}</span>
               </li>
             ))}
@@ -94,7 +94,7 @@ interface Silent {
 }
 
 /** Returns the columns of the member table. Unreachable members show a reason instead of their figures. */
-function memberColumns({ nodes }: MembersResponse): Column<MemberStatus | Silent>[] {
+function memberColumns({ nodes }: MembersResponse): DataTableColumn<MemberStatus | Silent>[] {
   const leader = nodes.find(({ replica }) => replica.role === 'leader');
   const behind = ({ replica }: MemberStatus): number =>
     Math.max(0, (leader?.replica.commitIndex ?? replica.commitIndex) - replica.appliedIndex);
@@ -104,7 +104,7 @@ function memberColumns({ nodes }: MembersResponse): Column<MemberStatus | Silent
     title: string,
     value: (node: MemberStatus) => string | number | undefined,
     text: (node: MemberStatus) => ComponentChildren = value,
-  ): Column<MemberStatus | Silent> => ({
+  ): DataTableColumn<MemberStatus | Silent> => ({
     title,
     value: (node) => ('why' in node ? undefined : value(node)),
     cell: (node) => ('why' in node ? '' : text(node)),
@@ -143,13 +143,13 @@ function Role({ node }: { node: MemberStatus | Silent }): JSX.Element {
   if ('why' in node)
     return (
       <>
-        <State state="Unreachable" tone="bad" /> {node.why}
+        <StatusBadge state="Unreachable" tone="bad" /> {node.why}
       </>
     );
   const { replica, ready, unready } = node;
   return (
     <>
-      <State state={replica.role} tone={ready ? 'good' : 'wait'} />{' '}
+      <StatusBadge state={replica.role} tone={ready ? 'good' : 'wait'} />{' '}
       {replica.voters.includes(replica.self) ? '' : 'non-voting'}
       {unready !== undefined && <span class="soft"> {unready}</span>}
     </>

@@ -9,13 +9,13 @@ import type {
   ResourceTotals,
 } from '#src/dashboard/answers.ts';
 import { bytesText, coresText, countText } from '../parts/amounts.ts';
-import { plainWords } from '../parts/words.ts';
-import { Notice } from '../parts/notice.tsx';
+import { shortenStatusMessage } from '../parts/words.ts';
+import { NoticeBox } from '../parts/notice.tsx';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { usePolled } from '../parts/polled.ts';
-import { Sign, State, type Tone } from '../parts/state.tsx';
-import { Table, type Column } from '../parts/table.tsx';
-import { Age } from '../parts/time.tsx';
+import { StatusBadge, StatusIcon, type StatusTone } from '../parts/state.tsx';
+import { DataTable, type DataTableColumn } from '../parts/table.tsx';
+import { LiveAge } from '../parts/time.tsx';
 import { viewHref } from '../route.ts';
 
 const EVERY_MS = 4_000;
@@ -24,7 +24,7 @@ const ALERTS_EVERY_MS = 30_000;
 export function OverviewView(): JSX.Element {
   const { value, problem } = usePolled<OverviewResponse>('/ui/api/overview', EVERY_MS);
   const members = usePolled<MembersResponse>('/ui/api/members', EVERY_MS);
-  if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <Notice>{problem}</Notice>;
+  if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <NoticeBox>{problem}</NoticeBox>;
   const { troubles, changes, counts, room, hidden } = value;
   // An unreachable member is soon reported through its Node object too, and is then shown only once.
   const isReported = (name: string): boolean => troubles.some((one) => one.kind === 'Node' && one.name === name);
@@ -48,7 +48,7 @@ export function OverviewView(): JSX.Element {
             <ul class="troubles">
               {silent.map(([name, why]) => (
                 <li key={name}>
-                  <State state="Unreachable" tone="bad" />
+                  <StatusBadge state="Unreachable" tone="bad" />
                   <div>
                     <a href={viewHref('members')}>{name}</a>
                     <p>{why}</p>
@@ -60,7 +60,7 @@ export function OverviewView(): JSX.Element {
               ))}
               {count === 0 && (
                 <li>
-                  <State state={calm.state} tone={calm.tone} />
+                  <StatusBadge state={calm.state} tone={calm.tone} />
                   <div>{calm.says}</div>
                 </li>
               )}
@@ -81,7 +81,7 @@ export function OverviewView(): JSX.Element {
         </div>
         <div>
           <Survival members={members.value} isRefused={members.isRefused} />
-          {room !== undefined && <RoomLeft nodes={room} />}
+          {room !== undefined && <FreeCapacityCard nodes={room} />}
           {hidden.length > 0 && (
             <p class="soft">Hidden or incomplete because of your permissions: {hidden.join(', ')}.</p>
           )}
@@ -92,7 +92,12 @@ export function OverviewView(): JSX.Element {
 }
 
 /** The summary shown while nothing is wrong. It makes no claims about what this user may not see. */
-function calmOf({ counts, hidden }: OverviewResponse): { title: string; state: string; tone: Tone; says: string } {
+function calmOf({ counts, hidden }: OverviewResponse): {
+  title: string;
+  state: string;
+  tone: StatusTone;
+  says: string;
+} {
   const isSeen = (resource: string): boolean => !hidden.includes(resource);
   const sees = counts.pods + counts.nodes + counts.workloads > 0;
   if (!sees && !isSeen('pods'))
@@ -124,14 +129,14 @@ function TroubleLine({ trouble }: { trouble: ObjectIssue }): JSX.Element {
   const { severity, kind, namespace, name, state, reason, pods, sinceMs } = trouble;
   return (
     <li>
-      <State state={state === 'Silent' ? 'Unreachable' : state} tone={severity} />
+      <StatusBadge state={state === 'Silent' ? 'Unreachable' : state} tone={severity} />
       <div>
         <ObjectLink kind={kind} namespace={namespace} name={name} withKind />
         {namespace && <span class="soft"> in {namespace}</span>}
         {pods !== undefined && pods > 1 && <span class="soft">, {pods} Pods</span>}
-        <p>{plainWords(reason)}</p>
+        <p>{shortenStatusMessage(reason)}</p>
       </div>
-      <Age since={sinceMs} />
+      <LiveAge since={sinceMs} />
     </li>
   );
 }
@@ -158,9 +163,9 @@ function Alerts(): JSX.Element | null {
       <ul class="troubles">
         {firing.map(({ labels, annotations, activeAt }) => (
           <li key={JSON.stringify(labels)}>
-            <State state={labels['alertname'] ?? ''} tone={labels['severity'] === 'critical' ? 'bad' : 'wait'} />
+            <StatusBadge state={labels['alertname'] ?? ''} tone={labels['severity'] === 'critical' ? 'bad' : 'wait'} />
             <p>{annotations?.summary ?? annotations?.description}</p>
-            <Age since={activeAt} />
+            <LiveAge since={activeAt} />
           </li>
         ))}
       </ul>
@@ -176,7 +181,7 @@ function Changes({ changes }: { changes: readonly RecentChange[] }): JSX.Element
       <ol class="changes">
         {changes.map(({ atMs, kind, namespace, name, what }) => (
           <li key={`${atMs}/${kind}/${name}/${what}`}>
-            <Age since={atMs} />
+            <LiveAge since={atMs} />
             <span>
               <ObjectLink kind={kind} namespace={namespace} name={name} withKind /> <span class="soft">{what}</span>
             </span>
@@ -202,11 +207,11 @@ function Survival({
     <section class="card">
       <h2>Fault tolerance</h2>
       <p class="survival">
-        <Sign tone={isSafe ? 'good' : survival === null ? 'bad' : 'wait'} />
+        <StatusIcon tone={isSafe ? 'good' : survival === null ? 'bad' : 'wait'} />
         <span>{survival ?? 'No leader: writes are blocked until a majority of the nodes is connected.'}</span>
       </p>
       {alarms.map((alarm) => (
-        <Notice key={alarm}>{alarm}</Notice>
+        <NoticeBox key={alarm}>{alarm}</NoticeBox>
       ))}
       <a href={viewHref('members')}>What if a node fails?</a>
     </section>
@@ -219,27 +224,27 @@ const AMOUNTS: readonly { of: keyof ResourceTotals; title: string; text: (amount
   { of: 'pods', title: 'Pods', text: String },
 ];
 
-const ROOM_COLUMNS: readonly Column<NodeCapacityUsage>[] = [
+const ROOM_COLUMNS: readonly DataTableColumn<NodeCapacityUsage>[] = [
   {
     title: 'Node',
     isName: true,
     value: ({ name }) => name,
     cell: ({ name }) => <ObjectLink kind="Node" name={name} />,
   },
-  ...AMOUNTS.map(({ of, title, text }, at): Column<NodeCapacityUsage> => ({
+  ...AMOUNTS.map(({ of, title, text }, at): DataTableColumn<NodeCapacityUsage> => ({
     title,
     value: ({ has, taken }) => has[of] - taken[of],
     cell: ({ isReady, has, taken }) =>
-      isReady ? <Bar has={has[of]} taken={taken[of]} text={text} /> : <State state="Not ready" tone="bad" />,
+      isReady ? <Bar has={has[of]} taken={taken[of]} text={text} /> : <StatusBadge state="Not ready" tone="bad" />,
     span: ({ isReady }) => (isReady || at > 0 ? 1 : AMOUNTS.length),
   })),
 ];
 
-export function RoomLeft({ nodes }: { nodes: readonly NodeCapacityUsage[] }): JSX.Element {
+export function FreeCapacityCard({ nodes }: { nodes: readonly NodeCapacityUsage[] }): JSX.Element {
   return (
     <section class="card">
       <h2>Free capacity</h2>
-      <Table label="Free capacity" columns={ROOM_COLUMNS} rows={nodes} keyOf={({ name }) => name} />
+      <DataTable label="Free capacity" columns={ROOM_COLUMNS} rows={nodes} keyOf={({ name }) => name} />
     </section>
   );
 }

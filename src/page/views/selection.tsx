@@ -1,23 +1,23 @@
 /** The rows that the user has selected in a list, and the bulk actions for them. */
-import type { Together } from '../object/bulk-change.tsx';
+import type { BulkAction } from '../object/bulk-change.tsx';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Kind } from '../cluster/kinds.ts';
-import type { Row } from '../cluster/live-table.ts';
-import { may, rightsStore, type Act } from '../cluster/rights.ts';
-import { Later } from '../parts/lazy.tsx';
-import { Store, useStore } from '../parts/store.ts';
-import type { Column } from '../parts/table.tsx';
+import type { DiscoveredKind } from '../cluster/kinds.ts';
+import type { LiveTableRow } from '../cluster/live-table.ts';
+import { isActionAllowed, permissionsStore, type UserAction } from '../cluster/rights.ts';
+import { LazyComponent } from '../parts/lazy.tsx';
+import { ObservableValue, useStore } from '../parts/store.ts';
+import type { DataTableColumn } from '../parts/table.tsx';
 
 /** The maximum number of objects in one bulk change, since the page first sends a dry run for each. */
-export const CHOSEN_MAX = 500;
+export const SELECTED_ROWS_MAX = 500;
 const COLUMN = 'Choose';
 
-export const keyOf = ({ namespace, name }: Row): string => `${namespace}/${name}`;
+export const tableRowKeyOf = ({ namespace, name }: LiveTableRow): string => `${namespace}/${name}`;
 
-export class Chosen extends Store<ReadonlySet<string>> {
+export class RowSelection extends ObservableValue<ReadonlySet<string>> {
   /** The rows in the order in which they are shown. */
-  shown: readonly Row[] = [];
+  shown: readonly LiveTableRow[] = [];
   /** The most recently selected row, which is the anchor for selecting a range with the Shift key. */
   #last: string | undefined;
 
@@ -25,8 +25,8 @@ export class Chosen extends Store<ReadonlySet<string>> {
     super(new Set());
   }
 
-  choose(row: Row, isRange = false): void {
-    const key = keyOf(row);
+  choose(row: LiveTableRow, isRange = false): void {
+    const key = tableRowKeyOf(row);
     const next = new Set(this.value);
     const isChosen = !next.has(key);
     const keys = isRange ? this.#between(key) : [key];
@@ -40,18 +40,18 @@ export class Chosen extends Store<ReadonlySet<string>> {
 
   /** Selects all shown rows, or none if they are all selected already. */
   chooseAll(): void {
-    const keys = this.shown.map(keyOf);
+    const keys = this.shown.map(tableRowKeyOf);
     this.set(new Set(keys.every((key) => this.value.has(key)) ? [] : keys));
   }
 
   #between(key: string): string[] {
-    const keys = this.shown.map(keyOf);
+    const keys = this.shown.map(tableRowKeyOf);
     const ends = [keys.indexOf(this.#last ?? key), keys.indexOf(key)].toSorted((a, b) => a - b);
     return ends[0] === -1 ? [key] : keys.slice(ends[0], (ends[1] ?? 0) + 1);
   }
 }
 
-export function chosenColumn(chosen: Chosen): Column<Row> {
+export function selectionColumn(chosen: RowSelection): DataTableColumn<LiveTableRow> {
   return {
     title: COLUMN,
     width: 5,
@@ -61,10 +61,12 @@ export function chosenColumn(chosen: Chosen): Column<Row> {
 }
 
 /** A checkbox that subscribes to the selection itself, so that a click re-renders only what it changes. */
-function Box({ chosen, row }: { chosen: Chosen; row?: Row }): JSX.Element {
+function Box({ chosen, row }: { chosen: RowSelection; row?: LiveTableRow }): JSX.Element {
   const keys = useStore(chosen);
   const isAll = row === undefined;
-  const is = isAll ? keys.size > 0 && chosen.shown.every((one) => keys.has(keyOf(one))) : keys.has(keyOf(row));
+  const is = isAll
+    ? keys.size > 0 && chosen.shown.every((one) => keys.has(tableRowKeyOf(one)))
+    : keys.has(tableRowKeyOf(row));
   return (
     <input
       type="checkbox"
@@ -76,10 +78,10 @@ function Box({ chosen, row }: { chosen: Chosen; row?: Row }): JSX.Element {
 }
 
 const ACTS: readonly {
-  id: Together;
+  id: BulkAction;
   title: string;
-  needs: Pick<Act, 'verb' | 'subresource'>;
-  for: (kind: Kind) => boolean;
+  needs: Pick<UserAction, 'verb' | 'subresource'>;
+  for: (kind: DiscoveredKind) => boolean;
 }[] = [
   {
     id: 'restart',
@@ -98,29 +100,29 @@ const ACTS: readonly {
 ];
 
 /** The bar of bulk actions, shown while rows are selected. */
-export function ChosenBar({
+export function SelectionActionBar({
   kind,
   chosen,
   rows,
 }: {
-  kind: Kind;
-  chosen: Chosen;
-  rows: readonly Row[];
+  kind: DiscoveredKind;
+  chosen: RowSelection;
+  rows: readonly LiveTableRow[];
 }): JSX.Element | null {
   const keys = useStore(chosen);
-  useStore(rightsStore);
-  const [open, setOpen] = useState<{ act: Together; rows: readonly Row[] }>();
+  useStore(permissionsStore);
+  const [open, setOpen] = useState<{ act: BulkAction; rows: readonly LiveTableRow[] }>();
   // Filtering is skipped if nothing is selected, because the list may have ten thousand rows and render ten times a
   // second.
-  const own = keys.size === 0 ? [] : rows.filter((row) => keys.has(keyOf(row)));
+  const own = keys.size === 0 ? [] : rows.filter((row) => keys.has(tableRowKeyOf(row)));
   if (own.length === 0 && open === undefined) return null;
   const places = [...new Set(own.map(({ namespace }) => namespace))];
-  const isTooMany = own.length > CHOSEN_MAX;
+  const isTooMany = own.length > SELECTED_ROWS_MAX;
   return (
     <div class="tools chosen" role="group" aria-label="Selection">
       <b role="status">{own.length.toLocaleString('en')} selected</b>
       {ACTS.filter((act) => act.for(kind)).map(({ id, title, needs }) => {
-        const isAllowed = places.every((namespace) => may({ kind, namespace, ...needs }));
+        const isAllowed = places.every((namespace) => isActionAllowed({ kind, namespace, ...needs }));
         return (
           <button
             key={id}
@@ -137,11 +139,11 @@ export function ChosenBar({
       <button type="button" class="quiet" onClick={() => chosen.set(new Set())}>
         Clear
       </button>
-      {isTooMany && <span class="soft">At most {CHOSEN_MAX} at once.</span>}
+      {isTooMany && <span class="soft">At most {SELECTED_ROWS_MAX} at once.</span>}
       {open !== undefined && (
-        <Later
+        <LazyComponent
           key={open.act}
-          load={async () => (await import('../object/bulk-change.tsx')).TogetherDialog}
+          load={async () => (await import('../object/bulk-change.tsx')).BulkChangeDialog}
           props={{
             kind,
             ...open,

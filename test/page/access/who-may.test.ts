@@ -1,9 +1,15 @@
 /** Tests of the RBAC lookup behind the dashboard page 'Who may …?'. */
 import test from 'ava';
-import { isMountable, rightsOf, whoMay, whoMayMount, type Roles } from '#src/page/access/who-may.ts';
+import {
+  isMountableRead,
+  findSubjectPermissions,
+  findRbacGrants,
+  findPodCreatorGrants,
+  type RolesAndBindings,
+} from '#src/page/access/who-may.ts';
 
 const rule = (resources: string[], more: object = {}) => ({ verbs: ['get'], apiGroups: [''], resources, ...more });
-const roles: Roles = {
+const roles: RolesAndBindings = {
   clusterRoles: [
     { metadata: { name: 'reader' }, rules: [rule(['secrets'])] },
     { metadata: { name: 'all' }, rules: [{ verbs: ['*'], apiGroups: ['*'], resources: ['*'] }] },
@@ -51,14 +57,14 @@ const cases: [title: string, asked: Partial<typeof question>, who: string[]][] =
 for (const [title, asked, who] of cases)
   test(`whoMay lists the subjects that may read Secrets: ${title}`, (t) => {
     t.deepEqual(
-      whoMay(roles, { ...question, ...asked }).map(({ subject }) => subject.name),
+      findRbacGrants(roles, { ...question, ...asked }).map(({ subject }) => subject.name),
       who,
     );
   });
 
 test("a subject's permissions come from its own bindings and from those of its groups", (t) => {
   const reader = { kind: 'ClusterRole', name: 'reader' };
-  const all: Roles = {
+  const all: RolesAndBindings = {
     ...roles,
     bindings: [
       ...roles.bindings,
@@ -75,8 +81,9 @@ test("a subject's permissions come from its own bindings and from those of its g
       { metadata: { name: 'team' }, roleRef: reader, subjects: [{ kind: 'Group', name: 'team' }] },
     ],
   };
-  const bindingsOf = (...asked: Parameters<typeof rightsOf> extends [unknown, ...infer Rest] ? Rest : never) =>
-    rightsOf(all, ...asked).map(({ binding, group }) => [binding.name, group]);
+  const bindingsOf = (
+    ...asked: Parameters<typeof findSubjectPermissions> extends [unknown, ...infer Rest] ? Rest : never
+  ) => findSubjectPermissions(all, ...asked).map(({ binding, group }) => [binding.name, group]);
   t.deepEqual(bindingsOf({ kind: 'ServiceAccount', namespace: 'shop', name: 'bot' }), [
     ['bots', undefined],
     ['accounts', 'system:serviceaccounts:shop'],
@@ -101,26 +108,32 @@ test('whoMay recognizes a ServiceAccount that is bound as a User, and lists anon
     },
   ];
   const bot = { kind: 'ServiceAccount', namespace: 'shop', name: 'bot' };
-  const found = whoMay({ ...roles, bindings }, question).map(({ subject }) => subject);
+  const found = findRbacGrants({ ...roles, bindings }, question).map(({ subject }) => subject);
   t.deepEqual(found, [bot, { kind: 'User', name: 'system:anonymous' }]);
-  t.is(rightsOf({ ...roles, bindings }, bot).length, 1);
-  t.is(rightsOf({ ...roles, bindings }, { kind: 'User', name: 'system:serviceaccount:shop:bot' }).length, 1);
+  t.is(findSubjectPermissions({ ...roles, bindings }, bot).length, 1);
+  t.is(
+    findSubjectPermissions({ ...roles, bindings }, { kind: 'User', name: 'system:serviceaccount:shop:bot' }).length,
+    1,
+  );
 });
 
 test('whoMay ignores RoleBindings for cluster-scoped resources', (t) => {
   const here = roles.bindings.map((one) => ({ ...one, metadata: { ...one.metadata, namespace: 'shop' } }));
-  t.deepEqual(whoMay({ ...roles, bindings: here }, { ...question, resource: 'nodes', isEverywhere: true }), []);
-  t.is(whoMay({ ...roles, bindings: here }, { ...question, resource: 'nodes' }).length, 1);
+  t.deepEqual(findRbacGrants({ ...roles, bindings: here }, { ...question, resource: 'nodes', isEverywhere: true }), []);
+  t.is(findRbacGrants({ ...roles, bindings: here }, { ...question, resource: 'nodes' }).length, 1);
 });
 
 test('whoMay marks a grant as unsure when the user may not read the bound role', (t) => {
-  const [grant] = whoMay({ ...roles, clusterRoles: [], hidden: ['clusterroles'] }, { ...question, namespace: 'shop' });
+  const [grant] = findRbacGrants(
+    { ...roles, clusterRoles: [], hidden: ['clusterroles'] },
+    { ...question, namespace: 'shop' },
+  );
   t.like(grant, { subject: { name: 'ann' }, isUnsure: true });
-  t.deepEqual(whoMay({ ...roles, clusterRoles: [] }, question), []);
+  t.deepEqual(findRbacGrants({ ...roles, clusterRoles: [] }, question), []);
 });
 
 test('subjects that may list or watch Secrets, or create Pods that mount them, are reported as able to read them', (t) => {
-  const some: Roles = {
+  const some: RolesAndBindings = {
     ...roles,
     clusterRoles: [
       { metadata: { name: 'lister' }, rules: [rule(['secrets'], { verbs: ['list', 'watch'] })] },
@@ -133,15 +146,15 @@ test('subjects that may list or watch Secrets, or create Pods that mount them, a
     })),
   };
   const asked = { ...question, namespace: 'shop', name: 'db' };
-  t.deepEqual(whoMay(some, asked), []);
-  const [grant, ...others] = whoMay(some, { ...asked, verb: 'read' });
+  t.deepEqual(findRbacGrants(some, asked), []);
+  const [grant, ...others] = findRbacGrants(some, { ...asked, verb: 'read' });
   t.like(grant, { subject: { name: 'lister' }, only: ['list', 'watch'] });
   t.deepEqual(others, []);
   t.deepEqual(
-    whoMayMount(some, asked).map(({ subject }) => subject.name),
+    findPodCreatorGrants(some, asked).map(({ subject }) => subject.name),
     ['deployer'],
   );
-  t.deepEqual(whoMayMount(some, { ...asked, namespace: 'other' }), []);
-  t.true(isMountable({ ...asked, verb: 'read' }));
-  t.false(isMountable({ ...asked, verb: 'delete' }));
+  t.deepEqual(findPodCreatorGrants(some, { ...asked, namespace: 'other' }), []);
+  t.true(isMountableRead({ ...asked, verb: 'read' }));
+  t.false(isMountableRead({ ...asked, verb: 'delete' }));
 });

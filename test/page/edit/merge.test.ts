@@ -1,7 +1,7 @@
 /** Tests of how the dashboard merges objects and diffs texts before writing them. */
 import test from 'ava';
 import { changedLines } from '#src/page/edit/lines.ts';
-import { merge } from '#src/page/edit/merge.ts';
+import { mergeThreeWay } from '#src/page/edit/merge.ts';
 
 const base = {
   spec: {
@@ -19,7 +19,7 @@ test("merge keeps both users' changes to different fields, even within one conta
   const theirs = {
     spec: { ...base.spec, replicas: 3, containers: [base.spec.containers[0], { name: 'b', image: 'b:2' }] },
   };
-  t.deepEqual(merge<object>(base, mine, theirs), {
+  t.deepEqual(mergeThreeWay<object>(base, mine, theirs), {
     object: {
       spec: {
         replicas: 3,
@@ -35,16 +35,24 @@ test("merge keeps both users' changes to different fields, even within one conta
 });
 
 test('merge reports different changes to the same field as a named conflict and proposes the local value', (t) => {
-  const merged = merge<object>(base, { spec: { ...base.spec, replicas: 2 } }, { spec: { ...base.spec, replicas: 3 } });
+  const merged = mergeThreeWay<object>(
+    base,
+    { spec: { ...base.spec, replicas: 2 } },
+    { spec: { ...base.spec, replicas: 3 } },
+  );
   t.deepEqual(merged, { object: { spec: { ...base.spec, replicas: 2 } }, conflicts: ['spec.replicas'] });
-  const lists = merge<object>(base, { spec: { ...base.spec, args: ['y'] } }, { spec: { ...base.spec, args: ['z'] } });
+  const lists = mergeThreeWay<object>(
+    base,
+    { spec: { ...base.spec, args: ['y'] } },
+    { spec: { ...base.spec, args: ['z'] } },
+  );
   t.deepEqual(lists.conflicts, ['spec.args']);
 });
 
 test("merge applies a field's removal, but reports a conflict if the other side changed that field", (t) => {
   const without = { spec: { replicas: 1, containers: base.spec.containers } };
-  t.deepEqual(merge<object>(base, without, base), { object: without, conflicts: [] });
-  t.deepEqual(merge<object>(base, without, { spec: { ...base.spec, args: ['z'] } }).conflicts, ['spec.args']);
+  t.deepEqual(mergeThreeWay<object>(base, without, base), { object: without, conflicts: [] });
+  t.deepEqual(mergeThreeWay<object>(base, without, { spec: { ...base.spec, args: ['z'] } }).conflicts, ['spec.args']);
 });
 
 test('changedLines shows only changed lines, with three lines of context', (t) => {

@@ -1,7 +1,12 @@
 /** Tests of how the dashboard opens lab result and trace files in the browser. */
 import test from 'ava';
-import { openTexts } from '#src/page/laboratory/opened.ts';
-import { firstStep, statesAt, stepBy, walkOf } from '#src/page/laboratory/walk.ts';
+import { parseLabFiles } from '#src/page/laboratory/opened.ts';
+import {
+  buildTraceTimeline,
+  initialTraceStep,
+  memberStatesAtStep,
+  traceStepForKey,
+} from '#src/page/laboratory/walk.ts';
 import type { Outcome } from '#src/lab/experiment.ts';
 import type { RunTrace, TracedMemberState } from '#src/lab/trace.ts';
 
@@ -34,7 +39,7 @@ const resultsWith = (times: readonly number[], members = 3) => ({
 const file = (name: string, value: unknown) => ({ name, text: JSON.stringify(value) });
 
 test("an opened results file shows its verdict, each variant's values, and the same table as the CLI", (t) => {
-  const opened = openTexts([file('results.json', resultsWith([100, 200, 300]))]);
+  const opened = parseLabFiles([file('results.json', resultsWith([100, 200, 300]))]);
   t.is(opened.kind, 'results');
   if (opened.kind !== 'results') return;
   const { title, isAsExpected, measures, figures, differences } = opened.results;
@@ -45,10 +50,10 @@ test("an opened results file shows its verdict, each variant's values, and the s
 
 test('two opened results files are compared seed by seed, and results from different worlds are rejected', (t) => {
   const before = file('before.json', resultsWith([100, 200, 300, 150]));
-  const opened = openTexts([before, file('after.json', resultsWith([90, 191, 289, 140]))]);
+  const opened = parseLabFiles([before, file('after.json', resultsWith([90, 191, 289, 140]))]);
   const rows = opened.kind === 'results' ? opened.results.differences : [];
   t.deepEqual([rows[0]?.[2], rows[1]?.[0], rows[1]?.[2]], ['AGAINST before', 'after', '-10 ms']);
-  t.throws(() => openTexts([before, file('other.json', resultsWith([1], 5))]), { message: /different worlds/ });
+  t.throws(() => parseLabFiles([before, file('other.json', resultsWith([1], 5))]), { message: /different worlds/ });
 });
 
 const wrong: [title: string, value: unknown, says: RegExp][] = [
@@ -84,7 +89,7 @@ const wrong: [title: string, value: unknown, says: RegExp][] = [
 ];
 for (const [title, value, says] of wrong)
   test(`a lab file that cannot be opened is reported with its name and the reason: ${title}`, (t) => {
-    t.throws(() => openTexts([{ name: 'x.json', text: JSON.stringify(value) ?? '{' }]), { message: says });
+    t.throws(() => parseLabFiles([{ name: 'x.json', text: JSON.stringify(value) ?? '{' }]), { message: says });
   });
 
 const state = (role: string): TracedMemberState => ({
@@ -110,7 +115,7 @@ const trace: RunTrace = {
 };
 
 test('an opened trace is shown as a timeline of Raft roles and navigated with the same keys as in the CLI', (t) => {
-  const { rows, stretches } = walkOf(trace);
+  const { rows, stretches } = buildTraceTimeline(trace);
   t.deepEqual(
     stretches.map(({ role, fromMs, toMs }) => [role, fromMs, toMs]),
     [
@@ -119,11 +124,11 @@ test('an opened trace is shown as a timeline of Raft roles and navigated with th
       ['follower', 8, 9],
     ],
   );
-  t.is(firstStep(rows), 4, 'it opens at the verdict');
+  t.is(initialTraceStep(rows), 4, 'it opens at the verdict');
   t.deepEqual(
-    ['N', 'ArrowLeft', 'Home', 'v', 'x'].map((key) => stepBy(rows, 4, key)),
+    ['N', 'ArrowLeft', 'Home', 'v', 'x'].map((key) => traceStepForKey(rows, 4, key)),
     [1, 3, 0, 4, undefined],
   );
-  t.is(statesAt(rows, 2).get('n1'), undefined);
-  t.is(statesAt(rows, 3).get('n1')?.role, 'follower');
+  t.is(memberStatesAtStep(rows, 2).get('n1'), undefined);
+  t.is(memberStatesAtStep(rows, 3).get('n1')?.role, 'follower');
 });
