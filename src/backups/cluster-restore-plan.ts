@@ -24,8 +24,8 @@ import type { StoreOperation } from '#src/base/store/command.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { objectKey, objectRange } from '#src/server/registry/keys.ts';
-import { objectOf } from '#src/server/registry/raw.ts';
+import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
+import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import { isForBackup, type VolumeRecord } from '#src/volumes/record.ts';
 import { recordsIn } from '#src/volumes/records/records.ts';
 import type { BackupVolumePresence } from './choose-backup.ts';
@@ -303,11 +303,11 @@ const newMetadata = (name: string, { uuid, nowMs }: ClusterRestoreInput): NonNul
 function listed<T extends KubeObject>({ store, open }: ClusterRestoreInput, name: string): T[] {
   const kind = kindOf(name);
   const { items } = store.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });
-  return items.map(({ key, value }) => objectOf(kind, open(key, value)) as T);
+  return items.map(({ key, value }) => decodeObjectAsKind(kind, open(key, value)) as T);
 }
 
 const storeKeyOf = (kind: string, object: KubeObject): string =>
-  objectKey(kindOf(kind), object.metadata?.namespace, nameOf(object));
+  objectStoreKey(kindOf(kind), object.metadata?.namespace, nameOf(object));
 
 const remove = (kind: string, object: KubeObject): StoreOperation => ({
   type: 'delete',

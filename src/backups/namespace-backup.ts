@@ -10,7 +10,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
-import { objectOf } from '#src/server/registry/raw.ts';
+import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { BackupHeader, VerifiedBackup } from './backup.ts';
 import { loadStoreFromBackup } from './read-store.ts';
@@ -62,7 +62,7 @@ export async function readNamespaceBackup(
   const listed = (kind: ApiKind, namespace?: string): ObjectWithKind[] =>
     store
       .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE })
-      .items.map(({ key, value }) => ({ kind, object: objectOf(kind, open(key, value)) }));
+      .items.map(({ key, value }) => ({ kind, object: decodeObjectAsKind(kind, open(key, value)) }));
   const whole = around.flatMap((kind) => listed(kind));
   const all = <T extends KubeObject>(resource: string): T[] =>
     whole.filter(({ kind }) => kind.resource === resource).map(({ object }) => object as T);

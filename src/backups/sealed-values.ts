@@ -4,15 +4,15 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Keyring } from '#src/server/registry/encryption/keyring.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { isSealed, keyIdOf, openValue } from '#src/server/registry/encryption/sealed-value.ts';
+import { dataKeyIdOf, decryptStoredValue, isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
 
 export type StoreValueDecryptor = (key: StoreKey, value: StoredValue) => StoredValue;
 export function createBackupDecryptor(store: KeyValueStore, crypto: Crypto, clusterKey: string): StoreValueDecryptor {
   const keyring = new Keyring(crypto, () => [decodeHexOrZeros(clusterKey)]);
   return (key, value) => {
-    if (!isSealed(value)) return value;
-    const by = keyring.find(store, keyIdOf(value));
-    if (by === undefined) throw new Error(`it is encrypted, and its key ${keyIdOf(value)} is not there`);
-    return openValue(crypto, by, key, value);
+    if (!isEncryptedValue(value)) return value;
+    const by = keyring.find(store, dataKeyIdOf(value));
+    if (by === undefined) throw new Error(`it is encrypted, and its key ${dataKeyIdOf(value)} is not there`);
+    return decryptStoredValue(crypto, by, key, value);
   };
 }

@@ -13,9 +13,9 @@ import { isRecord } from '#src/base/is-record.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Http, HttpHeaders, HttpOpenOptions, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { parseYaml } from '#src/server/apiserver/body.ts';
-import { consulting } from '#src/server/apiserver/consult.ts';
-import { answeredHeaders, passedOn } from '#src/server/apiserver/far-clusters.ts';
+import { parseYamlBody } from '#src/server/apiserver/body.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { filterForwardedHeaders, filterRemoteResponseHeaders } from '#src/server/apiserver/far-clusters.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { OtherCluster } from './answers.ts';
 
@@ -64,7 +64,7 @@ export function createClusterProxy({ registry, http }: { registry: Registry; htt
 
   const unless403 = async <T>(ask: () => Promise<{ items: T[] }>): Promise<{ items: T[] }> => {
     try {
-      return await consulting(registry, ask);
+      return await withWebhookAuthorization(registry, ask);
     } catch (error) {
       if (isApiError(error) && error.status === 403) return { items: [] };
       throw error;
@@ -80,7 +80,7 @@ export function createClusterProxy({ registry, http }: { registry: Registry; htt
       if (asked === undefined) throw new ApiError(404, 'NotFound', `there is no cluster at ${path}`);
       const { namespace, type, entry } = KUBECONFIG_SECRETS;
       // The Secret is read with the user's permissions, so a user who may not read it cannot reach the cluster.
-      const secret = await consulting(registry, () =>
+      const secret = await withWebhookAuthorization(registry, () =>
         registry.clientFor(identity).get<Secret>(SECRETS, asked.name, { namespace }),
       );
       const text = secret.data?.[entry];
@@ -100,7 +100,7 @@ export function createClusterProxy({ registry, http }: { registry: Registry; htt
           timeoutMs: ANSWER_MS_MAX,
           url: `${server}${asked.path}${query.length === 0 ? '' : `?${query.join('?')}`}`,
           headers: {
-            ...passedOn(request.headers),
+            ...filterForwardedHeaders(request.headers),
             ...headers,
             ...(length !== undefined && { 'content-length': length }),
           },
@@ -114,7 +114,7 @@ export function createClusterProxy({ registry, http }: { registry: Registry; htt
           );
         });
       response.onClose(() => answer.cancel());
-      response.head(answer.status, answeredHeaders(answer.headers));
+      response.head(answer.status, filterRemoteResponseHeaders(answer.headers));
       try {
         for (let part = await answer.read(); part !== undefined; part = await answer.read()) {
           if (response.closed) return;
@@ -144,7 +144,7 @@ export function parseKubeconfigAccess(
   bytes: Uint8Array,
 ): Access & { server: string; headers: HttpHeaders } {
   const wrong = (why: string): ApiError => new ApiError(422, 'Invalid', `the kubeconfig of cluster ${name} ${why}`);
-  const config = fieldsOf(parseYaml(bytes).value);
+  const config = fieldsOf(parseYamlBody(bytes).value);
   const named = (list: string, entry: string, wanted: unknown): Fields => {
     const all = config[list];
     const found = (Array.isArray(all) ? all : []).map(fieldsOf).find((one) => one['name'] === wanted);

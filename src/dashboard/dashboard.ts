@@ -30,16 +30,16 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
-import { consulting } from '#src/server/apiserver/consult.ts';
+import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
 import {
-  type Call,
-  type Need,
-  type Permissions,
-  type Reply,
-  type Route,
+  type NodeHttpRoute,
+  requirePathPermission,
+  type RouteAccessRequirement,
+  type RouteCall,
+  type RoutePermissionsFor,
+  type RouteReply,
   sendReply,
-  thePath,
 } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { countDependents, countNamespaceObjects } from './delete-preview.ts';
@@ -102,7 +102,7 @@ const NONCE_MARK = 'NONCE';
 const NONCE_BYTES = 16;
 
 /** Opening a port needs the same permission as `kubectl port-forward`, and is recorded as a port-forward. */
-const toForward: Permissions = ({ query }) => [
+const toForward: RoutePermissionsFor = ({ query }) => [
   {
     verb: 'create',
     resource: PODS,
@@ -112,7 +112,7 @@ const toForward: Permissions = ({ query }) => [
   },
 ];
 
-export function createDashboard(options: DashboardOptions): Route[] {
+export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
   const { registry, random, files, sessions, openid, clusters } = options;
   const turns = new DashboardRequestLimiter();
 
@@ -120,7 +120,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
    * A forwarded port needs a session that it can check on later requests, so a user who authenticated with a
    * certificate gets a session for it.
    */
-  async function openPortForward({ request, identity, query }: Call): Promise<unknown> {
+  async function openPortForward({ request, identity, query }: RouteCall): Promise<unknown> {
     const [namespace = '', name = ''] = valuesIn(query, 'namespace', 'pod');
     const port = Number(query.get('port'));
     if (!Number.isInteger(port) || port < 1 || port > 65_535)
@@ -135,9 +135,9 @@ export function createDashboard(options: DashboardOptions): Route[] {
     throw new ApiError(410, 'Gone', 'this node keeps no history: its setting telemetry is false');
   }
 
-  const data = (name: string, needs: Need, answer: Route['answer']): Route =>
+  const data = (name: string, needs: RouteAccessRequirement, answer: NodeHttpRoute['answer']): NodeHttpRoute =>
     pageRoute(`GET /api/${name}`, needs, (call) =>
-      turns.take(call.sender.user, () => consulting(registry, () => answer(call))),
+      turns.take(call.sender.user, () => withWebhookAuthorization(registry, () => answer(call))),
     );
 
   async function sendFile(request: HttpRequest, response: HttpResponse, name: string): Promise<void> {
@@ -162,7 +162,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
     response.end(name === PAGE ? marked() : file.bytes);
   }
 
-  async function answerPage({ request, response, method, path }: Call): Promise<void> {
+  async function answerPage({ request, response, method, path }: RouteCall): Promise<void> {
     if (method !== 'GET' && method !== 'HEAD')
       throw new ApiError(405, 'MethodNotAllowed', `there is no ${method} ${path}`);
     if (path !== ROOT) return await sendFile(request, response, path.slice(ROOT.length + 1) || PAGE);
@@ -194,7 +194,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
           ),
         ]),
     pageRoute('POST /api/open', ['signed-in', toForward], openPortForward),
-    data('members', ['signed-in', thePath], () => options.members()),
+    data('members', ['signed-in', requirePathPermission], () => options.members()),
     data('overview', 'signed-in', ({ identity }) => options.objects.overview(identity)),
     data('namespaces', 'signed-in', ({ identity, query }) => {
       const resource = query.get('resource');
@@ -233,21 +233,25 @@ export function createDashboard(options: DashboardOptions): Route[] {
 
 const valuesIn = (query: URLSearchParams, ...names: string[]): string[] => names.map((name) => query.get(name) ?? '');
 
-const lasting = (route: Route): Route => ({ ...route, lasts: true });
+const lasting = (route: NodeHttpRoute): NodeHttpRoute => ({ ...route, lasts: true });
 
 /** Builds a dashboard route. `what` is the HTTP method and the path below /ui. */
-function pageRoute(what: `${string} ${string}`, needs: Need, answer: Route['answer']): Route {
+function pageRoute(
+  what: `${string} ${string}`,
+  needs: RouteAccessRequirement,
+  answer: NodeHttpRoute['answer'],
+): NodeHttpRoute {
   const [method = '', path = ''] = what.split(' ');
   return { method, path: ROOT + path, needs, credentials: ofOwnPage, refusal, answer };
 }
 
 /** Rejects cross-site requests. @throws ApiError 403. */
 function ofOwnPage(request: HttpRequest): HttpRequest {
-  if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'the dashboard answers its own page only');
+  if (isCrossSiteRequest(request)) throw new ApiError(403, 'Forbidden', 'the dashboard answers its own page only');
   return request;
 }
 
-const refusal = (error: unknown): Reply | undefined =>
+const refusal = (error: unknown): RouteReply | undefined =>
   isApiError(error) ? undefined : { status: 503, body: { message: errorMessageOf(error) } };
 
 /**

@@ -1,6 +1,6 @@
 /** Finds out which objects a user may list, with one check for each namespace. */
 import type { ApiKind } from '#src/api/kinds.ts';
-import { consulting } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
@@ -16,7 +16,7 @@ export async function listCheckerWithWebhook(
 ): Promise<(namespace?: string) => boolean> {
   const verbs = registry.verbsFor(identity);
   const ask = async (place: { namespace?: string }): Promise<boolean> =>
-    await consulting(registry, () => verbs.require(kind, 'list', place)).then(
+    await withWebhookAuthorization(registry, () => verbs.require(kind, 'list', place)).then(
       () => true,
       () => false,
     );

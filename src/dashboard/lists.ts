@@ -3,7 +3,7 @@
  * not list are omitted and reported in `hidden`.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { consulting } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client, Identity } from '#src/client/client.ts';
@@ -33,7 +33,7 @@ export function createUserLister(registry: Registry, identity: Identity, namespa
       try {
         // The node's local state is as fresh as a watch would be.
         const list = () => client.list<T>(kind, { ...place, resourceVersion: '0', isLean: true });
-        return (await consulting(registry, list)).items;
+        return (await withWebhookAuthorization(registry, list)).items;
       } catch (error) {
         if (!isApiError(error) || error.status !== 403) throw error;
         hidden.push(kind.resource);

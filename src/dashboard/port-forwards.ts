@@ -8,12 +8,17 @@ import { ApiError } from '#src/api/api-error.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
-import type { Gate } from '#src/server/apiserver/gate.ts';
-import type { Call, Reply, Route } from '#src/server/apiserver/route.ts';
-import { askOver, headerOf, type Answer, type HeaderList } from '#src/server/apiserver/http-client.ts';
-import { dialPod, type ForwardTarget } from '#src/server/apiserver/port-forward.ts';
-import { joinRaw } from '#src/server/apiserver/proxy.ts';
+import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
+import type { RequestGate } from '#src/server/apiserver/gate.ts';
+import type { NodeHttpRoute, RouteCall, RouteReply } from '#src/server/apiserver/route.ts';
+import {
+  sendHttpOverStream,
+  findInHeaderList,
+  type PodHttpResponse,
+  type HeaderList,
+} from '#src/server/apiserver/http-client.ts';
+import { dialPod, type PortForwardTarget } from '#src/server/apiserver/port-forward.ts';
+import { relayRawConnection } from '#src/server/apiserver/proxy.ts';
 import type { Identity } from '#src/client/client.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -73,8 +78,8 @@ export function createBrowserPortForwards(of: {
   clock: Clock;
   random: Random;
   registry: Registry;
-  gate: () => Gate;
-  streams: ForwardTarget['streams'];
+  gate: () => RequestGate;
+  streams: PortForwardTarget['streams'];
   /** The address on which the API server listens. */
   host: string;
   /** The local ports to choose from; if absent, any free port is used. */
@@ -110,7 +115,7 @@ export function createBrowserPortForwards(of: {
           ['Connection', 'close'],
         ];
         // A TLS server answers a plain HTTP request with 400.
-        return (await askOver(stream, { method: 'HEAD', target: '/', headers })).status !== 400 || isTls;
+        return (await sendHttpOverStream(stream, { method: 'HEAD', target: '/', headers })).status !== 400 || isTls;
       } catch {
         return false;
       } finally {
@@ -145,16 +150,16 @@ export function createBrowserPortForwards(of: {
    * Authenticates a request by its cookie, which represents the session that opened the forward. @throws ApiError 403.
    */
   function withSession(door: OpenForward, request: HttpRequest): HttpRequest {
-    if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'this address answers its own pages only');
+    if (isCrossSiteRequest(request)) throw new ApiError(403, 'Forbidden', 'this address answers its own pages only');
     if (!hasKey(door, request)) throw notInvited();
     door.usedMs = clock.monotonicMs();
     const { client: _certificate, ...rest } = request;
     return { ...rest, headers: { authorization: `Bearer ${door.token}` } };
   }
 
-  function routesOf(door: OpenForward): Route[] {
+  function routesOf(door: OpenForward): NodeHttpRoute[] {
     const { namespace, name } = door.place;
-    const refusal = (error: unknown): Reply => {
+    const refusal = (error: unknown): RouteReply => {
       const status = error instanceof ApiError ? error.status : 502;
       // The session has ended.
       if (status === 401) close(door);
@@ -181,14 +186,14 @@ export function createBrowserPortForwards(of: {
     const body = isUpgrade || ['GET', 'HEAD'].includes(request.method) ? undefined : request.parts?.();
     const asked = { method: request.method, target: request.url, headers: [...headersFor(request), ...extra] };
     try {
-      return { stream, answer: await askOver(stream, body === undefined ? asked : { ...asked, body }) };
+      return { stream, answer: await sendHttpOverStream(stream, body === undefined ? asked : { ...asked, body }) };
     } catch (error) {
       stream.cancel(errorMessageOf(error));
       throw new ApiError(503, 'ServiceUnavailable', `the Pod did not answer: ${errorMessageOf(error)}`);
     }
   }
 
-  async function serve(door: OpenForward, { request, response, identity }: Call): Promise<void> {
+  async function serve(door: OpenForward, { request, response, identity }: RouteCall): Promise<void> {
     const pod = await podFor(identity, door.place);
     const { stream, answer } = await requestFromPod(door, request, pod, [['Connection', 'close']]);
     response.onClose(() => stream.cancel('the client went away'));
@@ -222,11 +227,11 @@ export function createBrowserPortForwards(of: {
     const raw = asked.acceptRaw({
       ...headers,
       connection: 'Upgrade',
-      upgrade: headerOf(answer.headers, 'upgrade') ?? '',
+      upgrade: findInHeaderList(answer.headers, 'upgrade') ?? '',
     });
     door.lasting += 1;
     try {
-      await joinRaw(raw, { stream, answer, clock });
+      await relayRawConnection(raw, { stream, answer, clock });
     } finally {
       door.lasting -= 1;
     }
@@ -291,7 +296,7 @@ export function createBrowserPortForwards(of: {
 }
 
 /** Handles the single-use URL, which gives the browser its access cookie. @throws ApiError 403. */
-function enter(door: OpenForward, { request, response }: Call): void {
+function enter(door: OpenForward, { request, response }: RouteCall): void {
   if (door.entry !== '' && request.url === ENTRY + door.entry) door.entry = '';
   else if (!hasKey(door, request)) throw notInvited();
   const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;
@@ -337,7 +342,7 @@ function headersFor(request: HttpRequest): HeaderList {
   ];
 }
 
-function answerHeaders({ headers }: Answer): Record<string, string | string[]> {
+function answerHeaders({ headers }: PodHttpResponse): Record<string, string | string[]> {
   const kept = headers.filter(
     ([name, value]) => !HOP_BY_HOP.includes(name) && !(name === 'set-cookie' && isDashboardCookie(value)),
   );

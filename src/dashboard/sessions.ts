@@ -10,9 +10,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { asksToStandIn, certifiedIdentity } from '#src/server/apiserver/authenticate.ts';
+import { clientCertificateIdentity, isImpersonating } from '#src/server/apiserver/authenticate.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { issuePersonToken, type Person, readPersonToken } from '#src/server/registry/tokens/person.ts';
+import { type DashboardUser, issueDashboardToken, readDashboardToken } from '#src/server/registry/tokens/person.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 
 /** How long the login URL that `kontiki ui` prints stays valid. */
@@ -58,7 +58,7 @@ export function createDashboardSessions(of: {
    * Marks a login as used. Without a leader nothing can be written, yet that is when users need the dashboard most, so
    * a login can then be used once on each node.
    */
-  async function isFirstUse(login: Person): Promise<boolean> {
+  async function isFirstUse(login: DashboardUser): Promise<boolean> {
     if (usedHere.get(login.id)) return false;
     usedHere.set(login.id, true);
     return await registry.spendToken(login).catch(() => true);
@@ -70,36 +70,36 @@ export function createDashboardSessions(of: {
   };
   return {
     async login(request) {
-      const identity = asksToStandIn(request) ? undefined : certifiedIdentity(request);
+      const identity = isImpersonating(request) ? undefined : clientCertificateIdentity(request);
       if (identity === undefined)
         throw refusal('a login needs a client certificate; with a token, sign in on the page itself');
       const untilMs = request.client?.expiresMs;
       const via = request.client?.fingerprint;
       const what = { identity, use: 'login', lifeMs: DASHBOARD_LOGIN_TTL_MS, untilMs, via } as const;
-      return await issuePersonToken({ keys: requireKeys(), clock, random }, what);
+      return await issueDashboardToken({ keys: requireKeys(), clock, random }, what);
     },
     loginOf: async (identity, untilMs) =>
-      await issuePersonToken(
+      await issueDashboardToken(
         { keys: requireKeys(), clock, random },
         { identity, use: 'login', lifeMs: DASHBOARD_LOGIN_TTL_MS, untilMs },
       ),
     async open(login) {
       const keys = requireKeys();
-      const person = await readPersonToken({ keys, clock }, { token: login, use: 'login' });
+      const person = await readDashboardToken({ keys, clock }, { token: login, use: 'login' });
       if (person === undefined || person === 'other' || !(await isFirstUse(person)))
         throw refusal("this address was used already, or is older than two minutes; 'kontiki ui' prints a new one");
       const { identity, untilMs, via } = person;
       const lifeMs = Math.min(DASHBOARD_SESSION_TTL_MS, untilMs - clock.wallMs());
-      return await issuePersonToken({ keys, clock, random }, { identity, use: 'session', lifeMs, via });
+      return await issueDashboardToken({ keys, clock, random }, { identity, use: 'session', lifeMs, via });
     },
     async close(request) {
       const token = readBearerToken(request);
-      const owner = token !== '' || asksToStandIn(request) ? undefined : certifiedIdentity(request);
+      const owner = token !== '' || isImpersonating(request) ? undefined : clientCertificateIdentity(request);
       if (owner !== undefined) {
         await registry.spendTokensOf(owner.user);
         return;
       }
-      const person = await readPersonToken({ keys: requireKeys(), clock }, { token, use: 'session' });
+      const person = await readDashboardToken({ keys: requireKeys(), clock }, { token, use: 'session' });
       if (person !== undefined && person !== 'other') await registry.spendToken(person);
     },
   };

@@ -4,7 +4,7 @@
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { JWT_SIGNING_ALGORITHMS, type JwtSigningAlgorithm } from '#src/base/ports/web-keys.ts';
-import type { ReviewServer, OidcSettings, OutsideSettings } from '#src/server/registry/config.ts';
+import type { ReviewWebhookServer, OidcSettings, ExternalAuthSettings } from '#src/server/registry/config.ts';
 
 type Fail = (field: string, value: unknown, want: string) => never;
 type Fields = Record<string, unknown>;
@@ -13,7 +13,7 @@ const HOUR_SECONDS = 3600;
 /** The minimum cache time. A cached authorization must outlive the request that asked for it. */
 const CACHE_SECONDS_MIN = 5;
 
-export function parseAuthSettings(settings: Fields, fail: Fail): OutsideSettings {
+export function parseAuthSettings(settings: Fields, fail: Fail): ExternalAuthSettings {
   const read = readerOf(fail);
   const authentication = read.fields(settings['authentication'] ?? {}, 'authentication', ['oidc', 'webhook']);
   const authorization = read.fields(settings['authorization'] ?? {}, 'authorization', ['webhook']);
@@ -66,7 +66,7 @@ function oidcOf(input: unknown, read: Reader, fail: Fail): OidcSettings {
   };
 }
 
-function tokenWebhookOf(input: unknown, read: Reader): NonNullable<OutsideSettings['tokenWebhook']> {
+function tokenWebhookOf(input: unknown, read: Reader): NonNullable<ExternalAuthSettings['tokenWebhook']> {
   const at = 'authentication.webhook';
   const given = read.fields(input, at, ['kubeconfigFile', 'server', 'cacheSeconds']);
   return {
@@ -75,7 +75,7 @@ function tokenWebhookOf(input: unknown, read: Reader): NonNullable<OutsideSettin
   };
 }
 
-function accessWebhookOf(input: unknown, read: Reader): NonNullable<OutsideSettings['accessWebhook']> {
+function accessWebhookOf(input: unknown, read: Reader): NonNullable<ExternalAuthSettings['accessWebhook']> {
   const at = 'authorization.webhook';
   const names = ['kubeconfigFile', 'server', 'allowedCacheSeconds', 'refusedCacheSeconds'];
   const given = read.fields(input, at, names);
@@ -87,12 +87,12 @@ function accessWebhookOf(input: unknown, read: Reader): NonNullable<OutsideSetti
 }
 
 /** Returns the webhook's server settings, which came from its kubeconfig file. */
-function serverOf({ server }: Fields, at: string, read: Reader): ReviewServer {
+function serverOf({ server }: Fields, at: string, read: Reader): ReviewWebhookServer {
   const want = 'a file that names the server of the webhook, in the form of a kubeconfig';
   if (server === undefined) return read.text(undefined, `${at}.kubeconfigFile`, want) as never;
   const given = read.fields(server, `${at}.server`);
   read.text(given['url'], `${at}.server.url`, 'an https:// address');
-  return given as unknown as ReviewServer;
+  return given as unknown as ReviewWebhookServer;
 }
 
 type Reader = ReturnType<typeof readerOf>;

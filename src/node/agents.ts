@@ -27,7 +27,7 @@ import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { ClusterRecords, RegisteredAgent } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { serveCarried } from '#src/server/apiserver/carried.ts';
+import { serveAgentApiRequests } from '#src/server/apiserver/carried.ts';
 import { AGENT_REPORT_METHOD, type AgentReport, type ServerDirectory } from './agent-report.ts';
 import { reachablePeers } from './peer-liveness.ts';
 
@@ -210,7 +210,7 @@ export function openAgentApi(
   { wire, clock }: { wire: Wire; clock: Clock },
   handle: (request: HttpRequest, response: HttpResponse) => void,
 ): void {
-  serveCarried({ peers: wire, clock, nodeOf: nodeNameOfMember, handle });
+  serveAgentApiRequests({ peers: wire, clock, nodeOf: nodeNameOfMember, handle });
 }
 
 /** The validator for each string in a report. Most of a report is stored, so lengths are limited. */

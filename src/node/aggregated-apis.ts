@@ -1,17 +1,17 @@
 /** How controllers reach the API servers behind APIServices. */
-import type { Aggregation } from '#src/server/registry/aggregation.ts';
-import type { ApiService } from '#src/server/registry/api-services.ts';
+import type { ApiAggregator } from '#src/server/registry/aggregation.ts';
+import type { StoredApiService } from '#src/server/registry/api-services.ts';
 import type { ControllerServerServices } from './controller-manager.ts';
 
 /**
  * Returns the functions that controllers use to call aggregated APIs. `readOwn` serves groups that have no APIService.
  */
 export function createAggregatedApiAccess(
-  aggregation: Aggregation,
+  aggregation: ApiAggregator,
   readOwn?: (path: string) => unknown,
 ): Pick<ControllerServerServices, 'checkApiService' | 'readApi' | 'askApi'> {
   return {
-    checkApiService: async (service) => await aggregation.check(service as ApiService),
+    checkApiService: async (service) => await aggregation.check(service as StoredApiService),
     async readApi(group, version, path) {
       const service = aggregation.find(group, version);
       if (service === undefined) return await readOwn?.(`/apis/${group}/${version}${path}`);

@@ -11,8 +11,8 @@ import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { LeaderDuties } from './duties.ts';
 import { certificateValidityProblem } from '#src/node/health/why/certificates.ts';
-import type { Gate } from '#src/server/apiserver/gate.ts';
-import type { Route } from '#src/server/apiserver/route.ts';
+import type { RequestGate } from '#src/server/apiserver/gate.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { createClusterProxy } from '#src/dashboard/clusters.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { createBrowserPortForwards } from '#src/dashboard/port-forwards.ts';
@@ -48,15 +48,15 @@ interface RoutedParts {
   kubelet: Kubelet;
   rotator: TrustRotator;
   volumes: ServerVolumes;
-  backupRoutes: Route[];
+  backupRoutes: NodeHttpRoute[];
   /** Runs the self-tests of this node. */
   testNow: (waitMs: number) => Promise<void>;
 }
 
 export function createNodeRoutes(
   ground: WithFederation<ServerContext>,
-  { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => Gate },
-): Route[] {
+  { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => RequestGate },
+): NodeHttpRoute[] {
   const { replica, wire, status } = ground;
   const overview = createClusterOverview({ membership: replica.members, wire, status });
   const { registry, options } = ground;
@@ -72,7 +72,7 @@ export function createNodeRoutes(
 function clusterRoutesOf(
   ground: WithFederation<ServerContext>,
   { duties, kubelet, rotator, volumes, backupRoutes, testNow, overview }: RoutedParts & { overview: Overviewer },
-): Route[] {
+): NodeHttpRoute[] {
   const { options, own, wire, replica, records, registry, status, metrics, federation } = ground;
   const { ports, config } = options;
   const why = createWhyService({
@@ -140,8 +140,8 @@ function dashboardOf(
     volumes,
     telemetry,
     gate,
-  }: { members: Overviewer; volumes: ServerVolumes; telemetry: Telemetry | undefined; gate: () => Gate },
-): Route[] {
+  }: { members: Overviewer; volumes: ServerVolumes; telemetry: Telemetry | undefined; gate: () => RequestGate },
+): NodeHttpRoute[] {
   const {
     options: { ports, host, config },
     registry,

@@ -7,7 +7,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import { parseYaml } from '#src/server/apiserver/body.ts';
+import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
 import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import { backupChunks } from '#src/backups/backup.ts';
@@ -21,7 +21,7 @@ import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule
 import { createVolumeBackupService } from '#src/backups/volume-work.ts';
 import { serveBackups } from '#src/backups/writer.ts';
 import { createS3BackupTarget } from '#src/backups/s3-target.ts';
-import type { Route } from '#src/server/apiserver/route.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const CONFIRM_MS = 5000;
@@ -39,7 +39,7 @@ const NEXT_GAUGE = [
 
 export interface ServerBackups {
   schedule: BackupSchedule;
-  routes: Route[];
+  routes: NodeHttpRoute[];
 }
 
 export function createServerBackups(ground: ServerContext, volumes: ServerVolumes): ServerBackups {
@@ -57,7 +57,7 @@ export function createServerBackups(ground: ServerContext, volumes: ServerVolume
 
   const { clusterId } = own.identity;
   const client = clientOf('system:apiserver', 'system:masters');
-  const parse = (text: string): unknown => parseYaml(new TextEncoder().encode(text)).value;
+  const parse = (text: string): unknown => parseYamlBody(new TextEncoder().encode(text)).value;
   async function coverage(): Promise<BackupCoverage> {
     const claims = cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
     const all = cache.whole<PersistentVolume>(PERSISTENT_VOLUMES);

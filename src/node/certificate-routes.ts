@@ -15,7 +15,7 @@ import { encodeHex, quoteReceivedValue } from '#src/cluster/join.ts';
 import { CLUSTER_KEY_NAME, ROTATION_TARGETS, type RotationTarget } from '#src/cluster/own-key.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
-import type { Route } from '#src/server/apiserver/route.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { KubeconfigPermissions } from './access-rights.ts';
 import { clusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
 
@@ -25,7 +25,7 @@ export function createCertificateRoutes(options: {
   records: ClusterRecords;
   rotator: TrustRotator;
   rights: KubeconfigPermissions;
-}): Route[] {
+}): NodeHttpRoute[] {
   const { ports, keys, records, rotator, rights } = options;
   const { clock, crypto } = ports;
 

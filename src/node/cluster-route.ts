@@ -5,13 +5,17 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
-import type { Need, Reply, Route } from '#src/server/apiserver/route.ts';
+import type { NodeHttpRoute, RouteAccessRequirement, RouteReply } from '#src/server/apiserver/route.ts';
 
 const PREFIX = '/cluster/v1/';
 const BODY = { bytesMax: 64 * 1024, timeoutMs: 5000 };
 
 /** Defines a route. `what` is the method and the path below /cluster/v1, as in 'GET status' or 'DELETE access/*'. */
-export function clusterRoute(what: `${string} ${string}`, needs: Need, answer: Route['answer']): Route {
+export function clusterRoute(
+  what: `${string} ${string}`,
+  needs: RouteAccessRequirement,
+  answer: NodeHttpRoute['answer'],
+): NodeHttpRoute {
   const [method = '', path = ''] = what.split(' ');
   // Unauthenticated POSTs count as long-running, so that a client that sends its body slowly cannot hold a
   // priority-and-fairness seat.
@@ -30,7 +34,7 @@ export async function readJsonRequestBody(request: HttpRequest): Promise<unknown
   }
 }
 
-function refusal(error: unknown): Reply | undefined {
+function refusal(error: unknown): RouteReply | undefined {
   if (error instanceof ApiError) return undefined;
   if (!isFault(error)) return { status: 500, body: { message: errorMessageOf(error) } };
   const conflicts = ['CLUSTER_NAME_TAKEN', 'REPLICA_VERSION'];

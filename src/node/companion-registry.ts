@@ -9,7 +9,7 @@ import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { decodeHexOrZeros } from '#src/cluster/join.ts';
 import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
 import { type ClusterRecords, createClusterRecords } from '#src/cluster/records.ts';
-import { createSealing, type Sealing } from '#src/server/registry/encryption/encryption.ts';
+import { createEncryptionAtRest, type EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { NodeConfig } from './config.ts';
 import { createServerRegistry, type RegistryLinks } from './shared-parts.ts';
@@ -61,11 +61,11 @@ export function createHelperProcessRegistry(
      */
     server?: { proposer: Proposer; links: RegistryLinks };
   },
-): { registry: Registry; records: ClusterRecords; isConfidential: Sealing['isWanted'] } {
+): { registry: Registry; records: ClusterRecords; isConfidential: EncryptionAtRest['isWanted'] } {
   const { ports, config, identity, keys, reader, server } = options;
   const { clock, random, crypto, log } = ports;
   const records = createClusterRecords({ proposer: NO_WRITES, reader, clock });
-  const opened = createSealing({
+  const opened = createEncryptionAtRest({
     clock,
     random,
     crypto,

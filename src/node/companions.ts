@@ -7,7 +7,7 @@ import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { createIngressController, type IngressController } from '#src/network/ingress/ingress.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { defaultProxyWorkerCount } from '#src/network/ingress/runner.ts';
-import { parseYaml } from '#src/server/apiserver/body.ts';
+import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import { refuseOthers, serveAgents } from '#src/telemetry/between-nodes.ts';
 import { followCluster } from '#src/telemetry/cluster/follow.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
@@ -88,7 +88,7 @@ export function createServerTelemetry(
         client: settingsClient,
         random: ports.random,
         onLeadership: (handle) => replica.members.onLeadership(handle),
-        readSettings: (text) => parseYaml(new TextEncoder().encode(text)).value,
+        readSettings: (text) => parseYamlBody(new TextEncoder().encode(text)).value,
       });
       serveAgents(peers, (member, question) => follower.answerAgent(nodeNameOfMember(member), question));
       if (maxObjectsMb === 0) return follower;

@@ -30,7 +30,7 @@ import {
 import { parseStoreSettings, type StoreSettings } from './store-settings.ts';
 import { type NodeTimes, parseNodeTimes } from './times.ts';
 import { TELEMETRY_DEFAULTS, type TelemetrySettings } from '#src/telemetry/settings.ts';
-import type { OutsideSettings } from '#src/server/registry/config.ts';
+import type { ExternalAuthSettings } from '#src/server/registry/config.ts';
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 
 export { KUBERNETES_TIMES, type NodeTimes, parseNodeTimes } from './times.ts';
@@ -105,7 +105,7 @@ export interface NodeConfig {
   /** Defaults and exemptions of Pod Security admission. */
   podSecurity?: PodSecuritySettings;
   /** External authentication and authorization: OIDC and webhooks. */
-  access?: OutsideSettings;
+  access?: ExternalAuthSettings;
   /** The telemetry settings. If absent, this node keeps no metrics and logs. */
   telemetry?: TelemetrySettings;
   /** The lifetime of this node's certificates; 30 days by default. */

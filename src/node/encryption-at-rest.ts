@@ -9,7 +9,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
+import type { EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 
 const LOOK_MS = 2000;
 /**
@@ -25,7 +25,7 @@ export interface EncryptionAtRestWorker {
 }
 
 export function createEncryptionAtRestWorker(options: {
-  sealing: Pick<Sealing, 'keeper' | 'cleanIndex'>;
+  sealing: Pick<EncryptionAtRest, 'keeper' | 'cleanIndex'>;
   replica: Replica;
   disk: Disk;
   clock: Clock;

@@ -14,12 +14,12 @@ import type { SubjectAccessReview } from '#src/api/objects/access.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import {
-  answerFar,
-  farClusterOf,
-  refuseFar,
-  type FarClusters,
-  type FarRequest,
-  type OwnApi,
+  serveRemoteClusterRequest,
+  proxiedClusterOf,
+  rejectRemoteClusterRequest,
+  type RemoteClusterProxy,
+  type RemoteClusterRequest,
+  type LocalApiConnection,
 } from '#src/server/apiserver/far-clusters.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import { decryptTrustBundle } from '#src/cluster/own-key.ts';
@@ -28,7 +28,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import { anyRemoteUserGroupName, remoteUserName, remoteUsersGroupName } from '#src/federation/identities.ts';
 import { describePodExtraAccess } from '#src/federation/workloads/acceptance.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from './config.ts';
 import type { ServerContext } from './shared-parts.ts';
 
@@ -45,14 +45,14 @@ const OWN_NAMES = /^(?:system|kontiki):/u;
 
 interface Passed {
   cluster: string;
-  request: FarRequest;
+  request: RemoteClusterRequest;
   identity: Identity;
 }
 
-export class FederationProxy implements FarClusters {
+export class FederationProxy implements RemoteClusterProxy {
   readonly #ground: ServerContext;
   readonly #current: () => Federation | undefined;
-  #own: { untilMs: number; api: Promise<OwnApi> } | undefined;
+  #own: { untilMs: number; api: Promise<LocalApiConnection> } | undefined;
 
   /** `current` returns the federation while this node is its cluster's leader. */
   constructor(ground: ServerContext, current: () => Federation | undefined) {
@@ -68,17 +68,17 @@ export class FederationProxy implements FarClusters {
   /** Starts serving proxied requests from other clusters. */
   answer(federation: Federation): void {
     federation.onStream(PATH, async (from, header, stream) => {
-      const request = header as FarRequest;
+      const request = header as RemoteClusterRequest;
       // The stream is accepted before its outcome is known.
       void this.#judge(federation, from, request).then(
         (identity) => this.#serve(stream, request, identity),
-        (error: unknown) => refuseFar(stream, errorMessageOf(error)).catch(() => undefined),
+        (error: unknown) => rejectRemoteClusterRequest(stream, errorMessageOf(error)).catch(() => undefined),
       );
       await Promise.resolve();
     });
   }
 
-  async open(cluster: string, request: FarRequest, identity: Identity): Promise<ByteStream> {
+  async open(cluster: string, request: RemoteClusterRequest, identity: Identity): Promise<ByteStream> {
     const { replica, wire } = this.#ground;
     const { leader, self } = replica.members.status();
     if (leader === undefined) throw new Fault('CLUSTER_NO_LEADER', 'this cluster has no leader now', 'later');
@@ -99,20 +99,20 @@ export class FederationProxy implements FarClusters {
     return await federation.openStream(cluster, PATH, request);
   }
 
-  async #serve(stream: ByteStream, request: FarRequest, identity: Identity): Promise<void> {
+  async #serve(stream: ByteStream, request: RemoteClusterRequest, identity: Identity): Promise<void> {
     try {
-      await answerFar(stream, request, { ...(await this.#api()), identity });
+      await serveRemoteClusterRequest(stream, request, { ...(await this.#api()), identity });
     } catch (error) {
       stream.cancel(errorMessageOf(error));
     }
   }
 
-  #api(): Promise<OwnApi> {
+  #api(): Promise<LocalApiConnection> {
     const { options, own, records } = this.#ground;
     const { clock, crypto, http } = options.ports;
     const nowMs = clock.monotonicMs();
     if (this.#own === undefined || nowMs >= this.#own.untilMs) {
-      const made = async (): Promise<OwnApi> => {
+      const made = async (): Promise<LocalApiConnection> => {
         const trust = await decryptTrustBundle(crypto, own.keys, await records.sealedTrust());
         const leaf = await issueAdminCertificate(crypto, trust, {
           name: 'system:federation',
@@ -129,12 +129,16 @@ export class FederationProxy implements FarClusters {
   }
 
   /** Returns the identity under which a request from another cluster is served. Faults: FEDERATION_FORBIDDEN. */
-  async #judge(federation: Federation, from: string, { method, url, user, isAllowed }: FarRequest): Promise<Identity> {
+  async #judge(
+    federation: Federation,
+    from: string,
+    { method, url, user, isAllowed }: RemoteClusterRequest,
+  ): Promise<Identity> {
     const client = this.#ground.clientOf('system:federation', 'system:masters');
     const visitor = remoteUserName(from, federation.certificateOf?.(from));
-    const { route } = parseTarget(url);
+    const { route } = parseRequestTarget(url);
     // Other clusters must not use this cluster's permissions in a third cluster.
-    if (farClusterOf(route) !== undefined)
+    if (proxiedClusterOf(route) !== undefined)
       throw new Fault('FEDERATION_FORBIDDEN', 'requests cannot be proxied through a second cluster', 'never');
     const visitors = [
       anyRemoteUserGroupName(federation.name),

@@ -11,8 +11,8 @@ import { FEDERATION_LINK_STREAM, FEDERATION_SNI_SUFFIX } from '#src/federation/l
 import type { ForwardedLinkHeader } from '#src/federation/links/relay.ts';
 import type { ClusterCapacity, ClusterName, ClusterResourceTotals } from '#src/federation/shared-records.ts';
 import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
-import type { Route } from '#src/server/apiserver/route.ts';
-import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
+import type { RemoteClusterProxy } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
 import { computeNodeCapacityUsage } from '#src/dashboard/overview.ts';
 import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
@@ -91,7 +91,7 @@ export class NodeFederation {
   }
 
   /** The APIs of the other clusters. */
-  readonly clusters: FarClusters = {
+  readonly clusters: RemoteClusterProxy = {
     open: async (...asked) => await (await this.#openProxy()).open(...asked),
   };
 
@@ -173,7 +173,7 @@ export class NodeFederation {
    *   POST /cluster/v1/federation/TASK    init, invite, join, leave, remove, place, accept, refuse, accepts; for
    *                                       system:masters
    */
-  readonly routes: Route[] = [
+  readonly routes: NodeHttpRoute[] = [
     clusterRoute('GET federation', 'administrator', ({ query }) => this.#call('status', Object.fromEntries(query))),
     clusterRoute(`GET federation/${REACH}`, 'administrator', ({ query }) =>
       this.#call(REACH, Object.fromEntries(query)),

@@ -17,7 +17,12 @@ import {
   findLoadedImageForPod,
   readLoadedImages,
 } from '#src/client/loaded-images.ts';
-import type { Asked, Call, Need, Route } from '#src/server/apiserver/route.ts';
+import type {
+  NodeHttpRoute,
+  RouteAccessRequirement,
+  RouteCall,
+  RouteRequestLine,
+} from '#src/server/apiserver/route.ts';
 import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const IMAGES = { group: 'kontiki.io', version: 'v1', resource: 'images' };
@@ -32,8 +37,8 @@ export interface ImageList {
   loaded?: LoadedImage[];
 }
 
-const namespaceOf = ({ query }: Asked): string | undefined => query.get('namespace') || undefined;
-const inNamespace = (verb: string): Need => [
+const namespaceOf = ({ query }: RouteRequestLine): string | undefined => query.get('namespace') || undefined;
+const inNamespace = (verb: string): RouteAccessRequirement => [
   'signed-in',
   (asked) => [{ verb, resource: IMAGES, namespace: namespaceOf(asked) }],
 ];
@@ -47,10 +52,10 @@ export function imageRoutes({
   images: ImageExchange;
   client: Client;
   clock: Clock;
-}): Route[] {
+}): NodeHttpRoute[] {
   let loads = 0;
 
-  async function list(call: Call): Promise<ImageList> {
+  async function list(call: RouteCall): Promise<ImageList> {
     const namespace = namespaceOf(call);
     const nodes = await images.list();
     if (namespace === undefined) {
@@ -68,7 +73,7 @@ export function imageRoutes({
     return { nodes: nodes.map((node) => ({ ...node, images: visible(node) })), loaded };
   }
 
-  async function load(call: Call): Promise<unknown> {
+  async function load(call: RouteCall): Promise<unknown> {
     const { request, query } = call;
     const namespace = namespaceOf(call);
     if (!request.parts) throw new Fault('CLUSTER_REQUEST', 'the body of the request is the file', 'never');
@@ -87,7 +92,7 @@ export function imageRoutes({
     }
   }
 
-  async function remove(call: Call): Promise<unknown> {
+  async function remove(call: RouteCall): Promise<unknown> {
     const image = imageOf({ image: call.query.get('image') });
     const namespace = namespaceOf(call);
     const pod = await podWith(client, { image, namespace });
@@ -101,7 +106,7 @@ export function imageRoutes({
   }
 
   // A push can read any image on any node, so permission in one namespace is not enough.
-  const everywhere: Need = ['signed-in', () => [{ verb: 'create', resource: IMAGES }]];
+  const everywhere: RouteAccessRequirement = ['signed-in', () => [{ verb: 'create', resource: IMAGES }]];
   const routes = [
     clusterRoute('GET images', inNamespace('list'), list),
     clusterRoute('POST images', inNamespace('create'), load),

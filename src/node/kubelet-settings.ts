@@ -2,7 +2,7 @@
 import type { Service } from '#src/api/objects/service.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { KubeletConfig } from '#src/kubelet/kubelet.ts';
-import { presumedServices } from '#src/server/registry/first-objects.ts';
+import { wellKnownServices } from '#src/server/registry/first-objects.ts';
 import { MAX_PODS_DEFAULT, nodeCapacityOf } from './capacity-settings.ts';
 import type { NodeAddresses } from './network-address.ts';
 import type { NodeOptions } from './options.ts';
@@ -18,7 +18,7 @@ export function kubeletSettings(
     nodeName: config.name,
     podCidr: identity.podCidr,
     isAgent: identity.role === 'agent',
-    presumedServices: presumedServices({
+    presumedServices: wellKnownServices({
       serviceCidr: identity.ranges.services,
       apiServerPort: addresses.api.port,
     }) as Service[],

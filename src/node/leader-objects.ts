@@ -14,12 +14,16 @@ import type { Client } from '#src/client/client.ts';
 import { FRONT_PROXY_NAME } from '#src/cluster/pki.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
-import { giveManifests, isThere, type Manifests } from '#src/server/registry/default-objects.ts';
 import {
-  applyFirstObjects,
+  applyDefaultManifests,
+  type DefaultManifests,
+  defaultObjectExists,
+} from '#src/server/registry/default-objects.ts';
+import {
   claimHealthCheckPorts,
   createDnsService,
-  firstNamespaces,
+  createMissingObjects,
+  defaultNamespaceObjects,
   kubernetesService,
 } from '#src/server/registry/first-objects.ts';
 import type { QuotaKeeper } from '#src/server/registry/quota-keeper.ts';
@@ -41,7 +45,7 @@ export interface LeaderDutiesOptions {
   onRenewal: NodeCertificates['onRenewal'];
   own: NodeIdentity;
   clientAddress: SharedApiAddress | undefined;
-  manifests: Manifests;
+  manifests: DefaultManifests;
   apiHost: string;
   apiPort: number;
   /** The port of the Service through which Pods reach the API servers. */
@@ -88,12 +92,15 @@ export function createDefaultObjectsWriter(
     const newCluster = isBootstrapped ? undefined : own.newCluster;
     if (newCluster) await options.proposer.propose([newCluster.transaction], { deadlineMs: BOOTSTRAP_DEADLINE_MS });
     const serviceCidr = own.identity.ranges.services;
-    const known = [...firstNamespaces(), kubernetesService({ serviceCidr, apiServerPort: options.servicePort })];
+    const known = [
+      ...defaultNamespaceObjects(),
+      kubernetesService({ serviceCidr, apiServerPort: options.servicePort }),
+    ];
     const created =
-      (await applyFirstObjects(admin, isBootstrapped ? await missing(admin, known) : known, { term })) +
-      (await giveManifests(admin, { manifests: options.manifests, isNewCluster: !isBootstrapped }, { term }));
+      (await createMissingObjects(admin, isBootstrapped ? await missing(admin, known) : known, { term })) +
+      (await applyDefaultManifests(admin, { manifests: options.manifests, isNewCluster: !isBootstrapped }, { term }));
     await publish(term);
-    if (!isBootstrapped || !(await isThere(admin, DNS_SERVICE)))
+    if (!isBootstrapped || !(await defaultObjectExists(admin, DNS_SERVICE)))
       await createDnsService(admin, { serviceCidr }, { term });
     await claimHealthCheckPorts(admin, { term });
     if (created > 0) log.info('created the default objects', { created });
@@ -140,6 +147,6 @@ export function createDefaultObjectsWriter(
 
 async function missing(admin: Client, objects: readonly KubeObject[]): Promise<KubeObject[]> {
   const found: KubeObject[] = [];
-  for (const object of objects) if (!(await isThere(admin, object))) found.push(object);
+  for (const object of objects) if (!(await defaultObjectExists(admin, object))) found.push(object);
   return found;
 }

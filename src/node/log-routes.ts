@@ -6,8 +6,8 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, NAMESPACES, PODS } from '#src/api/resources.ts';
-import { consulting } from '#src/server/apiserver/consult.ts';
-import { sendReply, type Call, type Route } from '#src/server/apiserver/route.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { sendReply, type RouteCall, type NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { Identity } from '#src/client/client.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -35,7 +35,7 @@ const SEARCHES_MAX = 20;
 const FOLLOWERS_MAX = 200;
 const SELF: Identity = { user: 'system:apiserver', groups: ['system:masters'] };
 
-export function createLogRoutes(options: { registry: Registry; telemetry: Telemetry; clock: Clock }): Route[] {
+export function createLogRoutes(options: { registry: Registry; telemetry: Telemetry; clock: Clock }): NodeHttpRoute[] {
   const { registry, telemetry, clock } = options;
   const pods = kindOfPods();
   let searches = 0;
@@ -79,7 +79,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
   ): Promise<NamespaceHistoryFilter> {
     if (namespaces === undefined) return UNFILTERED_HISTORY;
     const place = { subresource: 'log' };
-    return await consulting(registry, () => registry.verbsFor(identity).require(pods, 'get', place)).then(
+    return await withWebhookAuthorization(registry, () => registry.verbsFor(identity).require(pods, 'get', place)).then(
       () => UNFILTERED_HISTORY,
       () => createNamespaceHistoryFilter(registry, registry.clientFor(SELF), namespaces),
     );
@@ -118,7 +118,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
 
   async function search(identity: Identity, query: LogQuery, response: HttpResponse): Promise<void> {
     const { namespace: _, node, follow, trace, ...rest } = query;
-    const namespaces = await consulting(registry, () => namespacesFor(identity, query));
+    const namespaces = await withWebhookAuthorization(registry, () => namespacesFor(identity, query));
     const own = await historyFor(identity, namespaces);
     const search = trace === undefined ? {} : { search: trace };
     const filter = {
@@ -164,7 +164,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     }
   }
 
-  async function answer({ method, query: given, identity, response }: Call): Promise<void> {
+  async function answer({ method, query: given, identity, response }: RouteCall): Promise<void> {
     if (method !== 'GET') throw new ApiError(405, 'MethodNotAllowed', `${PATH} is only read (GET)`);
     const query = logQueryOf(given, clock.wallMs());
     if (query.follow ? followers >= FOLLOWERS_MAX : searches >= SEARCHES_MAX)

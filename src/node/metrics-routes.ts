@@ -9,8 +9,14 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { consulting } from '#src/server/apiserver/consult.ts';
-import { thePath, type Call, type Permissions, type Reply, type Route } from '#src/server/apiserver/route.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import {
+  requirePathPermission,
+  type RouteCall,
+  type RoutePermissionsFor,
+  type RouteReply,
+  type NodeHttpRoute,
+} from '#src/server/apiserver/route.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
@@ -34,11 +40,11 @@ interface Answer {
 
 const POD_METRICS = { group: 'metrics.k8s.io', version: 'v1beta1', resource: 'pods' };
 
-const toRead: Permissions = (asked) => {
+const toRead: RoutePermissionsFor = (asked) => {
   const [, namespace] = PATH.exec(asked.path) ?? [];
-  return namespace === undefined ? thePath(asked) : [{ verb: 'get', resource: POD_METRICS, namespace }];
+  return namespace === undefined ? requirePathPermission(asked) : [{ verb: 'get', resource: POD_METRICS, namespace }];
 };
-const toWrite: Permissions = () => [{ verb: 'create', path: WRITE }];
+const toWrite: RoutePermissionsFor = () => [{ verb: 'create', path: WRITE }];
 
 export function createMetricsRoutes({
   registry,
@@ -46,7 +52,7 @@ export function createMetricsRoutes({
 }: {
   registry: Registry;
   telemetry: Pick<Telemetry, 'ask'>;
-}): Route[] {
+}): NodeHttpRoute[] {
   let asked = 0;
 
   /**
@@ -55,7 +61,7 @@ export function createMetricsRoutes({
    */
   async function confinedTo(identity: Identity, namespace: string): Promise<{ namespace: string; sinceMs?: number }> {
     const question = { identity, verb: 'get', resource: POD_METRICS, namespace: undefined, name: undefined };
-    return await consulting(registry, () => registry.requireAllowed(question)).then(
+    return await withWebhookAuthorization(registry, () => registry.requireAllowed(question)).then(
       () => ({ namespace }),
       () => ({ namespace, sinceMs: registry.lifeOf(namespace).ownSinceMs }),
     );
@@ -74,7 +80,7 @@ export function createMetricsRoutes({
   }
 
   /** Accepts samples via Prometheus remote write 1.0. @throws ApiError. */
-  async function written({ request }: Call): Promise<Answer> {
+  async function written({ request }: RouteCall): Promise<Answer> {
     if (request.method !== 'POST') throw new ApiError(405, 'MethodNotAllowed', 'samples must be sent with POST');
     // Senders of newer protocol versions fall back to 1.0 after a 415.
     if ((request.headers['content-type'] ?? '').includes('io.prometheus.write.v2'))
@@ -94,7 +100,7 @@ export function createMetricsRoutes({
   }
 
   /** Serves a query. @throws ApiError. */
-  async function read({ request, method, path, query, identity }: Call): Promise<Answer> {
+  async function read({ request, method, path, query, identity }: RouteCall): Promise<Answer> {
     const [, namespace, asksFor, page] = PATH.exec(path) ?? [];
     const rest = asksFor ?? page;
     if (rest === undefined)
@@ -109,7 +115,11 @@ export function createMetricsRoutes({
     });
   }
 
-  const route = (path: string, needs: Permissions, find: (call: Call) => Promise<Answer>): Route => ({
+  const route = (
+    path: string,
+    needs: RoutePermissionsFor,
+    find: (call: RouteCall) => Promise<Answer>,
+  ): NodeHttpRoute => ({
     method: '*',
     path,
     needs,
@@ -126,7 +136,7 @@ export function createMetricsRoutes({
 }
 
 /** Formats an error in the form that Prometheus clients display. */
-function refusal(error: unknown): Reply | undefined {
+function refusal(error: unknown): RouteReply | undefined {
   if (isApiError(error)) return undefined;
   return {
     status: isFault(error) ? 503 : 500,

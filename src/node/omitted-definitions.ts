@@ -6,7 +6,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_RESOURCE, hasSettingsKind, readSettingsObject } from '#src/client/cluster-settings.ts';
-import { giveManifests, type Manifests, omitDefinitions } from '#src/server/registry/default-objects.ts';
+import { applyDefaultManifests, type DefaultManifests, omitDefinitions } from '#src/server/registry/default-objects.ts';
 
 const RETRY_MS = 1000;
 const RETRY_MS_MAX = 10_000;
@@ -17,7 +17,7 @@ export function followOmittedDefinitions(options: {
   cache: Pick<ServerCache, 'metadata'>;
   clock: Clock;
   log: Log;
-  manifests: Manifests;
+  manifests: DefaultManifests;
   leading: () => number | undefined;
 }): { start(): void; stop(): void } {
   const { client, cache, clock, log, manifests } = options;
@@ -38,7 +38,7 @@ export function followOmittedDefinitions(options: {
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason as Error;
     // A deletion is still in progress; its completion triggers the next round.
     if (outcomes.some((outcome) => outcome.status === 'fulfilled' && !outcome.value)) return;
-    await giveManifests(client, { manifests, isNewCluster: false }, { term });
+    await applyDefaultManifests(client, { manifests, isNewCluster: false }, { term });
   }
 
   const loop = createLoop({

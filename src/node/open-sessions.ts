@@ -4,7 +4,7 @@
  */
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
-import { type Person, sessionIn } from '#src/server/registry/tokens/person.ts';
+import { type DashboardUser, peekSessionUser } from '#src/server/registry/tokens/person.ts';
 
 const WHY = 'the dashboard session has ended';
 /** RFC 6455 §7.4.1: closed because of the server's policy. */
@@ -21,19 +21,19 @@ interface OpenSessions {
 }
 
 interface Running {
-  person: Person;
+  person: DashboardUser;
   cut: () => void;
 }
 
-export function createOpenSessions({ isOver }: { isOver: (person: Person) => boolean }): OpenSessions {
+export function createOpenSessions({ isOver }: { isOver: (person: DashboardUser) => boolean }): OpenSessions {
   const running = new Set<Running>();
 
-  const personOf = ({ headers }: HttpRequest): Person | undefined => {
+  const personOf = ({ headers }: HttpRequest): DashboardUser | undefined => {
     const given = headers['authorization'];
-    return given === undefined ? undefined : sessionIn(given.replace(BEARER, '').trim());
+    return given === undefined ? undefined : peekSessionUser(given.replace(BEARER, '').trim());
   };
 
-  function add(person: Person, cut: () => void): () => void {
+  function add(person: DashboardUser, cut: () => void): () => void {
     const one = { person, cut };
     running.add(one);
     return () => void running.delete(one);

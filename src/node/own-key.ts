@@ -14,11 +14,21 @@ import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { LINK_CA_ENCRYPTION_CONTEXT } from '#src/federation/links/credentials.ts';
 import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
-import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
+import {
+  ACTIVE_DATA_KEY_PREFIX,
+  dataKeyContextOf,
+  ENCRYPTION_SETTINGS_KEY,
+  OLD_DATA_KEYS_PREFIX,
+} from '#src/server/registry/encryption/keyring.ts';
 
 /** The store records that the cluster key encrypts, besides the trust roots. */
 export const CLUSTER_KEY_ENCRYPTED_FIELDS: readonly EncryptedRecordGroup[] = [
-  ...[SEALING_KEY, OLD_KEYS].map((prefix) => ({ prefix, field: 'secret', contextOf: keyContext, guard: SETTINGS })),
+  ...[ACTIVE_DATA_KEY_PREFIX, OLD_DATA_KEYS_PREFIX].map((prefix) => ({
+    prefix,
+    field: 'secret',
+    contextOf: dataKeyContextOf,
+    guard: ENCRYPTION_SETTINGS_KEY,
+  })),
   {
     prefix: FEDERATION_SELF_KEY,
     field: 'sealedAuthority',

@@ -3,7 +3,7 @@
  * precedence over this node's built-in implementation.
  */
 import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/computed.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { CUSTOM_METRICS, EXTERNAL_METRICS, type MetricApis } from '#src/telemetry/metric-apis.ts';
 
@@ -48,7 +48,7 @@ export function createMetricApiFallback(options: {
     groups,
     read: (route, query) => apis.read(route, query),
     async readPath(url) {
-      const { route, query } = parseTarget(url);
+      const { route, query } = parseRequestTarget(url);
       if (route.type !== 'resource') return undefined;
       const group = groups().find(({ name }) => name === route.group);
       return group?.versions.includes(route.version) ? await apis.read(route, query) : undefined;

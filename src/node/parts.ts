@@ -7,7 +7,7 @@ import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/unstarte
 import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
 import { type AuditLog, createAuditLog } from '#src/server/apiserver/audit/log-file.ts';
-import type { Route } from '#src/server/apiserver/route.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
@@ -309,7 +309,10 @@ function apiServerOf(
     auditLog,
     ingress,
     metricApis,
-  }: Pick<NodeComponents, 'auditLog' | 'ingress'> & { routes: Route[]; metricApis: BuiltInMetricApis | undefined },
+  }: Pick<NodeComponents, 'auditLog' | 'ingress'> & {
+    routes: NodeHttpRoute[];
+    metricApis: BuiltInMetricApis | undefined;
+  },
 ): ApiServer {
   const { ports, config } = options;
   const problemsText = (isMeant: (problem: Problem) => boolean): string | undefined =>

@@ -7,10 +7,10 @@ import {
 } from '#src/api/pod-security.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
-  isLevel,
-  isVersion,
-  LEVELS,
+  isPodSecurityLevel,
+  isPodSecurityVersion,
   POD_SECURITY_DEFAULTS,
+  POD_SECURITY_LEVELS,
 } from '#src/server/registry/admission/pod-security-policy.ts';
 import type { FailInvalidSetting } from './ingress-settings.ts';
 
@@ -31,8 +31,10 @@ export function parsePodSecuritySettings(input: unknown, fail: FailInvalidSettin
   const policyOf = (mode: PodSecurityMode): PodSecurityPolicyLevel => {
     const usual = POD_SECURITY_DEFAULTS.defaults[mode];
     const { [mode]: level = usual.level, [`${mode}-version`]: version = usual.version } = defaults;
-    if (!isLevel(level)) return fail(`podSecurity.defaults.${mode}`, level, `one of ${LEVELS.join(', ')}`);
-    if (!isVersion(version)) return fail(`podSecurity.defaults.${mode}-version`, version, 'latest, or v1.36');
+    if (!isPodSecurityLevel(level))
+      return fail(`podSecurity.defaults.${mode}`, level, `one of ${POD_SECURITY_LEVELS.join(', ')}`);
+    if (!isPodSecurityVersion(version))
+      return fail(`podSecurity.defaults.${mode}-version`, version, 'latest, or v1.36');
     return { level, version };
   };
   const exemptions = fields(given['exemptions'] ?? {}, 'podSecurity.exemptions', EXEMPTIONS);

@@ -15,8 +15,12 @@ import type { ClusterRecords } from '#src/cluster/records.ts';
 import { createBusyMeter } from '#src/cluster/slow-leader.ts';
 import { QUOTA_BYTES_MIN, storeLimitOf } from '#src/cluster/store-limit.ts';
 import type { LostLeader, RaftMembership } from '#src/consensus/replica/replica.ts';
-import { type StoreLimit, WARNING_PART } from '#src/server/registry/store-quota.ts';
-import { largestShare, mebibytes, type StoreShare } from '#src/server/registry/store-usage.ts';
+import { STORE_WARNING_FRACTION, type StoreLimit } from '#src/server/registry/store-quota.ts';
+import {
+  findLargestStoreUsage,
+  formatWholeMebibytes,
+  type ResourceStoreUsage,
+} from '#src/server/registry/store-usage.ts';
 
 const LOOK_MS = 2000;
 /** The fraction of its quota at which the store counts as full, since the next large object would be rejected. */
@@ -90,9 +94,10 @@ export function createPressureWatch(options: {
       ELECTIONS,
       leads ? electionsCause(options.lostLeaders(), clock.monotonicMs(), options.culprit) : undefined,
     );
-    const limit = leads && store.storedBytes >= QUOTA_BYTES_MIN * WARNING_PART ? storeLimitOf(store) : undefined;
+    const limit =
+      leads && store.storedBytes >= QUOTA_BYTES_MIN * STORE_WARNING_FRACTION ? storeLimitOf(store) : undefined;
     const part = limit === undefined ? 0 : store.storedBytes / limit.quotaBytes;
-    const cause = limit !== undefined && part >= WARNING_PART ? await storeCause(limit) : undefined;
+    const cause = limit !== undefined && part >= STORE_WARNING_FRACTION ? await storeCause(limit) : undefined;
     reportOrClearProblem(problems, STORE_FILLS, part < FULL_PART ? cause : undefined);
     reportOrClearProblem(problems, STORE_FULL, part < FULL_PART ? undefined : cause);
     if (leads) await forgetFormerServers();
@@ -109,9 +114,9 @@ export function createPressureWatch(options: {
 
   async function storeCause({ quotaBytes, server }: StoreLimit): Promise<string> {
     const percent = Math.floor((100 * store.storedBytes) / quotaBytes / STEP_PERCENT) * STEP_PERCENT;
-    const level = `the store has reached ${percent} % of its quota of ${mebibytes(quotaBytes)}, which is that of server ${server}`;
+    const level = `the store has reached ${percent} % of its quota of ${formatWholeMebibytes(quotaBytes)}, which is that of server ${server}`;
     if (known?.level !== level || clock.monotonicMs() >= known.untilMs) {
-      const share = await largestShare(store, clock);
+      const share = await findLargestStoreUsage(store, clock);
       const cause = share === undefined ? level : `${level}; ${shareText(share)}`;
       known = { level, untilMs: clock.monotonicMs() + SHARE_KEPT_MS, cause };
     }
@@ -140,10 +145,10 @@ export function createPressureWatch(options: {
   return { start: () => loop.start(), stop: () => loop.stop() };
 }
 
-function shareText({ resource, namespace, bytes }: StoreShare): string {
+function shareText({ resource, namespace, bytes }: ResourceStoreUsage): string {
   const where = namespace === undefined ? '' : ` in namespace ${namespace}`;
   const command = `kubectl get ${resource}${namespace === undefined ? '' : ` -n ${namespace}`}`;
-  return `${resource}${where} take the most, ${mebibytes(bytes)}: '${command}' lists them`;
+  return `${resource}${where} take the most, ${formatWholeMebibytes(bytes)}: '${command}' lists them`;
 }
 
 const CAUSES: Record<LostLeader['cause'], string> = {

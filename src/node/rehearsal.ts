@@ -13,7 +13,7 @@ import { createTrust, decryptTrustWithKey, encryptTrustWithKey } from '#src/clus
 import { getClusterRecord, putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
-import { objectOf } from '#src/server/registry/raw.ts';
+import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
@@ -85,7 +85,7 @@ function* objectsIn(
     const note = (why: string): void =>
       void (state.problems.length < PROBLEMS_MAX && state.problems.push(`${key}: ${why}`));
     try {
-      const object = objectOf(kind, open(key, value), true);
+      const object = decodeObjectAsKind(kind, open(key, value), true);
       state.objects += 1;
       for (const { field, message } of validateCreate(kind, object)) note(`${field}: ${message}`);
       yield object;

@@ -16,7 +16,7 @@ import { requireReachable } from '#src/cluster/reach.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { parseJoinTokenTerms } from '#src/cluster/tokens.ts';
-import type { Call, Route } from '#src/server/apiserver/route.ts';
+import type { NodeHttpRoute, RouteCall } from '#src/server/apiserver/route.ts';
 import type { KubeconfigPermissions } from './access-rights.ts';
 import { clusterRoute, lastPathSegment, readJsonRequestBody } from './cluster-route.ts';
 import { pause } from '#src/base/loop.ts';
@@ -31,7 +31,7 @@ import { backupChunks, sendBackup } from '#src/backups/backup.ts';
 import type { DoctorService } from './examination.ts';
 import { reachablePeers } from './peer-liveness.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
+import type { EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { checkPeerAddress, sha256HexOfText, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
@@ -54,16 +54,16 @@ interface RouteOptions {
   examination: DoctorService;
   actors: () => Promise<unknown[]>;
   scheduling: () => Promise<unknown>;
-  why: (call: Call) => Promise<unknown>;
+  why: (call: RouteCall) => Promise<unknown>;
   removeContainers: () => Promise<void>;
   /** Called when a client has received a complete backup. */
   backedUp: () => void;
-  imageRoutes: Route[];
-  sealing: Sealing;
+  imageRoutes: NodeHttpRoute[];
+  sealing: EncryptionAtRest;
   kinds: Registry['kinds'];
   rotator: TrustRotator;
   volumes: Pick<ServerVolumes, 'view' | 'order' | 'beforeRemoval'>;
-  backupRoutes: Route[];
+  backupRoutes: NodeHttpRoute[];
   rights: KubeconfigPermissions;
   name: string;
   clusterId: string;
@@ -73,7 +73,7 @@ interface RouteOptions {
   confirm: () => Promise<unknown>;
 }
 
-export function clusterRoutes(options: RouteOptions): Route[] {
+export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
   const { keys, records, volumes, examination } = options;
   const { crypto, clock } = options.ports;
   const members = createMemberChanges(options);
@@ -130,7 +130,7 @@ export function clusterRoutes(options: RouteOptions): Route[] {
 }
 
 /** Responds with the serving CA. While the cluster has several, `?sha256=HASH` selects the one that a token names. */
-function answerAuthority({ query, response }: Call, { ports, keys }: RouteOptions): void {
+function answerAuthority({ query, response }: RouteCall, { ports, keys }: RouteOptions): void {
   const authority = servingAuthorityOf(ports.crypto, keys, query.get('sha256') ?? '');
   // The Date header lets a joining node detect that its clock is wrong.
   const date = new Date(ports.clock.wallMs()).toUTCString();
@@ -153,7 +153,15 @@ async function answerBackup(response: HttpResponse, options: RouteOptions): Prom
   else log.scope('backup').warn('failed to send a complete backup', { why });
 }
 
-function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: NodeKeys; records: ClusterRecords }): Route[] {
+function tokenRoutes({
+  ports,
+  keys,
+  records,
+}: {
+  ports: Ports;
+  keys: NodeKeys;
+  records: ClusterRecords;
+}): NodeHttpRoute[] {
   const { crypto, random, clock } = ports;
   return [
     clusterRoute('POST join-token', 'administrator', async () => ({

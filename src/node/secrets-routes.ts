@@ -1,25 +1,25 @@
 /**
  * /cluster/v1/secrets, for administrators: the encryption status of stored Secrets, and commands to change it.
  * - GET secrets: a `SealingReport`
- * - POST secrets: a `SealingOrder`; a resource is named as for kubectl
+ * - POST secrets: a `EncryptionCommand`; a resource is named as for kubectl
  * - GET secrets/key: the key that decrypts backups
  */
 import { Fault } from '#src/base/fault.ts';
-import type { Route } from '#src/server/apiserver/route.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { SealingOrder } from '#src/server/registry/encryption/orders.ts';
-import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
+import type { EncryptionCommand } from '#src/server/registry/encryption/orders.ts';
+import type { EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 import { clusterRoute, readJsonRequestBody } from './cluster-route.ts';
 
 const ACTIONS = ['rotate', 'purge', 'on', 'off', 'include', 'exclude', 'remove'];
 
 export function createSecretsRoutes(options: {
-  sealing: Pick<Sealing, 'orders'>;
+  sealing: Pick<EncryptionAtRest, 'orders'>;
   kinds: Registry['kinds'];
   clusterId: string;
   /** Returns the key that decrypts a backup taken now, in hex. */
   clusterKey: () => string;
-}): Route[] {
+}): NodeHttpRoute[] {
   const { sealing, kinds, clusterId, clusterKey } = options;
   return [
     clusterRoute('GET secrets', 'administrator', () => sealing.orders.report()),
@@ -31,7 +31,7 @@ export function createSecretsRoutes(options: {
 }
 
 /** Parses an encryption command. Faults: CLUSTER_REQUEST. */
-function orderOf(body: unknown, kinds: Registry['kinds']): SealingOrder {
+function orderOf(body: unknown, kinds: Registry['kinds']): EncryptionCommand {
   const { action, name = '' } = (body ?? {}) as { action?: unknown; name?: unknown };
   if (typeof action !== 'string' || !ACTIONS.includes(action) || typeof name !== 'string')
     throw new Fault(
@@ -40,7 +40,7 @@ function orderOf(body: unknown, kinds: Registry['kinds']): SealingOrder {
       'never',
     );
   if (action === 'remove') return { action, object: name };
-  if (action !== 'include' && action !== 'exclude') return { action } as SealingOrder;
+  if (action !== 'include' && action !== 'exclude') return { action } as EncryptionCommand;
   const wanted = name.toLowerCase();
   const kind = kinds
     .all()

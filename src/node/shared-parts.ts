@@ -36,11 +36,11 @@ import type { Wire } from '#src/consensus/wire/wire.ts';
 import { parseChartRepositories } from '#src/dashboard/charts.ts';
 import { isFederated } from '#src/federation/own-records.ts';
 import { parseAcmeSettings } from '#src/network/ingress/acme/settings.ts';
-import { parseYaml } from '#src/server/apiserver/body.ts';
+import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import type { SettingsChecks } from '#src/server/registry/config.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
-import { createSealing, type Sealing } from '#src/server/registry/encryption/encryption.ts';
-import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
+import { createEncryptionAtRest, type EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
+import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
 import { checkSettings } from '#src/telemetry/settings-object.ts';
 import { recordsIn } from '#src/volumes/records/records.ts';
@@ -82,7 +82,7 @@ export interface ServerContext extends NodeBootContext {
   registry: Registry;
   registryLinks: RegistryLinks;
   /** Encryption of stored Secrets. */
-  sealing: Sealing;
+  sealing: EncryptionAtRest;
   clientOf: (user: string, ...groups: string[]) => Client;
   nodeClient: Client;
   cache: ServerCache;
@@ -104,7 +104,7 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
     wire,
     (node) => agentPeerNameOf(records, node) ?? findCurrentMember(replica.members.status(), node) ?? node,
   );
-  const sealing = createSealing({
+  const sealing = createEncryptionAtRest({
     clock,
     random,
     log,
@@ -122,7 +122,7 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
     clock,
     log,
     access: records.access,
-    isSignedOut: (person) => isSpent(replica.reads.local(), person),
+    isSignedOut: (person) => isTokenRevoked(replica.reads.local(), person),
   });
   const certificates = createNodeCertificates({
     ...beginning,
@@ -177,7 +177,7 @@ export function createServerRegistry({
   identity: Pick<StoredNodeIdentity, 'clusterId' | 'ranges'>;
   keys: NodeKeys;
   records: Pick<ClusterRecords, 'sealedTrust' | 'access'>;
-  sealing: Pick<Sealing, 'proposer' | 'reader'>;
+  sealing: Pick<EncryptionAtRest, 'proposer' | 'reader'>;
   /** The server's links. Undefined only in a process that forwards the requests which need them to its server. */
   links: RegistryLinks | undefined;
 }): Registry {
@@ -210,7 +210,7 @@ export function createServerRegistry({
   });
 }
 
-const readYaml = (text: string): unknown => parseYaml(new TextEncoder().encode(text)).value ?? {};
+const readYaml = (text: string): unknown => parseYamlBody(new TextEncoder().encode(text)).value ?? {};
 
 /**
  * The validators that run when cluster settings are written. Readers validate the settings again, because an earlier

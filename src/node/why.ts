@@ -6,7 +6,7 @@
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
-import type { Call } from '#src/server/apiserver/route.ts';
+import type { RouteCall } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -49,7 +49,7 @@ export interface WhyTarget {
 }
 
 export interface WhyService {
-  answer: (call: Pick<Call, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
+  answer: (call: Pick<RouteCall, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
   /** Explains an object for another component of the program. Faults: ApiError. */
   explain: (identity: Identity, asked: WhyTarget) => Promise<WhyExplanation>;
 }

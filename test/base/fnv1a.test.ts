@@ -7,7 +7,7 @@ import { clusterTieBreaker } from '#src/federation/placement/division.ts';
 import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
 import { chooseAnnouncingMachine } from '#src/network/announcements.ts';
 import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
-import { hashOf } from '#src/server/apiserver/paths.ts';
+import { documentHashOf } from '#src/server/apiserver/paths.ts';
 import { keyOf, unnamedHash } from '#src/telemetry/series/labels.ts';
 
 for (const [text, bits32, bits64] of [
@@ -56,7 +56,7 @@ test("the order that breaks ties between a federation's clusters is unchanged", 
 
 test('the hashes in the uids of built-in FlowSchemas and in the ETags of API documents are unchanged', (t) => {
   t.is(hash32('FlowSchema/exempt', 1), 918_387_491);
-  t.is(hashOf(Buffer.from('kontiki')), 'DA3AE51548474085');
+  t.is(documentHashOf(Buffer.from('kontiki')), 'DA3AE51548474085');
 });
 
 test("the hash of a series' labels is unchanged", (t) => {

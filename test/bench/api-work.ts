@@ -10,7 +10,7 @@ import { createLog } from '#src/drivers/log/log.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { TEST_VERSION } from '#test/support/server-fixture.ts';
@@ -35,7 +35,7 @@ export async function apiWork(): Promise<void> {
   const config = { serviceCidr: '10.96.0.0/16' };
   const registry = createRegistry({ ...ports, ...memoryReplica({ keepsLog: false }), config });
   const root = registry.clientFor({ user: 'root', groups: ['system:masters'] });
-  await applyFirstObjects(root, firstNamespaces());
+  await createMissingObjects(root, defaultNamespaceObjects());
   await bind(root);
   const server = createApiServer({
     ...ports,

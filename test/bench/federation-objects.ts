@@ -14,7 +14,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import { SHARED_PLACEMENTS_PREFIX, SHARED_SHARES_PREFIX } from '#src/federation/shared-records.ts';
 import { type PlacementRecord, readCachedRecords, type ShareRecord } from '#src/federation/workloads/records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
@@ -128,7 +128,7 @@ async function measure(title: string, disturb: (i: number) => Promise<void> | un
   row([title, perRound.toFixed(1), longest.toFixed(1)]);
 }
 
-await applyFirstObjects(client, [...firstNamespaces(), ...definitions()]);
+await createMissingObjects(client, [...defaultNamespaceObjects(), ...definitions()]);
 const stop = propagateWorkloads({
   ...ports,
   client,

@@ -18,7 +18,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Write, Client } from '#src/client/client.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { createReplica, type Replica } from '#src/consensus/replica/replica.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
@@ -108,7 +108,7 @@ export async function clusterRun(
     const registry = createRegistry({ clock, random, log, proposer: leader.writes, reader: leader.reads, config });
     const admin = registry.clientFor({ user: 'admin', groups: ['system:masters', 'system:authenticated'] });
     const client = registry.clientFor({ user: 'system:kube-scheduler', groups: ['system:authenticated'] });
-    await applyFirstObjects(admin, firstNamespaces());
+    await createMissingObjects(admin, defaultNamespaceObjects());
     const namespaces = ['sched-0', 'sched-1', ...Array.from({ length: 100 }, (_, i) => `team-${i}`)];
     const teams = namespaces.map((name) => ({
       apiVersion: 'v1',

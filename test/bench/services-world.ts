@@ -8,7 +8,7 @@ import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { renderServiceTable } from '#src/drivers/dataplane/service-nftables.ts';
 import { createServiceProxy } from '#src/network/proxy.ts';
 import { createServiceRulesBuilder, serviceRules } from '#src/network/service-rules.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
@@ -115,7 +115,7 @@ async function untilMet(count: number, log: ReturnType<typeof memoryLog>): Promi
   const ports = { clock: createClock(), random: createRandom(), log };
   const registry = createRegistry({ ...ports, ...memoryReplica(), config: { serviceCidr: NETWORK.serviceCidr } });
   const client = registry.clientFor({ user: 'root', groups: ['system:masters'] });
-  await applyFirstObjects(client, firstNamespaces());
+  await createMissingObjects(client, defaultNamespaceObjects());
   await client.create(NODES, {
     apiVersion: 'v1',
     kind: 'Node',

@@ -16,7 +16,7 @@ import {
   type SettingsSection,
 } from '#src/client/cluster-settings.ts';
 import { SETTINGS_CHECKS } from '#src/node/shared-parts.ts';
-import { giveManifests } from '#src/server/registry/default-objects.ts';
+import { applyDefaultManifests } from '#src/server/registry/default-objects.ts';
 import { FILE, fileText, OBJECTS } from '#test/scripts/settings-kind.ts';
 import { refusal } from '#test/server/registry/admission/support.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
@@ -24,7 +24,9 @@ import { serverFixture, type ServerFixture } from '#test/support/server-fixture.
 const PLACE = { namespace: 'kube-system' };
 async function lab(): Promise<ServerFixture> {
   const f = await serverFixture(undefined, { settingsChecks: SETTINGS_CHECKS });
-  await f.run(giveManifests(f.admin, { manifests: { read: () => [...OBJECTS], version: '1' }, isNewCluster: true }));
+  await f.run(
+    applyDefaultManifests(f.admin, { manifests: { read: () => [...OBJECTS], version: '1' }, isNewCluster: true }),
+  );
   return f;
 }
 

@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { Browser, Page } from 'playwright-core';
 import type { KubeObject } from '#src/api/object.ts';
 import { parseKubeconfigAccess } from '#src/dashboard/clusters.ts';
-import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
+import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { CHROMIUM, goTo, launchBrowser } from '#test/support/dashboard.ts';
 import { needs } from '#test/support/needs.ts';
 import { pageServer, type PageServer } from '#test/support/page-server.ts';
@@ -116,7 +116,7 @@ async function fill({ registry, replica }: PageServer): Promise<void> {
   // The other Pods are copied directly into the store, because creating them through the API would take longer than the
   // rest of the test.
   const key = '/registry/core/pods/default/web-';
-  const first = decodeValue(replica.store.get(`${key}0`)!);
+  const first = decodeStoredObject(replica.store.get(`${key}0`)!);
   const copies = Array.from({ length: PODS_MANY - 1 }, (_, at) => {
     const metadata = { ...first.metadata, name: `web-${at + 1}`, uid: randomUUID() };
     const put = { type: 'put' as const, key: `${key}${at + 1}`, ...splitAroundRevision({ ...first, metadata }) };

@@ -4,7 +4,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { DASHBOARD_REQUESTS_PER_USER_MAX, DashboardRequestLimiter } from '#src/dashboard/user-turns.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
-import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
+import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { listReadableNamespaces } from '#src/dashboard/find.ts';
 import { createDashboardSessions, DASHBOARD_SESSION_TTL_MS } from '#src/dashboard/sessions.ts';
@@ -241,7 +241,7 @@ const sites: [title: string, method: string, headers: Record<string, string>, is
 ];
 for (const [title, method, headers, isOther] of sites)
   test(`isFromOtherSite classifies a request: ${title}`, (t) =>
-    t.is(isFromOtherSite({ method, headers } as never), isOther));
+    t.is(isCrossSiteRequest({ method, headers } as never), isOther));
 
 test('a client certificate that the browser sends automatically does not authorize a cross-site request', async (t) => {
   const f = await fixture();

@@ -5,14 +5,14 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { definitions, FILE, fileText } from '#test/scripts/federation/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 let known: Promise<ApiFixture> | undefined;
 async function cluster(): Promise<ApiFixture> {
   const f = await apiFixture();
-  await f.run(applyFirstObjects(f.admin, definitions()));
+  await f.run(createMissingObjects(f.admin, definitions()));
   return f;
 }
 

@@ -11,9 +11,9 @@ import { createLogRoutes } from '#src/node/log-routes.ts';
 import { createMetricsRoutes } from '#src/node/metrics-routes.ts';
 import { AUDIT_LOG_DEFAULTS } from '#src/server/apiserver/audit/log-file.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
-import { createGate } from '#src/server/apiserver/gate.ts';
+import { createRequestGate } from '#src/server/apiserver/gate.ts';
 import { kubeletRoutes } from '#src/server/apiserver/kubelet/kubelet-server.ts';
-import { findRoute, type Route } from '#src/server/apiserver/route.ts';
+import { findRoute, type NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';
@@ -72,7 +72,7 @@ const ADMIN_OF_OTHER = {
 };
 
 interface Port {
-  routes: readonly Route[];
+  routes: readonly NodeHttpRoute[];
   ask: (request: FakeRequest) => Promise<FakeAnswer>;
   auditLog: () => Promise<string>;
 }
@@ -91,7 +91,7 @@ async function walk(
     ),
     ...paths.map((path) => ({ method: 'GET', path })),
   ];
-  const reached = new Set<Route | undefined>();
+  const reached = new Set<NodeHttpRoute | undefined>();
   const expected = new Map<string, string>();
   for (const { method, path } of requests)
     for (const [user, client] of Object.entries(STRANGERS))
@@ -204,7 +204,7 @@ for (const port of ['telemetry', 'kubelet'])
       port === 'kubelet'
         ? kubeletRoutes({ registry, clock, node: 'n1', streams: { request: leak } as never })
         : [...createLogRoutes({ registry, telemetry, clock }), ...createMetricsRoutes({ registry, telemetry })];
-    const { handle } = createGate({ registry, clock, log, audit, metrics: createMetrics() }).port(routes);
+    const { handle } = createRequestGate({ registry, clock, log, audit, metrics: createMetrics() }).port(routes);
     const ask = async (request: FakeRequest): Promise<FakeAnswer> => {
       const answer = send(handle, request);
       await run(answer.done);
@@ -218,4 +218,4 @@ for (const port of ['telemetry', 'kubelet'])
   });
 
 // @ts-expect-error A route without a need does not compile.
-export const WITHOUT_NEED: Route = { method: 'GET', path: '/new', answer: () => ({}) };
+export const WITHOUT_NEED: NodeHttpRoute = { method: 'GET', path: '/new', answer: () => ({}) };

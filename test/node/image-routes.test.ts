@@ -3,8 +3,8 @@ import test from 'ava';
 import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { architectureWarnings, imageRoutes } from '#src/node/image-routes.ts';
-import { findRoute, type Permissions } from '#src/server/apiserver/route.ts';
-import { nodeRuleOf } from '#src/server/registry/node-authorizer.ts';
+import { findRoute, type RoutePermissionsFor } from '#src/server/apiserver/route.ts';
+import { matchingNodeRuleIndex } from '#src/server/registry/node-authorizer.ts';
 import { CLUSTER_ROLES, CONFIG_MAPS } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -23,7 +23,10 @@ test("the image-loader role in a namespace may list, load and remove only that n
   await run(admin.create({ group: RBAC, version: 'v1', resource: 'rolebindings' }, binding as KubeObject));
   const routes = imageRoutes({ images: undefined as never, client: admin, clock });
   const ask = (method: string, path: string, query: string) => (): void => {
-    const [, permissions] = findRoute(routes, { method, url: path })!.needs as readonly ['signed-in', Permissions];
+    const [, permissions] = findRoute(routes, { method, url: path })!.needs as readonly [
+      'signed-in',
+      RoutePermissionsFor,
+    ];
     const [permission] = permissions({ method, path, query: new URLSearchParams(query) });
     if ('resource' in permission) registry.requireAllowed({ ...permission, identity: { user: 'ci', groups: [] } });
   };
@@ -36,7 +39,7 @@ test("the image-loader role in a namespace may list, load and remove only that n
 
 test('a node may read the list of loaded images, and may not change it', (t) => {
   const may = (verb: string, name: string): boolean =>
-    nodeRuleOf('a1', { verb, resource: CONFIG_MAPS, ...LOADED_IMAGES_CONFIG_MAP, name }) !== undefined;
+    matchingNodeRuleIndex('a1', { verb, resource: CONFIG_MAPS, ...LOADED_IMAGES_CONFIG_MAP, name }) !== undefined;
   t.deepEqual(
     [may('get', LOADED_IMAGES_CONFIG_MAP.name), may('update', LOADED_IMAGES_CONFIG_MAP.name), may('get', 'backups')],
     [true, false, false],

@@ -9,7 +9,7 @@ import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME } from '#src/client/cluster-se
 import { readManifests } from '#src/host/manifests.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { followOmittedDefinitions } from '#src/node/omitted-definitions.ts';
-import { giveManifests } from '#src/server/registry/default-objects.ts';
+import { applyDefaultManifests } from '#src/server/registry/default-objects.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 const objects = (await readManifests()).filter((one) => /snapshot|settings/i.test(`${one.kind} ${one.metadata?.name}`));
@@ -21,7 +21,7 @@ const builtIn = objects.filter(({ metadata }) =>
 async function lab() {
   const plane = await controlPlane();
   const { admin: client, run, pass, clock, log } = plane;
-  await run(giveManifests(client, { manifests, isNewCluster: true }));
+  await run(applyDefaultManifests(client, { manifests, isNewCluster: true }));
   plane.controllers.start(1);
   const cache = createCache({ client, clock, log, random: createSimRandom(createPrng(1)) });
   followOmittedDefinitions({ client, cache, clock, log, manifests, leading: () => 1 }).start();
@@ -56,7 +56,7 @@ test("omitDefinitions removes the built-in snapshot CRDs, and a chart's CRDs are
   const l = await lab();
   await l.omit(SNAPSHOT_GROUP);
   t.is(await l.definitions(), 0);
-  await l.run(giveManifests(l.admin, { manifests: { ...manifests, version: '2' }, isNewCluster: false }));
+  await l.run(applyDefaultManifests(l.admin, { manifests: { ...manifests, version: '2' }, isNewCluster: false }));
   t.is(await l.definitions(), 0, 'the next release leaves them out');
   await l.installChart();
   t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);

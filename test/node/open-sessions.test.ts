@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { HttpRequest, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
 import { createOpenSessions } from '#src/node/open-sessions.ts';
-import { issuePersonToken } from '#src/server/registry/tokens/person.ts';
+import { issueDashboardToken } from '#src/server/registry/tokens/person.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
@@ -12,7 +12,7 @@ async function sessionOf(via: string, id: string): Promise<string> {
   const identity = { user: 'anna', groups: ['system:masters'] };
   const random = { uuid: () => id, bytes: (count: number) => new Uint8Array(count), below: () => 0 };
   const of = { keys, clock: byHand().clock, random: random as never };
-  return (await issuePersonToken(of, { identity, use: 'session', lifeMs: 60_000, via })).token;
+  return (await issueDashboardToken(of, { identity, use: 'session', lifeMs: 60_000, via })).token;
 }
 
 test("a dashboard session's watches and shells are closed when its kubeconfig is revoked", async (t) => {

@@ -8,7 +8,7 @@ import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/cloc
 import type { Transaction } from '#src/base/store/command.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import {
   createRegistry,
   type Registry,
@@ -56,7 +56,7 @@ async function namespacesWritten(): Promise<Transaction[]> {
     written.push(...transactions);
     return await propose(transactions, options);
   };
-  await run(applyFirstObjects(admin, firstNamespaces()));
+  await run(createMissingObjects(admin, defaultNamespaceObjects()));
   return written;
 }
 

@@ -9,8 +9,8 @@ import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
 import { LEASES, PODS } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Proposer, StoreOperation, Transaction } from '#src/base/store/command.ts';
-import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
+import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
 import { assert } from '#src/base/fault.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 
@@ -45,7 +45,7 @@ export class HollowKubelets {
 
   add(node: string, firstLeaseMs: number): void {
     this.#waves.set(node, new Map());
-    const key = objectKey(LEASE, 'kube-node-lease', node);
+    const key = objectStoreKey(LEASE, 'kube-node-lease', node);
     const beat = (): void => {
       if (!this.#waves.has(node)) return;
       const renewTime = formatMicroTime(this.#clock.wallMs());
@@ -73,7 +73,7 @@ export class HollowKubelets {
     const { nodeName = '' } = pod.spec ?? {};
     if (type === 'DELETED' || !this.#waves.has(nodeName)) return;
     const { namespace, name = '', uid, deletionTimestamp } = pod.metadata;
-    const key = objectKey(POD, namespace, name);
+    const key = objectStoreKey(POD, namespace, name);
     const after = (delayMs: number, change: Change): void => {
       const ofPod: Change = (object) => (object.metadata?.uid === uid ? change(object) : undefined);
       this.#clock.after(delayMs, () => this.#write(nodeName, key, ofPod));
@@ -98,7 +98,7 @@ export class HollowKubelets {
     const transactions: Transaction[] = [];
     for (const [key, change] of wave) {
       const value = this.#store.get(key);
-      const operation = value && change(decodeValue(value));
+      const operation = value && change(decodeStoredObject(value));
       if (operation === undefined) continue;
       const conditions = [{ type: 'modRevision' as const, key, revision: value?.modRevision ?? 0 }];
       transactions.push({ conditions, operations: [operation] });

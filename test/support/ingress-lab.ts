@@ -15,7 +15,7 @@ import type { IngressRoute, RoutingTable } from '#src/network/ingress/route.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -217,10 +217,10 @@ export async function ingressLab(pool: string[] = []) {
 
   /** Installs the Gateway API CRDs that every cluster starts with. */
   async function addGatewayApi(): Promise<void> {
-    await run(applyFirstObjects(admin, definitions(), { isChecked: true }));
+    await run(createMissingObjects(admin, definitions(), { isChecked: true }));
     const spec = { controllerName: 'kontiki/gateway' };
     const own = { apiVersion: `${GATEWAYS.group}/v1`, kind: 'GatewayClass', metadata: { name: 'kontiki' }, spec };
-    await run(applyFirstObjects(admin, [own as KubeObject]));
+    await run(createMissingObjects(admin, [own as KubeObject]));
     await plane.pass(1000);
   }
 

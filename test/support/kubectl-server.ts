@@ -16,7 +16,11 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import { applyFirstObjects, firstNamespaces, kubernetesService } from '#src/server/registry/first-objects.ts';
+import {
+  createMissingObjects,
+  defaultNamespaceObjects,
+  kubernetesService,
+} from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { memoryReplica } from './memory-replica.ts';
 
@@ -69,8 +73,8 @@ export async function startKubectlServer(binary: string, streams?: Peers): Promi
   const ports = { clock: createClock(), random: createRandom(), log: createLog({ level: 'error' }) };
   const registry = createRegistry({ ...ports, ...memoryReplica(), config: { serviceCidr: SERVICE_CIDR } });
   const root = registry.clientFor({ user: 'root', groups: ['system:masters'] });
-  await applyFirstObjects(root, [
-    ...firstNamespaces(),
+  await createMissingObjects(root, [
+    ...defaultNamespaceObjects(),
     ...manifests(),
     kubernetesService({ serviceCidr: SERVICE_CIDR, apiServerPort: 6443 }),
   ]);

@@ -10,20 +10,20 @@ import { assert } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
+import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { StoreQuota } from '#src/server/registry/store-quota.ts';
-import { commit, commitAll } from '#src/server/registry/commit.ts';
-import { listConverted, readConverted, watchConverted } from '#src/server/registry/conversion.ts';
+import { commitWrite, commitWrites } from '#src/server/registry/commit.ts';
+import { listConvertedObjects, readConvertedObject, watchConvertedObjects } from '#src/server/registry/conversion.ts';
 import { requireKind, type ServedKinds } from '#src/server/registry/served-kinds.ts';
 import type { RegistryCore } from '#src/server/registry/core.ts';
 import { EventLoopTurnQueue } from '#src/base/turns.ts';
-import { WATCHES_A_TURN } from '#src/server/registry/watch.ts';
+import { WATCHES_PER_TURN_MAX } from '#src/server/registry/watch.ts';
 import { inProcessClient } from '#src/server/registry/in-process-client.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
-import type { Plan, Planner } from '#src/server/registry/plan.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
+import type { WritePlan, WritePlanner } from '#src/server/registry/plan.ts';
 import { DecodedCache, type NamedObject } from '#src/server/registry/raw.ts';
-import { alreadyExists, notFound } from '#src/server/registry/refusals.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
+import { alreadyExistsError, notFoundError } from '#src/server/registry/refusals.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { memoryReplica, type MemoryReplica } from './memory-replica.ts';
@@ -59,38 +59,42 @@ export function objectsFixture(): ObjectsFixture {
   const random = createSimRandom(createPrng(1));
   const replica = memoryReplica();
   const { proposer, reader } = replica;
-  const parts = { decoded: new DecodedCache(), kinds: BUILT_IN, turns: new EventLoopTurnQueue(clock, WATCHES_A_TURN) };
+  const parts = {
+    decoded: new DecodedCache(),
+    kinds: BUILT_IN,
+    turns: new EventLoopTurnQueue(clock, WATCHES_PER_TURN_MAX),
+  };
   const storeQuota = new StoreQuota({ clock, reader });
   const core = { storeQuota, clock, log, random, proposer, reader, ...parts } as unknown as RegistryCore;
   const run = async <T>(promise: Promise<T>): Promise<T> => await settle(world, promise);
   return { world, clock, replica, log, run, admin: inProcessClient(core, verbsOf(core)) };
 }
 
-function verbsOf(core: RegistryCore): Verbs {
+function verbsOf(core: RegistryCore): RegistryVerbs {
   const keyOf = (kind: ApiKind, { namespace, name }: Place): string =>
-    objectKey(kind, kind.namespaced ? namespace : undefined, name);
+    objectStoreKey(kind, kind.namespaced ? namespace : undefined, name);
   const put = (
     kind: ApiKind,
     object: NamedObject,
-    outcome: Plan['outcome'],
-    condition: Plan['conditions'][0],
-  ): Plan => {
+    outcome: WritePlan['outcome'],
+    condition: WritePlan['conditions'][0],
+  ): WritePlan => {
     const { name = '', namespace } = object.metadata;
     const key = keyOf(kind, { name, namespace });
-    const operations: Plan['operations'] = [{ type: 'put', key, ...splitAroundRevision(object) }];
+    const operations: WritePlan['operations'] = [{ type: 'put', key, ...splitAroundRevision(object) }];
     return { resource: kind, name, outcome, object, conditions: [condition], operations, warnings: [] };
   };
   const found = (view: StoreView, kind: ApiKind, place: Place) => {
     const value = view.get(keyOf(kind, place));
-    if (value === undefined) throw notFound(kind, place.name);
+    if (value === undefined) throw notFoundError(kind, place.name);
     const condition = { type: 'modRevision' as const, key: keyOf(kind, place), revision: value.modRevision };
-    return { condition, object: decodeValue(value) as NamedObject };
+    return { condition, object: decodeStoredObject(value) as NamedObject };
   };
 
   const created = (
     kind: ApiKind,
     { namespace, object }: { namespace?: string | undefined; object: KubeObject },
-  ): Planner => {
+  ): WritePlanner => {
     const own = { uid: core.random.uuid(), creationTimestamp: formatTime(core.clock.wallMs()) };
     const metadata = {
       ...(kind.namespaced && namespace !== undefined ? { namespace } : {}),
@@ -101,11 +105,11 @@ function verbsOf(core: RegistryCore): Verbs {
     const name = metadata.name ?? '';
     const key = keyOf(kind, { name, namespace: metadata.namespace });
     return (view) => {
-      if (view.get(key) !== undefined) throw alreadyExists(kind, name, false);
+      if (view.get(key) !== undefined) throw alreadyExistsError(kind, name, false);
       return put(kind, made, 'created', { type: 'absent', key });
     };
   };
-  const plannerOf = (write: Write): Planner => {
+  const plannerOf = (write: Write): WritePlanner => {
     assert('resource' in write, 'this store has no Pods to bind or evict');
     const kind = requireKind(core, write.resource);
     if (write.verb === 'create') return created(kind, write);
@@ -115,17 +119,17 @@ function verbsOf(core: RegistryCore): Verbs {
       if (write.verb === 'update') return put(kind, write.object as NamedObject, 'updated', condition);
       if (write.verb === 'patch')
         return put(kind, applyMergePatch(object, write.patch.body) as NamedObject, 'updated', condition);
-      const operations: Plan['operations'] = [{ type: 'delete', key: condition.key }];
+      const operations: WritePlan['operations'] = [{ type: 'delete', key: condition.key }];
       return { resource: kind, name, outcome: 'removed', object, conditions: [condition], operations, warnings: [] };
     };
   };
-  const verbs: Partial<Verbs> = {
+  const verbs: Partial<RegistryVerbs> = {
     identity: { user: 'admin', groups: ['system:masters'] },
-    get: (kind, place) => readConverted(core, kind, place),
-    list: (kind, options) => listConverted(core, kind, options),
-    watch: (kind, options) => watchConverted(core, kind, options),
-    write: (write) => commit(core, plannerOf(write), {}),
-    writeAll: (writes) => commitAll(core, writes.map(plannerOf), {}),
+    get: (kind, place) => readConvertedObject(core, kind, place),
+    list: (kind, options) => listConvertedObjects(core, kind, options),
+    watch: (kind, options) => watchConvertedObjects(core, kind, options),
+    write: (write) => commitWrite(core, plannerOf(write), {}),
+    writeAll: (writes) => commitWrites(core, writes.map(plannerOf), {}),
   };
-  return verbs as Verbs;
+  return verbs as RegistryVerbs;
 }

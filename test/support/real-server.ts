@@ -5,7 +5,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import {
   createRegistry,
   type Registry,
@@ -60,7 +60,10 @@ export async function realServer(
     ...more,
     config: { serviceCidr: '10.96.0.0/16', ...config },
   });
-  await applyFirstObjects(registry.clientFor({ user: 'root', groups: ['system:masters'] }), firstNamespaces());
+  await createMissingObjects(
+    registry.clientFor({ user: 'root', groups: ['system:masters'] }),
+    defaultNamespaceObjects(),
+  );
   const server = createApiServer({
     ...ports,
     http: createHttp(),

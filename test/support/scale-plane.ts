@@ -11,7 +11,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { createSimWorld, type SimWorld } from '#src/lab/sim/clock.ts';
@@ -87,7 +87,7 @@ export async function scalePlane({ nodes }: { nodes: number }): Promise<ScalePla
       for (const result of results) if (!result.ok) throw result.error;
     }
   };
-  await settle(applyFirstObjects(admin, firstNamespaces()));
+  await settle(createMissingObjects(admin, defaultNamespaceObjects()));
   const names = Array.from({ length: nodes }, (_, at) => `node-${at}`);
   await create(names.map((name) => ({ verb: 'create', resource: NODES, object: nodeOf(name, clock.wallMs()) })));
   const leases = names.map((name) => leaseOf(name, clock.wallMs()));

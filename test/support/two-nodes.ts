@@ -19,7 +19,7 @@ import { createTransport } from '#src/drivers/transport.ts';
 import { createProcessRuntime } from '#src/drivers/process/process.ts';
 import { serveContainerStreams, serveNodePaths, servePodDials } from '#src/kubelet/serving.ts';
 import type { PodWorker } from '#src/kubelet/pod/pod-worker.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import { createSpdyConnection, type SpdyConnection } from '#src/base/spdy/spdy.ts';
@@ -153,7 +153,7 @@ async function make({ tokens, ...extra }: Options): Promise<TwoNodes & { stop: (
     config: { serviceCidr: '10.96.0.0/16' },
   });
   const root = registry.clientFor({ user: 'root', groups: ['system:masters'] });
-  await applyFirstObjects(root, firstNamespaces());
+  await createMissingObjects(root, defaultNamespaceObjects());
   worker.uid = await setUpObjects(root);
   const serving = await certified('apiserver', []);
   const admin = await certified('admin', ['system:masters']);

@@ -6,7 +6,7 @@ import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { PODS, SERVICES } from '#src/api/resources.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import type { Series } from '#src/telemetry/series/series.ts';
 import type { Answers } from '#src/telemetry/telemetry.ts';
@@ -34,7 +34,7 @@ async function lab() {
   };
   const apis = createMetricApis({ telemetry: metricsHistory(clock, () => series, away), client: admin, clock });
   const read = async (url: string): Promise<{ kind: string; items: Record<string, unknown>[] }> => {
-    const { route, query } = parseTarget(`/apis/${url}`);
+    const { route, query } = parseRequestTarget(`/apis/${url}`);
     if (route.type !== 'resource') throw new Error(`${url} names no resource`);
     return (await run(apis.read(route, query))) as never;
   };

@@ -4,8 +4,8 @@
  */
 import type { ObjectMeta } from '#src/api/object.ts';
 import type { PolicyRule } from '#src/api/objects/access.ts';
-import { holdsUrl } from '#src/server/registry/path-rules.ts';
-import { ruleAllows } from '#src/server/registry/rbac.ts';
+import { nonResourceUrlMatches } from '#src/server/registry/path-rules.ts';
+import { policyRuleAllows } from '#src/server/registry/rbac.ts';
 
 export type CheckedAction =
   | { verb: string; path: string }
@@ -62,9 +62,12 @@ export function suggestRbacFix(
 function narrowest(asked: CheckedAction, roles: readonly NamedRole[]): NamedRole | undefined {
   const holds = (rule: PolicyRule): boolean => {
     if ('path' in asked)
-      return rule.verbs.includes(asked.verb) && rule.nonResourceURLs?.some((own) => holdsUrl(own, asked.path)) === true;
+      return (
+        rule.verbs.includes(asked.verb) &&
+        rule.nonResourceURLs?.some((own) => nonResourceUrlMatches(own, asked.path)) === true
+      );
     const { verb, name, subresource, resource, group } = asked;
-    return ruleAllows(rule, { verb, name, subresource, resource: { group, version: '', resource } });
+    return policyRuleAllows(rule, { verb, name, subresource, resource: { group, version: '', resource } });
   };
   return roles
     .filter(({ metadata, rules }) => metadata.name?.startsWith('system:') !== true && rules?.some(holds))

@@ -3,7 +3,7 @@
  * purges data left in older forms.
  */
 import { formatBackupKeyFile } from '#src/backups/backup-key.ts';
-import type { SealingReport } from '#src/server/registry/encryption/orders.ts';
+import type { EncryptionReport } from '#src/server/registry/encryption/orders.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
@@ -31,7 +31,7 @@ export async function secretsCommand(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   if (task === 'key') return await writeKey(layout, name);
   if (task === 'status') {
-    const report = (await requestCluster(layout, 'GET', PATH)) as SealingReport;
+    const report = (await requestCluster(layout, 'GET', PATH)) as EncryptionReport;
     console.log(isJson ? JSON.stringify(report, null, 2) : withUserInvocation(textOf(report)));
     return 0;
   }
@@ -77,7 +77,7 @@ async function writeKey(layout: ClusterFileLayout, file: string): Promise<number
   return 0;
 }
 
-const STATES: Record<SealingReport['state'], string> = {
+const STATES: Record<EncryptionReport['state'], string> = {
   'waiting for upgrade': "not encrypted: some members run an older release ('kontiki cluster-version' shows them)",
   rewriting: 'objects are being rewritten',
   'waiting for history':
@@ -86,7 +86,7 @@ const STATES: Record<SealingReport['state'], string> = {
   off: "not encrypted ('kontiki secrets on' changes that)",
 };
 
-function textOf({ state, key, oldKeys, resources, unreadable }: SealingReport): string {
+function textOf({ state, key, oldKeys, resources, unreadable }: EncryptionReport): string {
   const date = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   const keys = [
     ...(key === undefined ? [] : [`key ${key.id}, made ${date(key.madeMs)}`]),

@@ -17,10 +17,10 @@ import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
-import { objectKey, objectRange } from '#src/server/registry/keys.ts';
-import { foundRaw, objectOf } from '#src/server/registry/raw.ts';
+import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
+import { computedRawObject, decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
+import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
 import { momentOf } from '#src/telemetry/log-query.ts';
 import type {
   Between,
@@ -33,7 +33,7 @@ import type {
 import { createListChecker, listCheckerWithWebhook } from '../listing.ts';
 import { type ChangedObject, type HistoryDiffResponse, type ChangedField } from '../answers.ts';
 import { redactSecretValues } from './recorder.ts';
-import type { NamespaceLife } from '#src/server/registry/namespace-life.ts';
+import type { NamespaceIncarnation } from '#src/server/registry/namespace-life.ts';
 
 const ASK_MS_MAX = 20_000;
 const REACH_MS_MAX = 3_000;
@@ -138,7 +138,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
    * Returns a function that gives the lifetime of the namespace to which the user's view of a kind is limited, or
    * undefined if the view is not limited.
    */
-  function limitsOf(identity: Identity): (kind: ApiKind, namespace: string) => NamespaceLife | undefined {
+  function limitsOf(identity: Identity): (kind: ApiKind, namespace: string) => NamespaceIncarnation | undefined {
     const isUnlimited = new Map<ApiKind, boolean>();
     return (kind, namespace) => {
       if (!isUnlimited.has(kind))
@@ -192,7 +192,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
       const range =
         name === ''
           ? objectRange(kind, namespace === '' ? undefined : namespace)
-          : rangeOfKey(objectKey(kind, namespace, name));
+          : rangeOfKey(objectStoreKey(kind, namespace, name));
       const { answer } = await queryNodeWithHistory({ atMs }, 'objects.then', () => ({ atMs, ...range }));
       const { changed, isCut } = answer as ThenAnswer;
       const life = limitsOf(identity)(kind, namespace);
@@ -231,22 +231,24 @@ const isSecret = ({ group, resource }: ApiKind): boolean => group === '' && reso
  * for an encrypted value.
  */
 function presentOf(kind: ApiKind, value: StoredValue | undefined): KubeObject | undefined {
-  if (value === undefined || isSealed(value)) return undefined;
-  const object = objectOf(kind, value, true);
+  if (value === undefined || isEncryptedValue(value)) return undefined;
+  const object = decodeObjectAsKind(kind, value, true);
   return isSecret(kind) ? redactSecretValues(object) : object;
 }
 
 const pastOf = (kind: ApiKind, { text }: Was): KubeObject | undefined =>
-  text === null ? undefined : foundRaw(kind, parseExactJson(new TextEncoder().encode(text)) as KubeObject).object(true);
+  text === null
+    ? undefined
+    : computedRawObject(kind, parseExactJson(new TextEncoder().encode(text)) as KubeObject).object(true);
 
 /** Returns the object, or undefined if this version of it is older than its namespace. */
-const within = (life: NamespaceLife | undefined, object: KubeObject | undefined): KubeObject | undefined =>
+const within = (life: NamespaceIncarnation | undefined, object: KubeObject | undefined): KubeObject | undefined =>
   life === undefined || Number(object?.metadata?.resourceVersion) > life.revision ? object : undefined;
 
 function changeOf(
   kind: ApiKind,
   one: Between,
-  { place, view, life }: { place: string; view: StoreView; life: NamespaceLife | undefined },
+  { place, view, life }: { place: string; view: StoreView; life: NamespaceIncarnation | undefined },
 ): ChangedObject | 'passed' | undefined {
   const before = within(life, pastOf(kind, one.before));
   const after = within(life, one.after === undefined ? presentOf(kind, view.get(one.key)) : pastOf(kind, one.after));
@@ -293,7 +295,7 @@ function objectsThen(
     view: StoreView;
     range: { from: string; to: string };
     changed: ThenAnswer['changed'];
-    life: NamespaceLife | undefined;
+    life: NamespaceIncarnation | undefined;
     max: number;
   },
 ): KubeObject[] {

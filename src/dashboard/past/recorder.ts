@@ -12,8 +12,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import { type StoredValue, storedValueByteLength, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { decodeValue } from '#src/server/registry/bytes.ts';
-import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
+import { decodeStoredObject } from '#src/server/registry/bytes.ts';
+import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
 import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
 import type { Added, Reach, Was } from '#src/telemetry/object-questions.ts';
 
@@ -195,7 +195,8 @@ function note(changes: Map<string, Change>, event: StoreEvent): void {
 /** Builds the history record of an object's previous version. Returns undefined if nothing of interest has changed. */
 function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | undefined {
   if (before === undefined) return after === undefined ? undefined : { text: null };
-  if (isSealed(before) || (after !== undefined && isSealed(after))) return { text: null, unkept: 'encrypted' };
+  if (isEncryptedValue(before) || (after !== undefined && isEncryptedValue(after)))
+    return { text: null, unkept: 'encrypted' };
   if (key.startsWith(SECRETS)) return secretWas(before, after);
   const text = textOf(before);
   if (after !== undefined && plain(text) === plain(textOf(after))) return undefined;
@@ -204,7 +205,10 @@ function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | 
 
 /** For a Secret, only the names of its keys are recorded, along with which of them got a new value. */
 function secretWas(before: StoredValue, after: StoredValue | undefined): Was {
-  const [was, is] = [decodeValue(before, true), after && decodeValue(after, true)] as [Secret, Secret | undefined];
+  const [was, is] = [decodeStoredObject(before, true), after && decodeStoredObject(after, true)] as [
+    Secret,
+    Secret | undefined,
+  ];
   const names = new Set([...Object.keys(was.data ?? {}), ...Object.keys(is?.data ?? {})]);
   const entries = is === undefined ? [] : [...names].filter((name) => was.data?.[name] !== is.data?.[name]);
   return { text: JSON.stringify(redactSecretValues(was)), ...(entries.length > 0 && { entries }) };

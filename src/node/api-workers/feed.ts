@@ -11,7 +11,7 @@ import type { StoreEvent, StoreKey, StoreOperation, Transaction } from '#src/bas
 import type { ReadFreshness, StoreReader, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
-import { QUOTA_COUNTERS } from '#src/server/registry/keys.ts';
+import { QUOTA_COUNTERS_PREFIX } from '#src/server/registry/keys.ts';
 
 export type FeedToWorkerMessage =
   | { type: 'snapshot'; bytes: Uint8Array }
@@ -97,7 +97,7 @@ export function createWorkerStateFeed(options: {
   let hasSnapshot = false;
   const changedCounters = new Set<StoreKey>();
   const unwatchCounters = store.watchCounters((key) => {
-    if (key.startsWith(QUOTA_COUNTERS)) changedCounters.add(key);
+    if (key.startsWith(QUOTA_COUNTERS_PREFIX)) changedCounters.add(key);
   });
 
   function sendCounters(): void {

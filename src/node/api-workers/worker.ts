@@ -16,7 +16,7 @@ import type {
 import type { Ports } from '#src/base/ports/ports.ts';
 import { createMetrics, type MetricSeriesDelta } from '#src/base/metrics.ts';
 import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserver.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
 import { createAccessGuard } from '../access-guard.ts';
 import type { NodeConfig } from '../config.ts';
@@ -29,7 +29,7 @@ import {
 import { type FeedFromWorkerMessage, type FeedToWorkerMessage, WorkerStoreReader } from './feed.ts';
 import { createLogSender, type RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
-import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
+import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
 
 export interface ApiWorkerSettings extends RegistrySettings {
   config: RegistrySettings['config'] & Pick<NodeConfig, 'audit'>;
@@ -139,7 +139,7 @@ async function serve(
         return Promise.resolve();
       },
     },
-    isSignedOut: (person) => isSpent(reader.local(), person),
+    isSignedOut: (person) => isTokenRevoked(reader.local(), person),
   });
   const metrics = createMetrics();
   const apiServer = createApiServer({
@@ -192,7 +192,7 @@ async function serve(
 function isAnsweredHere({ method, url }: HttpRequest, kinds: ServedKinds): boolean {
   if (method !== 'GET' || !url.startsWith('/api')) return false;
   try {
-    const { route } = parseTarget(url);
+    const { route } = parseRequestTarget(url);
     if (route.type !== 'resource' || route.subresource !== undefined) return false;
     const kind = kinds.find(route);
     return kind?.verbs.includes('watch') === true && kind.custom?.conversion === undefined;

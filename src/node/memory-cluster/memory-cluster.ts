@@ -24,7 +24,11 @@ import {
 import { signCsrWithTrustRoot } from '#src/cluster/request-signer.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
-import { applyFirstObjects, firstNamespaces, kubernetesService } from '#src/server/registry/first-objects.ts';
+import {
+  createMissingObjects,
+  defaultNamespaceObjects,
+  kubernetesService,
+} from '#src/server/registry/first-objects.ts';
 import { createRegistry, type Registry } from '#src/server/registry/registry.ts';
 import { createAggregatedApiAccess } from '../aggregated-apis.ts';
 import type { NodeOptions } from '../options.ts';
@@ -69,11 +73,11 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
     clientAuthorityPem: trust.client.certificatePem,
   });
   const port = server.ports[0]!;
-  const known = [...firstNamespaces(), kubernetesService({ serviceCidr: SERVICE_CIDR, apiServerPort: port })];
-  await applyFirstObjects(client, known, { isChecked: true });
+  const known = [...defaultNamespaceObjects(), kubernetesService({ serviceCidr: SERVICE_CIDR, apiServerPort: port })];
+  await createMissingObjects(client, known, { isChecked: true });
   const cache = createCache({ ...ports, client });
   startControllers(options, { registry, cache, trust });
-  await applyFirstObjects(client, (await options.manifests()).filter(isForTests), { isChecked: true });
+  await createMissingObjects(client, (await options.manifests()).filter(isForTests), { isChecked: true });
   await publishAuthentication(client, { ...publicTrust(trust), frontProxyNames: [FRONT_PROXY_NAME] });
   return { port, cache, admin: { ...(await admin), authorityPem: trust.serving.certificatePem } };
 }

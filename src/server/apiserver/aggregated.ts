@@ -5,17 +5,17 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpStreamingResponse, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { type Aggregation, inOnePart } from '#src/server/registry/aggregation.ts';
-import type { ApiService } from '#src/server/registry/api-services.ts';
+import { type ApiAggregator, asSingleChunkBody } from '#src/server/registry/aggregation.ts';
+import type { StoredApiService } from '#src/server/registry/api-services.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { BODY_BYTES_MAX, BODY_TIMEOUT_MS } from './body.ts';
-import type { Exchange } from './exchange.ts';
-import { joined } from './list-answer.ts';
-import { booleanOf } from './query.ts';
-import type { ResourceRoute, Route, Target } from './request-path.ts';
-import { idleGuard } from './stream-socket.ts';
+import { API_BODY_BYTES_MAX, API_BODY_TIMEOUT_MS } from './body.ts';
+import type { ApiExchange } from './exchange.ts';
+import { joinBytePieces } from './list-answer.ts';
+import { booleanQueryParam } from './query.ts';
+import type { ApiRequestTarget, ParsedApiPath, ResourceRoute } from './request-path.ts';
+import { createStreamIdleTimer } from './stream-socket.ts';
 
-export interface RemoteGroup {
+export interface AggregatedApiGroup {
   name: string;
   versions: { version: string; freshness: 'Current' | 'Stale'; resources: unknown[] }[];
 }
@@ -25,8 +25,8 @@ const HOP_BY_HOP = new Set(['connection', 'keep-alive', 'te', 'trailer', 'transf
 const VERBS: Record<string, string> = { GET: 'get', POST: 'create', PUT: 'update', PATCH: 'patch', DELETE: 'delete' };
 
 /** Whether an aggregated API server handles this request, in which case this server's body limits do not apply. */
-export function isRemote(registry: Registry, route: Route): boolean {
-  if (isFixed(route)) return false;
+export function isAggregatedRoute(registry: Registry, route: ParsedApiPath): boolean {
+  if (isBuiltInKindRoute(route)) return false;
   const place = placeOf(route);
   if (place === undefined || place.version === '') return false;
   if (registry.kinds.all().some((kind) => isOf(kind, place))) return false;
@@ -34,7 +34,7 @@ export function isRemote(registry: Registry, route: Route): boolean {
 }
 
 /** Whether the request is for a built-in kind. Most requests are, and they need no lookup of APIServices and CRDs. */
-export function isFixed(route: Route): boolean {
+export function isBuiltInKindRoute(route: ParsedApiPath): boolean {
   return route.type === 'resource' && findKindByResource(route) !== undefined;
 }
 
@@ -42,14 +42,22 @@ export function isFixed(route: Route): boolean {
  * Proxies the request if an aggregated API server serves its group, and returns whether it did. This server's own kinds
  * take precedence. @throws ApiError 403, 503.
  */
-export async function passOn(registry: Registry, exchange: Exchange, route: Route): Promise<boolean> {
+export async function proxyToAggregatedServer(
+  registry: Registry,
+  exchange: ApiExchange,
+  route: ParsedApiPath,
+): Promise<boolean> {
   const place = placeOf(route);
   if (place === undefined || registry.kinds.all().some((kind) => isOf(kind, place))) return false;
   if (place.version === '') return sendGroup(registry.aggregation, exchange, place.group);
   const service = registry.aggregation.find(place.group, place.version);
   if (service === undefined) return false;
   if (route.type === 'resource')
-    authorize(registry, exchange.identity, { method: exchange.request.method, route, query: exchange.query });
+    authorizeAggregatedRequest(registry, exchange.identity, {
+      method: exchange.request.method,
+      route,
+      query: exchange.query,
+    });
   await relay(registry.aggregation, service, exchange);
   return true;
 }
@@ -58,14 +66,14 @@ function isOf(kind: { group: string; version: string }, place: { group: string; 
   return kind.group === place.group && (place.version === '' || kind.version === place.version);
 }
 
-function placeOf(route: Route): { group: string; version: string } | undefined {
+function placeOf(route: ParsedApiPath): { group: string; version: string } | undefined {
   if (route.type === 'resource') return route.group === '' ? undefined : route;
   const [, root, group = '', version = '', ...rest] = route.path.split('/');
   return root === 'apis' && group !== '' && rest.join('') === '' ? { group, version } : undefined;
 }
 
 /** Authorizes a request for an aggregated API. @throws ApiError 403. */
-export function authorize(
+export function authorizeAggregatedRequest(
   registry: Registry,
   identity: Identity,
   { method, route, query }: { method: string; route: ResourceRoute; query: URLSearchParams },
@@ -73,7 +81,7 @@ export function authorize(
   const verb = VERBS[method] ?? method.toLowerCase();
   const { group, version, resource, namespace, name, subresource } = route;
   const isMany = name === undefined && (verb === 'get' || verb === 'delete');
-  const isWatch = route.legacyWatch || (isMany && verb === 'get' && booleanOf(query, 'watch') === true);
+  const isWatch = route.legacyWatch || (isMany && verb === 'get' && booleanQueryParam(query, 'watch') === true);
   registry.requireAllowed({
     identity,
     verb: isWatch ? 'watch' : isMany ? (verb === 'get' ? 'list' : 'deletecollection') : verb,
@@ -88,10 +96,10 @@ export function authorize(
  * Streams the response body at the pace of the slower side. When one side closes the connection, the other is closed
  * too.
  */
-async function relay(aggregation: Aggregation, service: ApiService, exchange: Exchange): Promise<void> {
+async function relay(aggregation: ApiAggregator, service: StoredApiService, exchange: ApiExchange): Promise<void> {
   const { request, response, identity } = exchange;
   const { method, url, headers } = request;
-  const body = await bodyOf(request);
+  const body = await forwardedRequestBody(request);
   const answer = await aggregation.send(service, { method, url, headers, ...body, identity });
   response.onClose(() => answer.cancel());
   const kept = Object.fromEntries(Object.entries(answer.headers).filter(([name]) => !HOP_BY_HOP.has(name)));
@@ -111,17 +119,17 @@ async function relay(aggregation: Aggregation, service: ApiService, exchange: Ex
  * server has served it and it has closed.
  * @throws ApiError 403, 503.
  */
-export async function passUpgradeOn(
+export async function proxyUpgradeToAggregated(
   registry: Registry,
   upgrade: HttpUpgrade,
-  { target, identity, clock }: { target: Target; identity: Identity; clock: Clock },
+  { target, identity, clock }: { target: ApiRequestTarget; identity: Identity; clock: Clock },
 ): Promise<boolean> {
   const { route, query } = target;
-  if (route.type !== 'resource' || !isRemote(registry, route)) return false;
+  if (route.type !== 'resource' || !isAggregatedRoute(registry, route)) return false;
   const service = registry.aggregation.find(route.group, route.version);
   if (service === undefined) return false;
   const { method, url, headers } = upgrade.request;
-  authorize(registry, identity, { method, route, query });
+  authorizeAggregatedRequest(registry, identity, { method, route, query });
   const asked = { method, url, headers, identity, upgrade: headers['upgrade'] ?? '' };
   const answer = await registry.aggregation.send(service, asked);
   const kept = Object.fromEntries(Object.entries(answer.headers).filter(([name]) => !HOP_BY_HOP.has(name)));
@@ -144,12 +152,12 @@ async function beginningOf(answer: HttpStreamingResponse): Promise<Uint8Array> {
     parts.push(part);
     bytes += part.length;
   }
-  return joined(parts);
+  return joinBytePieces(parts);
 }
 
 /** Relays both directions until both have ended. Nothing is buffered: each side waits for the other. */
 async function join(one: RawStream, other: RawStream, clock: Clock): Promise<void> {
-  const idle = idleGuard(clock, () => {
+  const idle = createStreamIdleTimer(clock, () => {
     one.end();
     other.end();
   });
@@ -173,18 +181,20 @@ async function join(one: RawStream, other: RawStream, clock: Clock): Promise<voi
 }
 
 /** Returns the request body for forwarding, with its declared length or for chunked transfer. */
-export async function bodyOf(request: HttpRequest): Promise<{ body?: AsyncIterable<Uint8Array>; length?: number }> {
+export async function forwardedRequestBody(
+  request: HttpRequest,
+): Promise<{ body?: AsyncIterable<Uint8Array>; length?: number }> {
   if (request.method === 'GET' || request.method === 'HEAD') return {};
   if (request.parts !== undefined) {
     const length = request.headers['content-length'];
     if (length === '0') return {};
     return { body: request.parts(), ...(length === undefined ? {} : { length: Number(length) }) };
   }
-  const bytes = await request.body({ bytesMax: BODY_BYTES_MAX, timeoutMs: BODY_TIMEOUT_MS });
-  return bytes.length === 0 ? {} : { body: inOnePart(bytes), length: bytes.length };
+  const bytes = await request.body({ bytesMax: API_BODY_BYTES_MAX, timeoutMs: API_BODY_TIMEOUT_MS });
+  return bytes.length === 0 ? {} : { body: asSingleChunkBody(bytes), length: bytes.length };
 }
 
-function sendGroup(aggregation: Aggregation, exchange: Exchange, group: string): boolean {
+function sendGroup(aggregation: ApiAggregator, exchange: ApiExchange, group: string): boolean {
   const versions = aggregation.all().filter(({ spec }) => spec?.group === group);
   if (versions.length === 0) return false;
   const names = versions.map(({ spec }) => spec?.version ?? '');
@@ -193,20 +203,20 @@ function sendGroup(aggregation: Aggregation, exchange: Exchange, group: string):
 }
 
 /** A cache of the discovery documents of aggregated API servers. */
-export interface RemoteDiscovery {
-  groups(): Promise<RemoteGroup[]>;
+export interface AggregatedDiscoveryCache {
+  groups(): Promise<AggregatedApiGroup[]>;
 }
 
 /**
  * How long a discovery response, or a failure to respond, is cached, because aggregated discovery waits for the slowest
  * server.
  */
-export const DISCOVERED_MS = 10_000;
+export const AGGREGATED_DISCOVERY_TTL_MS = 10_000;
 
 interface Discovered {
   /** The monotonic time of the response. */
   atMs: number;
-  freshness: RemoteGroup['versions'][number]['freshness'];
+  freshness: AggregatedApiGroup['versions'][number]['freshness'];
   resources: unknown[];
 }
 
@@ -214,11 +224,11 @@ interface Discovered {
  * Creates the discovery cache. A server that does not respond is shown as stale, with the resources from its last
  * response.
  */
-export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteDiscovery {
+export function createAggregatedDiscoveryCache(registry: Registry, clock: Clock): AggregatedDiscoveryCache {
   const { aggregation, kinds } = registry;
   const known = new BoundedCache<string, Discovered>({ bytesMax: 16 * MIB, idle: { clock, ms: 60 * 60_000 } });
   const asking = new Map<string, Promise<Discovered>>();
-  const ask = async (key: string, service: ApiService): Promise<Discovered> => {
+  const fetchDiscovery = async (key: string, service: StoredApiService): Promise<Discovered> => {
     const resources = await resourcesOf(aggregation, service);
     const entry: Discovered = {
       atMs: clock.monotonicMs(),
@@ -229,12 +239,12 @@ export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteD
     asking.delete(key);
     return entry;
   };
-  const discovered = (service: ApiService): Promise<Discovered> | Discovered => {
+  const discovered = (service: StoredApiService): Promise<Discovered> | Discovered => {
     // The key includes the spec, so that a cached result is not used after the APIService points to another server.
     const key = `${service.metadata.uid ?? ''} ${JSON.stringify(service.spec)}`;
     const last = known.get(key);
-    if (last !== undefined && clock.monotonicMs() - last.atMs < DISCOVERED_MS) return last;
-    const running = asking.get(key) ?? ask(key, service);
+    if (last !== undefined && clock.monotonicMs() - last.atMs < AGGREGATED_DISCOVERY_TTL_MS) return last;
+    const running = asking.get(key) ?? fetchDiscovery(key, service);
     asking.set(key, running);
     return running;
   };
@@ -243,7 +253,7 @@ export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteD
       const own = new Set(kinds.all().map(({ group }) => group));
       const remote = aggregation.all().filter(({ spec }) => !own.has(spec?.group ?? ''));
       const answers = await Promise.all(remote.map(async (service) => await discovered(service)));
-      const groups = new Map<string, RemoteGroup>();
+      const groups = new Map<string, AggregatedApiGroup>();
       remote.forEach(({ spec }, i) => {
         const { group = '', version = '' } = spec ?? {};
         const entry = groups.get(group) ?? { name: group, versions: [] };
@@ -268,7 +278,7 @@ interface PlainResource {
   categories?: string[];
 }
 
-async function resourcesOf(aggregation: Aggregation, service: ApiService): Promise<unknown[] | undefined> {
+async function resourcesOf(aggregation: ApiAggregator, service: StoredApiService): Promise<unknown[] | undefined> {
   const { group = '', version = '' } = service.spec ?? {};
   try {
     const list = (await aggregation.discover(service)) as { resources?: PlainResource[] };

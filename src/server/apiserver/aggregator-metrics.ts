@@ -2,12 +2,12 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { ApiService } from '#src/server/registry/api-services.ts';
+import type { StoredApiService } from '#src/server/registry/api-services.ts';
 
 /** The values are computed when the metrics are requested. */
 export function exportApiServiceMetrics(
   metrics: Metrics,
-  from: { kinds: () => readonly ApiKind[]; remote: () => readonly ApiService[] },
+  from: { kinds: () => readonly ApiKind[]; remote: () => readonly StoredApiService[] },
 ): void {
   const unavailable = metrics.gauge('aggregator_unavailable_apiservice', '1 for an APIService that does not answer', [
     'name',

@@ -18,32 +18,42 @@ import type {
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import { exportApiServiceMetrics } from './aggregator-metrics.ts';
 import type { AuditOptions } from './audit/audit.ts';
-import { answerComputed, type ComputedApis, computedDiscovery } from './computed.ts';
-import type { Exchange } from './exchange.ts';
-import { createRemoteDiscovery, isFixed, passOn, passUpgradeOn } from './aggregated.ts';
-import type { HealthCheck } from './health.ts';
-import { farClusterOf, passToCluster, passUpgradeToCluster, type FarClusters } from './far-clusters.ts';
+import { type ComputedApis, computedDiscovery, serveComputedApi } from './computed.ts';
+import type { ApiExchange } from './exchange.ts';
+import {
+  createAggregatedDiscoveryCache,
+  isBuiltInKindRoute,
+  proxyToAggregatedServer,
+  proxyUpgradeToAggregated,
+} from './aggregated.ts';
+import type { ApiHealthCheck } from './health.ts';
+import {
+  proxiedClusterOf,
+  proxyToRemoteCluster,
+  proxyUpgradeToRemoteCluster,
+  type RemoteClusterProxy,
+} from './far-clusters.ts';
 import { followFlowObjects } from './fairness/objects.ts';
-import { createGate, type Gate } from './gate.ts';
+import { createRequestGate, type RequestGate } from './gate.ts';
 import { createRemoteOpenApi } from './remote-openapi.ts';
-import type { Target } from './request-path.ts';
-import type { Route } from './route.ts';
-import { createPaths, type PathHandler, type PathSettings } from './paths.ts';
-import { handleResource } from './resources.ts';
-import { notFoundPath } from './status.ts';
-import { serveUpgradeOf } from './upgrades.ts';
-import { FrameCache } from './watch-answer.ts';
+import type { ApiRequestTarget } from './request-path.ts';
+import type { NodeHttpRoute } from './route.ts';
+import { createNonResourceHandler, type PathHandler, type PathSettings } from './paths.ts';
+import { handleResourceRequest } from './resources.ts';
+import { pathNotFoundError } from './status.ts';
+import { serveResourceUpgrade } from './upgrades.ts';
+import { WatchFrameCache } from './watch-answer.ts';
 
 export type { VersionInfo } from './paths.ts';
 
 /** The identity for the server's own reads. */
 const SELF: Identity = { user: 'system:apiserver', groups: ['system:masters', 'system:authenticated'] };
 /** How long running requests may take to finish when the server stops. */
-export const STOP_GRACE_MS = 2_000;
+export const API_STOP_GRACE_MS = 2_000;
 
 export interface ApiServerOptions {
   http: Http;
@@ -58,14 +68,14 @@ export interface ApiServerOptions {
   >;
   /** Returns the human-readable reason why the cluster has no leader; undefined if it has one. */
   outage?: () => string | undefined;
-  readinessChecks?: HealthCheck[];
-  livenessChecks?: HealthCheck[];
+  readinessChecks?: ApiHealthCheck[];
+  livenessChecks?: ApiHealthCheck[];
   /** The paths of the node that are not Kubernetes' own. */
-  extraRoutes?: readonly Route[];
+  extraRoutes?: readonly NodeHttpRoute[];
   /** The API groups that the node serves without stored objects, if any. */
   computed?: ComputedApis | undefined;
   /** Access to the other clusters of the federation. If absent, none can be reached. */
-  clusters?: FarClusters;
+  clusters?: RemoteClusterProxy;
   /** Metrics of the whole node, which /metrics shows. */
   metrics?: Metrics;
   audit?: AuditOptions;
@@ -73,14 +83,14 @@ export interface ApiServerOptions {
    * The cache of encoded watch events. By default the server creates its own; tests pass one to count how often it
    * encodes.
    */
-  frames?: FrameCache;
+  frames?: WatchFrameCache;
 }
 
 export interface ApiServer {
   /** The request gate, exposed so that requests on the node's other ports share the API's seats and audit log. */
-  gate: Gate;
+  gate: RequestGate;
   /** The routes that this port serves in addition to the Kubernetes API. */
-  routes: readonly Route[];
+  routes: readonly NodeHttpRoute[];
   handle: (request: HttpRequest, response: HttpResponse) => void;
   upgrade: (upgrade: HttpUpgrade) => void;
   /** Starts listening. @throws the faults of Http.serve. */
@@ -97,20 +107,20 @@ export interface ApiServer {
 interface ServerState {
   options: ApiServerOptions;
   paths: PathHandler;
-  frames: FrameCache;
+  frames: WatchFrameCache;
   /**
    * The verbs for the server's own reads, for which the caller may lack permission, such as finding the node of a Pod.
    */
-  own: Verbs;
+  own: RegistryVerbs;
 }
 
 export function createApiServer(options: ApiServerOptions): ApiServer {
   const { clock, registry } = options;
   const metrics = options.metrics ?? createMetrics();
-  const discovery = createRemoteDiscovery(registry, clock);
+  const discovery = createAggregatedDiscoveryCache(registry, clock);
   const state: ServerState = {
     options,
-    paths: createPaths({
+    paths: createNonResourceHandler({
       ...options.config,
       clock,
       metrics,
@@ -121,11 +131,11 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
       readinessChecks: options.readinessChecks ?? [],
       livenessChecks: options.livenessChecks ?? [],
     }),
-    frames: options.frames ?? new FrameCache(),
+    frames: options.frames ?? new WatchFrameCache(),
     own: registry.verbsFor({ user: 'system:apiserver', groups: ['system:masters'] }),
   };
   const log = options.log.scope('apiserver');
-  const gate = createGate({ registry, clock, log, metrics, audit: options.audit, outage: options.outage });
+  const gate = createRequestGate({ registry, clock, log, metrics, audit: options.audit, outage: options.outage });
   const routes = options.extraRoutes ?? [];
   const port = gate.port(routes, {
     answer: (exchange, target) => dispatch(state, exchange, target),
@@ -153,29 +163,29 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
     async stop() {
       follower?.stop();
       follower = undefined;
-      await Promise.all(servers.splice(0).map(async (running) => await running.close(STOP_GRACE_MS)));
+      await Promise.all(servers.splice(0).map(async (running) => await running.close(API_STOP_GRACE_MS)));
     },
   };
   return server;
 }
 
-async function dispatch(state: ServerState, exchange: Exchange, target: Target): Promise<void> {
+async function dispatch(state: ServerState, exchange: ApiExchange, target: ApiRequestTarget): Promise<void> {
   const { options } = state;
   const { route } = target;
-  const isOwn = isFixed(route);
-  const far = isOwn || options.clusters === undefined ? undefined : farClusterOf(route, options.registry.kinds);
+  const isOwn = isBuiltInKindRoute(route);
+  const far = isOwn || options.clusters === undefined ? undefined : proxiedClusterOf(route, options.registry.kinds);
   if (far !== undefined && options.clusters !== undefined) {
-    await passToCluster(exchange, far, { far: options.clusters, registry: options.registry });
+    await proxyToRemoteCluster(exchange, far, { far: options.clusters, registry: options.registry });
     return;
   }
-  if (!isOwn && (await passOn(options.registry, exchange, route))) return;
+  if (!isOwn && (await proxyToAggregatedServer(options.registry, exchange, route))) return;
   const verbs = options.registry.verbsFor(exchange.identity, exchange.annotations, exchange);
   const { computed } = options;
   if (!isOwn && computed !== undefined) {
-    if (await answerComputed(computed, exchange, { route, require: verbs.require })) return;
+    if (await serveComputedApi(computed, exchange, { route, require: verbs.require })) return;
   }
   if (route.type === 'resource') {
-    await handleResource(
+    await handleResourceRequest(
       {
         clock: options.clock,
         verbs,
@@ -194,18 +204,27 @@ async function dispatch(state: ServerState, exchange: Exchange, target: Target):
     throw new ApiError(405, 'MethodNotAllowed', 'the server does not allow this method on the requested resource', {
       details: {},
     });
-  if (!(await state.paths(exchange, route.path))) throw notFoundPath();
+  if (!(await state.paths(exchange, route.path))) throw pathNotFoundError();
 }
 
 async function dispatchUpgrade(
   { options, own }: ServerState,
   upgrade: HttpUpgrade,
-  { target, identity, annotations }: { target: Target; identity: Identity; annotations: Record<string, string> },
+  {
+    target,
+    identity,
+    annotations,
+  }: { target: ApiRequestTarget; identity: Identity; annotations: Record<string, string> },
 ): Promise<void> {
   const { registry, clock, clusters, streams } = options;
-  const far = farClusterOf(target.route, registry.kinds);
+  const far = proxiedClusterOf(target.route, registry.kinds);
   if (far !== undefined && clusters !== undefined)
-    await passUpgradeToCluster(upgrade, far, { far: clusters, registry, clock, identity });
-  else if (!(await passUpgradeOn(registry, upgrade, { target, identity, clock })))
-    await serveUpgradeOf(upgrade, target, { verbs: registry.verbsFor(identity, annotations), own, streams, clock });
+    await proxyUpgradeToRemoteCluster(upgrade, far, { far: clusters, registry, clock, identity });
+  else if (!(await proxyUpgradeToAggregated(registry, upgrade, { target, identity, clock })))
+    await serveResourceUpgrade(upgrade, target, {
+      verbs: registry.verbsFor(identity, annotations),
+      own,
+      streams,
+      clock,
+    });
 }

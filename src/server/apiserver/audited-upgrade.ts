@@ -5,7 +5,7 @@ import type { AuditTrail } from './audit/audit.ts';
 const SWITCHING_PROTOCOLS = 101;
 
 /** Wraps an upgrade so that the protocol switch is recorded in the audit trail. */
-export function audited(upgrade: HttpUpgrade, trail: AuditTrail | undefined): HttpUpgrade {
+export function withUpgradeAudit(upgrade: HttpUpgrade, trail: AuditTrail | undefined): HttpUpgrade {
   if (trail === undefined) return upgrade;
   return {
     request: upgrade.request,

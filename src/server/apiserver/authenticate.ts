@@ -2,15 +2,15 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { REPEATED_HEADER_SEPARATOR, type HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Impersonated } from '#src/server/registry/impersonate.ts';
+import type { ImpersonationRequest } from '#src/server/registry/impersonate.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
-export const ANONYMOUS: Identity = { user: 'system:anonymous', groups: ['system:unauthenticated'] };
+export const ANONYMOUS_IDENTITY: Identity = { user: 'system:anonymous', groups: ['system:unauthenticated'] };
 
 const EXTRA = 'impersonate-extra-';
 const BEARER = /^bearer +(\S+) *$/i;
 
-export interface Caller {
+export interface AuthenticatedCaller {
   identity: Identity;
   /** The authenticated user, where `identity` is the impersonated one. */
   behind?: Identity;
@@ -20,21 +20,24 @@ export interface Caller {
  * Authenticates a request. Returns a promise only if a token has to be verified. @throws ApiError 401, and 403 for an
  * impersonation that is not allowed.
  */
-export function authenticate(registry: Registry, request: HttpRequest): Caller | Promise<Caller> {
-  const named = certifiedIdentity(request);
+export function authenticateRequest(
+  registry: Registry,
+  request: HttpRequest,
+): AuthenticatedCaller | Promise<AuthenticatedCaller> {
+  const named = clientCertificateIdentity(request);
   const authorization = request.headers['authorization'];
-  if (named !== undefined) return standingIn(registry, request, named);
-  if (authorization === undefined) return standingIn(registry, request, ANONYMOUS);
-  return bearerOf(registry, request, authorization).then((identity) => standingIn(registry, request, identity));
+  if (named !== undefined) return applyImpersonation(registry, request, named);
+  if (authorization === undefined) return applyImpersonation(registry, request, ANONYMOUS_IDENTITY);
+  return bearerOf(registry, request, authorization).then((identity) => applyImpersonation(registry, request, identity));
 }
 
 /**
  * Authenticates by the client certificate alone. The certificate is ignored for cross-site requests, because a browser
  * presents it automatically even when another site's page sends the request.
  */
-export function certifiedIdentity(request: HttpRequest): Identity | undefined {
+export function clientCertificateIdentity(request: HttpRequest): Identity | undefined {
   const { client, headers } = request;
-  if (client === undefined || client.commonName === '' || isFromOtherSite(request)) return undefined;
+  if (client === undefined || client.commonName === '' || isCrossSiteRequest(request)) return undefined;
   const identity: Identity = { user: client.commonName, groups: [...client.organizations, 'system:authenticated'] };
   if (!client.fingerprint) return withAgent(identity, headers);
   // The fingerprint lets audit logs and webhooks distinguish two certificates of one user.
@@ -46,7 +49,7 @@ export function certifiedIdentity(request: HttpRequest): Identity | undefined {
  * Whether another site's page made a browser send this request. Following a link is allowed, but nothing else. Requests
  * with X-Forwarded-For are exempt, because a proxy in between is responsible for its own pages.
  */
-export function isFromOtherSite({ method, headers }: HttpRequest): boolean {
+export function isCrossSiteRequest({ method, headers }: HttpRequest): boolean {
   const site = headers['sec-fetch-site'];
   if ((site !== 'cross-site' && site !== 'same-site') || headers['x-forwarded-for'] !== undefined) return false;
   return headers['sec-fetch-mode'] !== 'navigate' || (method !== 'GET' && method !== 'HEAD');
@@ -64,23 +67,23 @@ function withAgent(identity: Identity, headers: HttpRequest['headers']): Identit
 async function bearerOf(registry: Registry, { headers }: HttpRequest, authorization: string): Promise<Identity> {
   const [, token] = BEARER.exec(authorization) ?? [];
   const judged = token === undefined ? undefined : await registry.judgeToken?.(token, []);
-  if (judged?.ok !== true) throw unauthorized();
+  if (judged?.ok !== true) throw unauthorizedError();
   return withAgent(judged.identity, headers);
 }
 
-export function asksToStandIn({ headers }: HttpRequest): boolean {
+export function isImpersonating({ headers }: HttpRequest): boolean {
   // This check runs for every request, so it avoids allocating an array of header names.
   for (const name in headers) if (name.startsWith('impersonate-')) return true;
   return false;
 }
 
-function standingIn(registry: Registry, request: HttpRequest, identity: Identity): Caller {
-  const as = asksToStandIn(request) ? impersonatedIn(request) : undefined;
+function applyImpersonation(registry: Registry, request: HttpRequest, identity: Identity): AuthenticatedCaller {
+  const as = isImpersonating(request) ? impersonatedIn(request) : undefined;
   return as === undefined ? { identity } : { identity: registry.impersonate(identity, as), behind: identity };
 }
 
 /** Parses the impersonation headers. @throws ApiError 400. */
-function impersonatedIn({ headers }: HttpRequest): Impersonated | undefined {
+function impersonatedIn({ headers }: HttpRequest): ImpersonationRequest | undefined {
   const { 'impersonate-user': user = '', 'impersonate-group': group = '', 'impersonate-uid': uid = '' } = headers;
   const groups = listOf(group);
   const extra: Record<string, string[]> = {};
@@ -124,6 +127,6 @@ function extraKeyOf(header: string): string {
   }
 }
 
-export function unauthorized(): ApiError {
+export function unauthorizedError(): ApiError {
   return new ApiError(401, 'Unauthorized', 'Unauthorized');
 }

@@ -6,7 +6,10 @@ import type { HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
 
 const DIGIT_ZERO = 0x30;
 
-export async function acceptChannels(upgrade: HttpUpgrade, protocol: string | undefined): Promise<HttpWebSocket> {
+export async function acceptChannelWebSocket(
+  upgrade: HttpUpgrade,
+  protocol: string | undefined,
+): Promise<HttpWebSocket> {
   const socket = await upgrade.acceptWebSocket(protocol);
   return /^(?:v\d\.)?base64\./.test(protocol ?? '') ? inBase64(socket) : socket;
 }

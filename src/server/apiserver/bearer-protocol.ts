@@ -3,7 +3,7 @@
  * which the server never selects. Source: k8s.io/apiserver/pkg/authentication/request/websocket, 1.36.
  */
 import type { HttpHeaders, HttpUpgrade } from '#src/base/ports/http.ts';
-import { listOf } from './stream-negotiation.ts';
+import { splitHeaderList } from './stream-negotiation.ts';
 
 const PREFIX = 'base64url.bearer.authorization.k8s.io.';
 /** The Authorization value for a malformed token, which is rejected like an invalid one. */
@@ -15,7 +15,7 @@ const MALFORMED = 'Bearer';
  */
 export function withBearerInHeader(upgrade: HttpUpgrade): HttpUpgrade {
   const { headers } = upgrade.request;
-  const offered = listOf(headers['sec-websocket-protocol']);
+  const offered = splitHeaderList(headers['sec-websocket-protocol']);
   const tokens = offered.filter((protocol) => protocol.startsWith(PREFIX));
   if (tokens.length === 0) return upgrade;
   const others = offered.filter((protocol) => !protocol.startsWith(PREFIX));

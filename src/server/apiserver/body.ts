@@ -11,11 +11,11 @@ import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type ParsedJson, parseStrictJson } from '#src/base/strict-json.ts';
 import type { PatchType } from '#src/client/client.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import { readYaml, YamlProblem } from './yaml-body.ts';
+import { readYamlBody, YamlProblem } from './yaml-body.ts';
 
 /** The limit of Kubernetes for request bodies. */
-export const BODY_BYTES_MAX = 3 * 1024 * 1024;
-export const BODY_TIMEOUT_MS = 30_000;
+export const API_BODY_BYTES_MAX = 3 * 1024 * 1024;
+export const API_BODY_TIMEOUT_MS = 30_000;
 
 const JSON_TYPE = 'application/json';
 const YAML_TYPE = 'application/yaml';
@@ -52,16 +52,16 @@ async function readBody(request: HttpRequest): Promise<Uint8Array> {
     throw new ApiError(415, 'UnsupportedMediaType', message, { details: {} });
   }
   const length = Number(request.headers['content-length'] ?? 0);
-  if (length > BODY_BYTES_MAX) throw tooLarge();
+  if (length > API_BODY_BYTES_MAX) throw tooLarge();
   try {
-    return await request.body({ bytesMax: BODY_BYTES_MAX, timeoutMs: BODY_TIMEOUT_MS });
+    return await request.body({ bytesMax: API_BODY_BYTES_MAX, timeoutMs: API_BODY_TIMEOUT_MS });
   } catch (error) {
     throw isFault(error, 'HTTP_BODY_TOO_LARGE') ? tooLarge() : error;
   }
 }
 
 function tooLarge(): ApiError {
-  return new ApiError(413, 'RequestEntityTooLarge', `Request entity too large: limit is ${BODY_BYTES_MAX}`, {
+  return new ApiError(413, 'RequestEntityTooLarge', `Request entity too large: limit is ${API_BODY_BYTES_MAX}`, {
     details: {},
   });
 }
@@ -71,7 +71,10 @@ export function unsupportedMediaType(accepted: string[]): ApiError {
   return new ApiError(415, 'UnsupportedMediaType', message, { details: {} });
 }
 
-export function parseJson(bytes: Uint8Array | string, refuse: (problem: string) => ApiError = badRequest): ParsedJson {
+export function parseJsonBody(
+  bytes: Uint8Array | string,
+  refuse: (problem: string) => ApiError = badRequest,
+): ParsedJson {
   try {
     return parseStrictJson(bytes);
   } catch (error) {
@@ -99,7 +102,7 @@ function unrecognized(bytes: Uint8Array, kind: string): (problem: string) => Api
  * Parses a YAML body. Most clients send JSON, which is a subset of YAML; only other bodies need the YAML parser.
  * @throws ApiError 400.
  */
-export function parseYaml(bytes: Uint8Array): ParsedJson {
+export function parseYamlBody(bytes: Uint8Array): ParsedJson {
   if (bytes[0] === OPEN_BRACE) {
     try {
       return parseStrictJson(bytes);
@@ -109,7 +112,7 @@ export function parseYaml(bytes: Uint8Array): ParsedJson {
     }
   }
   try {
-    return readYaml(bytes);
+    return readYamlBody(bytes);
   } catch (error) {
     if (error instanceof YamlProblem) throw badRequest(`error converting YAML to JSON: ${error.message}`);
     throw error;
@@ -137,7 +140,7 @@ export async function readObjectBody(
     return { object, warnings: [], bodyBytes: bytes.length };
   }
   const refuse = unrecognized(bytes, expected.kind);
-  const parsed = type === YAML_TYPE ? parseYaml(bytes) : parseJson(bytes, refuse);
+  const parsed = type === YAML_TYPE ? parseYamlBody(bytes) : parseJsonBody(bytes, refuse);
   requireRecord(parsed.value, (given) =>
     refuse(
       `json: cannot unmarshal ${given} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
@@ -209,7 +212,7 @@ export async function readPatchBody(
   const isStrategic = type === 'strategic';
   const undecodable = (problem: string): ApiError =>
     badRequest(isStrategic ? problem : `error decoding patch: ${problem}`);
-  const parsed = type === 'apply' ? parseYaml(bytes) : parseJson(bytes, undecodable);
+  const parsed = type === 'apply' ? parseYamlBody(bytes) : parseJsonBody(bytes, undecodable);
   if (type === 'json') {
     if (!Array.isArray(parsed.value))
       throw undecodable('json: cannot unmarshal object into Go value of type []handlers.jsonPatchOp');
@@ -230,7 +233,7 @@ export async function readDeleteBody(request: HttpRequest): Promise<Record<strin
     return decodeProtobuf(bytes, { apiVersion: 'v1', kind: 'DeleteOptions' }).object;
   }
   if (type !== '' && type !== JSON_TYPE) throw unsupportedMediaType([JSON_TYPE, PROTOBUF_TYPE]);
-  const { value } = parseJson(bytes);
+  const { value } = parseJsonBody(bytes);
   requireRecord(value, notAMap);
   const { kind } = value as KubeObject;
   if (kind !== undefined && kind !== 'DeleteOptions')

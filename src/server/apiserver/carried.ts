@@ -15,7 +15,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 /** The bytes buffered for a slow agent before backpressure reaches the API server. */
 const BUFFERED_MAX = 256 * 1024;
 
-export function serveCarried(options: {
+export function serveAgentApiRequests(options: {
   peers: Pick<Peers, 'onStream'>;
   clock: Clock;
   /** Maps a peer name to the name of its node. */

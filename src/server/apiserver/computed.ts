@@ -7,9 +7,9 @@ import { buildApiGroupEntry } from '#src/api/discovery.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import { assert } from '#src/base/fault.ts';
 import type { RequirePermission } from '#src/server/registry/planners.ts';
-import type { RemoteGroup } from './aggregated.ts';
-import type { Exchange } from './exchange.ts';
-import type { ResourceRoute, Route } from './request-path.ts';
+import type { AggregatedApiGroup } from './aggregated.ts';
+import type { ApiExchange } from './exchange.ts';
+import type { ParsedApiPath, ResourceRoute } from './request-path.ts';
 
 export interface ComputedGroup {
   name: string;
@@ -27,7 +27,7 @@ export interface ComputedApis {
 }
 
 /** The groups in the form of aggregated discovery. */
-export function computedDiscovery(apis: ComputedApis | undefined): RemoteGroup[] {
+export function computedDiscovery(apis: ComputedApis | undefined): AggregatedApiGroup[] {
   return (apis?.groups() ?? []).map(({ name: group, versions, resource }) => ({
     name: group,
     versions: versions.map((version) => ({
@@ -47,10 +47,10 @@ export function computedDiscovery(apis: ComputedApis | undefined): RemoteGroup[]
 }
 
 /** Serves the request if it is for a computed group, and returns whether it did. @throws ApiError 403, 404, 405. */
-export async function answerComputed(
+export async function serveComputedApi(
   apis: ComputedApis,
-  exchange: Exchange,
-  { route, require }: { route: Route; require: RequirePermission },
+  exchange: ApiExchange,
+  { route, require }: { route: ParsedApiPath; require: RequirePermission },
 ): Promise<boolean> {
   const [, root, name, version, ...rest] = route.type === 'path' ? route.path.split('/') : [];
   const asked = route.type === 'resource' ? route : { group: root === 'apis' ? name : '', version: version ?? '' };

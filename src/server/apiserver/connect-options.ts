@@ -1,7 +1,7 @@
 /** Converts the query of exec, attach, portforward and proxy to the options object that admission sees, and back. */
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
-import { booleanOf } from './query.ts';
+import { booleanQueryParam } from './query.ts';
 
 const POD_KINDS: Record<string, string> = {
   exec: 'PodExecOptions',
@@ -38,7 +38,9 @@ export function connectOptionsOf(
       .filter((port) => Number.isInteger(port) && port > 0 && port <= PORT_MAX);
     return (ports.length === 0 ? head : { ...head, ports }) as KubeObject;
   }
-  const flags = Object.fromEntries(FLAGS.filter((name) => booleanOf(query, name) === true).map((name) => [name, true]));
+  const flags = Object.fromEntries(
+    FLAGS.filter((name) => booleanQueryParam(query, name) === true).map((name) => [name, true]),
+  );
   const container = query.get('container') ?? '';
   const command = subresource === 'exec' ? query.getAll('command') : [];
   return {
@@ -52,7 +54,11 @@ export function connectOptionsOf(
 /**
  * Returns the query of exec, attach or portforward with admission's changes applied; other parameters are unchanged.
  */
-export function changedQuery(query: URLSearchParams, asked: KubeObject, options: KubeObject): URLSearchParams {
+export function applyAdmittedConnectOptions(
+  query: URLSearchParams,
+  asked: KubeObject,
+  options: KubeObject,
+): URLSearchParams {
   const changed = new URLSearchParams(query);
   const [before, after] = [asked, options] as unknown as Record<string, unknown>[];
   for (const name of [...FLAGS, 'container', 'command', 'ports']) {

@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { NotPermitted } from '../registry/access-questions.ts';
+import { NotPermittedError } from '../registry/access-questions.ts';
 
 /**
  * The maximum number of webhook calls per request. One request may need several permissions, for example to impersonate
@@ -17,13 +17,16 @@ const QUESTIONS_MAX = 32;
  * checked before anything is changed or sent.
  * @throws what `act` throws, or the denial with the webhook's reason.
  */
-export async function consulting<T>(registry: Pick<Registry, 'webhook'>, act: () => T | Promise<T>): Promise<T> {
+export async function withWebhookAuthorization<T>(
+  registry: Pick<Registry, 'webhook'>,
+  act: () => T | Promise<T>,
+): Promise<T> {
   const { webhook } = registry;
   for (let asked = 0; ; asked += 1) {
     try {
       return await act();
     } catch (error) {
-      if (webhook === undefined || !(error instanceof NotPermitted) || asked === QUESTIONS_MAX) throw error;
+      if (webhook === undefined || !(error instanceof NotPermittedError) || asked === QUESTIONS_MAX) throw error;
       const { allowed, reason } = await webhook.ask(error.question);
       if (allowed) continue;
       if (reason === '') throw error;

@@ -6,7 +6,7 @@ interface Deadline {
   fire: () => void;
 }
 
-export class Deadlines {
+export class RequestDeadlines {
   readonly #clock: Clock;
   readonly #lengthMs: number;
   /** The pending deadlines, in the order in which they expire. */

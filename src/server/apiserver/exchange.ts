@@ -3,10 +3,10 @@ import type { ApiError } from '#src/api/api-error.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import type { OfRequest } from '#src/server/registry/core.ts';
-import type { Waits } from '#src/server/registry/waits.ts';
-import { statusOf } from './status.ts';
-import { inAskedForm } from './text-forms.ts';
+import type { PerRequestRegistryState } from '#src/server/registry/core.ts';
+import type { ExternalWaitTimer } from '#src/server/registry/waits.ts';
+import { toFailureStatus } from './status.ts';
+import { formatForClient } from './text-forms.ts';
 
 /**
  * The maximum number of warnings in a response, and the maximum length of each, since clients limit the size of
@@ -23,21 +23,21 @@ const COMPRESSED = { compress: true };
 export type ResponseHeaders = Record<string, string | string[]>;
 
 /** Observes the response, for audit and metrics. Its functions must not throw. */
-export interface AnswerObserver {
+export interface ResponseObserver {
   started(status: number): void;
   answered(status: number, contentType: string, body: Uint8Array): void;
   refused(error: ApiError): void;
 }
 
-export class Exchange {
+export class ApiExchange {
   readonly #warnings: string[] = [];
   /** Measures how long the request has waited for others; undefined if nothing measures it. */
-  waits: Waits | undefined;
+  waits: ExternalWaitTimer | undefined;
   /**
    * For a read: the newest revision at the time the request arrived, already requested from a quorum (see
    * `RegistryCore`).
    */
-  newest: OfRequest['newest'];
+  newest: PerRequestRegistryState['newest'];
   /** The request. It is replaced by a buffered one once its body has been read. */
   request: HttpRequest;
   readonly response: HttpResponse;
@@ -48,7 +48,7 @@ export class Exchange {
   /** True once a head was sent or the request was abandoned; later responses are ignored. */
   #answered = false;
   #added: ResponseHeaders | undefined;
-  readonly #observer: AnswerObserver | undefined;
+  readonly #observer: ResponseObserver | undefined;
   /** The HTTP status of the response; 0 until there is one. */
   status = 0;
   /** Called when the head has been sent. */
@@ -59,7 +59,7 @@ export class Exchange {
     response: HttpResponse;
     query: URLSearchParams;
     identity: Identity;
-    observer?: AnswerObserver | undefined;
+    observer?: ResponseObserver | undefined;
   }) {
     this.#observer = from.observer;
     this.request = from.request;
@@ -96,7 +96,7 @@ export class Exchange {
   sendBytes(status: number, contentType: string, body: Uint8Array, headers?: ResponseHeaders): void {
     if (this.answered) return;
     this.#observer?.answered(status, contentType, body);
-    const shown = inAskedForm(this, contentType, body);
+    const shown = formatForClient(this, contentType, body);
     const all: ResponseHeaders = {
       'content-type': shown.contentType,
       'content-length': String(shown.body.length),
@@ -135,7 +135,7 @@ export class Exchange {
     const seconds = error.details?.retryAfterSeconds;
     this.sendJson(
       error.status,
-      statusOf(error),
+      toFailureStatus(error),
       seconds === undefined ? {} : { headers: { 'retry-after': String(seconds) } },
     );
   }

@@ -11,11 +11,11 @@ import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { authorize, bodyOf } from './aggregated.ts';
-import type { Exchange } from './exchange.ts';
-import { joined } from './list-answer.ts';
-import { joinRaw } from './proxy.ts';
-import { parseTarget, type ResourceRoute, type Route } from './request-path.ts';
+import { authorizeAggregatedRequest, forwardedRequestBody } from './aggregated.ts';
+import type { ApiExchange } from './exchange.ts';
+import { joinBytePieces } from './list-answer.ts';
+import { relayRawConnection } from './proxy.ts';
+import { type ParsedApiPath, parseRequestTarget, type ResourceRoute } from './request-path.ts';
 
 const HEAD_BYTES_MAX = 64 * 1024;
 const REFUSAL_BYTES_MAX = 64 * 1024;
@@ -36,13 +36,13 @@ const ANSWERED =
   /^(?:content-(?:type|encoding|disposition)|cache-control|etag|last-modified|retry-after|vary|warning|x-kubernetes-pf-.*|x-stream-protocol-version|sec-websocket-.*)$/iu;
 const SANDBOXED = { 'content-security-policy': 'sandbox', 'x-content-type-options': 'nosniff' };
 
-export const answeredHeaders = (headers: HttpHeaders): HttpHeaders => ({
+export const filterRemoteResponseHeaders = (headers: HttpHeaders): HttpHeaders => ({
   ...Object.fromEntries(Object.entries(headers).filter(([name]) => ANSWERED.test(name))),
   ...SANDBOXED,
 });
 
 /** A request that is proxied to another cluster. */
-export interface FarRequest {
+export interface RemoteClusterRequest {
   method: string;
   /** The path with its query. */
   url: string;
@@ -56,9 +56,9 @@ export interface FarRequest {
   isAllowed: boolean;
 }
 
-export interface FarClusters {
+export interface RemoteClusterProxy {
   /** Opens a stream for a request to another cluster. Faults: FEDERATION_UNKNOWN_CLUSTER, and those of the links. */
-  open(cluster: string, request: FarRequest, identity: Identity): Promise<ByteStream>;
+  open(cluster: string, request: RemoteClusterRequest, identity: Identity): Promise<ByteStream>;
 }
 
 interface Head {
@@ -71,8 +71,8 @@ interface FarAnswer extends Head {
 }
 
 /** Returns the target cluster and path of a proxy request; undefined if the request is for this cluster. */
-export function farClusterOf(
-  route: Route,
+export function proxiedClusterOf(
+  route: ParsedApiPath,
   /** Used to check that the kind Cluster is served, which it is only in a federation. */
   kinds?: Pick<Registry['kinds'], 'find'>,
 ): { cluster: string; path: string } | undefined {
@@ -84,19 +84,19 @@ export function farClusterOf(
 }
 
 interface Passing {
-  far: FarClusters;
+  far: RemoteClusterProxy;
   registry: Registry;
   identity: Identity;
 }
 
 /** Proxies a request to another cluster. @throws ApiError. */
-export async function passToCluster(
-  exchange: Exchange,
+export async function proxyToRemoteCluster(
+  exchange: ApiExchange,
   { cluster, path }: { cluster: string; path: string },
   at: Omit<Passing, 'identity'>,
 ): Promise<void> {
   const { request, response, identity } = exchange;
-  const { body, length } = await bodyOf(request);
+  const { body, length } = await forwardedRequestBody(request);
   const asked = requestFor({ ...request, path }, { ...at, identity });
   const sized = { ...asked, hasBody: body !== undefined, ...(length === undefined ? {} : { length }) };
   const stream = await opened(cluster, () => at.far.open(cluster, sized, identity));
@@ -116,7 +116,7 @@ export async function passToCluster(
  * Proxies an upgrade to another cluster, and resolves when the connection has closed. @throws ApiError before the
  * handshake.
  */
-export async function passUpgradeToCluster(
+export async function proxyUpgradeToRemoteCluster(
   upgrade: HttpUpgrade,
   { cluster, path }: { cluster: string; path: string },
   { clock, ...at }: Passing & { clock: Clock },
@@ -133,24 +133,24 @@ export async function passUpgradeToCluster(
       bytes += part.length;
       if (bytes >= REFUSAL_BYTES_MAX) break;
     }
-    upgrade.refuse(answer.status, answer.headers, joined(parts));
+    upgrade.refuse(answer.status, answer.headers, joinBytePieces(parts));
     stream.cancel('the upgrade is refused');
     return;
   }
   const raw = upgrade.acceptRaw({ ...answer.headers, connection: 'Upgrade', upgrade: asked.upgrade });
-  await joinRaw(raw, { stream, answer, clock });
+  await relayRawConnection(raw, { stream, answer, clock });
 }
 
 function requestFor(
   { method, url, path, headers }: { method: string; url: string; path: string; headers: HttpHeaders },
   { registry, identity }: Passing,
-): FarRequest {
+): RemoteClusterRequest {
   const question = url.indexOf('?');
   const inner = `${path}${question === -1 ? '' : url.slice(question)}`;
   return {
     method,
     url: inner,
-    headers: passedOn(headers),
+    headers: filterForwardedHeaders(headers),
     hasBody: false,
     user: identity.user,
     isAllowed: isAllowedHere(registry, identity, { method, url: inner }),
@@ -162,14 +162,18 @@ function isAllowedHere(
   identity: Identity,
   { method, url }: { method: string; url: string },
 ): boolean {
-  const { route, query } = parseTarget(url);
-  if (farClusterOf(route, registry.kinds) !== undefined)
+  const { route, query } = parseRequestTarget(url);
+  if (proxiedClusterOf(route, registry.kinds) !== undefined)
     throw new ApiError(400, 'BadRequest', 'requests cannot be proxied through a second cluster');
   try {
     if (route.type === 'path' && route.path === LOGS)
-      authorize(registry, identity, { method, route: logsIn(query.get('namespace')), query: NO_QUERY });
+      authorizeAggregatedRequest(registry, identity, {
+        method,
+        route: logsIn(query.get('namespace')),
+        query: NO_QUERY,
+      });
     else if (route.type === 'path') registry.requirePath(identity, method.toLowerCase(), route.path);
-    else authorize(registry, identity, { method, route, query });
+    else authorizeAggregatedRequest(registry, identity, { method, route, query });
     return true;
   } catch (error) {
     if (error instanceof ApiError && error.status === 403) return false;
@@ -189,7 +193,7 @@ const logsIn = (namespace: string | null): ResourceRoute => ({
   name: '',
 });
 
-export const passedOn = (headers: HttpHeaders): HttpHeaders =>
+export const filterForwardedHeaders = (headers: HttpHeaders): HttpHeaders =>
   Object.fromEntries(Object.entries(headers).filter(([name]) => !KEPT_BACK.test(name)));
 
 async function opened<T>(cluster: string, work: () => Promise<T>): Promise<T> {
@@ -219,7 +223,7 @@ async function answerOf(stream: ByteStream): Promise<FarAnswer> {
       if (!(Number.isInteger(status) && status > 100 && status < 600)) throw new Error('its answer has no status');
       return {
         status,
-        headers: answeredHeaders(headers),
+        headers: filterRemoteResponseHeaders(headers),
         body: chunksOf(stream, text.subarray(end + 1)),
       };
     }
@@ -238,7 +242,7 @@ async function* chunksOf(stream: ByteStream, first?: Uint8Array): AsyncGenerator
 }
 
 /** The connection settings with which a cluster calls its own API on behalf of other clusters. */
-export interface OwnApi extends Pick<HttpOpenOptions, 'authorityPem' | 'certificatePem' | 'privateKeyPem'> {
+export interface LocalApiConnection extends Pick<HttpOpenOptions, 'authorityPem' | 'certificatePem' | 'privateKeyPem'> {
   http: Http;
   /** The API's URL: https://HOST:PORT. */
   server: string;
@@ -257,7 +261,7 @@ async function begin(stream: ByteStream, head: Head): Promise<void> {
 }
 
 /** Rejects another cluster's request with a Kubernetes Status. */
-export async function refuseFar(stream: ByteStream, message: string): Promise<void> {
+export async function rejectRemoteClusterRequest(stream: ByteStream, message: string): Promise<void> {
   const status = {
     kind: 'Status',
     apiVersion: 'v1',
@@ -276,13 +280,13 @@ export async function refuseFar(stream: ByteStream, message: string): Promise<vo
  * Serves another cluster's request with the permissions of `identity`. The certificate must be allowed to impersonate
  * that identity.
  */
-export async function answerFar(
+export async function serveRemoteClusterRequest(
   stream: ByteStream,
-  { method, url, headers, hasBody, length, upgrade }: FarRequest,
-  { http, server, clock, ...credentials }: OwnApi & { identity: Identity },
+  { method, url, headers, hasBody, length, upgrade }: RemoteClusterRequest,
+  { http, server, clock, ...credentials }: LocalApiConnection & { identity: Identity },
 ): Promise<void> {
   const { identity, ...own } = credentials;
-  if (!PATH.test(url)) return await refuseFar(stream, 'the path of the request is none');
+  if (!PATH.test(url)) return await rejectRemoteClusterRequest(stream, 'the path of the request is none');
   const answer = await http.open({
     ...own,
     method,
@@ -291,7 +295,7 @@ export async function answerFar(
     isInCluster: true,
     timeoutMs: ANSWER_TIMEOUT_MS,
     headers: {
-      ...passedOn(headers),
+      ...filterForwardedHeaders(headers),
       'impersonate-user': inHeader(identity.user),
       ...(identity.groups.length === 0 ? {} : { 'impersonate-group': identity.groups.map(inHeader) }),
       ...(length === undefined ? {} : { 'content-length': String(length) }),
@@ -300,9 +304,9 @@ export async function answerFar(
     ...(hasBody ? { body: chunksOf(stream) } : {}),
   });
   stream.onClose(() => answer.cancel());
-  await begin(stream, { status: answer.status, headers: passedOn(answer.headers) });
+  await begin(stream, { status: answer.status, headers: filterForwardedHeaders(answer.headers) });
   if (answer.raw !== undefined) {
-    await joinRaw(answer.raw, { stream, answer: { body: chunksOf(stream) }, clock });
+    await relayRawConnection(answer.raw, { stream, answer: { body: chunksOf(stream) }, clock });
     return;
   }
   for (let part = await answer.read(); part !== undefined; part = await answer.read()) await stream.write(part);

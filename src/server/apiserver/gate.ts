@@ -12,47 +12,55 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { NotPermitted } from '#src/server/registry/access-questions.ts';
-import { WebhookRefusal } from '#src/server/registry/admission/webhook-failures.ts';
-import { betweenStages } from '#src/server/registry/large-writes.ts';
-import { Waits } from '#src/server/registry/waits.ts';
+import { NotPermittedError } from '#src/server/registry/access-questions.ts';
+import { WebhookCallError } from '#src/server/registry/admission/webhook-failures.ts';
+import { yieldIfLargeWrite } from '#src/server/registry/large-writes.ts';
+import { ExternalWaitTimer } from '#src/server/registry/waits.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { isRemote } from './aggregated.ts';
-import { createAudit, type Audit, type AuditOptions, type AuditTrail } from './audit/audit.ts';
-import { audited } from './audited-upgrade.ts';
+import { isAggregatedRoute } from './aggregated.ts';
+import { createApiAuditor, type ApiAuditor, type AuditOptions, type AuditTrail } from './audit/audit.ts';
+import { withUpgradeAudit } from './audited-upgrade.ts';
 import {
-  ANONYMOUS,
-  asksToStandIn,
-  authenticate,
-  certifiedIdentity,
-  unauthorized,
-  type Caller,
+  ANONYMOUS_IDENTITY,
+  isImpersonating,
+  authenticateRequest,
+  clientCertificateIdentity,
+  unauthorizedError,
+  type AuthenticatedCaller,
 } from './authenticate.ts';
 import { withBearerInHeader } from './bearer-protocol.ts';
-import { BODY_BYTES_MAX } from './body.ts';
-import { consulting } from './consult.ts';
-import { Deadlines } from './deadlines.ts';
-import { Exchange } from './exchange.ts';
-import { createFairness, type Fairness, type Seat } from './fairness/fairness.ts';
-import { LARGE_WRITE_BYTES, LargeWrites, waitingIfLarge } from './fairness/large-writes.ts';
-import { RequestLoad } from './fairness/request-load.ts';
-import { bytesOfRequest, widthOf, widthOfBytes } from './fairness/width.ts';
+import { API_BODY_BYTES_MAX } from './body.ts';
+import { withWebhookAuthorization } from './consult.ts';
+import { RequestDeadlines } from './deadlines.ts';
+import { ApiExchange } from './exchange.ts';
+import { createPriorityAndFairness, type FairnessSeat, type PriorityAndFairness } from './fairness/fairness.ts';
+import { LARGE_WRITE_BYTES, LargeWriteLimiter, waitingIfLarge } from './fairness/large-writes.ts';
+import { RequestLoadTracker } from './fairness/request-load.ts';
+import { bytesOfRequest, estimateRequestWidth, requestWidthForBytes } from './fairness/width.ts';
 import { BodyReader } from './intake.ts';
-import { durationMsOf } from './query.ts';
+import { durationQueryParamMs } from './query.ts';
 import { type RequestInfo, requestInfoOf } from './request-info.ts';
 import { createRequestMetrics, type RequestMetrics } from './request-metrics.ts';
-import { parseTarget, type Target } from './request-path.ts';
-import { encodeReply, findRoute, sendReply, type Asked, type Permission, type Reply, type Route } from './route.ts';
-import { apiErrorOf, notFoundPath, RETRY_AFTER_SECONDS, statusOf } from './status.ts';
+import { type ApiRequestTarget, parseRequestTarget } from './request-path.ts';
+import {
+  encodeReply,
+  findRoute,
+  sendReply,
+  type RouteRequestLine,
+  type RoutePermission,
+  type RouteReply,
+  type NodeHttpRoute,
+} from './route.ts';
+import { NOT_READY_RETRY_AFTER_SECONDS, pathNotFoundError, toApiError, toFailureStatus } from './status.ts';
 import { isWebSocket } from './stream-negotiation.ts';
-import { messagesFor, webSocketResponse } from './web-socket-answer.ts';
+import { negotiateWebSocketFraming, webSocketResponse } from './web-socket-answer.ts';
 
 /** The maximum number of concurrent watches and followed logs. */
-export const LONG_RUNNING_MAX = 20_000;
+export const LONG_RUNNING_REQUESTS_MAX = 20_000;
 /** A request that has no response after this time gets 504, as in Kubernetes after 60 s. */
 export const REQUEST_DEADLINE_MS = 60_000;
 
-export interface GateOptions {
+export interface RequestGateOptions {
   registry: Registry;
   clock: Clock;
   log: Log;
@@ -67,21 +75,21 @@ export interface GateOptions {
  * the registry's verbs, since only they know what a request amounts to: an apply may create an object.
  */
 export interface KubernetesApi {
-  answer(exchange: Exchange, target: Target): Promise<void>;
+  answer(exchange: ApiExchange, target: ApiRequestTarget): Promise<void>;
   upgrade(
     upgrade: HttpUpgrade,
-    target: Target,
+    target: ApiRequestTarget,
     caller: { identity: Identity; annotations: Record<string, string> },
   ): Promise<void>;
 }
 
-export interface Gate {
-  readonly fairness: Fairness;
+export interface RequestGate {
+  readonly fairness: PriorityAndFairness;
   /** Names the user who causes most of the recent requests to the Kubernetes API, if one stands out. */
   culprit(): string | undefined;
   /** Returns the handlers for a port. `api` receives the requests that match no route; without it they get 404. */
   port(
-    routes: readonly Route[],
+    routes: readonly NodeHttpRoute[],
     api?: KubernetesApi,
   ): { handle: (request: HttpRequest, response: HttpResponse) => void; upgrade: (upgrade: HttpUpgrade) => void };
   /**
@@ -96,16 +104,16 @@ const LOG_AGAIN_MS = 60_000;
 const RESUMED_PER_TURN_MAX = 64;
 
 interface GateState {
-  options: GateOptions;
-  fairness: Fairness;
-  largeWrites: LargeWrites;
+  options: RequestGateOptions;
+  fairness: PriorityAndFairness;
+  largeWrites: LargeWriteLimiter;
   /** Seats bound the requests under way, but not how many of them start in one turn of the event loop. */
   turns: FairTurns;
-  load: RequestLoad;
-  deadlines: Deadlines;
+  load: RequestLoadTracker;
+  deadlines: RequestDeadlines;
   bodyReader: BodyReader;
   requests: RequestMetrics;
-  audit: Audit | undefined;
+  audit: ApiAuditor | undefined;
   /** When each failure was last logged. A dead server behind the API fails every request in the same way. */
   loggedAtMs: BoundedCache<string, number>;
   longRunning: number;
@@ -115,25 +123,30 @@ interface GateState {
   settling?: () => void;
 }
 
-type Handler = Route | KubernetesApi;
+type Handler = NodeHttpRoute | KubernetesApi;
 
-const isRoute = (handler: Handler): handler is Route => 'needs' in handler;
+const isRoute = (handler: Handler): handler is NodeHttpRoute => 'needs' in handler;
 const isKubernetesPath = (url: string): boolean => url.startsWith('/api/') || url.startsWith('/apis/');
 
-const NO_ROUTE: Route = { method: '*', path: '*', needs: 'signed-in', answer: () => Promise.reject(notFoundPath()) };
+const NO_ROUTE: NodeHttpRoute = {
+  method: '*',
+  path: '*',
+  needs: 'signed-in',
+  answer: () => Promise.reject(pathNotFoundError()),
+};
 
-export function createGate(options: GateOptions): Gate {
+export function createRequestGate(options: RequestGateOptions): RequestGate {
   const { clock, metrics, registry } = options;
   const state: GateState = {
     options,
-    fairness: createFairness({ clock, metrics }),
-    largeWrites: new LargeWrites(clock),
+    fairness: createPriorityAndFairness({ clock, metrics }),
+    largeWrites: new LargeWriteLimiter(clock),
     turns: new FairTurns(clock, RESUMED_PER_TURN_MAX),
-    load: new RequestLoad(clock),
-    deadlines: new Deadlines(clock, REQUEST_DEADLINE_MS),
+    load: new RequestLoadTracker(clock),
+    deadlines: new RequestDeadlines(clock, REQUEST_DEADLINE_MS),
     bodyReader: new BodyReader(),
     requests: createRequestMetrics({ metrics, clock, countOf: (kind) => registry.countOf(kind) }),
-    audit: options.audit === undefined ? undefined : createAudit({ ...options.audit, clock, metrics }),
+    audit: options.audit === undefined ? undefined : createApiAuditor({ ...options.audit, clock, metrics }),
     loggedAtMs: new BoundedCache({ bytesMax: MIB, idle: { clock, ms: LOG_AGAIN_MS } }),
     longRunning: 0,
     short: 0,
@@ -161,18 +174,19 @@ export function createGate(options: GateOptions): Gate {
 
 /** Handles one request from beginning to end. Never rejects. */
 async function serve(state: GateState, handler: Handler, request: HttpRequest, response: HttpResponse): Promise<void> {
-  let target: Target;
+  let target: ApiRequestTarget;
   try {
     target = targetOf(handler, request);
   } catch (error) {
     const query = new URLSearchParams();
-    new Exchange({ request, response, query, identity: ANONYMOUS }).sendError(apiErrorOf(error));
+    new ApiExchange({ request, response, query, identity: ANONYMOUS_IDENTITY }).sendError(toApiError(error));
     return;
   }
   const known = identified(state.options.registry, handler, request);
   const caller = known instanceof Promise ? await known : known;
   const { identity, stranger } = caller;
-  const newest = identity !== ANONYMOUS && readsNewest(request, target) ? askAhead(state.options) : undefined;
+  const newest =
+    identity !== ANONYMOUS_IDENTITY && readsNewest(request, target) ? startQuorumRead(state.options) : undefined;
   // Yield so that the quorum read is sent now, at the end of this event-loop turn. Its response takes about as long as
   // all the work that precedes the read.
   if (newest !== undefined) await new Promise<void>((resolve) => state.options.clock.soon(resolve));
@@ -183,9 +197,9 @@ async function serve(state: GateState, handler: Handler, request: HttpRequest, r
     return;
   }
   const seen = trail?.watchRequest(request) ?? request;
-  const exchange = new Exchange({ request: seen, response, query: target.query, identity, observer: trail });
+  const exchange = new ApiExchange({ request: seen, response, query: target.query, identity, observer: trail });
   if (trail !== undefined) exchange.add({ 'audit-id': trail.id });
-  const waits = new Waits(state.options.clock);
+  const waits = new ExternalWaitTimer(state.options.clock);
   exchange.waits = waits;
   exchange.newest = newest;
   const measured = state.requests.begin(info, target.query);
@@ -205,17 +219,17 @@ async function serve(state: GateState, handler: Handler, request: HttpRequest, r
  * Parses the request's target. A route's path is never parsed as a Kubernetes path, because a port opened by the
  * dashboard serves the `/api/…` paths of the Pod behind it. @throws ApiError 400.
  */
-function targetOf(handler: Handler, { url }: HttpRequest): Target {
-  if (!isRoute(handler)) return parseTarget(url);
+function targetOf(handler: Handler, { url }: HttpRequest): ApiRequestTarget {
+  if (!isRoute(handler)) return parseRequestTarget(url);
   const [path = '', ...query] = url.split('?');
   return { route: { type: 'path', path }, query: new URLSearchParams(query.join('?')) };
 }
 
-function askedOf({ method, url }: HttpRequest, { query }: Target): Asked {
+function askedOf({ method, url }: HttpRequest, { query }: ApiRequestTarget): RouteRequestLine {
   return { method, path: url.split('?', 1)[0] ?? '', query };
 }
 
-function permissionsOf({ needs }: Route, asked: Asked): Permission[] {
+function permissionsOf({ needs }: NodeHttpRoute, asked: RouteRequestLine): RoutePermission[] {
   if (typeof needs === 'string') return [];
   return (typeof needs === 'function' ? needs : needs[1])(asked);
 }
@@ -224,7 +238,7 @@ function permissionsOf({ needs }: Route, asked: Asked): Permission[] {
  * Describes a request for audit and flow control. A route that needs permission on a resource is recorded as a request
  * for that resource.
  */
-function infoOf(handler: Handler, request: HttpRequest, target: Target): RequestInfo {
+function infoOf(handler: Handler, request: HttpRequest, target: ApiRequestTarget): RequestInfo {
   const info = requestInfoOf(request, target);
   const [first] = isRoute(handler) ? permissionsOf(handler, askedOf(request, target)) : [];
   if (first === undefined || 'path' in first) return info;
@@ -239,11 +253,11 @@ function infoOf(handler: Handler, request: HttpRequest, target: Target): Request
  */
 async function serveRoute(
   state: GateState,
-  route: Route,
+  route: NodeHttpRoute,
   given: {
     request: HttpRequest;
     response: HttpResponse;
-    target: Target;
+    target: ApiRequestTarget;
     caller: Known;
     info: RequestInfo;
     trail: AuditTrail | undefined;
@@ -253,7 +267,7 @@ async function serveRoute(
   const { identity, behind: sender = identity } = caller;
   const response = new ObservedResponse(given.response, trail);
   const asked = askedOf(request, target);
-  let seat: Seat | undefined;
+  let seat: FairnessSeat | undefined;
   let isMistake = false;
   try {
     if (caller.stranger !== undefined) throw caller.stranger as Error;
@@ -278,25 +292,25 @@ async function serveRoute(
   trail?.complete(isMistake);
 }
 
-function replyTo({ options }: GateState, handler: Handler, error: unknown): Reply {
+function replyTo({ options }: GateState, handler: Handler, error: unknown): RouteReply {
   const own = isRoute(handler) ? handler.refusal?.(error) : undefined;
   if (own !== undefined) return own;
-  const refusal = apiErrorOf(error, options.outage);
-  return { status: refusal.status, body: statusOf(refusal) };
+  const refusal = toApiError(error, options.outage);
+  return { status: refusal.status, body: toFailureStatus(refusal) };
 }
 
 const isAdministrator = (request: HttpRequest): boolean =>
-  !asksToStandIn(request) && certifiedIdentity(request)?.groups.includes('system:masters') === true;
+  !isImpersonating(request) && clientCertificateIdentity(request)?.groups.includes('system:masters') === true;
 
 /** Checks that the caller meets the route's `needs`. @throws ApiError 401, 403. */
 async function requireNeed(
   registry: Registry,
-  route: Route,
-  { request, identity, ...asked }: Asked & { request: HttpRequest; identity: Identity },
+  route: NodeHttpRoute,
+  { request, identity, ...asked }: RouteRequestLine & { request: HttpRequest; identity: Identity },
 ): Promise<void> {
   const { needs } = route;
   if (needs === 'open') return;
-  const isAnonymous = identity.user === ANONYMOUS.user;
+  const isAnonymous = identity.user === ANONYMOUS_IDENTITY.user;
   if (needs === 'administrator') {
     if (isAdministrator(request)) return;
     const message = `${asked.path} is for administrators (group system:masters), who show a client certificate`;
@@ -304,25 +318,29 @@ async function requireNeed(
       ? new ApiError(401, 'Unauthorized', message)
       : new ApiError(403, 'Forbidden', `${message}; user "${identity.user}" cannot use it`);
   }
-  if (isAnonymous && typeof needs !== 'function') throw unauthorized();
+  if (isAnonymous && typeof needs !== 'function') throw unauthorizedError();
   if (needs !== 'signed-in') await requireAny(registry, identity, permissionsOf(route, asked));
 }
 
 /** Requires at least one of the permissions. The error is the denial of the first one. @throws ApiError 403. */
-async function requireAny(registry: Registry, identity: Identity, permissions: readonly Permission[]): Promise<void> {
-  await consulting(registry, () => {
-    let refusal: NotPermitted | undefined;
+async function requireAny(
+  registry: Registry,
+  identity: Identity,
+  permissions: readonly RoutePermission[],
+): Promise<void> {
+  await withWebhookAuthorization(registry, () => {
+    let refusal: NotPermittedError | undefined;
     for (const one of permissions) {
       try {
         if ('path' in one) registry.requirePath(identity, one.verb, one.path);
         else registry.requireAllowed({ ...one, identity });
         return;
       } catch (error) {
-        if (!(error instanceof NotPermitted)) throw error;
+        if (!(error instanceof NotPermittedError)) throw error;
         refusal ??= error;
       }
     }
-    throw refusal ?? unauthorized();
+    throw refusal ?? unauthorizedError();
   });
 }
 
@@ -356,20 +374,20 @@ class ObservedResponse implements HttpResponse {
 }
 
 /** Starts the quorum read early. A failure surfaces in the read that uses the result. */
-function askAhead({ registry }: GateOptions): Promise<number> {
+function startQuorumRead({ registry }: RequestGateOptions): Promise<number> {
   const newest = registry.newest();
   newest.catch(() => undefined);
   return newest;
 }
 
 /** Whether the request is a linearizable read of an object or a list. */
-function readsNewest({ method }: HttpRequest, { route, query }: Target): boolean {
+function readsNewest({ method }: HttpRequest, { route, query }: ApiRequestTarget): boolean {
   const isRead = method === 'GET' && route.type === 'resource' && route.subresource === undefined && !route.legacyWatch;
   return isRead && (query.size === 0 || !(query.has('resourceVersion') || query.has('watch') || query.has('continue')));
 }
 
 /** The audit record names the authenticated user, and also the impersonated one. */
-function auditedUser({ identity, behind }: Caller): { identity: Identity; as?: Identity } {
+function auditedUser({ identity, behind }: AuthenticatedCaller): { identity: Identity; as?: Identity } {
   return behind === undefined ? { identity } : { identity: behind, as: identity };
 }
 
@@ -377,15 +395,15 @@ function auditedUser({ identity, behind }: Caller): { identity: Identity; as?: I
 async function serveInTurn(
   state: GateState,
   api: KubernetesApi,
-  exchange: Exchange,
-  { target, info }: { target: Target; info: RequestInfo },
+  exchange: ApiExchange,
+  { target, info }: { target: ApiRequestTarget; info: RequestInfo },
 ): Promise<void> {
   const { options } = state;
-  if (info.longRunning && state.longRunning >= LONG_RUNNING_MAX) throw tooMany();
+  if (info.longRunning && state.longRunning >= LONG_RUNNING_REQUESTS_MAX) throw tooMany();
   if (state.settling !== undefined) throw new Fault('API_ENDS', 'this server ends; another one answers', 'elsewhere');
   const timer = info.longRunning ? undefined : armDeadline(state, exchange);
   state[info.longRunning ? 'longRunning' : 'short'] += 1;
-  let seat: Seat | undefined;
+  let seat: FairnessSeat | undefined;
   /** The admission of a large write. It may still be pending when a body of unknown length has failed. */
   let large: Promise<() => void> | undefined;
   const admitLarge = (bytes: number): Promise<unknown> => {
@@ -393,7 +411,8 @@ async function serveInTurn(
     return exchange.waits?.during(large) ?? large;
   };
   try {
-    const isServedHere = info.isResource && info.subresource !== 'proxy' && !isRemote(options.registry, target.route);
+    const isServedHere =
+      info.isResource && info.subresource !== 'proxy' && !isAggregatedRoute(options.registry, target.route);
     const bytes = isServedHere ? bytesOf(options.registry, exchange, info) : 0;
     if (isServedHere) state.load.note(exchange.identity.user, info, bytes);
     const isWrite = isServedHere && WRITES.has(info.verb) && !info.longRunning;
@@ -402,7 +421,7 @@ async function serveInTurn(
       await admitLarge(bytes);
       if (exchange.answered || exchange.response.closed) return;
     } else if (isWrite && exchange.request.headers['content-length'] === undefined)
-      exchange.request = waitingIfLarge(exchange.request, () => admitLarge(BODY_BYTES_MAX));
+      exchange.request = waitingIfLarge(exchange.request, () => admitLarge(API_BODY_BYTES_MAX));
     // Administrators skip the body reader, because they have their own seats.
     if (isServedHere && !exchange.identity.groups.includes('system:masters'))
       exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
@@ -413,7 +432,7 @@ async function serveInTurn(
       exchange.add(taken.headers);
       if (info.longRunning) exchange.onHead = () => taken.release();
     }
-    if (isLarge) await betweenStages(options.clock, bytes);
+    if (isLarge) await yieldIfLargeWrite(options.clock, bytes);
     // The resource is part of the flow, so that an operator's hot loop does not delay its own Lease.
     const turn = state.turns.enter(`${exchange.identity.user} ${info.resource}`);
     if (turn !== undefined) await turn;
@@ -421,7 +440,7 @@ async function serveInTurn(
     const { route } = target;
     if (route.type === 'path')
       await requireAny(options.registry, exchange.identity, [{ verb: info.verb, path: route.path }]);
-    await consulting(options.registry, () => api.answer(exchange, target));
+    await withWebhookAuthorization(options.registry, () => api.answer(exchange, target));
   } finally {
     timer?.cancel();
     seat?.release();
@@ -439,10 +458,10 @@ const notifyEnd = ({ settling }: GateState): void => settling?.();
 const WRITES: ReadonlySet<string> = new Set(['create', 'update', 'patch', 'delete']);
 
 /** About the bytes that a request writes or reads. A body of unknown length is counted while it is read. */
-function bytesOf(registry: Registry, { request, query }: Exchange, info: RequestInfo): number {
+function bytesOf(registry: Registry, { request, query }: ApiExchange, info: RequestInfo): number {
   const announced = Number(request.headers['content-length'] ?? 0);
   // A longer body counts as 0, because it is rejected without being read.
-  const bodyBytes = announced <= BODY_BYTES_MAX ? announced : 0;
+  const bodyBytes = announced <= API_BODY_BYTES_MAX ? announced : 0;
   return bytesOfRequest(info, { query, bodyBytes }, () => {
     const kind = registry.kinds.find(info);
     const place = { namespace: info.namespace || undefined, name: info.name || undefined };
@@ -452,11 +471,11 @@ function bytesOf(registry: Registry, { request, query }: Exchange, info: Request
 
 async function queued(
   { options, fairness }: GateState,
-  { identity, waits, query }: Exchange,
+  { identity, waits, query }: ApiExchange,
   { info, bytes }: { info: RequestInfo; bytes: number },
-): Promise<Seat> {
+): Promise<FairnessSeat> {
   const count = (): number | undefined => storedCount(options.registry, info);
-  const width = (): number => Math.max(widthOf(info, query, count), widthOfBytes(bytes));
+  const width = (): number => Math.max(estimateRequestWidth(info, query, count), requestWidthForBytes(bytes));
   const admitted = fairness.admit(identity, info, width);
   return await (waits?.during(admitted) ?? admitted);
 }
@@ -471,8 +490,8 @@ function storedCount(registry: Registry, { group, version, resource, namespace }
 }
 
 /** Starts the request's deadline, which `?timeout=` may shorten. @throws ApiError 400. */
-function armDeadline({ options, deadlines }: GateState, exchange: Exchange): Timer {
-  const askedMs = durationMsOf(exchange.query, 'timeout');
+function armDeadline({ options, deadlines }: GateState, exchange: ApiExchange): Timer {
+  const askedMs = durationQueryParamMs(exchange.query, 'timeout');
   const deadlineMs = Math.min(askedMs ?? REQUEST_DEADLINE_MS, REQUEST_DEADLINE_MS);
   const expire = (): void => {
     exchange.sendError(
@@ -495,11 +514,16 @@ async function serveUpgrade(state: GateState, handler: Handler, given: HttpUpgra
   state.longRunning += 1;
   let trail: AuditTrail | undefined;
   try {
-    if (state.longRunning > LONG_RUNNING_MAX) throw tooMany();
+    if (state.longRunning > LONG_RUNNING_REQUESTS_MAX) throw tooMany();
     const target = targetOf(handler, request);
     const answered = isRoute(handler) ? undefined : answeredInMessages(registry, request, target);
     if (answered !== undefined) {
-      await serve(state, handler, request, webSocketResponse(upgrade, { clock, ...messagesFor(answered, upgrade) }));
+      await serve(
+        state,
+        handler,
+        request,
+        webSocketResponse(upgrade, { clock, ...negotiateWebSocketFraming(answered, upgrade) }),
+      );
       return;
     }
     const caller = await identified(registry, handler, request);
@@ -508,16 +532,19 @@ async function serveUpgrade(state: GateState, handler: Handler, given: HttpUpgra
     trail = state.audit?.begin(request, auditedUser(caller), infoOf(handler, judged, target));
     if (stranger !== undefined) throw stranger as Error;
     const annotations: Record<string, string> = {};
-    const auditedUpgrade = audited(upgrade, trail);
+    const auditedUpgrade = withUpgradeAudit(upgrade, trail);
     if (isRoute(handler)) {
       const asked = { ...askedOf(judged, target), identity };
       await requireNeed(registry, handler, { ...asked, request });
-      if (handler.upgrade === undefined) throw notFoundPath();
+      if (handler.upgrade === undefined) throw pathNotFoundError();
       await handler.upgrade(auditedUpgrade, asked);
-    } else await consulting(registry, () => handler.upgrade(auditedUpgrade, target, { identity, annotations }));
+    } else
+      await withWebhookAuthorization(registry, () =>
+        handler.upgrade(auditedUpgrade, target, { identity, annotations }),
+      );
     trail?.complete(false, annotations);
   } catch (error) {
-    trail?.refused(apiErrorOf(error, outage));
+    trail?.refused(toApiError(error, outage));
     const reply = replyTo(state, handler, error);
     const { headers, bytes } = encodeReply(reply);
     upgrade.refuse(reply.status, headers, bytes);
@@ -531,14 +558,18 @@ async function serveUpgrade(state: GateState, handler: Handler, given: HttpUpgra
  * Returns whether a WebSocket upgrade is a watch or a log request. These are ordinary requests whose response is sent
  * over the WebSocket.
  */
-function answeredInMessages(registry: Registry, request: HttpRequest, target: Target): 'watch' | 'log' | undefined {
-  if (!isWebSocket(request.headers) || isRemote(registry, target.route)) return undefined;
+function answeredInMessages(
+  registry: Registry,
+  request: HttpRequest,
+  target: ApiRequestTarget,
+): 'watch' | 'log' | undefined {
+  if (!isWebSocket(request.headers) || isAggregatedRoute(registry, target.route)) return undefined;
   const { verb, subresource } = requestInfoOf(request, target);
   if (verb === 'watch') return 'watch';
   return verb === 'get' && subresource === 'log' ? 'log' : undefined;
 }
 
-type Known = Caller & { stranger?: unknown };
+type Known = AuthenticatedCaller & { stranger?: unknown };
 
 /**
  * Authenticates the request. A failure is returned instead of thrown, so that it is counted and audited like any other
@@ -546,17 +577,18 @@ type Known = Caller & { stranger?: unknown };
  */
 function identified(registry: Registry, handler: Handler, given: HttpRequest): Known | Promise<Known> {
   const strange = (stranger: unknown): Known => {
-    const behind = certifiedIdentity(given);
-    return { identity: ANONYMOUS, stranger, ...(behind === undefined ? {} : { behind }) };
+    const behind = clientCertificateIdentity(given);
+    return { identity: ANONYMOUS_IDENTITY, stranger, ...(behind === undefined ? {} : { behind }) };
   };
   try {
     const request = isRoute(handler) ? (handler.credentials?.(given) ?? given) : given;
     // A token sent to an open route belongs to that route, such as a dashboard login, and must not be shown to any
     // webhook.
-    if (isRoute(handler) && handler.needs === 'open') return { identity: certifiedIdentity(request) ?? ANONYMOUS };
-    if (registry.webhook !== undefined && asksToStandIn(request))
-      return consulting(registry, () => authenticate(registry, request)).catch(strange);
-    const known = authenticate(registry, request);
+    if (isRoute(handler) && handler.needs === 'open')
+      return { identity: clientCertificateIdentity(request) ?? ANONYMOUS_IDENTITY };
+    if (registry.webhook !== undefined && isImpersonating(request))
+      return withWebhookAuthorization(registry, () => authenticateRequest(registry, request)).catch(strange);
+    const known = authenticateRequest(registry, request);
     return known instanceof Promise ? known.catch(strange) : known;
   } catch (stranger) {
     return strange(stranger);
@@ -564,13 +596,13 @@ function identified(registry: Registry, handler: Handler, given: HttpRequest): K
 }
 
 /** Responds with an error. Returns true if the error is a bug in our code. */
-function refuse({ options, loggedAtMs }: GateState, exchange: Exchange, error: unknown): boolean {
-  const refusal = apiErrorOf(error, options.outage);
+function refuse({ options, loggedAtMs }: GateState, exchange: ApiExchange, error: unknown): boolean {
+  const refusal = toApiError(error, options.outage);
   const isMistake = !isFault(error);
   const nowMs = options.clock.monotonicMs();
   const isNews = (): boolean => nowMs - (loggedAtMs.get(refusal.message) ?? -Infinity) >= LOG_AGAIN_MS;
   // These errors are already reported as cluster problems.
-  const isReported = error instanceof WebhookRefusal || refusal.reason === 'InsufficientStorage';
+  const isReported = error instanceof WebhookCallError || refusal.reason === 'InsufficientStorage';
   if (refusal.status >= 500 && !isReported && isNews()) {
     loggedAtMs.set(refusal.message, nowMs);
     const { method, url } = exchange.request;
@@ -588,6 +620,6 @@ function refuse({ options, loggedAtMs }: GateState, exchange: Exchange, error: u
 
 function tooMany(): ApiError {
   return new ApiError(429, 'TooManyRequests', 'Too many requests, please try again later.', {
-    details: { retryAfterSeconds: RETRY_AFTER_SECONDS },
+    details: { retryAfterSeconds: NOT_READY_RETRY_AFTER_SECONDS },
   });
 }

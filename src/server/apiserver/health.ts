@@ -1,9 +1,9 @@
 /** /healthz, /livez and /readyz with the texts of Kubernetes (k8s.io/apiserver/pkg/server/healthz, 1.36). */
 import type { Metrics } from '#src/base/metrics.ts';
-import type { Exchange } from './exchange.ts';
+import type { ApiExchange } from './exchange.ts';
 
 /** A named check of readiness or liveness. It returns undefined, or the problem. */
-export interface HealthCheck {
+export interface ApiHealthCheck {
   name: string;
   check(): string | undefined;
   /** Returns a problem that does not fail the check; `?verbose` shows it. */
@@ -11,8 +11,8 @@ export interface HealthCheck {
 }
 
 export interface HealthSettings {
-  livenessChecks: HealthCheck[];
-  readinessChecks: HealthCheck[];
+  livenessChecks: ApiHealthCheck[];
+  readinessChecks: ApiHealthCheck[];
   metrics?: Metrics | undefined;
 }
 
@@ -23,7 +23,7 @@ export function isHealthPath(path: string): boolean {
   return HEALTH_ENDPOINTS.some((endpoint) => path === `/${endpoint}` || path.startsWith(`/${endpoint}/`));
 }
 
-export function checksOf(settings: HealthSettings, endpoint: HealthEndpoint): HealthCheck[] {
+export function healthChecksFor(settings: HealthSettings, endpoint: HealthEndpoint): ApiHealthCheck[] {
   return [
     { name: 'ping', check: () => undefined },
     ...settings.livenessChecks,
@@ -32,9 +32,9 @@ export function checksOf(settings: HealthSettings, endpoint: HealthEndpoint): He
 }
 
 /** Serves a health endpoint. Returns false if there is no check with the requested name. */
-export function sendHealth(exchange: Exchange, settings: HealthSettings, path: string): boolean {
+export function sendHealth(exchange: ApiExchange, settings: HealthSettings, path: string): boolean {
   const [, endpoint = '', only, ...rest] = path.split('/');
-  const checks = checksOf(settings, endpoint as HealthEndpoint);
+  const checks = healthChecksFor(settings, endpoint as HealthEndpoint);
   if (only !== undefined) {
     const check = checks.find(({ name }) => name === [only, ...rest].join('/'));
     if (check === undefined) return false;
@@ -48,7 +48,7 @@ export function sendHealth(exchange: Exchange, settings: HealthSettings, path: s
   return true;
 }
 
-function sendAll(exchange: Exchange, settings: HealthSettings, endpoint: string, checks: HealthCheck[]): void {
+function sendAll(exchange: ApiExchange, settings: HealthSettings, endpoint: string, checks: ApiHealthCheck[]): void {
   const excluded = new Set(exchange.query.getAll('exclude'));
   const lines: string[] = [];
   let failed = false;
@@ -72,7 +72,7 @@ function sendAll(exchange: Exchange, settings: HealthSettings, endpoint: string,
   else exchange.sendText(200, 'ok');
 }
 
-function run(settings: HealthSettings, endpoint: string, health: HealthCheck): string | undefined {
+function run(settings: HealthSettings, endpoint: string, health: ApiHealthCheck): string | undefined {
   const wrong = health.check();
   const labels = { name: health.name, type: endpoint };
   settings.metrics
@@ -81,6 +81,6 @@ function run(settings: HealthSettings, endpoint: string, health: HealthCheck): s
   return wrong;
 }
 
-function shown(exchange: Exchange, wrong: string): string {
+function shown(exchange: ApiExchange, wrong: string): string {
   return exchange.identity.groups.includes('system:masters') ? wrong : 'reason withheld';
 }

@@ -5,13 +5,13 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 
-export const HEAD_BYTES_MAX = 64 * 1024;
+export const POD_RESPONSE_HEAD_BYTES_MAX = 64 * 1024;
 const INTERIM_ANSWERS_MAX = 16;
 const CHUNK_LINE_BYTES_MAX = 4096;
 
 export type HeaderList = [name: string, value: string][];
 
-export interface SentRequest {
+export interface PodHttpRequest {
   method: string;
   /** The path with its query, percent-encoded. */
   target: string;
@@ -20,7 +20,7 @@ export interface SentRequest {
   body?: AsyncIterable<Uint8Array>;
 }
 
-export interface Answer {
+export interface PodHttpResponse {
   status: number;
   /** The response headers, with names in lower case. */
   headers: HeaderList;
@@ -32,9 +32,9 @@ const bad = (why: string): Fault =>
   new Fault('HTTP_UPSTREAM', `the server in the pod sent no valid HTTP: ${why}`, 'never');
 
 /** Sends one request over the stream and returns the response. @throws Fault HTTP_UPSTREAM, or those of the stream. */
-export async function askOver(stream: ByteStream, request: SentRequest): Promise<Answer> {
+export async function sendHttpOverStream(stream: ByteStream, request: PodHttpRequest): Promise<PodHttpResponse> {
   const { body } = request;
-  const isChunked = body !== undefined && headerOf(lowered(request.headers), 'content-length') === undefined;
+  const isChunked = body !== undefined && findInHeaderList(lowered(request.headers), 'content-length') === undefined;
   const headers: HeaderList = isChunked ? [...request.headers, ['Transfer-Encoding', 'chunked']] : request.headers;
   const lines = [
     `${request.method} ${request.target} HTTP/1.1`,
@@ -93,7 +93,7 @@ class Source {
 
   /** Reads the response head, up to the empty line. */
   async head(): Promise<string> {
-    return await this.#until('\r\n\r\n', HEAD_BYTES_MAX);
+    return await this.#until('\r\n\r\n', POD_RESPONSE_HEAD_BYTES_MAX);
   }
 
   async line(): Promise<string> {
@@ -151,7 +151,7 @@ function parseHead(head: string): { status: number; headers: HeaderList } {
   return { status, headers };
 }
 
-export function headerOf(headers: HeaderList, wanted: string): string | undefined {
+export function findInHeaderList(headers: HeaderList, wanted: string): string | undefined {
   return headers.find(([name]) => name === wanted)?.[1];
 }
 
@@ -165,8 +165,8 @@ function bodyOf(at: {
   const { source, status, headers, method } = at;
   if (status === 101) return toTheEnd(source);
   if (method === 'HEAD' || status === 204 || status === 304) return nothing();
-  if (/\bchunked\s*$/i.test(headerOf(headers, 'transfer-encoding') ?? '')) return chunks(source);
-  const length = headerOf(headers, 'content-length');
+  if (/\bchunked\s*$/i.test(findInHeaderList(headers, 'transfer-encoding') ?? '')) return chunks(source);
+  const length = findInHeaderList(headers, 'content-length');
   if (length === undefined) return toTheEnd(source);
   if (!/^\d{1,15}$/.test(length)) throw bad(`the content-length ${JSON.stringify(length.slice(0, 80))}`);
   return exactly(source, Number(length));

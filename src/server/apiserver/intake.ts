@@ -5,15 +5,15 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
-import { BODY_BYTES_MAX, BODY_TIMEOUT_MS } from './body.ts';
-import { RETRY_AFTER_SECONDS } from './status.ts';
+import { API_BODY_BYTES_MAX, API_BODY_TIMEOUT_MS } from './body.ts';
+import { NOT_READY_RETRY_AFTER_SECONDS } from './status.ts';
 
 /** The maximum number of one user's bodies being read at once, and their maximum total size. */
-export const READING_PER_USER_MAX = 200;
-export const READING_BYTES_PER_USER_MAX = 64 * 1024 * 1024;
+export const BODY_READS_PER_USER_MAX = 200;
+export const BODY_READ_BYTES_PER_USER_MAX = 64 * 1024 * 1024;
 /** The maximum number of bodies being read at once across all users, and their maximum total size. */
-export const READING_MAX = 4_000;
-export const READING_BYTES_MAX = 256 * 1024 * 1024;
+export const BODY_READS_MAX = 4_000;
+export const BODY_READ_BYTES_MAX = 256 * 1024 * 1024;
 /** A body up to this size, such as a node's Lease, is read even when large bodies have used up the byte limit. */
 const SMALL_BYTES = 4096;
 
@@ -32,11 +32,11 @@ export class BodyReader {
   async take(user: string, request: HttpRequest): Promise<HttpRequest> {
     if (!METHODS.has(request.method)) return request;
     // A body that is too long is not read; the handler gets the error when it asks for the body.
-    const bytes = Math.min(expectedBytes(request), BODY_BYTES_MAX);
+    const bytes = Math.min(expectedBytes(request), API_BODY_BYTES_MAX);
     const held = this.#hold(user, bytes);
     let body: () => Promise<Uint8Array>;
     try {
-      const read = await request.body({ bytesMax: BODY_BYTES_MAX, timeoutMs: BODY_TIMEOUT_MS });
+      const read = await request.body({ bytesMax: API_BODY_BYTES_MAX, timeoutMs: API_BODY_TIMEOUT_MS });
       body = () => Promise.resolve(read);
     } catch (error) {
       body = () => Promise.reject(error as Error);
@@ -51,17 +51,17 @@ export class BodyReader {
   #hold(user: string, bytes: number): Held {
     const held = this.#users.get(user) ?? { requests: 0, bytes: 0 };
     const isFull =
-      held.requests >= READING_PER_USER_MAX ||
-      held.bytes + bytes > READING_BYTES_PER_USER_MAX ||
-      this.#all.requests >= READING_MAX ||
-      (bytes > SMALL_BYTES && this.#all.bytes + bytes > READING_BYTES_MAX);
+      held.requests >= BODY_READS_PER_USER_MAX ||
+      held.bytes + bytes > BODY_READ_BYTES_PER_USER_MAX ||
+      this.#all.requests >= BODY_READS_MAX ||
+      (bytes > SMALL_BYTES && this.#all.bytes + bytes > BODY_READ_BYTES_MAX);
     if (isFull) {
       throw new ApiError(
         429,
         'TooManyRequests',
         'too many requests whose bodies have not arrived, please try again later',
         {
-          details: { retryAfterSeconds: RETRY_AFTER_SECONDS },
+          details: { retryAfterSeconds: NOT_READY_RETRY_AFTER_SECONDS },
         },
       );
     }
@@ -87,18 +87,18 @@ function expectedBytes({ headers, httpVersion }: HttpRequest): number {
   const announced = headers['content-length'];
   if (announced !== undefined) return Number(announced) || 0;
   const mayHaveBody = httpVersion === '2' || headers['transfer-encoding'] !== undefined;
-  return mayHaveBody && headers['content-type'] !== undefined ? BODY_BYTES_MAX : 0;
+  return mayHaveBody && headers['content-type'] !== undefined ? API_BODY_BYTES_MAX : 0;
 }
 
 /** The name of this class in earlier releases. */
 export { BodyReader as Intake };
 
 /** v1 Binding, with the fields that are read. */
-export interface Binding extends KubeObject {
+export interface BindingRequestBody extends KubeObject {
   target?: { name?: string; kind?: string };
 }
 
 /** policy/v1 Eviction. */
-export interface Eviction extends KubeObject {
+export interface EvictionRequestBody extends KubeObject {
   deleteOptions?: { dryRun?: string[]; gracePeriodSeconds?: number };
 }

@@ -24,12 +24,12 @@ export async function openKubeletStream(
       const message = `the kubelet of node ${node}, which runs pod ${name}, cannot be reached: ${error.message}`;
       throw new ApiError(500, 'InternalError', message, { details: {}, cause: error });
     }
-    throw refusalOf(error, pod);
+    throw kubeletErrorToApiError(error, pod);
   }
 }
 
 /** Converts a kubelet's error to an API error. A Pod that the kubelet does not know is either new or being removed. */
-export function refusalOf(error: unknown, { metadata, spec, status }: Pod): unknown {
+export function kubeletErrorToApiError(error: unknown, { metadata, spec, status }: Pod): unknown {
   const name = metadata.name ?? '';
   if (isFault(error, 'KUBELET_NO_POD')) {
     if ((status?.containerStatuses ?? []).length === 0) {

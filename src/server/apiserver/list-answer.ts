@@ -5,12 +5,12 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import { LARGE_BYTES } from '#src/server/registry/large-writes.ts';
+import { LARGE_OBJECT_BYTES } from '#src/server/registry/large-writes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import type { RawList } from '#src/server/registry/read.ts';
 import { SharedTimeSlicer, waitForSharedSlice } from '#src/base/shared-slices.ts';
-import type { Exchange } from './exchange.ts';
-import { PARTIAL_END, partialStart, tableFor, type Presenter } from './present.ts';
+import type { ApiExchange } from './exchange.ts';
+import { PARTIAL_METADATA_SUFFIX, partialMetadataPrefix, tableFor, type Presenter } from './present.ts';
 import { sendProtobufList } from './protobuf-answer.ts';
 
 /** Bytes that are sent before other work may run. */
@@ -26,13 +26,13 @@ const PIECE_BYTES_MAX = 32 * 1024;
 
 const COMMA = utf8(',');
 
-export interface ListMeta {
+export interface ListResponseMeta {
   resourceVersion: string;
   continue?: string;
   remainingItemCount?: number;
 }
 
-function metaOf(list: RawList): ListMeta {
+function metaOf(list: RawList): ListResponseMeta {
   return {
     resourceVersion: String(list.revision),
     ...(list.continue === undefined ? {} : { continue: list.continue }),
@@ -40,10 +40,10 @@ function metaOf(list: RawList): ListMeta {
   };
 }
 
-export async function sendList(exchange: Exchange, presenter: Presenter, list: RawList): Promise<void> {
+export async function sendList(exchange: ApiExchange, presenter: Presenter, list: RawList): Promise<void> {
   const { presentation, kind, clock } = presenter;
   // Lists that one round of the quorum has confirmed begin in the same turn, and none can pause while it decrypts an object.
-  if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => storedValueByteLength(value) >= LARGE_BYTES))
+  if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => storedValueByteLength(value) >= LARGE_OBJECT_BYTES))
     await waitForSharedSlice(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;
   if (presentation.form === 'table') {
@@ -68,8 +68,8 @@ function* bytesOf(items: RawObject[]): Generator<Uint8Array> {
 }
 
 function* lazily(items: RawObject[], version: 'v1' | 'v1beta1'): Generator<Uint8Array> {
-  const start = partialStart(version);
-  for (const item of items) yield joined([start, item.metadata(), PARTIAL_END]);
+  const start = partialMetadataPrefix(version);
+  for (const item of items) yield joinBytePieces([start, item.metadata(), PARTIAL_METADATA_SUFFIX]);
 }
 
 /** Yields table rows as they are sent, so that a long table does not block the event loop. */
@@ -82,7 +82,7 @@ function* rowsOf(presenter: Presenter, items: RawObject[]): Generator<Uint8Array
 
 /** Collects pieces into chunks. A response shorter than one chunk is sent at once, with a Content-Length. */
 async function sendJoined(
-  to: { exchange: Exchange; clock: Clock },
+  to: { exchange: ApiExchange; clock: Clock },
   start: Uint8Array,
   pieces: Iterable<Uint8Array>,
   end: Uint8Array,
@@ -114,11 +114,11 @@ async function sendJoined(
     }
   }
   waiting.push(end);
-  if (started) exchange.response.end(joined(waiting));
-  else exchange.sendBytes(200, 'application/json', joined(waiting));
+  if (started) exchange.response.end(joinBytePieces(waiting));
+  else exchange.sendBytes(200, 'application/json', joinBytePieces(waiting));
 }
 
-export function joined(pieces: readonly Uint8Array[]): Uint8Array {
+export function joinBytePieces(pieces: readonly Uint8Array[]): Uint8Array {
   const [only] = pieces;
   if (only !== undefined && pieces.length === 1) return only;
   const whole = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
@@ -135,20 +135,22 @@ export function joined(pieces: readonly Uint8Array[]): Uint8Array {
  * reading.
  */
 export async function writeAndYield(
-  exchange: Exchange,
+  exchange: ApiExchange,
   clock: Clock,
   chunk: Uint8Array | readonly Uint8Array[],
 ): Promise<boolean> {
   const { response } = exchange;
   if (response.closed) return false;
   const isTaken =
-    chunk instanceof Uint8Array ? response.write(chunk) : (response.writeAll?.(chunk) ?? response.write(joined(chunk)));
+    chunk instanceof Uint8Array
+      ? response.write(chunk)
+      : (response.writeAll?.(chunk) ?? response.write(joinBytePieces(chunk)));
   if (!isTaken) await drained(response, clock);
   await waitForSharedSlice(clock);
   return !response.closed;
 }
 
-async function drained(response: Exchange['response'], clock: Clock): Promise<void> {
+async function drained(response: ApiExchange['response'], clock: Clock): Promise<void> {
   const timer = clock.after(STALLED_READER_MS, () => {
     response.abort(`the reader took nothing for ${STALLED_READER_MS} ms`);
   });

@@ -1,7 +1,7 @@
 /** Content negotiation: selects the format of a response from the Accept header. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
-export type Presentation =
+export type ResponsePresentation =
   | { form: 'object' }
   | { form: 'table'; version: 'v1' | 'v1beta1' }
   | { form: 'metadata'; version: 'v1' | 'v1beta1' }
@@ -9,7 +9,7 @@ export type Presentation =
   | { form: 'discovery'; version: 'v2' | 'v2beta1' };
 
 const YAML_TYPE = 'application/yaml';
-export const PROTOBUF_TYPE = 'application/vnd.kubernetes.protobuf';
+export const PROTOBUF_MEDIA_TYPE = 'application/vnd.kubernetes.protobuf';
 /** The maximum number of alternatives considered in one Accept header. */
 const ALTERNATIVES_MAX = 32;
 
@@ -57,11 +57,14 @@ function isJson(type: string): boolean {
  * Returns the first requested form that is in `allowed`; undefined if there is none (406). Protobuf is only an encoding
  * of whole objects (protobuf-answer.ts); tables and metadata are sent as JSON.
  */
-export function negotiate(accept: string | undefined, allowed: Presentation['form'][]): Presentation | undefined {
+export function negotiatePresentation(
+  accept: string | undefined,
+  allowed: ResponsePresentation['form'][],
+): ResponsePresentation | undefined {
   if (accept === undefined || accept.trim() === '') return { form: 'object' };
   let protobufAsked = false;
   for (const range of parseAccept(accept)) {
-    if (range.type === PROTOBUF_TYPE) {
+    if (range.type === PROTOBUF_MEDIA_TYPE) {
       if (range.parameters['as'] === undefined) return { form: 'object' };
       protobufAsked = true;
     }
@@ -76,9 +79,11 @@ export function negotiate(accept: string | undefined, allowed: Presentation['for
 
 /** Returns true if the client prefers protobuf of whole objects to all forms of JSON and YAML. */
 export function prefersProtobuf(accept: string | undefined): boolean {
-  if (accept?.toLowerCase().includes(PROTOBUF_TYPE) !== true) return false;
-  const first = parseAccept(accept).find(({ type }) => isJson(type) || type === YAML_TYPE || type === PROTOBUF_TYPE);
-  return first?.type === PROTOBUF_TYPE && first.parameters['as'] === undefined;
+  if (accept?.toLowerCase().includes(PROTOBUF_MEDIA_TYPE) !== true) return false;
+  const first = parseAccept(accept).find(
+    ({ type }) => isJson(type) || type === YAML_TYPE || type === PROTOBUF_MEDIA_TYPE,
+  );
+  return first?.type === PROTOBUF_MEDIA_TYPE && first.parameters['as'] === undefined;
 }
 
 /** Returns true if the client prefers YAML to all forms of JSON. */
@@ -87,12 +92,15 @@ export function prefersYaml(accept: string | undefined): boolean {
   return parseAccept(accept).find(({ type }) => isJson(type) || type === YAML_TYPE)?.type === YAML_TYPE;
 }
 
-function presentationOf(parameters: Record<string, string>, allowed: Presentation['form'][]): Presentation | undefined {
+function presentationOf(
+  parameters: Record<string, string>,
+  allowed: ResponsePresentation['form'][],
+): ResponsePresentation | undefined {
   const as = parameters['as'];
   if (as === undefined) return { form: 'object' };
   const { g: group, v: version } = parameters;
   const meta = group === 'meta.k8s.io' && (version === 'v1' || version === 'v1beta1') ? version : undefined;
-  let found: Presentation | undefined;
+  let found: ResponsePresentation | undefined;
   if (as === 'Table' && meta !== undefined) found = { form: 'table', version: meta };
   if (as === 'PartialObjectMetadata' && meta !== undefined) found = { form: 'metadata', version: meta };
   if (as === 'PartialObjectMetadataList' && meta !== undefined) found = { form: 'metadataList', version: meta };

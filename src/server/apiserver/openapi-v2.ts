@@ -10,7 +10,7 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 /** The number of bytes generated per event-loop turn. */
 const SLICE_BYTES = 64 * 1024;
 /** The number of paths and types converted per event-loop turn. */
-export const STEPS_A_TURN = 32;
+export const OPENAPI_V2_STEPS_PER_TURN = 32;
 /**
  * Matches the requested protobuf type. Old clients write it with an at-sign, which is invalid; the response uses a dot,
  * as in Kubernetes.
@@ -31,7 +31,7 @@ interface Forms {
 /** The document in the form that the Accept header prefers. */
 type SwaggerMaker = (accept: string | undefined) => Promise<{ bytes: Uint8Array; contentType: string; hash: string }>;
 
-export function createSwaggerMaker(clock: Clock, documents: () => Promise<readonly V3Document[]>): SwaggerMaker {
+export function createOpenApiV2Builder(clock: Clock, documents: () => Promise<readonly V3Document[]>): SwaggerMaker {
   let madeOf = '';
   let forms: Forms = {};
   return async (accept = '') => {
@@ -58,7 +58,8 @@ async function makeSwagger(clock: Clock, sources: readonly V3Document[]): Promis
     const document = JSON.parse(new TextDecoder().decode(source.bytes)) as SwaggerJson;
     await turn(clock);
     const steps = mergeIntoSwagger(swagger, document);
-    for (let taken = 1; steps.next().done !== true; taken += 1) if (taken % STEPS_A_TURN === 0) await turn(clock);
+    for (let taken = 1; steps.next().done !== true; taken += 1)
+      if (taken % OPENAPI_V2_STEPS_PER_TURN === 0) await turn(clock);
     await turn(clock);
   }
   return swagger;

@@ -21,11 +21,11 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { jsonWebKeys, openIdConfiguration, type TokenKeys } from '#src/server/registry/tokens/tokens.ts';
-import type { RemoteGroup } from './aggregated.ts';
-import type { Exchange } from './exchange.ts';
-import { checksOf, HEALTH_ENDPOINTS, type HealthSettings, isHealthPath, sendHealth } from './health.ts';
-import { createSwaggerMaker } from './openapi-v2.ts';
-import { presentationOf } from './present.ts';
+import type { AggregatedApiGroup } from './aggregated.ts';
+import type { ApiExchange } from './exchange.ts';
+import { HEALTH_ENDPOINTS, healthChecksFor, type HealthSettings, isHealthPath, sendHealth } from './health.ts';
+import { createOpenApiV2Builder } from './openapi-v2.ts';
+import { requirePresentation } from './present.ts';
 import type { RemoteOpenApi } from './remote-openapi.ts';
 
 export interface VersionInfo {
@@ -49,7 +49,7 @@ export interface PathSettings extends HealthSettings {
   /** Returns the served kinds. The same array is returned as long as nothing has changed. */
   kinds(): readonly ApiKind[];
   /** Returns the groups of aggregated API servers, in the form of aggregated discovery. */
-  remoteGroups(): Promise<RemoteGroup[]>;
+  remoteGroups(): Promise<AggregatedApiGroup[]>;
   /** The OpenAPI v3 documents of those groups. */
   remoteOpenApi: RemoteOpenApi;
   describe?: FieldDescriptionLookup | undefined;
@@ -58,14 +58,14 @@ export interface PathSettings extends HealthSettings {
 }
 
 /** Serves a non-resource path. Returns false if the path is unknown. */
-export type PathHandler = (exchange: Exchange, path: string) => Promise<boolean>;
+export type PathHandler = (exchange: ApiExchange, path: string) => Promise<boolean>;
 
 interface CachedDocument {
   bytes: Uint8Array;
   hash: string;
 }
 
-export function createPaths(settings: PathSettings): PathHandler {
+export function createNonResourceHandler(settings: PathSettings): PathHandler {
   // Documents depend only on the served kinds and their texts. The documents of a path are kept until its kinds change.
   const documents = new Map<string, { kinds: readonly ApiKind[]; made: Promise<CachedDocument> }>();
   let served: readonly ApiKind[] = [];
@@ -93,7 +93,7 @@ export function createPaths(settings: PathSettings): PathHandler {
       throw error;
     }
   };
-  const swagger = createSwaggerMaker(settings.clock, async () => {
+  const swagger = createOpenApiV2Builder(settings.clock, async () => {
     const found: CachedDocument[] = [];
     for (const path of openApiDocumentPaths(settings.kinds())) {
       const document = await documentOf(path);
@@ -117,7 +117,7 @@ export function createPaths(settings: PathSettings): PathHandler {
       sendIssuer(exchange, 'application/jwk-set+json', jsonWebKeys(settings.tokens));
     else if (trimmed === '/openapi/v2') {
       const { bytes, hash, contentType } = await swagger(exchange.request.headers['accept']);
-      sendTagged(exchange, { bytes, hash: hashOf(utf8(hash + contentType)) }, contentType, { vary: 'Accept' });
+      sendTagged(exchange, { bytes, hash: documentHashOf(utf8(hash + contentType)) }, contentType, { vary: 'Accept' });
     } else if (trimmed === '/openapi/v3') await sendOpenApiIndex(exchange, settings, documentOf);
     else if (trimmed.startsWith('/openapi/v3/'))
       return await sendOpenApiOf(exchange, settings, { documentOf, path: trimmed.slice('/openapi/v3/'.length) });
@@ -132,7 +132,7 @@ const ISSUER_PATHS = { configuration: '/.well-known/openid-configuration', keys:
  * Sends an OpenID Connect Discovery document, for programs that verify tokens themselves. They may cache it for an
  * hour.
  */
-function sendIssuer(exchange: Exchange, contentType: string, document: object): void {
+function sendIssuer(exchange: ApiExchange, contentType: string, document: object): void {
   exchange.sendBytes(200, contentType, utf8(JSON.stringify(document)), { 'cache-control': 'public, max-age=3600' });
 }
 
@@ -149,7 +149,7 @@ async function makeDocument(clock: Clock, parts: Iterable<string>): Promise<Cach
     if (slices.isOver(part.length)) await slices.next();
   }
   const bytes = utf8(texts.join(''));
-  return { bytes, hash: hashOf(bytes) };
+  return { bytes, hash: documentHashOf(bytes) };
 }
 
 /** Lists all non-resource paths, in kube-apiserver's order. */
@@ -157,7 +157,7 @@ function rootPaths(settings: PathSettings): string[] {
   const groups = openApiV3Paths(settings.kinds());
   const health = HEALTH_ENDPOINTS.flatMap((endpoint) => [
     `/${endpoint}`,
-    ...checksOf(settings, endpoint).map(({ name }) => `/${endpoint}/${name}`),
+    ...healthChecksFor(settings, endpoint).map(({ name }) => `/${endpoint}/${name}`),
   ]);
   const names = groups.filter((path) => path.startsWith('apis/')).map((path) => `/apis/${path.split('/')[1] ?? ''}`);
   const all = [
@@ -178,12 +178,12 @@ function rootPaths(settings: PathSettings): string[] {
   return [...new Set(all)].sort();
 }
 
-function sendMetrics(exchange: Exchange, metrics: Metrics): void {
+function sendMetrics(exchange: ApiExchange, metrics: Metrics): void {
   exchange.sendBytes(200, 'text/plain; version=0.0.4; charset=utf-8', utf8(metrics.text()));
 }
 
-async function sendDiscovery(exchange: Exchange, settings: PathSettings, root: 'api' | 'apis'): Promise<void> {
-  const presentation = presentationOf(exchange.request.headers['accept'], ['discovery']);
+async function sendDiscovery(exchange: ApiExchange, settings: PathSettings, root: 'api' | 'apis'): Promise<void> {
+  const presentation = requirePresentation(exchange.request.headers['accept'], ['discovery']);
   if (presentation.form !== 'discovery') {
     if (root === 'api') exchange.sendJson(200, buildApiVersions(settings.serverAddress));
     else {
@@ -204,10 +204,10 @@ async function sendDiscovery(exchange: Exchange, settings: PathSettings, root: '
   const bytes = utf8(JSON.stringify({ ...own, items: [...own.items, ...items] }));
   // The response's content type must name the version, or kubectl 1.27 reads nothing from it.
   const contentType = `application/json;g=apidiscovery.k8s.io;v=${presentation.version};as=APIGroupDiscoveryList`;
-  sendTagged(exchange, { bytes, hash: hashOf(bytes) }, contentType, { vary: 'Accept' });
+  sendTagged(exchange, { bytes, hash: documentHashOf(bytes) }, contentType, { vary: 'Accept' });
 }
 
-function sendGroup(exchange: Exchange, path: string, kinds: readonly ApiKind[]): boolean {
+function sendGroup(exchange: ApiExchange, path: string, kinds: readonly ApiKind[]): boolean {
   const parts = path.split('/').slice(1);
   const found =
     parts[0] === 'api'
@@ -220,7 +220,7 @@ function sendGroup(exchange: Exchange, path: string, kinds: readonly ApiKind[]):
   return true;
 }
 
-async function sendOpenApiIndex(exchange: Exchange, settings: PathSettings, documentOf: DocumentOf): Promise<void> {
+async function sendOpenApiIndex(exchange: ApiExchange, settings: PathSettings, documentOf: DocumentOf): Promise<void> {
   const paths: Record<string, { serverRelativeURL: string }> = {};
   for (const path of openApiDocumentPaths(settings.kinds())) {
     // Computing a hash requires generating the whole document once.
@@ -232,14 +232,14 @@ async function sendOpenApiIndex(exchange: Exchange, settings: PathSettings, docu
 }
 
 async function sendOpenApiOf(
-  exchange: Exchange,
+  exchange: ApiExchange,
   { remoteOpenApi }: PathSettings,
   { documentOf, path }: { documentOf: DocumentOf; path: string },
 ): Promise<boolean> {
   return sendOpenApi(exchange, (await documentOf(path)) ?? (await remoteOpenApi.document(path)));
 }
 
-function sendOpenApi(exchange: Exchange, document: CachedDocument | undefined): boolean {
+function sendOpenApi(exchange: ApiExchange, document: CachedDocument | undefined): boolean {
   if (document === undefined) return false;
   const asked = exchange.query.get('hash');
   // A URL with the right hash always means these bytes, so that clients may keep them, as in kube-apiserver.
@@ -250,7 +250,7 @@ function sendOpenApi(exchange: Exchange, document: CachedDocument | undefined): 
 }
 
 function sendTagged(
-  exchange: Exchange,
+  exchange: ApiExchange,
   document: CachedDocument,
   contentType: string,
   headers: Record<string, string>,
@@ -266,7 +266,7 @@ function sendTagged(
 /**
  * Hashes bytes with FNV-1a over four-byte words, in two 32-bit lanes. It identifies content, but is not cryptographic.
  */
-export function hashOf(bytes: Uint8Array): string {
+export function documentHashOf(bytes: Uint8Array): string {
   let low = FNV_START;
   let high = 0xcbf29ce4;
   const whole = bytes.length - (bytes.length % 4);

@@ -12,9 +12,9 @@ import type { ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
-import { chosenContainer } from './pod-logs.ts';
-import { booleanOf } from './query.ts';
-import { clientDrained, idleGuard } from './stream-socket.ts';
+import { requestedContainerName } from './pod-logs.ts';
+import { booleanQueryParam } from './query.ts';
+import { clientDrained, createStreamIdleTimer } from './stream-socket.ts';
 
 /** The protocol version that can close stdin (KEP-4006). */
 export const CLOSING_EXEC_PROTOCOL = 'v5.channel.k8s.io';
@@ -49,7 +49,7 @@ export interface ExecRequest {
 }
 
 /** Encodes the outcome for the protocol: a Status, or before v4 the text of a failure. */
-export function statusFor(protocol: string, status: Uint8Array): Uint8Array {
+export function encodeExecOutcome(protocol: string, status: Uint8Array): Uint8Array {
   if (/^v[45]\./.test(protocol)) return status;
   const { status: outcome, message } = JSON.parse(new TextDecoder().decode(status)) as {
     status?: string;
@@ -65,7 +65,7 @@ export async function relayWebSocketExec(
   at: { protocol: string; clock: Clock },
 ): Promise<void> {
   const closed = { value: false };
-  const idle = idleGuard(at.clock, () => {
+  const idle = createStreamIdleTimer(at.clock, () => {
     stream.cancel('nothing went over the connection for too long');
     socket.close(1000, 'idle for too long');
   });
@@ -77,7 +77,7 @@ export async function relayWebSocketExec(
 /** Parses the query of exec or attach. @throws ApiError 400. */
 export function execRequestOf(query: URLSearchParams, pod: Pod, attach: boolean): ExecRequest {
   const name = pod.metadata.name ?? '';
-  const container = chosenContainer(query, pod);
+  const container = requestedContainerName(query, pod);
   const command = query.getAll('command');
   if (!attach && command.length === 0) throw badRequest('you must specify at least one command for the container');
   if (isPodTerminal(pod)) {
@@ -85,7 +85,7 @@ export function execRequestOf(query: URLSearchParams, pod: Pod, attach: boolean)
       `cannot ${attach ? 'attach' : 'exec into'} a container in a completed pod; current phase is ${pod.status?.phase}`,
     );
   }
-  const flag = (option: string): boolean => booleanOf(query, option) ?? false;
+  const flag = (option: string): boolean => booleanQueryParam(query, option) ?? false;
   const streams = { stdin: flag('stdin'), stdout: flag('stdout'), stderr: flag('stderr'), tty: flag('tty') };
   if (!streams.stdin && !streams.stdout && !streams.stderr)
     throw badRequest('must specify at least one of stdin, stdout or stderr');
@@ -167,7 +167,7 @@ async function relayOut(
 }
 
 function outcome(message: Uint8Array, protocol: string): Uint8Array {
-  return new Uint8Array([3, ...statusFor(protocol, message.subarray(1))]);
+  return new Uint8Array([3, ...encodeExecOutcome(protocol, message.subarray(1))]);
 }
 
 /** The reason in a close frame has at most 123 bytes (RFC 6455 §5.5). */

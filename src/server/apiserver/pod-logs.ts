@@ -6,11 +6,11 @@ import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers, ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
-import type { Exchange } from './exchange.ts';
-import { openKubeletStream, refusalOf } from './kubelet-stream.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
+import type { ApiExchange } from './exchange.ts';
+import { kubeletErrorToApiError, openKubeletStream } from './kubelet-stream.ts';
 import { writeAndYield } from './list-answer.ts';
-import { booleanOf } from './query.ts';
+import { booleanQueryParam } from './query.ts';
 import type { ResourceRoute } from './request-path.ts';
 
 const LOG_HEADERS = { 'content-type': 'text/plain' };
@@ -33,8 +33,8 @@ export interface LogRequest {
 }
 
 export async function sendPodLogs(
-  exchange: Exchange,
-  at: { verbs: Verbs; own: Verbs; kind: ApiKind; route: ResourceRoute; streams: Peers; clock: Clock },
+  exchange: ApiExchange,
+  at: { verbs: RegistryVerbs; own: RegistryVerbs; kind: ApiKind; route: ResourceRoute; streams: Peers; clock: Clock },
 ): Promise<void> {
   const { verbs, kind, route, streams } = at;
   const name = route.name ?? '';
@@ -52,7 +52,7 @@ export async function sendPodLogs(
 
 /** Streams a Pod's log to the client. The caller must have checked the permission. */
 export async function relayPodLogs(
-  exchange: Exchange,
+  exchange: ApiExchange,
   { pod, request, streams, clock }: { pod: Pod; request: LogRequest; streams: Peers; clock: Clock },
 ): Promise<void> {
   refuseUnstarted(pod, request);
@@ -67,7 +67,7 @@ export async function relayPodLogs(
 }
 
 async function copyOut(
-  exchange: Exchange,
+  exchange: ApiExchange,
   { clock, stream, pod, isBegun }: { clock: Clock; stream: ByteStream; pod: Pod; isBegun: boolean },
 ): Promise<void> {
   exchange.response.onClose(() => {
@@ -87,7 +87,7 @@ async function copyOut(
     }
     stream.cancel('the reader of the log went away');
   } catch (error) {
-    if (!started) throw refusalOf(error, pod);
+    if (!started) throw kubeletErrorToApiError(error, pod);
     exchange.response.abort('the log stream broke');
   }
 }
@@ -96,7 +96,7 @@ type Named = readonly { name: string }[] | undefined;
 const namesOf = (containers: Named): string[] => (containers ?? []).map(({ name }) => name);
 
 /** The requested container, or the only or preferred one. @throws ApiError 400. */
-export function chosenContainer(query: URLSearchParams, pod: Pod): string {
+export function requestedContainerName(query: URLSearchParams, pod: Pod): string {
   const main = namesOf(pod.spec?.containers);
   const init = namesOf(pod.spec?.initContainers);
   const ephemeral = namesOf(pod.spec?.ephemeralContainers);
@@ -149,10 +149,10 @@ export function logRequestOf(query: URLSearchParams, pod: Pod): LogRequest {
     namespace: pod.metadata.namespace ?? '',
     pod: name,
     uid: pod.metadata.uid ?? '',
-    container: chosenContainer(query, pod),
-    previous: booleanOf(query, 'previous') ?? false,
-    follow: booleanOf(query, 'follow') ?? false,
-    timestamps: booleanOf(query, 'timestamps') ?? false,
+    container: requestedContainerName(query, pod),
+    previous: booleanQueryParam(query, 'previous') ?? false,
+    follow: booleanQueryParam(query, 'follow') ?? false,
+    timestamps: booleanQueryParam(query, 'timestamps') ?? false,
     ...(tailLines === undefined ? {} : { tailLines }),
     ...(sinceSeconds === undefined ? {} : { sinceSeconds }),
     ...(sinceTime === null ? {} : { sinceTime }),

@@ -3,7 +3,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { acceptChannels } from './base64-channels.ts';
+import { acceptChannelWebSocket } from './base64-channels.ts';
 import { openKubeletStream } from './kubelet-stream.ts';
 import {
   CLOSING_EXEC_PROTOCOL,
@@ -13,8 +13,8 @@ import {
   WEBSOCKET_EXEC_PROTOCOLS,
 } from './pod-exec.ts';
 import {
-  channelPorts,
   forwardChannels,
+  parsePortForwardPorts,
   PORT_FORWARD_CHANNELS,
   PORT_FORWARD_PROTOCOL,
   PORT_FORWARD_TUNNEL,
@@ -22,7 +22,7 @@ import {
 } from './port-forward.ts';
 import { ExecStreams, relaySpdyExec, SPDY_EXEC_PROTOCOLS } from './spdy-exec.ts';
 import { negotiateSpdy, negotiateWebSocket, upgradeKind } from './stream-negotiation.ts';
-import { acceptSpdy, acceptTunnel } from './stream-socket.ts';
+import { acceptSpdy, acceptSpdyOverWebSocket } from './stream-socket.ts';
 
 export interface PodUpgrade {
   upgrade: HttpUpgrade;
@@ -52,7 +52,7 @@ async function serveExec({ upgrade, query, pod, streams, clock }: PodUpgrade, at
     const served = acceptSpdy(upgrade, protocol, { clock, onStream: (opened) => collected.add(opened) });
     await relaySpdyExec(served, stream, { streams: collected, protocol, clock });
   } else {
-    const socket = await acceptChannels(upgrade, protocol);
+    const socket = await acceptChannelWebSocket(upgrade, protocol);
     if (protocol !== CLOSING_EXEC_PROTOCOL) socket.send(new Uint8Array([firstOutput(request)]));
     await relayWebSocketExec(socket, stream, { protocol: protocol ?? '', clock });
   }
@@ -81,10 +81,10 @@ async function servePortForward({ upgrade, query, pod, streams, clock }: PodUpgr
     const forwarder = new PortForwarder(target);
     const onStream = forwarder.add.bind(forwarder);
     await (
-      await acceptTunnel(upgrade, protocol, { clock, onStream })
+      await acceptSpdyOverWebSocket(upgrade, protocol, { clock, onStream })
     ).closed;
     return;
   }
-  const ports = channelPorts(query);
-  await forwardChannels(await acceptChannels(upgrade, protocol), target, ports);
+  const ports = parsePortForwardPorts(query);
+  await forwardChannels(await acceptChannelWebSocket(upgrade, protocol), target, ports);
 }

@@ -11,7 +11,7 @@ import { badRequest } from '#src/server/registry/refusals.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { openKubeletStream } from './kubelet-stream.ts';
-import { clientDrained, idleGuard } from './stream-socket.ts';
+import { clientDrained, createStreamIdleTimer } from './stream-socket.ts';
 
 export const PORT_FORWARD_PROTOCOL = 'portforward.k8s.io';
 export const PORT_FORWARD_TUNNEL = `SPDY/3.1+${PORT_FORWARD_PROTOCOL}`;
@@ -29,14 +29,14 @@ const PAIRS_WAITING_MAX = 256;
 const CHANNEL_PORTS_MAX = 64;
 const CHANNEL_PENDING_BYTES_MAX = 1024 * 1024;
 
-export interface ForwardTarget {
+export interface PortForwardTarget {
   streams: Peers;
   clock: Clock;
   pod: Pod;
 }
 
 export async function dialPod(
-  { streams, pod }: Pick<ForwardTarget, 'streams' | 'pod'>,
+  { streams, pod }: Pick<PortForwardTarget, 'streams' | 'pod'>,
   port: number,
   tls = false,
 ): Promise<ByteStream> {
@@ -48,17 +48,17 @@ export async function dialPod(
 }
 
 /** The message of a failure, in the wording that users search for. */
-function forwardFailure({ pod }: ForwardTarget, port: number, error: unknown): Uint8Array {
+function forwardFailure({ pod }: PortForwardTarget, port: number, error: unknown): Uint8Array {
   const { name = '', uid = '' } = pod.metadata;
   return new TextEncoder().encode(`error forwarding port ${port} to pod ${name}, uid ${uid}: ${errorMessageOf(error)}`);
 }
 
 /** Pairs the streams of one SPDY connection and forwards each pair. */
 export class PortForwarder {
-  readonly #target: ForwardTarget;
+  readonly #target: PortForwardTarget;
   readonly #waiting = new Map<string, SpdyStream>();
 
-  constructor(target: ForwardTarget) {
+  constructor(target: PortForwardTarget) {
     this.#target = target;
   }
 
@@ -103,7 +103,7 @@ export class PortForwarder {
  * ends.
  */
 async function forward(
-  target: ForwardTarget,
+  target: PortForwardTarget,
   port: number,
   { data, error }: { data: SpdyStream; error: SpdyStream },
 ): Promise<void> {
@@ -148,7 +148,7 @@ async function copyIn(data: SpdyStream, stream: ByteStream): Promise<void> {
 }
 
 /** Parses the ports from a query such as `?ports=80,443&ports=8080`. @throws ApiError 400. */
-export function channelPorts(query: URLSearchParams): number[] {
+export function parsePortForwardPorts(query: URLSearchParams): number[] {
   const texts = query.getAll('ports').flatMap((list) => list.split(','));
   if (texts.length === 0) throw badRequest('query parameter "ports" is required');
   if (texts.length > CHANNEL_PORTS_MAX) throw badRequest(`at most ${CHANNEL_PORTS_MAX} ports`);
@@ -164,14 +164,18 @@ export function channelPorts(query: URLSearchParams): number[] {
  * Forwards ports over WebSocket channels. Channel 2i carries the data of port i, and 2i + 1 its errors; each starts
  * with the port number in two bytes, little-endian.
  */
-export async function forwardChannels(socket: HttpWebSocket, target: ForwardTarget, ports: number[]): Promise<void> {
+export async function forwardChannels(
+  socket: HttpWebSocket,
+  target: PortForwardTarget,
+  ports: number[],
+): Promise<void> {
   const { clock } = target;
   const closed = Promise.withResolvers<void>();
   let gone = false;
   const end = (code: number, reason: string): void => {
     if (!gone) socket.close(code, reason);
   };
-  const idle = idleGuard(clock, () => end(1000, 'idle for too long'));
+  const idle = createStreamIdleTimer(clock, () => end(1000, 'idle for too long'));
   const send = async (channel: number, bytes: Uint8Array): Promise<void> => {
     if (gone) return;
     idle.touch();
@@ -213,7 +217,7 @@ interface ChannelInput {
 }
 
 function startChannel(
-  target: ForwardTarget,
+  target: PortForwardTarget,
   {
     port,
     channel,

@@ -6,14 +6,14 @@ import { buildMetaTable, type MetaTable, type TableOptions } from '#src/api/tabl
 import type { Clock } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import { negotiate, type Presentation } from './negotiate.ts';
+import { negotiatePresentation, type ResponsePresentation } from './negotiate.ts';
 
 export type IncludeObject = TableOptions['includeObject'];
 
 export interface Presenter {
   clock: Clock;
   kind: ApiKind;
-  presentation: Presentation;
+  presentation: ResponsePresentation;
   includeObject: IncludeObject;
 }
 
@@ -25,8 +25,11 @@ export function includeObjectOf(query: URLSearchParams): IncludeObject {
 }
 
 /** Negotiates the form of the response. @throws ApiError 406 if the server supports none of the requested forms. */
-export function presentationOf(accept: string | undefined, allowed: Presentation['form'][]): Presentation {
-  const found = negotiate(accept, allowed);
+export function requirePresentation(
+  accept: string | undefined,
+  allowed: ResponsePresentation['form'][],
+): ResponsePresentation {
+  const found = negotiatePresentation(accept, allowed);
   if (found !== undefined) return found;
   throw new ApiError(
     406,
@@ -38,7 +41,7 @@ export function presentationOf(accept: string | undefined, allowed: Presentation
   );
 }
 
-export function partialOf(object: KubeObject, version: 'v1' | 'v1beta1'): KubeObject {
+export function metadataOnlyFormOf(object: KubeObject, version: 'v1' | 'v1beta1'): KubeObject {
   return {
     kind: 'PartialObjectMetadata',
     apiVersion: `meta.k8s.io/${version}`,
@@ -47,20 +50,20 @@ export function partialOf(object: KubeObject, version: 'v1' | 'v1beta1'): KubeOb
 }
 
 /** Returns the bytes that precede the `metadata` bytes in a PartialObjectMetadata. */
-export function partialStart(version: 'v1' | 'v1beta1'): Uint8Array {
+export function partialMetadataPrefix(version: 'v1' | 'v1beta1'): Uint8Array {
   return utf8(`{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/${version}","metadata":`);
 }
 
-export const PARTIAL_END = utf8('}');
+export const PARTIAL_METADATA_SUFFIX = utf8('}');
 
 /** Returns the response body for a single object. */
-export function presentOne(presenter: Presenter, object: KubeObject): unknown {
+export function presentSingleObject(presenter: Presenter, object: KubeObject): unknown {
   const { presentation } = presenter;
   if (presentation.form === 'table') {
     const { resourceVersion } = object.metadata ?? {};
     return tableFor(presenter, [object], { listMeta: resourceVersion === undefined ? {} : { resourceVersion } });
   }
-  return presentation.form === 'metadata' ? partialOf(object, presentation.version) : object;
+  return presentation.form === 'metadata' ? metadataOnlyFormOf(object, presentation.version) : object;
 }
 
 export function tableFor(

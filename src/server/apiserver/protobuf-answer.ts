@@ -11,8 +11,8 @@ import {
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import type { RawList } from '#src/server/registry/read.ts';
-import type { Exchange } from './exchange.ts';
-import { prefersProtobuf, PROTOBUF_TYPE } from './negotiate.ts';
+import type { ApiExchange } from './exchange.ts';
+import { prefersProtobuf, PROTOBUF_MEDIA_TYPE } from './negotiate.ts';
 import type { Presenter } from './present.ts';
 
 /**
@@ -22,9 +22,9 @@ import type { Presenter } from './present.ts';
 export const PROTOBUF_LIST_BYTES_MAX = 16 * 1024 * 1024;
 /** JSON bytes that are encoded before other work may run. */
 const SLICE_BYTES = 256 * 1024;
-export const PROTOBUF_WATCH_TYPE = `${PROTOBUF_TYPE};stream=watch`;
+export const PROTOBUF_WATCH_TYPE = `${PROTOBUF_MEDIA_TYPE};stream=watch`;
 
-export function wantsProtobuf(exchange: Exchange, { presentation, kind }: Presenter): boolean {
+export function wantsProtobuf(exchange: ApiExchange, { presentation, kind }: Presenter): boolean {
   if (presentation.form !== 'object' || kind.custom !== undefined) return false;
   return (
     prefersProtobuf(exchange.request.headers['accept']) && protobufTypeOf(kind.apiVersion, kind.kind) !== undefined
@@ -33,7 +33,7 @@ export function wantsProtobuf(exchange: Exchange, { presentation, kind }: Presen
 
 /** Sends a list in protobuf. Returns false if the client does not prefer protobuf, or the list is too long. */
 export async function sendProtobufList(
-  exchange: Exchange,
+  exchange: ApiExchange,
   presenter: Presenter,
   list: RawList,
   metadata: object,
@@ -48,11 +48,11 @@ export async function sendProtobufList(
     encoder.add(item.object());
     if (slices.isOver(storedValueByteLength(item.value))) await slices.next();
   }
-  exchange.sendBytes(200, PROTOBUF_TYPE, encoder.end());
+  exchange.sendBytes(200, PROTOBUF_MEDIA_TYPE, encoder.end());
   return true;
 }
 
 /** Encodes a watch event, bookmark or error in protobuf. */
-export function eventFrame(type: string, object: object): Uint8Array {
+export function protobufWatchFrame(type: string, object: object): Uint8Array {
   return encodeProtobufEvent(type, encodeProtobufObject(object as Record<string, unknown>) ?? new Uint8Array());
 }

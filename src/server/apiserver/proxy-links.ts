@@ -43,7 +43,7 @@ const EQUALS = 0x3d;
 const DOUBLE = 0x22;
 const SINGLE = 0x27;
 
-export interface PageAddress {
+export interface ProxiedPageAddress {
   /** The server's host names as the client and the proxy see them. Links to either point to the server itself. */
   hosts: readonly string[];
   /** The path of the server's root for the client, without a slash at the end. */
@@ -51,7 +51,7 @@ export interface PageAddress {
 }
 
 /** Returns the link that the client must follow. Relative links and links to other servers are unchanged. */
-export function rewriteLink(link: string, { hosts, prefix }: PageAddress): string {
+export function rewriteLink(link: string, { hosts, prefix }: ProxiedPageAddress): string {
   const [, host, rest] = /^(?:https?:)?\/\/([^/?#]*)(.*)$/is.exec(link) ?? [];
   const path = host === undefined ? link : hosts.includes(host) ? (rest ?? '') : '';
   if (!path.startsWith('/')) return link;
@@ -60,13 +60,13 @@ export function rewriteLink(link: string, { hosts, prefix }: PageAddress): strin
 
 /** Takes the bytes of a page and returns them with rewritten links. The encoding must be a superset of ASCII, like UTF-8. */
 export class LinkRewriter {
-  readonly #address: PageAddress;
+  readonly #address: ProxiedPageAddress;
   /** The beginning of a tag whose end has not arrived yet. */
   #held: Uint8Array = new Uint8Array();
   /** The text that ends the current comment or raw text, in lower case. */
   #until: string | undefined;
 
-  constructor(address: PageAddress) {
+  constructor(address: ProxiedPageAddress) {
     this.#address = address;
   }
 

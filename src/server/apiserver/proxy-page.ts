@@ -1,21 +1,21 @@
 /** Streams a page of a proxied server: decompresses it and rewrites its links (proxy-target.ts). */
-import { type Answer, type HeaderList, headerOf } from './http-client.ts';
-import { LinkRewriter, type PageAddress } from './proxy-links.ts';
+import { findInHeaderList, type HeaderList, type PodHttpResponse } from './http-client.ts';
+import { LinkRewriter, type ProxiedPageAddress } from './proxy-links.ts';
 
 /** Encodings that we can decompress; a page in another one keeps its links. */
 export const PAGE_ENCODINGS = ['gzip', 'deflate'];
 const ZLIB_FIRST_BYTE = 0x78;
 
 /** Returns an HTML response with its links rewritten; undefined if the response is not a page, or only part of one. */
-export function pageOf(
-  { status, headers, body }: Answer,
-  { method, address }: { method: string; address: PageAddress },
+export function rewriteProxiedPage(
+  { status, headers, body }: PodHttpResponse,
+  { method, address }: { method: string; address: ProxiedPageAddress },
 ): { headers: HeaderList; body: AsyncGenerator<Uint8Array>; wasPacked: boolean } | undefined {
-  const encoding = (headerOf(headers, 'content-encoding') ?? '').trim().toLowerCase();
-  const isPage = /^\s*text\/html\s*(?:;|$)/i.test(headerOf(headers, 'content-type') ?? '');
+  const encoding = (findInHeaderList(headers, 'content-encoding') ?? '').trim().toLowerCase();
+  const isPage = /^\s*text\/html\s*(?:;|$)/i.test(findInHeaderList(headers, 'content-type') ?? '');
   const isReadable = encoding === '' || encoding === 'identity' || PAGE_ENCODINGS.includes(encoding);
   // The body of a redirect is not rewritten, as in Kubernetes.
-  const isWhole = method !== 'HEAD' && status !== 206 && headerOf(headers, 'location') === undefined;
+  const isWhole = method !== 'HEAD' && status !== 206 && findInHeaderList(headers, 'location') === undefined;
   if (!isPage || !isReadable || !isWhole) return undefined;
   const wasPacked = PAGE_ENCODINGS.includes(encoding);
   return {

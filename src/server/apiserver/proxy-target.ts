@@ -7,7 +7,7 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { dialPod } from './port-forward.ts';
 import type { ResourceRoute } from './request-path.ts';
 
@@ -17,7 +17,7 @@ interface Named {
   port: string;
 }
 
-export interface PodTarget {
+export interface PodProxyTarget {
   /** The value of the Host header. */
   host: string;
   open: () => Promise<ByteStream>;
@@ -33,27 +33,30 @@ export function splitSchemeNamePort(id: string, what: string): Named {
   return { scheme: scheme ?? '', name: name ?? '', port: port ?? '' };
 }
 
-export function unavailable(message: string): ApiError {
+export function proxyUnavailableError(message: string): ApiError {
   return new ApiError(503, 'ServiceUnavailable', message, { details: {} });
 }
 
 interface Resolving {
   kind: ApiKind;
   route: ResourceRoute;
-  own: Verbs;
+  own: RegistryVerbs;
   streams: Peers;
   clock: Clock;
 }
 
 /** Resolves the Pod that a Pod or Service proxy request goes to. @throws ApiError 400, 404, 503. */
-export async function podTargetOf(at: Resolving): Promise<PodTarget> {
+export async function resolvePodProxyTarget(at: Resolving): Promise<PodProxyTarget> {
   const id = at.route.name ?? '';
   const isService = at.kind.resource === 'services';
   const named = splitSchemeNamePort(id, isService ? 'service' : 'pod');
   return isService ? await serviceTarget(at, named) : await podTarget(at, named);
 }
 
-async function podTarget({ kind, route, own, streams }: Resolving, { scheme, name, port }: Named): Promise<PodTarget> {
+async function podTarget(
+  { kind, route, own, streams }: Resolving,
+  { scheme, name, port }: Named,
+): Promise<PodProxyTarget> {
   const pod = (await own.get(kind, { namespace: route.namespace, name })).object() as Pod;
   const ports = (pod.spec?.containers ?? []).flatMap((container) => container.ports ?? []);
   const known = port === '' ? ports[0]?.containerPort : ports.find((one) => one.name === port)?.containerPort;
@@ -63,7 +66,7 @@ async function podTarget({ kind, route, own, streams }: Resolving, { scheme, nam
   return reach(streams, { pod, port: number, tls: scheme === 'https' });
 }
 
-function reach(streams: Peers, { pod, port, tls }: { pod: Pod; port: number; tls: boolean }): PodTarget {
+function reach(streams: Peers, { pod, port, tls }: { pod: Pod; port: number; tls: boolean }): PodProxyTarget {
   const ip = pod.status?.podIP ?? '';
   if (ip === '') throw badRequest(`address not allowed: pod ${pod.metadata.name ?? ''} has no address yet`);
   const host = `${ip}:${port}`;
@@ -73,7 +76,7 @@ function reach(streams: Peers, { pod, port, tls }: { pod: Pod; port: number; tls
       try {
         return await dialPod({ streams, pod }, port, tls);
       } catch (error) {
-        throw unavailable(`error trying to reach service: ${errorMessageOf(error)}`);
+        throw proxyUnavailableError(`error trying to reach service: ${errorMessageOf(error)}`);
       }
     },
   };
@@ -82,17 +85,17 @@ function reach(streams: Peers, { pod, port, tls }: { pod: Pod; port: number; tls
 async function serviceTarget(
   { kind, route, own, streams, clock }: Resolving,
   { scheme, name, port }: Named,
-): Promise<PodTarget> {
+): Promise<PodProxyTarget> {
   const { namespace } = route;
   const service = (await own.get(kind, { namespace, name })).object() as Service;
   const ports = service.spec?.ports ?? [];
   const wanted =
     port === '' && ports.length === 1 ? ports[0] : ports.find((one) => one.name === port || String(one.port) === port);
   if (wanted === undefined)
-    throw unavailable(`no service port ${JSON.stringify(port)} found for service ${JSON.stringify(name)}`);
+    throw proxyUnavailableError(`no service port ${JSON.stringify(port)} found for service ${JSON.stringify(name)}`);
   const sliceKind = findKindByResource({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' });
   const podKind = findKindByResource({ group: '', version: 'v1', resource: 'pods' });
-  if (sliceKind === undefined || podKind === undefined) throw unavailable('no endpoints are served');
+  if (sliceKind === undefined || podKind === undefined) throw proxyUnavailableError('no endpoints are served');
   const list = await own.list(sliceKind, { namespace, labelSelector: `kubernetes.io/service-name=${name}` });
   const slices = list.items.map((item) => item.object() as EndpointSlice);
   const ready = slices.flatMap((slice) => {
@@ -115,5 +118,5 @@ async function serviceTarget(
       // The Pod was deleted after its slice was written: try the next one.
     }
   }
-  throw unavailable(`no endpoints available for service ${JSON.stringify(name)}`);
+  throw proxyUnavailableError(`no endpoints available for service ${JSON.stringify(name)}`);
 }

@@ -11,17 +11,22 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import { connectOptionsOf } from './connect-options.ts';
-import type { Exchange, ResponseHeaders } from './exchange.ts';
-import { type Answer, askOver, type HeaderList, headerOf } from './http-client.ts';
-import { answerOfKubelet, type AskedKubelet, upgradeAtKubelet } from './kubelet/paths.ts';
+import type { ApiExchange, ResponseHeaders } from './exchange.ts';
+import { findInHeaderList, type HeaderList, type PodHttpResponse, sendHttpOverStream } from './http-client.ts';
+import { type KubeletPathRequest, serveKubeletPath, serveKubeletUpgrade } from './kubelet/paths.ts';
 import { writeAndYield } from './list-answer.ts';
-import { type PageAddress, rewriteLink } from './proxy-links.ts';
-import { PAGE_ENCODINGS, pageOf } from './proxy-page.ts';
-import { type PodTarget, podTargetOf, splitSchemeNamePort, unavailable } from './proxy-target.ts';
+import { type ProxiedPageAddress, rewriteLink } from './proxy-links.ts';
+import { PAGE_ENCODINGS, rewriteProxiedPage } from './proxy-page.ts';
+import {
+  type PodProxyTarget,
+  proxyUnavailableError,
+  resolvePodProxyTarget,
+  splitSchemeNamePort,
+} from './proxy-target.ts';
 import type { ResourceRoute } from './request-path.ts';
-import { idleGuard } from './stream-socket.ts';
+import { createStreamIdleTimer } from './stream-socket.ts';
 
 /** The maximum size of a body that is sent in one piece; streamed bodies have no limit. */
 export const PROXY_BODY_BYTES_MAX = 16 * 1024 * 1024;
@@ -55,8 +60,8 @@ const CREDENTIALS = ['authorization', 'proxy-authorization', 'proxy-authenticate
 interface ProxyContext {
   kind: ApiKind;
   route: ResourceRoute;
-  verbs: Verbs;
-  own: Verbs;
+  verbs: RegistryVerbs;
+  own: RegistryVerbs;
   streams: Peers | undefined;
   clock: Clock;
 }
@@ -79,14 +84,14 @@ async function authorized<T extends ProxyContext>(at: T, method: string): Promis
 }
 
 /** Proxies a plain HTTP request. @throws ApiError. */
-export async function proxyRequest(exchange: Exchange, asked: ProxyContext): Promise<void> {
+export async function proxyRequest(exchange: ApiExchange, asked: ProxyContext): Promise<void> {
   const { request } = exchange;
   const { at, warnings } = await authorized(asked, request.method);
   const { route, streams } = at;
   for (const warning of warnings) exchange.warn(warning);
   if (streams === undefined) throw new ApiError(503, 'ServiceUnavailable', 'this server reaches no kubelets');
   if (at.kind.resource === 'nodes') return await askNode(exchange, { ...at, streams });
-  const target = await podTargetOf({ ...at, streams });
+  const target = await resolvePodProxyTarget({ ...at, streams });
   const question = request.url.indexOf('?');
   if (route.rest === '' && (request.method === 'GET' || request.method === 'HEAD')) {
     const [path, query] =
@@ -97,7 +102,7 @@ export async function proxyRequest(exchange: Exchange, asked: ProxyContext): Pro
   const stream = await target.open();
   exchange.response.onClose(() => stream.cancel('the client went away'));
   const body = bodyOf(request);
-  const answer = await ask(stream, { request, target, route, body, extra: [['Connection', 'close']] });
+  const answer = await sendToPod(stream, { request, target, route, body, extra: [['Connection', 'close']] });
   await answerWith(exchange, { at, answer, target, stream });
 }
 
@@ -120,13 +125,13 @@ async function* once(read: () => Promise<Uint8Array>): AsyncGenerator<Uint8Array
 
 interface Asked {
   request: HttpRequest;
-  target: PodTarget;
+  target: PodProxyTarget;
   route: ResourceRoute;
   body: AsyncIterable<Uint8Array> | undefined;
   extra: HeaderList;
 }
 
-async function ask(stream: ByteStream, at: Asked): Promise<Answer> {
+async function sendToPod(stream: ByteStream, at: Asked): Promise<PodHttpResponse> {
   const { request, target, route, body } = at;
   const question = request.url.indexOf('?');
   const path = `${route.rest === '' ? '/' : route.rest}${question === -1 ? '' : request.url.slice(question)}`;
@@ -152,10 +157,10 @@ async function ask(stream: ByteStream, at: Asked): Promise<Answer> {
   ];
   try {
     const asked = { method: request.method, target: path, headers };
-    return await askOver(stream, body === undefined ? asked : { ...asked, body });
+    return await sendHttpOverStream(stream, body === undefined ? asked : { ...asked, body });
   } catch (error) {
     stream.cancel(errorMessageOf(error));
-    if (isFault(error)) throw unavailable(`error trying to reach service: ${error.message}`);
+    if (isFault(error)) throw proxyUnavailableError(`error trying to reach service: ${error.message}`);
     throw error;
   }
 }
@@ -179,12 +184,12 @@ function prefixOf(url: string, route: ResourceRoute): string {
 }
 
 /** Names that the server may use for itself: the Host of the request, or the one in X-Forwarded-Host. */
-function hostsOf({ headers }: HttpRequest, { host }: PodTarget): string[] {
+function hostsOf({ headers }: HttpRequest, { host }: PodProxyTarget): string[] {
   return [host, headers['host'] ?? ''].filter((name) => name !== '');
 }
 
 /** Rewrites a redirect from the server to itself so that it goes through this proxy. */
-export function rewriteLocation(location: string, at: PageAddress & { base: string }): string {
+export function rewriteLocation(location: string, at: ProxiedPageAddress & { base: string }): string {
   const [host = ''] = at.hosts;
   let resolved: URL;
   try {
@@ -198,10 +203,12 @@ export function rewriteLocation(location: string, at: PageAddress & { base: stri
 }
 
 function answerHeaders(
-  answer: Answer,
-  at: { request: HttpRequest; route: ResourceRoute; target: PodTarget },
+  answer: PodHttpResponse,
+  at: { request: HttpRequest; route: ResourceRoute; target: PodProxyTarget },
 ): ResponseHeaders {
-  const named = (headerOf(answer.headers, 'connection') ?? '').split(',').map((name) => name.trim().toLowerCase());
+  const named = (findInHeaderList(answer.headers, 'connection') ?? '')
+    .split(',')
+    .map((name) => name.trim().toLowerCase());
   const dropped = new Set([...HOP_BY_HOP, ...named]);
   const headers: ResponseHeaders = {};
   for (const [name, value] of answer.headers) {
@@ -209,7 +216,7 @@ function answerHeaders(
     const before = headers[name];
     headers[name] = before === undefined ? value : [...(Array.isArray(before) ? before : [before]), value];
   }
-  const location = headerOf(answer.headers, 'location');
+  const location = findInHeaderList(answer.headers, 'location');
   if (location !== undefined) {
     const { request, route, target } = at;
     const base = route.rest === '' ? '/' : route.rest;
@@ -220,13 +227,18 @@ function answerHeaders(
 }
 
 async function answerWith(
-  exchange: Exchange,
-  { at, answer, target, stream }: { at: ProxyContext; answer: Answer; target: PodTarget; stream: ByteStream },
+  exchange: ApiExchange,
+  {
+    at,
+    answer,
+    target,
+    stream,
+  }: { at: ProxyContext; answer: PodHttpResponse; target: PodProxyTarget; stream: ByteStream },
 ): Promise<void> {
   const { route } = at;
   const { request } = exchange;
   const address = { hosts: hostsOf(request, target), prefix: prefixOf(request.url, route) };
-  const page = pageOf(answer, { method: request.method, address });
+  const page = rewriteProxiedPage(answer, { method: request.method, address });
   const headers = answerHeaders({ ...answer, ...page }, { request, route, target });
   if (!exchange.head(answer.status, headers, { compress: page?.wasPacked ?? false })) return;
   try {
@@ -239,11 +251,11 @@ async function answerWith(
   stream.cancel('the answer is whole');
 }
 
-async function askNode(exchange: Exchange, at: ProxyContext & { streams: Peers }): Promise<void> {
-  await answerOfKubelet(exchange, await kubeletOf(at));
+async function askNode(exchange: ApiExchange, at: ProxyContext & { streams: Peers }): Promise<void> {
+  await serveKubeletPath(exchange, await kubeletOf(at));
 }
 
-async function kubeletOf(at: ProxyContext & { streams: Peers }): Promise<AskedKubelet> {
+async function kubeletOf(at: ProxyContext & { streams: Peers }): Promise<KubeletPathRequest> {
   const { name } = splitSchemeNamePort(at.route.name ?? '', 'node');
   await at.own.get(at.kind, { namespace: undefined, name });
   return { node: name, path: at.route.rest === '' ? '/' : at.route.rest, ...at };
@@ -257,15 +269,15 @@ export async function proxyUpgrade(upgrade: HttpUpgrade, asked: ProxyContext & {
     // A WebSocket begins with GET; read access alone must not give access to containers.
     at.verbs.require(at.kind, 'create', { name: at.route.name, subresource: 'proxy' });
     const query = new URLSearchParams(request.url.split('?').slice(1).join('?'));
-    return await upgradeAtKubelet(upgrade, { ...(await kubeletOf(at)), query });
+    return await serveKubeletUpgrade(upgrade, { ...(await kubeletOf(at)), query });
   }
-  const target = await podTargetOf(at);
+  const target = await resolvePodProxyTarget(at);
   const stream = await target.open();
   const extra: HeaderList = [
     ['Connection', 'Upgrade'],
     ['Upgrade', request.headers['upgrade'] ?? ''],
   ];
-  const answer = await ask(stream, { request, target, route: at.route, body: undefined, extra });
+  const answer = await sendToPod(stream, { request, target, route: at.route, body: undefined, extra });
   if (answer.status !== 101) {
     upgrade.refuse(
       answer.status,
@@ -278,14 +290,14 @@ export async function proxyUpgrade(upgrade: HttpUpgrade, asked: ProxyContext & {
   const raw = upgrade.acceptRaw({
     ...plainHeaders(answer, { request, route: at.route, target }),
     connection: 'Upgrade',
-    upgrade: headerOf(answer.headers, 'upgrade') ?? '',
+    upgrade: findInHeaderList(answer.headers, 'upgrade') ?? '',
   });
-  await joinRaw(raw, { stream, answer, clock: at.clock });
+  await relayRawConnection(raw, { stream, answer, clock: at.clock });
 }
 
 function plainHeaders(
-  answer: Answer,
-  at: { request: HttpRequest; route: ResourceRoute; target: PodTarget },
+  answer: PodHttpResponse,
+  at: { request: HttpRequest; route: ResourceRoute; target: PodProxyTarget },
 ): HttpHeaders {
   const { 'content-length': _counted, ...headers } = answerHeaders(answer, at);
   return Object.fromEntries(
@@ -293,7 +305,7 @@ function plainHeaders(
   );
 }
 
-async function upTo(answer: Answer, bytesMax: number): Promise<Uint8Array> {
+async function upTo(answer: PodHttpResponse, bytesMax: number): Promise<Uint8Array> {
   let body = new Uint8Array();
   for await (const chunk of answer.body) {
     const joined = new Uint8Array(body.length + chunk.length);
@@ -309,12 +321,12 @@ async function upTo(answer: Answer, bytesMax: number): Promise<Uint8Array> {
  * Relays between an upgraded connection and a stream until both have closed. `answer` supplies the bytes that arrive on
  * the stream.
  */
-export async function joinRaw(
+export async function relayRawConnection(
   raw: RawStream,
-  at: { stream: ByteStream; answer: Pick<Answer, 'body'>; clock: Clock },
+  at: { stream: ByteStream; answer: Pick<PodHttpResponse, 'body'>; clock: Clock },
 ): Promise<void> {
   const { stream, answer } = at;
-  const idle = idleGuard(at.clock, () => stream.cancel('nothing went over the connection for too long'));
+  const idle = createStreamIdleTimer(at.clock, () => stream.cancel('nothing went over the connection for too long'));
   let pendingBytes = 0;
   let last: Promise<void> = Promise.resolve();
   raw.onData((chunk) => {

@@ -9,7 +9,7 @@ import { badRequest } from '#src/server/registry/refusals.ts';
 const FIELD_MANAGER_CHARACTERS_MAX = 128;
 
 /** Kubernetes reads `?watch`, `?watch=1` and `?watch=true` as true, and only `0` and `false` as false. */
-export function booleanOf(query: URLSearchParams, name: string): boolean | undefined {
+export function booleanQueryParam(query: URLSearchParams, name: string): boolean | undefined {
   const text = query.get(name);
   if (text === null) return undefined;
   return !['0', 'false'].includes(text.toLowerCase());
@@ -30,7 +30,7 @@ const DURATION_UNITS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3
  * Parses a Go duration: `30s`, `1m30s`, `500ms`. @throws ApiError 400 for any other text, and for durations of 0 or
  * less.
  */
-export function durationMsOf(query: URLSearchParams, name: string): number | undefined {
+export function durationQueryParamMs(query: URLSearchParams, name: string): number | undefined {
   const text = textOf(query, name);
   if (text === undefined) return undefined;
   const isDuration = /^(?:\d{1,9}(?:\.\d{1,9})?(?:ms|s|m|h)){1,4}$/.test(text);
@@ -50,7 +50,7 @@ function textOf(query: URLSearchParams, name: string): string | undefined {
   return text === null || text === '' ? undefined : text;
 }
 
-export function listOptions(query: URLSearchParams, namespace: string | undefined): ListOptions {
+export function parseListOptions(query: URLSearchParams, namespace: string | undefined): ListOptions {
   const limit = integerOf(query, 'limit');
   return compact<ListOptions>({
     namespace,
@@ -61,19 +61,19 @@ export function listOptions(query: URLSearchParams, namespace: string | undefine
     continue: textOf(query, 'continue'),
     resourceVersion: textOf(query, 'resourceVersion'),
     resourceVersionMatch: textOf(query, 'resourceVersionMatch'),
-    sendInitialEvents: booleanOf(query, 'sendInitialEvents'),
+    sendInitialEvents: booleanQueryParam(query, 'sendInitialEvents'),
   });
 }
 
-export function watchOptions(query: URLSearchParams, namespace: string | undefined): WatchOptions {
-  const { limit: _limit, ...list } = listOptions(query, namespace);
+export function parseWatchOptions(query: URLSearchParams, namespace: string | undefined): WatchOptions {
+  const { limit: _limit, ...list } = parseListOptions(query, namespace);
   if (list.continue !== undefined && list.resourceVersion === undefined) {
     const message = 'Forbidden: a watch cannot continue a list: remove `continue`';
     throw refusedOption('ListOptions', { reason: 'FieldValueForbidden', field: 'resourceVersionMatch', message });
   }
   return compact<WatchOptions>({
     ...list,
-    allowBookmarks: booleanOf(query, 'allowWatchBookmarks'),
+    allowBookmarks: booleanQueryParam(query, 'allowWatchBookmarks'),
     timeoutSeconds: integerOf(query, 'timeoutSeconds'),
   });
 }
@@ -82,7 +82,7 @@ export function watchOptions(query: URLSearchParams, namespace: string | undefin
  * Parses the options of a write. `kind` names them in errors: CreateOptions, UpdateOptions, PatchOptions or
  * DeleteOptions.
  */
-export function writeOptions(
+export function parseWriteOptions(
   query: URLSearchParams,
   kind: string,
 ): WriteOptions & { fieldValidation: FieldValidation } {
@@ -102,7 +102,7 @@ export function writeOptions(
     const message = `Unsupported value: ${JSON.stringify(fieldValidation)}: supported values: "", "Ignore", "Strict", "Warn"`;
     throw refusedOption(kind, { reason: 'FieldValueNotSupported', field: 'fieldValidation', message });
   }
-  const force = booleanOf(query, 'force');
+  const force = booleanQueryParam(query, 'force');
   return {
     dryRun,
     fieldValidation,
@@ -123,7 +123,7 @@ export function isDryRun(given: readonly string[], kind: string): boolean {
   return given.length > 0;
 }
 
-export function forceWithoutApply(): Error {
+export function forceWithoutApplyError(): Error {
   const message = 'Forbidden: may not be specified for non-apply patch';
   return refusedOption('PatchOptions', { reason: 'FieldValueForbidden', field: 'force', message });
 }
@@ -141,9 +141,9 @@ interface DeleteBody {
 }
 
 /** Parses the options of a delete. The body takes precedence over the query, as in Kubernetes. */
-export function deleteOptions(query: URLSearchParams, body: DeleteBody | undefined): DeleteOptions {
+export function parseDeleteOptions(query: URLSearchParams, body: DeleteBody | undefined): DeleteOptions {
   const dryRun = isDryRun([...(body?.dryRun ?? []), ...query.getAll('dryRun')], 'DeleteOptions');
-  const orphan = body?.orphanDependents ?? booleanOf(query, 'orphanDependents');
+  const orphan = body?.orphanDependents ?? booleanQueryParam(query, 'orphanDependents');
   const named = body?.propagationPolicy ?? textOf(query, 'propagationPolicy');
   if (orphan !== undefined && named !== undefined) {
     throw refusedOption('DeleteOptions', {

@@ -5,9 +5,9 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
-import type { ApiService } from '#src/server/registry/api-services.ts';
+import type { StoredApiService } from '#src/server/registry/api-services.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { DISCOVERED_MS } from './aggregated.ts';
+import { AGGREGATED_DISCOVERY_TTL_MS } from './aggregated.ts';
 
 const ROOT = '/openapi/v3';
 
@@ -20,13 +20,13 @@ export interface RemoteOpenApi {
 export function createRemoteOpenApi({ aggregation, kinds }: Registry, clock: Clock): RemoteOpenApi {
   let known: { atMs: number; hashes: Promise<ReadonlyMap<string, string>> } | undefined;
 
-  const services = (): Map<string, ApiService> => {
+  const services = (): Map<string, StoredApiService> => {
     const own = new Set(kinds.all().map(({ group }) => group));
     const remote = aggregation.all().filter(({ spec }) => !own.has(spec?.group ?? ''));
     return new Map(remote.map((service) => [`apis/${service.spec?.group}/${service.spec?.version}`, service]));
   };
 
-  const hashOf = async (path: string, service: ApiService): Promise<string | undefined> => {
+  const hashOf = async (path: string, service: StoredApiService): Promise<string | undefined> => {
     try {
       const index = parseStrictJson(await aggregation.fetch(service, ROOT)).value as {
         paths?: Record<string, { serverRelativeURL?: unknown }>;
@@ -38,7 +38,7 @@ export function createRemoteOpenApi({ aggregation, kinds }: Registry, clock: Clo
     }
   };
 
-  const ask = async (): Promise<ReadonlyMap<string, string>> => {
+  const fetchDocumentHashes = async (): Promise<ReadonlyMap<string, string>> => {
     const all = [...services()];
     const hashes = await Promise.all(all.map(async ([path, service]) => await hashOf(path, service)));
     return new Map(
@@ -47,8 +47,8 @@ export function createRemoteOpenApi({ aggregation, kinds }: Registry, clock: Clo
   };
 
   const index = async (): Promise<ReadonlyMap<string, string>> => {
-    if (known === undefined || clock.monotonicMs() - known.atMs >= DISCOVERED_MS)
-      known = { atMs: clock.monotonicMs(), hashes: ask() };
+    if (known === undefined || clock.monotonicMs() - known.atMs >= AGGREGATED_DISCOVERY_TTL_MS)
+      known = { atMs: clock.monotonicMs(), hashes: fetchDocumentHashes() };
     return await known.hashes;
   };
 

@@ -3,8 +3,8 @@
  * k8s.io/apiserver/pkg/endpoints/request/requestinfo.go, 1.36.
  */
 import type { HttpRequest } from '#src/base/ports/http.ts';
-import { booleanOf } from './query.ts';
-import type { Target } from './request-path.ts';
+import { booleanQueryParam } from './query.ts';
+import type { ApiRequestTarget } from './request-path.ts';
 
 export interface RequestInfo {
   isResource: boolean;
@@ -34,7 +34,7 @@ const VERBS: Record<string, string> = {
 /** Subresources that are streams with any method. */
 const STREAMS = new Set(['attach', 'exec', 'portforward', 'proxy']);
 
-export function requestInfoOf(request: Pick<HttpRequest, 'method' | 'url'>, target: Target): RequestInfo {
+export function requestInfoOf(request: Pick<HttpRequest, 'method' | 'url'>, target: ApiRequestTarget): RequestInfo {
   const { route, query } = target;
   const path = request.url.split('?', 1)[0] ?? '';
   if (route.type === 'path') {
@@ -43,7 +43,7 @@ export function requestInfoOf(request: Pick<HttpRequest, 'method' | 'url'>, targ
   }
   const verb = verbOf(request.method, target);
   const { group, version, resource, subresource = '', namespace = '', name = '' } = route;
-  const followed = subresource === 'log' && verb === 'get' && booleanOf(query, 'follow') === true;
+  const followed = subresource === 'log' && verb === 'get' && booleanQueryParam(query, 'follow') === true;
   return {
     isResource: true,
     verb,
@@ -59,11 +59,11 @@ export function requestInfoOf(request: Pick<HttpRequest, 'method' | 'url'>, targ
   };
 }
 
-function verbOf(method: string, { route, query }: Target): string {
+function verbOf(method: string, { route, query }: ApiRequestTarget): string {
   const verb = VERBS[method] ?? method.toLowerCase();
   if (route.type !== 'resource') return verb;
   if (verb === 'get' && route.legacyWatch) return 'watch';
   if (route.name !== undefined) return verb;
-  if (verb === 'get') return booleanOf(query, 'watch') === true ? 'watch' : 'list';
+  if (verb === 'get') return booleanQueryParam(query, 'watch') === true ? 'watch' : 'list';
   return verb === 'delete' ? 'deletecollection' : verb;
 }

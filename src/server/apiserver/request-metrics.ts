@@ -40,7 +40,7 @@ const MUTATING = new Set(['create', 'update', 'patch', 'delete', 'deletecollecti
 const SELF_DEFENCE: ReadonlySet<number> = new Set([429, 504]);
 
 /** The measurement of one running request. */
-export interface Measured {
+export interface RequestMeasurement {
   /**
    * Records the end of the request; called once. Status 0 means that the client disconnected before a response.
    * `waitedMs` is the time spent on webhooks and in the queue.
@@ -49,7 +49,7 @@ export interface Measured {
 }
 
 export interface RequestMetrics {
-  begin(info: RequestInfo, query: URLSearchParams): Measured;
+  begin(info: RequestInfo, query: URLSearchParams): RequestMeasurement;
   /** Records that a client used a certificate that expires at the given time. */
   certificate(expiresMs: number): void;
 }

@@ -21,7 +21,7 @@ export interface ResourceRoute {
   legacyWatch: boolean;
 }
 
-export type Route = ResourceRoute | { type: 'path'; path: string };
+export type ParsedApiPath = ResourceRoute | { type: 'path'; path: string };
 
 /**
  * The longest URL that is parsed, equal to the limit for all headers: the query may hold long selectors, or the command of an
@@ -29,8 +29,8 @@ export type Route = ResourceRoute | { type: 'path'; path: string };
  */
 export const URL_CHARACTERS_MAX = 1024 * 1024;
 
-export interface Target {
-  route: Route;
+export interface ApiRequestTarget {
+  route: ParsedApiPath;
   query: URLSearchParams;
 }
 
@@ -40,7 +40,7 @@ const NO_QUERY = new URLSearchParams();
 /**
  * Parses a request URL. @throws ApiError 400 for invalid percent-encoding, control characters and segments like `..`.
  */
-export function parseTarget(url: string): Target {
+export function parseRequestTarget(url: string): ApiRequestTarget {
   if (url.length > URL_CHARACTERS_MAX)
     throw badRequest(`the URL has ${url.length} characters; at most ${URL_CHARACTERS_MAX}`);
   const question = url.indexOf('?');
@@ -68,7 +68,7 @@ function decodeSegment(segment: string): string {
   return decoded;
 }
 
-function parsePath(path: string): Route {
+function parsePath(path: string): ParsedApiPath {
   if (!path.startsWith('/')) throw badRequest(`the path ${JSON.stringify(path)} does not begin with "/"`);
   const isApi = path.startsWith('/api/') || path.startsWith('/apis/');
   if (!isApi) return { type: 'path', path };
@@ -95,7 +95,7 @@ function proxyIndex(raw: string[]): number | undefined {
   return raw[at] === 'proxy' && raw.slice(0, at).every((segment) => segment !== '') ? at : undefined;
 }
 
-function proxyRoute(raw: string[], at: number): Route {
+function proxyRoute(raw: string[], at: number): ParsedApiPath {
   const core = raw[0] === 'api';
   const segments = raw.slice(0, at + 1).map(decodeSegment);
   const [group = '', version = ''] = core ? ['', segments[1]] : segments.slice(1, 3);

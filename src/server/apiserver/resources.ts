@@ -12,43 +12,49 @@ import { waitForSharedSlice } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { PatchType, Write } from '#src/client/client.ts';
-import type { Place, WriteAnswer } from '#src/server/registry/plan.ts';
+import type { RegistryWriteResult, WriteTarget } from '#src/server/registry/plan.ts';
 import { badRequest, methodNotAllowed } from '#src/server/registry/refusals.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
-import { betweenStages, LARGE_BYTES } from '#src/server/registry/large-writes.ts';
+import { LARGE_OBJECT_BYTES, yieldIfLargeWrite } from '#src/server/registry/large-writes.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
-import type { Exchange } from './exchange.ts';
-import type { Binding, Eviction } from './intake.ts';
-import { joined, sendList } from './list-answer.ts';
+import type { ApiExchange } from './exchange.ts';
+import type { BindingRequestBody, EvictionRequestBody } from './intake.ts';
+import { joinBytePieces, sendList } from './list-answer.ts';
 import { sendPodLogs } from './pod-logs.ts';
-import { includeObjectOf, partialStart, presentationOf, presentOne, type Presenter } from './present.ts';
-import type { Presentation } from './negotiate.ts';
 import {
-  booleanOf,
-  deleteOptions,
-  forceWithoutApply,
+  includeObjectOf,
+  partialMetadataPrefix,
+  requirePresentation,
+  presentSingleObject,
+  type Presenter,
+} from './present.ts';
+import type { ResponsePresentation } from './negotiate.ts';
+import {
+  booleanQueryParam,
+  forceWithoutApplyError,
   isDryRun,
-  listOptions,
-  watchOptions,
-  writeOptions,
+  parseDeleteOptions,
+  parseListOptions,
+  parseWatchOptions,
+  parseWriteOptions,
 } from './query.ts';
 import { proxyRequest } from './proxy.ts';
 import type { ResourceRoute } from './request-path.ts';
-import { markAge, whileFresh } from './state-age.ts';
-import { notFoundPath, successStatus } from './status.ts';
-import { sendWatch, type FrameCache } from './watch-answer.ts';
+import { closeWatchWhenStale, markStaleResponse } from './state-age.ts';
+import { pathNotFoundError, successStatus } from './status.ts';
+import { sendWatch, type WatchFrameCache } from './watch-answer.ts';
 
 export interface ResourceContext {
   clock: Clock;
-  verbs: Verbs;
+  verbs: RegistryVerbs;
   /** The verbs with the server's own permissions, for data that a stream needs and its caller may not read. */
-  own: Verbs;
+  own: RegistryVerbs;
   kinds: ServedKinds;
   /** Streams to the kubelets. Undefined in tests, and on nodes that cannot reach kubelets. */
   streams: Peers | undefined;
-  frames: FrameCache;
+  frames: WatchFrameCache;
 }
 
 const ALL_PATCHES: readonly PatchType[] = ['json', 'merge', 'strategic', 'apply'];
@@ -58,24 +64,24 @@ const CUSTOM_PATCHES: readonly PatchType[] = ['json', 'merge', 'apply'];
 const WATCH_TIMEOUT_SECONDS_DEFAULT = 1800;
 
 interface Call extends ResourceContext {
-  exchange: Exchange;
+  exchange: ApiExchange;
   route: ResourceRoute;
   kind: ApiKind;
 }
 
 /** Serves a resource request. @throws ApiError for every rejection. */
-export async function handleResource(
+export async function handleResourceRequest(
   context: ResourceContext,
-  exchange: Exchange,
+  exchange: ApiExchange,
   route: ResourceRoute,
 ): Promise<void> {
   const kind = await context.kinds.lookup(route);
-  if (kind === undefined || !fitsScope(kind, route)) throw notFoundPath();
+  if (kind === undefined || !fitsScope(kind, route)) throw pathNotFoundError();
   for (const warning of kind.custom?.warnings ?? []) exchange.warn(warning);
   const deprecated = kindDeprecationWarning(kind);
   if (deprecated !== undefined) exchange.warn(deprecated);
   // A path that starts with /watch is read-only.
-  if (route.legacyWatch && route.subresource !== undefined) throw notFoundPath();
+  if (route.legacyWatch && route.subresource !== undefined) throw pathNotFoundError();
   if (route.legacyWatch && exchange.request.method !== 'GET') throw notAllowed();
   const call: Call = { ...context, exchange, route, kind };
   if (route.subresource !== undefined) await handleSubresource(call, route.subresource);
@@ -100,16 +106,17 @@ async function handleCollection(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
   // The path for all namespaces is read-only.
   if (kind.namespaced && route.namespace === undefined && exchange.request.method !== 'GET')
-    throw kind.custom === undefined ? notAllowed() : notFoundPath();
+    throw kind.custom === undefined ? notAllowed() : pathNotFoundError();
   switch (exchange.request.method) {
     case 'GET':
-      if (booleanOf(exchange.query, 'watch') === true || route.legacyWatch) return await answerWatch(call, undefined);
+      if (booleanQueryParam(exchange.query, 'watch') === true || route.legacyWatch)
+        return await answerWatch(call, undefined);
       return await answerList(call);
     case 'POST':
       return await answerCreate(call);
     case 'DELETE': {
-      const options = deleteOptions(exchange.query, await readDeleteBody(exchange.request));
-      const selection = listOptions(exchange.query, route.namespace);
+      const options = parseDeleteOptions(exchange.query, await readDeleteBody(exchange.request));
+      const selection = parseListOptions(exchange.query, route.namespace);
       const presenter = presenterOf(call, ['table', 'metadataList']);
       const { items, revision } = await verbs.deleteCollection(kind, selection, options);
       await sendList(exchange, presenter, { items, revision, continue: undefined, remainingItemCount: undefined });
@@ -122,7 +129,7 @@ async function handleCollection(call: Call): Promise<void> {
 
 async function handleNamed(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
-  const place: Place = { namespace: route.namespace, name: route.name ?? '' };
+  const place: WriteTarget = { namespace: route.namespace, name: route.name ?? '' };
   switch (exchange.request.method) {
     case 'GET': {
       // `?watch=true` is for lists; with a single object it has no effect, as in Kubernetes.
@@ -130,8 +137,8 @@ async function handleNamed(call: Call): Promise<void> {
       const presenter = presenterOf(call, ['table', 'metadata']);
       const resourceVersion = exchange.query.get('resourceVersion') ?? undefined;
       const raw = await verbs.get(kind, { ...place, resourceVersion });
-      markAge(exchange, verbs);
-      if (storedValueByteLength(raw.value) >= LARGE_BYTES) await waitForSharedSlice(call.clock);
+      markStaleResponse(exchange, verbs);
+      if (storedValueByteLength(raw.value) >= LARGE_OBJECT_BYTES) await waitForSharedSlice(call.clock);
       sendOne(call, presenter, raw);
       return;
     }
@@ -140,7 +147,7 @@ async function handleNamed(call: Call): Promise<void> {
     case 'PATCH':
       return await answerPatch(call, place);
     case 'DELETE': {
-      const options = deleteOptions(exchange.query, await readDeleteBody(exchange.request));
+      const options = parseDeleteOptions(exchange.query, await readDeleteBody(exchange.request));
       const presenter = presenterOf(call, ['table', 'metadata']);
       const answer = await verbs.write({ verb: 'delete', resource: kind, ...place, options }, options);
       answerDelete(call, presenter, answer);
@@ -158,39 +165,39 @@ function sendOne({ exchange }: Call, presenter: Presenter, raw: RawObject): void
     exchange.sendBytes(
       200,
       'application/json',
-      joined([partialStart(presentation.version), raw.metadata(), utf8('}\n')]),
+      joinBytePieces([partialMetadataPrefix(presentation.version), raw.metadata(), utf8('}\n')]),
     );
-  else exchange.sendJson(200, presentOne(presenter, raw.object()));
+  else exchange.sendJson(200, presentSingleObject(presenter, raw.object()));
 }
 
-function presenterOf(call: Call, allowed: Presentation['form'][]): Presenter {
+function presenterOf(call: Call, allowed: ResponsePresentation['form'][]): Presenter {
   const { exchange, kind, clock } = call;
   return {
     clock,
     kind,
-    presentation: presentationOf(exchange.request.headers['accept'], allowed),
+    presentation: requirePresentation(exchange.request.headers['accept'], allowed),
     includeObject: includeObjectOf(exchange.query),
   };
 }
 
 async function answerList(call: Call): Promise<void> {
   const presenter = presenterOf(call, ['table', 'metadataList']);
-  const list = await call.verbs.list(call.kind, listOptions(call.exchange.query, call.route.namespace));
-  markAge(call.exchange, call.verbs);
+  const list = await call.verbs.list(call.kind, parseListOptions(call.exchange.query, call.route.namespace));
+  markStaleResponse(call.exchange, call.verbs);
   await sendList(call.exchange, presenter, list);
 }
 
 async function answerWatch(call: Call, name: string | undefined): Promise<void> {
   const { exchange, route, kind, verbs } = call;
   const presenter = presenterOf(call, ['table', 'metadata', 'metadataList']);
-  const asked = watchOptions(exchange.query, route.namespace);
+  const asked = parseWatchOptions(exchange.query, route.namespace);
   const byName = name === undefined ? {} : { fieldSelector: `metadata.name=${name}` };
   // As in Kubernetes, a timeout of 0 does not mean "immediately": clients send it to watch forever.
   const timeoutSeconds = asked.timeoutSeconds === 0 ? undefined : asked.timeoutSeconds;
   const options = { ...asked, ...byName, timeoutSeconds: timeoutSeconds ?? WATCH_TIMEOUT_SECONDS_DEFAULT };
   const watch = await verbs.watch(kind, options).catch(endingIn);
-  markAge(exchange, verbs);
-  await sendWatch(exchange, presenter, whileFresh(watch, call), call.frames);
+  markStaleResponse(exchange, verbs);
+  await sendWatch(exchange, presenter, closeWatchWhenStale(watch, call), call.frames);
 }
 
 /** The error reasons that depend on the requested revision, not on the caller or the resource. */
@@ -222,11 +229,11 @@ async function answerCreate(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
   if (!kind.verbs.includes('create')) throw notAllowed();
   if (kind.group === '' && kind.resource === 'bindings') return await answerBindings(call);
-  const options = writeOptions(exchange.query, 'CreateOptions');
+  const options = parseWriteOptions(exchange.query, 'CreateOptions');
   // A kind that is not stored cannot be returned as table rows or as metadata only.
   const { object, warnings, bodyBytes } = await readObjectBody(exchange.request, kind, options.fieldValidation);
   const presenter = presenterOf(call, kind.verbs.includes('get') ? ['table', 'metadata'] : []);
-  await betweenStages(call.clock, bodyBytes);
+  await yieldIfLargeWrite(call.clock, bodyBytes);
   const create = { verb: 'create' as const, resource: kind, namespace: route.namespace, object };
   const answer = await verbs.write(create, { ...options, bodyBytes });
   sendWritten(presenter, call, 201, answer, warnings);
@@ -235,7 +242,7 @@ async function answerCreate(call: Call): Promise<void> {
 /** POST …/bindings, the old form of pods/NAME/binding, whose body names the Pod. */
 async function answerBindings(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
-  const options = writeOptions(exchange.query, 'CreateOptions');
+  const options = parseWriteOptions(exchange.query, 'CreateOptions');
   const { object, warnings } = await readObjectBody(exchange.request, kind, options.fieldValidation);
   const name = object.metadata?.name ?? '';
   if (name === '') throw badRequest('name is required');
@@ -244,8 +251,8 @@ async function answerBindings(call: Call): Promise<void> {
 }
 
 /** Builds the write that binds the named Pod from a Binding. @throws ApiError 400. */
-function bindingOf(object: KubeObject, { namespace, name }: Place): Write {
-  const { target, metadata = {} } = object as KubeObject & Binding;
+function bindingOf(object: KubeObject, { namespace, name }: WriteTarget): Write {
+  const { target, metadata = {} } = object as KubeObject & BindingRequestBody;
   const { kind: targetKind = '' } = (target ?? {}) as { kind?: string };
   if (targetKind !== '' && targetKind !== 'Node')
     throw badRequest(`target.kind is ${JSON.stringify(targetKind)}; a Pod can only be bound to a "Node"`);
@@ -263,25 +270,25 @@ function bindingOf(object: KubeObject, { namespace, name }: Place): Write {
   };
 }
 
-async function answerUpdate(call: Call, place: Place): Promise<void> {
+async function answerUpdate(call: Call, place: WriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
   const subresource = kind.subresources.find((known) => known.name === place.subresource);
-  const options = writeOptions(exchange.query, 'UpdateOptions');
+  const options = parseWriteOptions(exchange.query, 'UpdateOptions');
   const expected = expectedOf(kind, subresource);
   const { object, warnings, bodyBytes } = await readObjectBody(exchange.request, expected, options.fieldValidation);
   const presenter = presenterOf(call, ['table', 'metadata']);
-  await betweenStages(call.clock, bodyBytes);
+  await yieldIfLargeWrite(call.clock, bodyBytes);
   const update = { verb: 'update' as const, resource: kind, ...place, object };
   const answer = await verbs.write(update, { ...options, bodyBytes });
   sendWritten(presenter, call, answer.outcome === 'created' ? 201 : 200, answer, warnings);
 }
 
-async function answerPatch(call: Call, place: Place): Promise<void> {
+async function answerPatch(call: Call, place: WriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
-  const options = writeOptions(exchange.query, 'PatchOptions');
+  const options = parseWriteOptions(exchange.query, 'PatchOptions');
   const allowed = kind.custom === undefined ? ALL_PATCHES : CUSTOM_PATCHES;
   const { bodyBytes, ...patch } = await readPatchBody(exchange.request, allowed);
-  if (options.force !== undefined && patch.type !== 'apply') throw forceWithoutApply();
+  if (options.force !== undefined && patch.type !== 'apply') throw forceWithoutApplyError();
   const presenter = presenterOf(call, ['table', 'metadata']);
   const { fieldValidation } = options;
   const write = { verb: 'patch' as const, resource: kind, ...place, patch: { ...patch, fieldValidation } };
@@ -299,13 +306,13 @@ function sendWritten(
   presenter: Presenter,
   { exchange }: Call,
   status: number,
-  answer: WriteAnswer,
+  answer: RegistryWriteResult,
   warnings: string[],
 ): void {
   const all = [...warnings, ...answer.warnings];
   const bytes = presenter.presentation.form === 'object' ? answer.bytes : undefined;
-  if (bytes !== undefined) exchange.sendReady(status, joined([bytes, LINE_END]), all);
-  else exchange.sendJson(status, presentOne(presenter, answer.object), { warnings: all });
+  if (bytes !== undefined) exchange.sendReady(status, joinBytePieces([bytes, LINE_END]), all);
+  else exchange.sendJson(status, presentSingleObject(presenter, answer.object), { warnings: all });
 }
 
 const SHOWN_WHEN_DELETED: ReadonlySet<string> = new Set([
@@ -322,11 +329,11 @@ const SHOWN_WHEN_DELETED: ReadonlySet<string> = new Set([
  * Sends the result of a delete. Like Kubernetes, it returns the object for certain kinds and while the object still
  * exists, and otherwise a Status.
  */
-function answerDelete(call: Call, presenter: Presenter, answer: WriteAnswer): void {
+function answerDelete(call: Call, presenter: Presenter, answer: RegistryWriteResult): void {
   const { exchange, kind } = call;
   const showsObject = kind.group === '' && SHOWN_WHEN_DELETED.has(kind.resource);
   if (answer.outcome !== 'removed' || showsObject) {
-    exchange.sendJson(200, presentOne(presenter, answer.object), { warnings: answer.warnings });
+    exchange.sendJson(200, presentSingleObject(presenter, answer.object), { warnings: answer.warnings });
     return;
   }
   const { name = '', uid = '' } = answer.object.metadata;
@@ -343,9 +350,9 @@ const STREAMS: ReadonlySet<string> = new Set(['exec', 'attach', 'portforward']);
 async function handleSubresource(call: Call, name: string): Promise<void> {
   const { exchange, kind, route } = call;
   const subresource = kind.subresources.find((known) => known.name === name);
-  if (subresource === undefined || (route.rest !== '' && name !== 'proxy')) throw notFoundPath();
+  if (subresource === undefined || (route.rest !== '' && name !== 'proxy')) throw pathNotFoundError();
   if (name === 'proxy') return await proxyRequest(exchange, call);
-  const place: Place = { namespace: route.namespace, name: route.name ?? '', subresource: name };
+  const place: WriteTarget = { namespace: route.namespace, name: route.name ?? '', subresource: name };
   const verb = SUBRESOURCE_VERBS[exchange.request.method];
   if (verb === undefined || !subresource.verbs.includes(verb)) throw notAllowed();
   // A caller without the permission learns nothing else, not even that the request is malformed.
@@ -372,26 +379,26 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
     case 'approval':
       return await answerPart(call, verb, place);
     default:
-      throw notFoundPath();
+      throw pathNotFoundError();
   }
 }
 
 /** Serves a subresource that is part of the object, or a view of it (Scale). */
-async function answerPart(call: Call, verb: ApiVerb, place: Place): Promise<void> {
+async function answerPart(call: Call, verb: ApiVerb, place: WriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
   if (verb === 'update') return await answerUpdate(call, place);
   if (verb === 'patch') return await answerPatch(call, place);
   if (place.subresource === 'scale') {
     const presenter = presenterOf({ ...call, kind: { ...kind, ...scalePrinter } }, ['table']);
-    exchange.sendJson(200, presentOne(presenter, await verbs.getScale(kind, place)));
+    exchange.sendJson(200, presentSingleObject(presenter, await verbs.getScale(kind, place)));
     return;
   }
   sendOne(call, presenterOf(call, ['table', 'metadata']), await verbs.get(kind, place));
 }
 
-async function answerAction(call: Call, subresource: Subresource, place: Place): Promise<void> {
+async function answerAction(call: Call, subresource: Subresource, place: WriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
-  const options = writeOptions(exchange.query, 'CreateOptions');
+  const options = parseWriteOptions(exchange.query, 'CreateOptions');
   const { object, warnings } = await readObjectBody(
     exchange.request,
     expectedOf(kind, subresource),
@@ -401,7 +408,7 @@ async function answerAction(call: Call, subresource: Subresource, place: Place):
     warnings.push(...(await verbs.write(bindingOf(object, place), options)).warnings);
   } else {
     const dryRun =
-      isDryRun((object as Eviction).deleteOptions?.dryRun ?? [], 'DeleteOptions') || options.dryRun === true;
+      isDryRun((object as EvictionRequestBody).deleteOptions?.dryRun ?? [], 'DeleteOptions') || options.dryRun === true;
     const { namespace, name } = place;
     const evict = { verb: 'evict' as const, namespace, name, eviction: object };
     warnings.push(...(await verbs.write(evict, { ...options, dryRun })).warnings);
@@ -410,9 +417,9 @@ async function answerAction(call: Call, subresource: Subresource, place: Place):
 }
 
 /** Serves a TokenRequest. The response is the request itself, with the token in its status. */
-async function answerToken(call: Call, subresource: Subresource, place: Place): Promise<void> {
+async function answerToken(call: Call, subresource: Subresource, place: WriteTarget): Promise<void> {
   const { exchange, kind, verbs } = call;
-  const options = writeOptions(exchange.query, 'CreateOptions');
+  const options = parseWriteOptions(exchange.query, 'CreateOptions');
   const expected = expectedOf(kind, subresource);
   const { object, warnings } = await readObjectBody(exchange.request, expected, options.fieldValidation);
   const { warnings: more, ...answer } = await verbs.requestToken(kind, place, object as TokenRequestObject, options);

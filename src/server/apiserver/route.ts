@@ -7,7 +7,7 @@ import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/htt
 import type { Client, Identity } from '#src/client/client.ts';
 
 /** A permission to check with the authorizer, for a resource or a non-resource path. */
-export type Permission =
+export type RoutePermission =
   | {
       verb: string;
       resource: ResourceRef;
@@ -17,7 +17,7 @@ export type Permission =
     }
   | { verb: string; path: string };
 
-export interface Asked {
+export interface RouteRequestLine {
   /** The HTTP method. An upgrade counts as POST: a WebSocket starts with GET, but what it carries can change things. */
   method: string;
   /** The path without the query, still percent-encoded. */
@@ -29,9 +29,9 @@ export interface Asked {
  * Returns the permissions for a request, of which any one is enough. The audit log and the FlowSchemas classify the
  * request by the first.
  */
-export type Permissions = (asked: Asked) => [Permission, ...Permission[]];
+export type RoutePermissionsFor = (asked: RouteRequestLine) => [RoutePermission, ...RoutePermission[]];
 
-export type Need =
+export type RouteAccessRequirement =
   /**
    * Open to everybody. The route reveals nothing about the cluster, or checks a secret of its own, such as that of a
    * join token.
@@ -44,11 +44,11 @@ export type Need =
    * routes hand out keys.
    */
   | 'administrator'
-  | Permissions
+  | RoutePermissionsFor
   /** Requires the permissions and an authenticated user, so that no role can grant the route to anonymous callers. */
-  | readonly ['signed-in', Permissions];
+  | readonly ['signed-in', RoutePermissionsFor];
 
-export interface Call extends Asked {
+export interface RouteCall extends RouteRequestLine {
   request: HttpRequest;
   response: HttpResponse;
   identity: Identity;
@@ -59,17 +59,17 @@ export interface Call extends Asked {
 }
 
 /** A route's response. A string `body` is sent as text, bytes as they are, and everything else as JSON. */
-export interface Reply {
+export interface RouteReply {
   status: number;
   body: unknown;
 }
 
-export interface Route {
+export interface NodeHttpRoute {
   /** The HTTP method, or `*` for any. */
   method: string;
   /** The exact path, or a prefix if it ends in `*`. */
   path: string;
-  needs: Need;
+  needs: RouteAccessRequirement;
   /**
    * Marks a long-running route, which waits for the client or for other nodes. It releases its seat before it starts,
    * and must enforce its own limits.
@@ -84,20 +84,20 @@ export interface Route {
    * Returns the response for an error. If this is absent or returns undefined, a Status is sent, as in the Kubernetes
    * API.
    */
-  refusal?(error: unknown): Reply | undefined;
+  refusal?(error: unknown): RouteReply | undefined;
   /** Handles the request. Returns the body of a 200 response, unless it has already responded through `response`. */
-  answer(call: Call): unknown;
+  answer(call: RouteCall): unknown;
   /** Handles a protocol upgrade, and resolves when the connection has closed. Absent if the route supports none. */
-  upgrade?(upgrade: HttpUpgrade, asked: Asked & { identity: Identity }): Promise<void>;
+  upgrade?(upgrade: HttpUpgrade, asked: RouteRequestLine & { identity: Identity }): Promise<void>;
 }
 
 /**
  * Finds the most specific route, so the order of a table does not matter: the longest path wins, and then an exact
  * method over `*`.
  */
-export function findRoute(routes: readonly Route[], { method, url }: Pick<HttpRequest, 'method' | 'url'>) {
+export function findRoute(routes: readonly NodeHttpRoute[], { method, url }: Pick<HttpRequest, 'method' | 'url'>) {
   const [path = ''] = url.split('?', 1);
-  let best: { route: Route; rank: number } | undefined;
+  let best: { route: NodeHttpRoute; rank: number } | undefined;
   for (const route of routes) {
     const isPrefix = route.path.endsWith('*');
     if (isPrefix ? !path.startsWith(route.path.slice(0, -1)) : path !== route.path) continue;
@@ -109,9 +109,9 @@ export function findRoute(routes: readonly Route[], { method, url }: Pick<HttpRe
 }
 
 /** The permission for the request's own path, which roles grant through `nonResourceURLs`. */
-export const thePath: Permissions = ({ method, path }) => [{ verb: method.toLowerCase(), path }];
+export const requirePathPermission: RoutePermissionsFor = ({ method, path }) => [{ verb: method.toLowerCase(), path }];
 
-export function encodeReply({ body }: Reply): { headers: Record<string, string>; bytes: Uint8Array } {
+export function encodeReply({ body }: RouteReply): { headers: Record<string, string>; bytes: Uint8Array } {
   const headers = (type: string): Record<string, string> => ({
     'content-type': type,
     'cache-control': 'no-store',
@@ -125,7 +125,7 @@ export function encodeReply({ body }: Reply): { headers: Record<string, string>;
   };
 }
 
-export function sendReply(response: HttpResponse, reply: Reply, options?: { compress: boolean }): void {
+export function sendReply(response: HttpResponse, reply: RouteReply, options?: { compress: boolean }): void {
   if (response.closed) return;
   const { headers, bytes } = encodeReply(reply);
   response.head(reply.status, headers, options);

@@ -7,7 +7,7 @@ import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
-import { EXEC_MESSAGE_BYTES_MAX, type ExecRequest, statusFor } from './pod-exec.ts';
+import { encodeExecOutcome, EXEC_MESSAGE_BYTES_MAX, type ExecRequest } from './pod-exec.ts';
 import type { ServedSpdy } from './stream-socket.ts';
 
 /**
@@ -89,7 +89,7 @@ export async function relaySpdyExec(
     // A relay failure is reported on the error stream, where the client expects the outcome.
     await streams
       .get('error')
-      ?.write(statusFor(at.protocol, failure(errorMessageOf(error))))
+      ?.write(encodeExecOutcome(at.protocol, failure(errorMessageOf(error))))
       .catch(() => undefined); // The client has disconnected, so the failure cannot be reported.
   }
   for (const type of ['stdout', 'stderr', 'error', 'stdin', 'resize'] as const) streams.get(type)?.end();
@@ -151,7 +151,7 @@ async function relayOutput(streams: ExecStreams, stream: ByteStream, protocol: s
   for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read()) {
     for (const message of reader.push(chunk)) {
       const [channel = 0] = message;
-      const payload = channel === 3 ? statusFor(protocol, message.subarray(1)) : message.subarray(1);
+      const payload = channel === 3 ? encodeExecOutcome(protocol, message.subarray(1)) : message.subarray(1);
       if (payload.length > 0) await targets[channel]?.write(payload);
     }
   }

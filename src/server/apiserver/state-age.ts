@@ -5,9 +5,9 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
-import { type Exchange, warningHeaders } from './exchange.ts';
+import { type ApiExchange, warningHeaders } from './exchange.ts';
 
 /**
  * The age above which the local state is reported as stale. A healthy node hears from its leader many times a second,
@@ -22,7 +22,7 @@ export const STATE_AGE_MS_MAX = 5_000;
 export const WATCH_AGE_MS_MAX = 30_000;
 
 /** Adds the staleness header and warning if needed. Call this before the response head is sent. */
-export function markAge(exchange: Exchange, verbs: Verbs): void {
+export function markStaleResponse(exchange: ApiExchange, verbs: RegistryVerbs): void {
   if (exchange.query.get('resourceVersion') !== '0') return;
   const ageMs = verbs.stateAgeMs();
   if (ageMs !== undefined && ageMs <= STATE_AGE_MS_MAX) return;
@@ -37,15 +37,15 @@ export function markAge(exchange: Exchange, verbs: Verbs): void {
 /**
  * Wraps a watch so that `next` fails once this node has lost contact with the cluster. @throws Fault REPLICA_NOT_READY.
  */
-export function whileFresh(
+export function closeWatchWhenStale(
   watch: RawWatch,
-  { clock, verbs, exchange }: { clock: Clock; verbs: Verbs; exchange: Exchange },
+  { clock, verbs, exchange }: { clock: Clock; verbs: RegistryVerbs; exchange: ApiExchange },
 ): RawWatch {
   let lost: Fault | undefined;
   let timer: Timer | undefined;
-  const look = (ageMs: number | undefined): void => {
+  const checkAge = (ageMs: number | undefined): void => {
     if (ageMs !== undefined && ageMs <= WATCH_AGE_MS_MAX)
-      timer = clock.after(WATCH_AGE_MS_MAX, () => look(verbs.stateAgeMs()));
+      timer = clock.after(WATCH_AGE_MS_MAX, () => checkAge(verbs.stateAgeMs()));
     else {
       const why = 'this node has lost contact with the cluster and hears of no changes; watch on another node';
       lost = new Fault('REPLICA_NOT_READY', why, 'elsewhere');
@@ -54,7 +54,7 @@ export function whileFresh(
   };
   // The first check is lenient: a client that accepts any state gets the current one at once, and a node that has just
   // started will soon be in contact.
-  look(exchange.query.get('resourceVersion') === '0' ? 0 : (verbs.stateAgeMs() ?? 0));
+  checkAge(exchange.query.get('resourceVersion') === '0' ? 0 : (verbs.stateAgeMs() ?? 0));
   return {
     requestBookmark: () => watch.requestBookmark(),
     cancel() {

@@ -2,7 +2,7 @@
 import { ApiError, type StatusDetails } from '#src/api/api-error.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 
-export interface Status {
+export interface ApiStatusBody {
   apiVersion: 'v1';
   kind: 'Status';
   metadata: { continue?: string };
@@ -14,9 +14,9 @@ export interface Status {
 }
 
 /** Seconds after which a client may retry when this replica cannot serve now. */
-export const RETRY_AFTER_SECONDS = 1;
+export const NOT_READY_RETRY_AFTER_SECONDS = 1;
 
-export function statusOf(error: ApiError): Status {
+export function toFailureStatus(error: ApiError): ApiStatusBody {
   return {
     kind: 'Status',
     apiVersion: 'v1',
@@ -35,7 +35,7 @@ function named(details: StatusDetails): StatusDetails {
 }
 
 /** Returns the Status for a delete that removed the object immediately. */
-export function successStatus(details: StatusDetails | undefined, code: number): Status {
+export function successStatus(details: StatusDetails | undefined, code: number): ApiStatusBody {
   return {
     kind: 'Status',
     apiVersion: 'v1',
@@ -46,7 +46,7 @@ export function successStatus(details: StatusDetails | undefined, code: number):
   };
 }
 
-export function notFoundPath(): ApiError {
+export function pathNotFoundError(): ApiError {
   return new ApiError(404, 'NotFound', 'the server could not find the requested resource', { details: {} });
 }
 
@@ -54,10 +54,10 @@ export function notFoundPath(): ApiError {
  * Converts any thrown value to an ApiError. An error that is not a Fault is a bug, and its message is not shown.
  * `outage` returns the human-readable reason why there is no leader.
  */
-export function apiErrorOf(error: unknown, outage?: () => string | undefined): ApiError {
+export function toApiError(error: unknown, outage?: () => string | undefined): ApiError {
   if (error instanceof ApiError) return error;
   if (!isFault(error)) return internal(error);
-  const details = { retryAfterSeconds: RETRY_AFTER_SECONDS };
+  const details = { retryAfterSeconds: NOT_READY_RETRY_AFTER_SECONDS };
   switch (error.code) {
     case 'REPLICA_OUTCOME_UNKNOWN':
       return new ApiError(

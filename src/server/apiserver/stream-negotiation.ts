@@ -19,7 +19,7 @@ export function upgradeKind(headers: HttpHeaders): 'websocket' | 'spdy' {
 
 /** The first of our protocols that a SPDY client offers. @throws ApiError 400, 403. */
 export function negotiateSpdy(headers: HttpHeaders, ours: readonly string[]): string {
-  const offered = listOf(headers['x-stream-protocol-version']);
+  const offered = splitHeaderList(headers['x-stream-protocol-version']);
   if (offered.length === 0) throw badRequest('unable to upgrade: X-Stream-Protocol-Version is required');
   const found = ours.find((protocol) => offered.includes(protocol));
   if (found !== undefined) return found;
@@ -36,7 +36,7 @@ export function negotiateSpdy(headers: HttpHeaders, ours: readonly string[]): st
  * ApiError 400 when it offers only unknown ones.
  */
 export function negotiateWebSocket(headers: HttpHeaders, ours: readonly string[]): string | undefined {
-  const offered = listOf(headers['sec-websocket-protocol']);
+  const offered = splitHeaderList(headers['sec-websocket-protocol']);
   if (offered.length === 0) return undefined;
   const found = ours.find((protocol) => offered.includes(protocol));
   if (found !== undefined) return found;
@@ -46,7 +46,7 @@ export function negotiateWebSocket(headers: HttpHeaders, ours: readonly string[]
 }
 
 /** Splits a comma-separated header. */
-export function listOf(header: string | undefined): string[] {
+export function splitHeaderList(header: string | undefined): string[] {
   return (header ?? '')
     .split(',')
     .map((protocol) => protocol.trim())

@@ -11,14 +11,14 @@ export const CLIENT_BUFFERED_BYTES_MAX = 1024 * 1024;
 const CLIENT_POLL_MS = 10;
 
 /** Calls back once when `touch` was not called for STREAM_IDLE_MS. */
-export function idleGuard(clock: Clock, onIdle: () => void): { touch: () => void; stop: () => void } {
+export function createStreamIdleTimer(clock: Clock, onIdle: () => void): { touch: () => void; stop: () => void } {
   let lastMs = clock.monotonicMs();
-  const look = (): void => {
+  const checkIdle = (): void => {
     const leftMs = lastMs + STREAM_IDLE_MS - clock.monotonicMs();
     if (leftMs <= 0) onIdle();
-    else timer = clock.after(leftMs, look);
+    else timer = clock.after(leftMs, checkIdle);
   };
-  let timer = clock.after(STREAM_IDLE_MS, look);
+  let timer = clock.after(STREAM_IDLE_MS, checkIdle);
   return { touch: () => void (lastMs = clock.monotonicMs()), stop: () => timer.cancel() };
 }
 
@@ -64,7 +64,11 @@ export function acceptSpdy(upgrade: HttpUpgrade, protocol: string, accepting: Ac
 }
 
 /** Carries the bytes of a SPDY connection in binary messages of a WebSocket (KEP-4006). */
-export async function acceptTunnel(upgrade: HttpUpgrade, protocol: string, accepting: Accepting): Promise<ServedSpdy> {
+export async function acceptSpdyOverWebSocket(
+  upgrade: HttpUpgrade,
+  protocol: string,
+  accepting: Accepting,
+): Promise<ServedSpdy> {
   const socket = await upgrade.acceptWebSocket(protocol);
   let gone = false;
   const served = serve(
@@ -95,7 +99,7 @@ function serve(
   { clock, onStream }: Accepting,
 ): ServedSpdy & { receive: (chunk: Uint8Array) => void } {
   const ended = Promise.withResolvers<string>();
-  const idle = idleGuard(clock, () => connection.close('nothing went over the connection for too long'));
+  const idle = createStreamIdleTimer(clock, () => connection.close('nothing went over the connection for too long'));
   const connection = createSpdyConnection({
     role: 'server',
     transport: {

@@ -3,8 +3,8 @@ import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import { prefersProtobuf, prefersYaml, PROTOBUF_TYPE } from './negotiate.ts';
-import { booleanOf } from './query.ts';
+import { prefersProtobuf, prefersYaml, PROTOBUF_MEDIA_TYPE } from './negotiate.ts';
+import { booleanQueryParam } from './query.ts';
 
 /**
  * The maximum size of a response that is reformatted. Formatting decodes and re-encodes it, which blocks the event
@@ -15,7 +15,7 @@ const REFORMED_BYTES_MAX = 512 * 1024;
 const INTERACTIVE_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
 
 /** Converts a JSON response to the requested form: indented (`?pretty=true`, browsers, curl), YAML or protobuf. */
-export function inAskedForm(
+export function formatForClient(
   asked: { request: HttpRequest; query: URLSearchParams },
   contentType: string,
   body: Uint8Array,
@@ -24,15 +24,15 @@ export function inAskedForm(
   const { request, query } = asked;
   const yaml = prefersYaml(request.headers['accept']);
   const agent = request.headers['user-agent'] ?? '';
-  const pretty = booleanOf(query, 'pretty') ?? INTERACTIVE_AGENTS.some((one) => agent.startsWith(one));
+  const pretty = booleanQueryParam(query, 'pretty') ?? INTERACTIVE_AGENTS.some((one) => agent.startsWith(one));
   const protobuf = prefersProtobuf(request.headers['accept']);
   if (!yaml && !pretty && !protobuf) return { contentType, body };
   const value = parseExactJson(body);
   if (protobuf) {
     const encoded = encodeProtobufObject(value as Record<string, unknown>);
-    return encoded === undefined ? { contentType, body } : { contentType: PROTOBUF_TYPE, body: encoded };
+    return encoded === undefined ? { contentType, body } : { contentType: PROTOBUF_MEDIA_TYPE, body: encoded };
   }
-  if (yaml) return { contentType: 'application/yaml', body: utf8(yamlText(value)) };
+  if (yaml) return { contentType: 'application/yaml', body: utf8(jsonValueToYaml(value)) };
   return { contentType, body: utf8(`${JSON.stringify(value, undefined, 2)}\n`) };
 }
 
@@ -49,7 +49,7 @@ const LITERAL = /^[\x21-\x7e][\x20-\x7e]*(?:\n+ *[\x21-\x7e][\x20-\x7e]*)*\n*$/;
  * Writes JSON values as YAML in one pass: in block style, with unquoted strings where no parser could misread them, and
  * all other strings in JSON quotes. A general-purpose library is much slower and would block the event loop.
  */
-export function yamlText(value: unknown): string {
+export function jsonValueToYaml(value: unknown): string {
   const out: string[] = [];
   if (isFilled(value)) block(value, '', out, true);
   else out.push(scalar(value, ''), '\n');

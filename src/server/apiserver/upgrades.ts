@@ -5,17 +5,17 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
-import { changedQuery, connectOptionsOf } from './connect-options.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
+import { applyAdmittedConnectOptions, connectOptionsOf } from './connect-options.ts';
 import { servePodStream, type PodUpgrade } from './pod-streams.ts';
 import { proxyUpgrade } from './proxy.ts';
-import type { Target } from './request-path.ts';
-import { notFoundPath } from './status.ts';
+import type { ApiRequestTarget } from './request-path.ts';
+import { pathNotFoundError } from './status.ts';
 
 interface UpgradeContext {
-  verbs: Verbs;
+  verbs: RegistryVerbs;
   /** The verbs with the server's own permissions, because a user who may exec need not be allowed to read the Pod. */
-  own: Verbs;
+  own: RegistryVerbs;
   clock: Clock;
   streams: Peers | undefined;
 }
@@ -25,13 +25,17 @@ interface UpgradeContext {
  * client can only read a Status until then.
  * @throws ApiError.
  */
-export async function serveUpgradeOf(upgrade: HttpUpgrade, target: Target, context: UpgradeContext): Promise<void> {
+export async function serveResourceUpgrade(
+  upgrade: HttpUpgrade,
+  target: ApiRequestTarget,
+  context: UpgradeContext,
+): Promise<void> {
   const { route, query } = target;
   const kind = route.type === 'resource' ? findKindByResource(route) : undefined;
-  if (route.type !== 'resource' || kind === undefined || route.name === undefined) throw notFoundPath();
+  if (route.type !== 'resource' || kind === undefined || route.name === undefined) throw pathNotFoundError();
   const { streams, verbs, own, clock } = context;
   const subresource = route.subresource ?? '';
-  if (!isServed(kind, subresource) || (kind.namespaced && route.namespace === undefined)) throw notFoundPath();
+  if (!isServed(kind, subresource) || (kind.namespaced && route.namespace === undefined)) throw pathNotFoundError();
   const { namespace, name } = route;
   if (subresource !== 'proxy') verbs.require(kind, 'create', { namespace, name, subresource });
   if (streams === undefined) throw new ApiError(503, 'ServiceUnavailable', 'this server reaches no kubelets');
@@ -42,7 +46,13 @@ export async function serveUpgradeOf(upgrade: HttpUpgrade, target: Target, conte
   const wanted = connectOptionsOf(kind, { subresource, query });
   const { options } = await verbs.connect(kind, { namespace, name, subresource }, wanted);
   const pod = (await own.get(kind, { namespace, name })).object() as Pod;
-  const asked: PodUpgrade = { upgrade, query: changedQuery(query, wanted, options), pod, streams, clock };
+  const asked: PodUpgrade = {
+    upgrade,
+    query: applyAdmittedConnectOptions(query, wanted, options),
+    pod,
+    streams,
+    clock,
+  };
   await servePodStream(asked, subresource);
 }
 

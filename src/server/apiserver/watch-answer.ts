@@ -9,11 +9,17 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { RawWatch, RawWatchEvent } from '#src/server/registry/watch.ts';
-import type { Exchange } from './exchange.ts';
-import { joined, LIST_CHUNK_BYTES, STALLED_READER_MS } from './list-answer.ts';
-import { PARTIAL_END, partialOf, partialStart, tableFor, type Presenter } from './present.ts';
-import { eventFrame, PROTOBUF_WATCH_TYPE, wantsProtobuf } from './protobuf-answer.ts';
-import { apiErrorOf, statusOf } from './status.ts';
+import type { ApiExchange } from './exchange.ts';
+import { joinBytePieces, LIST_CHUNK_BYTES, STALLED_READER_MS } from './list-answer.ts';
+import {
+  PARTIAL_METADATA_SUFFIX,
+  metadataOnlyFormOf,
+  partialMetadataPrefix,
+  tableFor,
+  type Presenter,
+} from './present.ts';
+import { PROTOBUF_WATCH_TYPE, protobufWatchFrame, wantsProtobuf } from './protobuf-answer.ts';
+import { toApiError, toFailureStatus } from './status.ts';
 
 /** The maximum number of bytes that the client has not read yet; beyond it the watch is closed. */
 export const WATCH_BUFFERED_BYTES_MAX = 16 * 1024 * 1024;
@@ -45,7 +51,7 @@ interface Made {
  * watches of a form. Each version has one event of a type: ADDED or MODIFIED with the version itself, and DELETED with
  * its tombstone or, for an object that left the selection, with its old state.
  */
-export class FrameCache {
+export class WatchFrameCache {
   readonly #frames = new BoundedCache<RawObject['value'], Made[]>({ bytesMax: FRAMES_BYTES_MAX });
   /** The number of frames encoded so far. */
   encodes = 0;
@@ -72,10 +78,10 @@ export class FrameCache {
 }
 
 export async function sendWatch(
-  exchange: Exchange,
+  exchange: ApiExchange,
   presenter: Presenter,
   watch: RawWatch,
-  frames: FrameCache,
+  frames: WatchFrameCache,
 ): Promise<void> {
   exchange.response.onClose(() => {
     watch.cancel();
@@ -89,8 +95,8 @@ export async function sendWatch(
   try {
     await pump(exchange, presenter.clock, watch, encode);
   } catch (error) {
-    const make = isProtobuf ? eventFrame : frame;
-    if (!exchange.response.closed) exchange.response.write(make('ERROR', statusOf(apiErrorOf(error))));
+    const make = isProtobuf ? protobufWatchFrame : frame;
+    if (!exchange.response.closed) exchange.response.write(make('ERROR', toFailureStatus(toApiError(error))));
   } finally {
     watch.cancel();
   }
@@ -99,7 +105,7 @@ export async function sendWatch(
 
 type Encode = (event: RawWatchEvent) => Uint8Array;
 
-async function pump(exchange: Exchange, clock: Clock, watch: RawWatch, encode: Encode): Promise<void> {
+async function pump(exchange: ApiExchange, clock: Clock, watch: RawWatch, encode: Encode): Promise<void> {
   const slices = new TimeSlicer(clock, LIST_CHUNK_BYTES);
   for (;;) {
     const events = await watch.next();
@@ -111,7 +117,7 @@ async function pump(exchange: Exchange, clock: Clock, watch: RawWatch, encode: E
       waiting.push(frame);
       const isOver = slices.isOver(frame.length);
       if (!isOver && at < events.length - 1) continue;
-      if (!(await writeFrames(exchange, clock, joined(waiting)))) return;
+      if (!(await writeFrames(exchange, clock, joinBytePieces(waiting)))) return;
       waiting = [];
       if (isOver) await slices.next();
     }
@@ -119,7 +125,7 @@ async function pump(exchange: Exchange, clock: Clock, watch: RawWatch, encode: E
 }
 
 /** Writes a chunk of frames. Returns false if the client has disconnected or was cut off. */
-async function writeFrames(exchange: Exchange, clock: Clock, chunk: Uint8Array): Promise<boolean> {
+async function writeFrames(exchange: ApiExchange, clock: Clock, chunk: Uint8Array): Promise<boolean> {
   const { response } = exchange;
   if (response.closed) return false;
   const isTaken = response.write(chunk);
@@ -140,7 +146,7 @@ async function writeFrames(exchange: Exchange, clock: Clock, chunk: Uint8Array):
   return !response.closed;
 }
 
-function encoderOf(presenter: Presenter, frames: FrameCache): (event: RawWatchEvent) => Uint8Array {
+function encoderOf(presenter: Presenter, frames: WatchFrameCache): (event: RawWatchEvent) => Uint8Array {
   const { presentation, kind, clock } = presenter;
   let isFirst = true;
   return (event) => {
@@ -160,11 +166,17 @@ function encoderOf(presenter: Presenter, frames: FrameCache): (event: RawWatchEv
       const { version } = presentation;
       const form = `metadata ${version}`;
       return frames.frameOf({ kind, type, form, object }, () =>
-        joined([FRAME_START[type], partialStart(version), object.metadata(), PARTIAL_END, FRAME_END]),
+        joinBytePieces([
+          FRAME_START[type],
+          partialMetadataPrefix(version),
+          object.metadata(),
+          PARTIAL_METADATA_SUFFIX,
+          FRAME_END,
+        ]),
       );
     }
     return frames.frameOf({ kind, type, form: 'object', object }, () =>
-      joined([FRAME_START[type], object.bytes, FRAME_END]),
+      joinBytePieces([FRAME_START[type], object.bytes, FRAME_END]),
     );
   };
 }
@@ -175,12 +187,12 @@ function tableOfEvent(presenter: Presenter, raw: RawObject, withColumns: boolean
   return tableFor(presenter, [object], { withColumns, listMeta: { resourceVersion } });
 }
 
-function protobufEncoderOf(presenter: Presenter, frames: FrameCache): Encode {
+function protobufEncoderOf(presenter: Presenter, frames: WatchFrameCache): Encode {
   const { kind } = presenter;
   return (event) => {
-    if (event.type === 'BOOKMARK') return eventFrame('BOOKMARK', bookmarkOf(presenter, kind, event) as object);
+    if (event.type === 'BOOKMARK') return protobufWatchFrame('BOOKMARK', bookmarkOf(presenter, kind, event) as object);
     const { type, object } = event;
-    return frames.frameOf({ kind, type, form: 'protobuf', object }, () => eventFrame(type, object.object()));
+    return frames.frameOf({ kind, type, form: 'protobuf', object }, () => protobufWatchFrame(type, object.object()));
   };
 }
 
@@ -205,6 +217,6 @@ function bookmarkOf(
     return tableFor(presenter, marks, { withColumns: false, listMeta: { resourceVersion } });
   }
   if (presentation.form === 'metadata' || presentation.form === 'metadataList')
-    return partialOf({ metadata }, presentation.version);
+    return metadataOnlyFormOf({ metadata }, presentation.version);
   return { kind: kind.kind, apiVersion: kind.apiVersion, metadata };
 }

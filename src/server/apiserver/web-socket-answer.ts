@@ -5,9 +5,9 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
-import { joined } from './list-answer.ts';
+import { joinBytePieces } from './list-answer.ts';
 import { PROTOBUF_WATCH_TYPE } from './protobuf-answer.ts';
-import { listOf, negotiateWebSocket } from './stream-negotiation.ts';
+import { negotiateWebSocket, splitHeaderList } from './stream-negotiation.ts';
 import { CLIENT_BUFFERED_BYTES_MAX, clientDrained } from './stream-socket.ts';
 
 const BASE64_LOG = 'base64.binary.k8s.io';
@@ -25,10 +25,13 @@ type ToMessages = (chunk: Uint8Array) => Message[];
  * Selects the subprotocol, and how the body is split into messages. @throws ApiError 400 for a protocol that logs do
  * not support.
  */
-export function messagesFor(what: 'watch' | 'log', { request }: HttpUpgrade): { protocol?: string; cut?: ToMessages } {
+export function negotiateWebSocketFraming(
+  what: 'watch' | 'log',
+  { request }: HttpUpgrade,
+): { protocol?: string; cut?: ToMessages } {
   if (what === 'watch') {
     // Every offered protocol is accepted, since the messages are the same.
-    const [protocol] = listOf(request.headers['sec-websocket-protocol']);
+    const [protocol] = splitHeaderList(request.headers['sec-websocket-protocol']);
     return protocol === undefined ? {} : { protocol };
   }
   const protocol = negotiateWebSocket(request.headers, LOG_PROTOCOLS);
@@ -83,7 +86,7 @@ export function webSocketResponse(
       if (chunk !== undefined) write(chunk);
       if (state.type === 'refusing') {
         const { status, headers, body } = state.answer;
-        upgrade.refuse(status, headers, joined(body));
+        upgrade.refuse(status, headers, joinBytePieces(body));
       }
       if (state.type === 'open') state.line.close(1000, '');
       over();

@@ -7,7 +7,7 @@ import { decodeText, EncodingError } from '#src/base/text.ts';
 export { YamlProblem };
 
 /** Parses the body, which may have at most one non-empty document. @throws `YamlProblem`. */
-export function readYaml(bytes: Uint8Array): ParsedJson {
+export function readYamlBody(bytes: Uint8Array): ParsedJson {
   const text = decodeYamlText(bytes);
   let documents: Document.Parsed[];
   try {

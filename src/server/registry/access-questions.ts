@@ -5,40 +5,40 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { PolicyRule, Subject } from '#src/api/objects/access.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { IsRelated, NodeQuestion } from './node-authorizer.ts';
-import type { PathQuestion } from './path-rules.ts';
+import type { IsRelatedToNode, NodeAccessQuery } from './node-authorizer.ts';
+import type { PathAccessQuery } from './path-rules.ts';
 
-export interface Attributes extends NodeQuestion {
+export interface AuthorizationAttributes extends NodeAccessQuery {
   identity: Identity;
   /** The roles and bindings. Without them only the built-in identities have permissions. */
   rbac?: Rbac | undefined;
 }
 
-export type AccessQuestion = Omit<Attributes, 'rbac'> | PathQuestion;
+export type AuthorizationQuery = Omit<AuthorizationAttributes, 'rbac'> | PathAccessQuery;
 
 /** A denial that the authorization webhook may still overturn. */
-export class NotPermitted extends ApiError {
-  readonly question: AccessQuestion;
+export class NotPermittedError extends ApiError {
+  readonly question: AuthorizationQuery;
 
-  constructor(question: AccessQuestion, ...refusal: ConstructorParameters<typeof ApiError>) {
+  constructor(question: AuthorizationQuery, ...refusal: ConstructorParameters<typeof ApiError>) {
     super(...refusal);
     this.question = question;
   }
 }
 
-export interface Verdict {
+export interface WebhookAccessDecision {
   allowed: boolean;
   reason: string;
 }
 
 export interface AccessWebhook {
   /** Returns the webhook's cached grant; undefined if it denied the request or has not been asked yet. */
-  grantOf(question: AccessQuestion): Grant | undefined;
+  grantOf(question: AuthorizationQuery): AuthorizationGrant | undefined;
   /** Queries the webhook. Never rejects: a webhook that does not respond allows nothing. */
-  ask(question: AccessQuestion): Promise<Verdict>;
+  ask(question: AuthorizationQuery): Promise<WebhookAccessDecision>;
 }
 
-export interface Question {
+export interface ResourceAccessQuery {
   identity: Identity;
   verb: string;
   resource: ResourceRef;
@@ -54,10 +54,10 @@ export interface RoleRefLike {
 
 export interface Rbac {
   /** Returns the first role rule that allows the request; undefined if none does. */
-  grantOf(question: Question): RoleGrant | undefined;
-  pathGrantOf(question: PathQuestion): RoleGrant | undefined;
+  grantOf(question: ResourceAccessQuery): RoleGrant | undefined;
+  pathGrantOf(question: PathAccessQuery): RoleGrant | undefined;
   /** Tells the Node authorizer whether an object is related to a node. If absent, no object is. */
-  isRelated?: IsRelated;
+  isRelated?: IsRelatedToNode;
   /** Authorizes what nothing else allows; absent if there is no webhook. */
   webhook?: AccessWebhook | undefined;
   /** Returns true if the roles that every cluster starts with exist. */
@@ -86,7 +86,7 @@ export interface RoleGrant {
   held: PolicyRule;
 }
 
-export type Grant =
+export type AuthorizationGrant =
   | { by: 'unlimited' | 'review' | 'path' | 'first' }
   /** Allowed by a built-in rule. `rule` is its position, starting at 1. */
   | { by: 'node' | 'component'; rule: number }

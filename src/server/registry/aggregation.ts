@@ -8,15 +8,15 @@ import { findKindByResource } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
-import { remoteApiService, remoteApiServices, type ApiService } from './api-services.ts';
+import { remoteApiService, remoteApiServices, type StoredApiService } from './api-services.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
-import { decodeValue, utf8 } from './bytes.ts';
-import { objectKey } from './keys.ts';
-import { endpointOf, WEBHOOK_ANSWER_BYTES_MAX } from './webhook-client.ts';
+import { decodeStoredObject, utf8 } from './bytes.ts';
+import { objectStoreKey } from './keys.ts';
+import { findReadyServiceEndpoint, WEBHOOK_RESPONSE_BYTES_MAX } from './webhook-client.ts';
 import { withoutDashboardCookies } from '#src/base/own-cookies.ts';
 
-export interface ProxiedRequest {
+export interface AggregatedApiRequest {
   method: string;
   /** The path with its query. */
   url: string;
@@ -32,38 +32,38 @@ export interface ProxiedRequest {
   identity: Identity;
 }
 
-export interface RemoteCall {
+export interface AggregatedApiCall {
   method: string;
   /** The path with its query. */
   url: string;
   body?: object;
 }
 
-export interface Aggregation {
+export interface ApiAggregator {
   /** Finds the APIService for a group and version that an aggregated server serves. */
-  find(group: string, version: string): ApiService | undefined;
+  find(group: string, version: string): StoredApiService | undefined;
   /** Returns all remote APIServices. The objects are shared and must not be modified. */
-  all(): readonly ApiService[];
+  all(): readonly StoredApiService[];
   /**
    * Proxies a request, streaming both bodies. @throws ApiError 503 if the server is not Available or cannot be reached.
    */
-  send(service: ApiService, request: ProxiedRequest): Promise<HttpStreamingResponse>;
+  send(service: StoredApiService, request: AggregatedApiRequest): Promise<HttpStreamingResponse>;
   /**
    * Sends a request with this server's own identity, which every extension server trusts. The body is undefined if it
    * is not JSON. @throws ApiError 503.
    */
-  ask(service: ApiService, call: RemoteCall): Promise<{ status: number; body: unknown }>;
+  ask(service: StoredApiService, call: AggregatedApiCall): Promise<{ status: number; body: unknown }>;
   /**
    * Fetches a document with this server's own identity, even while the server is not Available. @throws Error with the
    * reason.
    */
-  fetch(service: ApiService, url: string): Promise<Uint8Array>;
+  fetch(service: StoredApiService, url: string): Promise<Uint8Array>;
   /** Fetches the discovery document of the group and version. */
-  discover(service: ApiService): Promise<unknown>;
+  discover(service: StoredApiService): Promise<unknown>;
   /**
    * Checks the server's discovery. Returns the problem in Kubernetes' wording, or undefined if any attempt succeeded.
    */
-  check(service: ApiService): Promise<string | undefined>;
+  check(service: StoredApiService): Promise<string | undefined>;
 }
 
 /** The timeout for a response head. The client and the server decide how long the rest may take. */
@@ -80,14 +80,14 @@ const SELF: Identity = { user: 'system:kube-aggregator', groups: ['system:master
 const KEPT_BACK =
   /^(?:connection|upgrade|host|content-length|transfer-encoding|te|trailer|keep-alive|proxy-.*|authorization|impersonate-.*|x-remote-.*|:.*)$/;
 
-export function createAggregation(core: RegistryCore): Aggregation {
+export function createApiAggregator(core: RegistryCore): ApiAggregator {
   /** Sends a request to the aggregated server. @throws ApiError 503 if it cannot be reached. */
-  async function reach(service: ApiService, request: ProxiedRequest): Promise<HttpStreamingResponse> {
+  async function reach(service: StoredApiService, request: AggregatedApiRequest): Promise<HttpStreamingResponse> {
     const { namespace = '', name = '', port = 443 } = service.spec?.service ?? {};
     const { http } = core;
     if (http === undefined) throw unavailable('this server makes no calls');
     try {
-      const { host, port: at } = endpointOf(core, { namespace, name, port });
+      const { host, port: at } = findReadyServiceEndpoint(core, { namespace, name, port });
       const own = await core.frontProxy?.();
       return await http.open({
         method: request.method,
@@ -110,8 +110,8 @@ export function createAggregation(core: RegistryCore): Aggregation {
    * body is read.
    */
   async function askAsSelf(
-    service: ApiService,
-    { method, url, body, timeoutMs }: RemoteCall & { timeoutMs: number },
+    service: StoredApiService,
+    { method, url, body, timeoutMs }: AggregatedApiCall & { timeoutMs: number },
     judge?: (status: number) => void,
   ): Promise<{ status: number; bytes: Uint8Array }> {
     const sent = body === undefined ? undefined : utf8(JSON.stringify(body));
@@ -121,7 +121,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
       identity: SELF,
       timeoutMs,
       headers: { accept: 'application/json', ...(sent === undefined ? {} : { 'content-type': 'application/json' }) },
-      ...(sent === undefined ? {} : { body: inOnePart(sent), length: sent.length }),
+      ...(sent === undefined ? {} : { body: asSingleChunkBody(sent), length: sent.length }),
     });
     // The deadline also covers a server that starts its response and never finishes it.
     const timer = core.clock.after(timeoutMs, () => answer.cancel());
@@ -134,7 +134,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
     }
   }
 
-  const aggregation: Aggregation = {
+  const aggregation: ApiAggregator = {
     find: (group, version) => remoteApiService(core, group, version),
     all: remoteApiServices(core),
     async send(service, request) {
@@ -169,7 +169,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
   return aggregation;
 }
 
-export async function* inOnePart(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+export async function* asSingleChunkBody(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
@@ -187,8 +187,8 @@ async function whole(answer: HttpStreamingResponse): Promise<Uint8Array> {
   for (let part = await answer.read(); part !== undefined; part = await answer.read()) {
     parts.push(part);
     length += part.length;
-    if (length > WEBHOOK_ANSWER_BYTES_MAX)
-      throw new Error(`the answer has more than ${WEBHOOK_ANSWER_BYTES_MAX} bytes`);
+    if (length > WEBHOOK_RESPONSE_BYTES_MAX)
+      throw new Error(`the answer has more than ${WEBHOOK_RESPONSE_BYTES_MAX} bytes`);
   }
   const bytes = new Uint8Array(length);
   let at = 0;
@@ -200,18 +200,18 @@ async function whole(answer: HttpStreamingResponse): Promise<Uint8Array> {
 }
 
 /** Returns the URL shown to users, which is that of the server's Service. */
-function shownUrl(core: RegistryCore, { spec }: ApiService): string {
+function shownUrl(core: RegistryCore, { spec }: StoredApiService): string {
   const { namespace = '', name = '', port = 443 } = spec?.service ?? {};
   const kind = findKindByResource({ group: '', version: 'v1', resource: 'services' });
-  const value = kind === undefined ? undefined : core.reader.local().get(objectKey(kind, namespace, name));
-  const { clusterIP } = (value === undefined ? {} : ((decodeValue(value) as { spec?: object }).spec ?? {})) as {
+  const value = kind === undefined ? undefined : core.reader.local().get(objectStoreKey(kind, namespace, name));
+  const { clusterIP } = (value === undefined ? {} : ((decodeStoredObject(value) as { spec?: object }).spec ?? {})) as {
     clusterIP?: string;
   };
   const host = clusterIP === undefined || clusterIP === 'None' ? `${name}.${namespace}.svc` : clusterIP;
   return `https://${host}:${port}/apis/${spec?.group ?? ''}/${spec?.version ?? ''}`;
 }
 
-function trustOf({ spec }: ApiService): { authorityPem?: string; systemAuthorities?: boolean } {
+function trustOf({ spec }: StoredApiService): { authorityPem?: string; systemAuthorities?: boolean } {
   if ((spec?.caBundle ?? '') !== '') return { authorityPem: atob(spec?.caBundle ?? '') };
   return spec?.insecureSkipTLSVerify === true ? {} : { systemAuthorities: true };
 }
@@ -220,7 +220,7 @@ function trustOf({ spec }: ApiService): { authorityPem?: string; systemAuthoriti
  * Requires the APIService to be Available. A server that is still starting would reject valid tokens, and clients treat
  * its 401 or 403 as final, so until its check has passed they are told to retry. @throws ApiError 503.
  */
-function requireAvailable({ metadata, status }: ApiService): void {
+function requireAvailable({ metadata, status }: StoredApiService): void {
   const condition = findCondition(status?.conditions, 'Available');
   if (condition?.status === 'True') return;
   const why = condition?.message ?? 'it has not been checked yet';
@@ -232,7 +232,12 @@ function unavailable(why: string, cause?: unknown): ApiError {
   return new ApiError(503, 'ServiceUnavailable', `error trying to reach service: ${why}`, { cause });
 }
 
-function headersFor({ headers, identity, length, upgrade }: ProxiedRequest): NonNullable<HttpFetchOptions['headers']> {
+function headersFor({
+  headers,
+  identity,
+  length,
+  upgrade,
+}: AggregatedApiRequest): NonNullable<HttpFetchOptions['headers']> {
   const sent: NonNullable<HttpFetchOptions['headers']> = {};
   for (const [name, value] of Object.entries(withoutDashboardCookies(headers)))
     if (!KEPT_BACK.test(name)) sent[name] = value;

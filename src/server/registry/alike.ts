@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 const ALIKE_CHARS_MAX = 16 * 1024;
 
 /** An object's content without the fields that differ between objects from the same template. */
-export interface Likeness {
+export interface TemplateFingerprint {
   /** JSON of the members other than apiVersion, kind and metadata. */
   readonly content: string;
   /** `content` with a gap wherever the name of a Pod's token volume occurs. */
@@ -20,7 +20,7 @@ export interface Likeness {
   readonly metadata: string;
 }
 
-interface Last extends Likeness {
+interface Last extends TemplateFingerprint {
   manager: string;
   managedFields: readonly ManagedFieldsEntry[];
 }
@@ -30,7 +30,12 @@ const GAP = '\0';
 /** Matches the name of a token volume. All names of this form are equally valid. */
 const TOKEN_VOLUME = /^kube-api-access-[a-z0-9]{5}$/;
 
-export function likenessOf({ apiVersion: _version, kind, metadata, ...members }: KubeObject): Likeness {
+export function templateFingerprintOf({
+  apiVersion: _version,
+  kind,
+  metadata,
+  ...members
+}: KubeObject): TemplateFingerprint {
   const { name: _name, uid: _uid, creationTimestamp: _created, ...others } = metadata ?? {};
   const volumes = kind === 'Pod' ? (members as Pod).spec?.volumes : undefined;
   const volume = volumes?.find(({ name }) => TOKEN_VOLUME.test(name))?.name;
@@ -39,24 +44,24 @@ export function likenessOf({ apiVersion: _version, kind, metadata, ...members }:
   return { content, shape, metadata: JSON.stringify(others) };
 }
 
-export class Alike {
+export class ValidationCache {
   readonly #last = new WeakMap<ApiKind, Last>();
   /** The shape of the last valid object, after admission. */
   readonly #valid = new WeakMap<ApiKind, string>();
 
   /** Whether the last valid object of the kind had the same content, so that this one is valid too. */
-  isKnown(kind: ApiKind, { shape }: Likeness): boolean {
+  isKnown(kind: ApiKind, { shape }: TemplateFingerprint): boolean {
     return this.#valid.get(kind) === shape;
   }
 
-  noteValid(kind: ApiKind, { shape }: Likeness): void {
+  noteValid(kind: ApiKind, { shape }: TemplateFingerprint): void {
     if (shape.length <= ALIKE_CHARS_MAX) this.#valid.set(kind, shape);
   }
 
   /** Returns the cached managedFields for a new object; undefined if they must be computed. */
   managedFields(
     kind: ApiKind,
-    { content, metadata }: Likeness,
+    { content, metadata }: TemplateFingerprint,
     writer: FieldManagerIdentity,
   ): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
@@ -67,7 +72,7 @@ export class Alike {
 
   note(
     kind: ApiKind,
-    likeness: Likeness,
+    likeness: TemplateFingerprint,
     { manager }: FieldManagerIdentity,
     managedFields: ManagedFieldsEntry[],
   ): void {

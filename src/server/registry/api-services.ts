@@ -9,12 +9,12 @@ import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { decodeValue } from './bytes.ts';
+import { decodeStoredObject } from './bytes.ts';
 import type { RegistryCore } from './core.ts';
-import { objectKey, objectRange } from './keys.ts';
+import { objectRange, objectStoreKey } from './keys.ts';
 import type { NamedObject } from './raw.ts';
 
-export interface ApiService extends KubeObject {
+export interface StoredApiService extends KubeObject {
   metadata: ObjectMeta;
   spec?: {
     group?: string;
@@ -37,10 +37,10 @@ export function isApiServiceKind(kind: { group: string; resource: string }): boo
 }
 
 /** Applies defaults to an APIService in place, and validates it. Does nothing for other kinds. */
-export function judgeApiService(kind: ApiKind, object: NamedObject): StatusCause[] {
+export function defaultAndValidateApiService(kind: ApiKind, object: NamedObject): StatusCause[] {
   if (!isApiServiceKind(kind)) return [];
   const causes = new ValidationCauses();
-  const service = object as unknown as ApiService;
+  const service = object as unknown as StoredApiService;
   const { spec } = service;
   if (spec === undefined) {
     causes.required('spec');
@@ -53,7 +53,7 @@ export function judgeApiService(kind: ApiKind, object: NamedObject): StatusCause
 
 /** Marks an APIService of this server as available, in place. It does nothing for other kinds. */
 export function markLocalApiService(clock: Clock, kind: ApiKind, object: NamedObject): void {
-  const service = object as unknown as ApiService;
+  const service = object as unknown as StoredApiService;
   if (!isApiServiceKind(kind) || service.spec?.service !== undefined) return;
   const local = {
     type: 'Available',
@@ -65,7 +65,7 @@ export function markLocalApiService(clock: Clock, kind: ApiKind, object: NamedOb
   service.status = { ...service.status, conditions };
 }
 
-function checkSpec(causes: ValidationCauses, name: string, spec: NonNullable<ApiService['spec']>): void {
+function checkSpec(causes: ValidationCauses, name: string, spec: NonNullable<StoredApiService['spec']>): void {
   const { group = '', version = '', service } = spec;
   const wanted = `${version}.${group}`;
   if (name !== wanted) causes.invalid('metadata.name', name, `must be \`spec.version+"."+spec.group\`: "${wanted}"`);
@@ -106,9 +106,9 @@ const kindOf = (): ApiKind =>
   findKindByResource({ group: 'apiregistration.k8s.io', version: 'v1', resource: 'apiservices' }) as ApiKind;
 
 /** The APIService of another server for this group and version, in the local state. */
-export function remoteApiService(core: RegistryCore, group: string, version: string): ApiService | undefined {
-  const value = core.reader.local().get(objectKey(kindOf(), undefined, `${version}.${group}`));
-  const service = value === undefined ? undefined : (decodeValue(value) as unknown as ApiService);
+export function remoteApiService(core: RegistryCore, group: string, version: string): StoredApiService | undefined {
+  const value = core.reader.local().get(objectStoreKey(kindOf(), undefined, `${version}.${group}`));
+  const service = value === undefined ? undefined : (decodeStoredObject(value) as unknown as StoredApiService);
   return service?.spec?.service === undefined ? undefined : service;
 }
 
@@ -117,8 +117,8 @@ export function remoteApiService(core: RegistryCore, group: string, version: str
  * after one has changed, because every request for a custom resource calls it. The objects are shared and must not be
  * modified.
  */
-export function remoteApiServices(core: RegistryCore): () => readonly ApiService[] {
-  let known: { values: readonly StoredValue[]; services: readonly ApiService[] } = { values: [], services: [] };
+export function remoteApiServices(core: RegistryCore): () => readonly StoredApiService[] {
+  let known: { values: readonly StoredValue[]; services: readonly StoredApiService[] } = { values: [], services: [] };
   return () => {
     const { items } = core.reader.local().range({ ...objectRange(kindOf(), undefined), ...WHOLE_RANGE });
     const isSame = items.length === known.values.length && items.every(({ value }, at) => value === known.values[at]);
@@ -130,9 +130,9 @@ export function remoteApiServices(core: RegistryCore): () => readonly ApiService
   };
 }
 
-function servicesIn(values: readonly StoredValue[]): readonly ApiService[] {
+function servicesIn(values: readonly StoredValue[]): readonly StoredApiService[] {
   return values
-    .map((value) => decodeValue(value) as unknown as ApiService)
+    .map((value) => decodeStoredObject(value) as unknown as StoredApiService)
     .filter(({ spec }) => spec?.service !== undefined)
     .sort(
       (a, b) =>

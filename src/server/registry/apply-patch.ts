@@ -78,7 +78,7 @@ function applyBody(type: PatchedType, current: unknown, patch: Patch): unknown {
 }
 
 /** The type of the body of a subresource: that of the object, unless the subresource has its own. */
-export function bodyType(kind: ApiKind, subresource: string): PatchedType {
+export function subresourceBodyType(kind: ApiKind, subresource: string): PatchedType {
   const typeName = kind.subresources.find((known) => known.name === subresource)?.typeName;
   return typeName === undefined ? kind : { typeName };
 }

@@ -1,7 +1,7 @@
 /** Authorizes non-resource paths: by roles with nonResourceURLs, with health checks open to everybody. */
-import { type Grant, NotPermitted, type Rbac } from './access-questions.ts';
-import { isUnlimited } from './authorize.ts';
-import { holdsUrl, type PathQuestion } from './path-rules.ts';
+import { type AuthorizationGrant, NotPermittedError, type Rbac } from './access-questions.ts';
+import { hasUnlimitedAccess } from './authorize.ts';
+import { nonResourceUrlMatches, type PathAccessQuery } from './path-rules.ts';
 
 /**
  * The paths that are always allowed, because load balancers must be able to read them whatever has happened to the
@@ -12,14 +12,14 @@ const ALWAYS_ALLOWED = ['/healthz', '/readyz', '/livez'];
 const PUBLIC = ['/healthz', '/livez', '/readyz', '/version', '/version/'];
 const DISCOVERY = [...PUBLIC, '/api', '/api/*', '/apis', '/apis/*', '/openapi', '/openapi/*'];
 
-export function isPathAllowed(question: PathQuestion, rbac: Rbac | undefined): boolean {
+export function isPathAllowed(question: PathAccessQuery, rbac: Rbac | undefined): boolean {
   return pathGrantOf(question, rbac) !== undefined;
 }
 
 /** Returns the grant that allows the request; undefined if nothing does. */
-export function pathGrantOf(question: PathQuestion, rbac: Rbac | undefined): Grant | undefined {
+export function pathGrantOf(question: PathAccessQuery, rbac: Rbac | undefined): AuthorizationGrant | undefined {
   const { identity, verb, path } = question;
-  if (isUnlimited(identity)) return { by: 'unlimited' };
+  if (hasUnlimitedAccess(identity)) return { by: 'unlimited' };
   if (ALWAYS_ALLOWED.includes(path) && (verb === 'get' || verb === 'head')) return { by: 'path' };
   const held = rbac?.pathGrantOf(question);
   if (held !== undefined) return held;
@@ -27,16 +27,16 @@ export function pathGrantOf(question: PathQuestion, rbac: Rbac | undefined): Gra
   return rbac?.webhook?.grantOf(question);
 }
 
-function isFirst({ identity, path }: PathQuestion): boolean {
+function isFirst({ identity, path }: PathAccessQuery): boolean {
   const paths = identity.groups.includes('system:authenticated') ? DISCOVERY : PUBLIC;
-  return paths.some((own) => holdsUrl(own, path));
+  return paths.some((own) => nonResourceUrlMatches(own, path));
 }
 
 /** Requires permission for a path. @throws ApiError 403 with Kubernetes' wording. */
-export function requirePath(question: PathQuestion, rbac: Rbac): void {
+export function requirePathAllowed(question: PathAccessQuery, rbac: Rbac): void {
   if (isPathAllowed(question, rbac)) return;
   const { identity, verb, path } = question;
-  throw new NotPermitted(
+  throw new NotPermittedError(
     question,
     403,
     'Forbidden',

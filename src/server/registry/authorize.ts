@@ -4,10 +4,10 @@
  * Each step may allow a request; none can deny it.
  */
 import type { Identity } from '#src/client/client.ts';
-import { type Attributes, type Grant, NotPermitted } from './access-questions.ts';
-import { COMPONENTS, fits } from './fixed-rules.ts';
-import { nodeRuleOf } from './node-authorizer.ts';
-import { qualified } from './refusals.ts';
+import { type AuthorizationAttributes, type AuthorizationGrant, NotPermittedError } from './access-questions.ts';
+import { builtInRuleAllows, COMPONENT_ACCESS_RULES } from './fixed-rules.ts';
+import { matchingNodeRuleIndex } from './node-authorizer.ts';
+import { qualifiedResourceName } from './refusals.ts';
 
 /** The users that may do everything. system:kube-controller-manager represents the leader's controllers. */
 export const UNLIMITED_USERS: readonly string[] = ['system:kube-controller-manager', 'system:apiserver'];
@@ -19,7 +19,7 @@ const SELF_REVIEWS: Record<string, readonly string[]> = {
 };
 
 /** The name of the node that this identity belongs to; undefined for other identities. */
-export function nodeNameOf(identity: Identity): string | undefined {
+export function nodeNameOfIdentity(identity: Identity): string | undefined {
   const prefix = 'system:node:';
   return identity.user.startsWith(prefix) && identity.groups.includes('system:nodes')
     ? identity.user.slice(prefix.length)
@@ -30,28 +30,28 @@ export function nodeNameOf(identity: Identity): string | undefined {
  * Returns the node whose restrictions apply to this identity. The kubelet inside a server is unrestricted, since its
  * process holds the complete state and all keys.
  */
-export function limitedNodeOf(identity: Identity): string | undefined {
-  const node = nodeNameOf(identity);
-  return node === undefined || isUnlimited(identity) ? undefined : node;
+export function restrictedNodeOf(identity: Identity): string | undefined {
+  const node = nodeNameOfIdentity(identity);
+  return node === undefined || hasUnlimitedAccess(identity) ? undefined : node;
 }
 
 /** Whether the identity may do everything, regardless of roles and bindings. */
-export function isUnlimited(identity: Identity): boolean {
+export function hasUnlimitedAccess(identity: Identity): boolean {
   return identity.groups.includes('system:masters') || UNLIMITED_USERS.includes(identity.user);
 }
 
 /** Whether the identity has built-in permissions that appear in no role. */
 export function hasFixedRules(identity: Identity): boolean {
-  return nodeNameOf(identity) !== undefined || Object.hasOwn(COMPONENTS, identity.user);
+  return nodeNameOfIdentity(identity) !== undefined || Object.hasOwn(COMPONENT_ACCESS_RULES, identity.user);
 }
 
-export function isAllowed(asked: Attributes): boolean {
-  return grantOf(asked) !== undefined;
+export function isRequestAuthorized(asked: AuthorizationAttributes): boolean {
+  return findAuthorizationGrant(asked) !== undefined;
 }
 
 /** Returns the first grant that allows the request; undefined if nothing does. */
-export function grantOf(asked: Attributes): Grant | undefined {
-  if (isUnlimited(asked.identity)) return { by: 'unlimited' };
+export function findAuthorizationGrant(asked: AuthorizationAttributes): AuthorizationGrant | undefined {
+  if (hasUnlimitedAccess(asked.identity)) return { by: 'unlimited' };
   const { rbac } = asked;
   return (
     reviewGrantOf(asked) ??
@@ -62,33 +62,42 @@ export function grantOf(asked: Attributes): Grant | undefined {
   );
 }
 
-function reviewGrantOf({ identity, verb, resource: { group, resource } }: Attributes): Grant | undefined {
+function reviewGrantOf({
+  identity,
+  verb,
+  resource: { group, resource },
+}: AuthorizationAttributes): AuthorizationGrant | undefined {
   const isReview =
     verb === 'create' && Object.hasOwn(SELF_REVIEWS, group) && SELF_REVIEWS[group]?.includes(resource) === true;
   return isReview && identity.groups.includes('system:authenticated') ? { by: 'review' } : undefined;
 }
 
-function nodeGrantOf(asked: Attributes): Grant | undefined {
-  const node = nodeNameOf(asked.identity);
-  const rule = node === undefined ? undefined : nodeRuleOf(node, asked, asked.rbac?.isRelated);
+function nodeGrantOf(asked: AuthorizationAttributes): AuthorizationGrant | undefined {
+  const node = nodeNameOfIdentity(asked.identity);
+  const rule = node === undefined ? undefined : matchingNodeRuleIndex(node, asked, asked.rbac?.isRelated);
   return rule === undefined ? undefined : { by: 'node', rule };
 }
 
-function componentGrantOf(asked: Attributes): Grant | undefined {
+function componentGrantOf(asked: AuthorizationAttributes): AuthorizationGrant | undefined {
   const { user } = asked.identity;
   // `Object.hasOwn` is needed because users choose their names, and one may be called `constructor`.
-  const at = Object.hasOwn(COMPONENTS, user) ? (COMPONENTS[user]?.findIndex((rule) => fits(rule, asked)) ?? -1) : -1;
+  const at = Object.hasOwn(COMPONENT_ACCESS_RULES, user)
+    ? (COMPONENT_ACCESS_RULES[user]?.findIndex((rule) => builtInRuleAllows(rule, asked)) ?? -1)
+    : -1;
   return at === -1 ? undefined : { by: 'component', rule: at + 1 };
 }
 
 /** Requires permission for a request. @throws ApiError 403 with Kubernetes' wording. */
-export function requireAllowed(asked: Attributes): void {
-  if (isAllowed(asked)) return;
+export function requireAllowed(asked: AuthorizationAttributes): void {
+  if (isRequestAuthorized(asked)) return;
   const resource =
     asked.subresource === undefined ? asked.resource.resource : `${asked.resource.resource}/${asked.subresource}`;
-  const subject = asked.name === undefined ? qualified(asked.resource) : `${qualified(asked.resource)} "${asked.name}"`;
+  const subject =
+    asked.name === undefined
+      ? qualifiedResourceName(asked.resource)
+      : `${qualifiedResourceName(asked.resource)} "${asked.name}"`;
   const where = asked.namespace === undefined ? 'at the cluster scope' : `in the namespace "${asked.namespace}"`;
-  throw new NotPermitted(
+  throw new NotPermittedError(
     asked,
     403,
     'Forbidden',

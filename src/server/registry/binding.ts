@@ -6,25 +6,25 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Write } from '#src/client/client.ts';
-import { after, asksOthers } from './admission/admission.ts';
+import { hasWebhooksOrPolicies, thenMaybeAsync } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
 import { topologyLabels } from './admission/pod-topology.ts';
-import { nodeNameOf } from './authorize.ts';
+import { nodeNameOfIdentity } from './authorize.ts';
 import { admitBody, type AdmittedBody } from './body-admission.ts';
 import type { RegistryCore } from './core.ts';
-import { objectKey } from './keys.ts';
-import { writerOf } from './managers.ts';
-import { type Change, planUpdate } from './patch.ts';
-import type { Asked, Planner } from './plan.ts';
+import { objectStoreKey } from './keys.ts';
+import { managedFieldsWriterOf } from './managers.ts';
+import { planUpdate, type UpdateSpec } from './patch.ts';
+import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
 import type { QuickBinding } from './quick-binding.ts';
 import type { NamedObject } from './raw.ts';
-import { conflict } from './refusals.ts';
+import { conflictError } from './refusals.ts';
 
 const BINDING: BodyKind = { group: '', version: 'v1', kind: 'Binding' };
 
 type Binding = Extract<Write, { verb: 'bind' }>;
 
-export function planBinding(core: RegistryCore, asked: Asked, what: Binding): Planner {
+export function planBinding(core: RegistryCore, asked: RegistryWriteRequest, what: Binding): WritePlanner {
   const { kind, options } = asked;
   const hasMore = what.annotations !== undefined || what.labels !== undefined || what.resourceVersion !== undefined;
   const isPlain = options.dryRun !== true && what.uid !== '' && what.node !== '' && !hasMore;
@@ -37,10 +37,10 @@ export function planBinding(core: RegistryCore, asked: Asked, what: Binding): Pl
     const warnings: string[] = [];
     const object = bindingObject(what, labels);
     const body: AdmittedBody = { operation: 'CREATE', body: BINDING, object, optionsKind: 'CreateOptions' };
-    return after(admitBody(core, view, { asked, body, warnings }), () => {
+    return thenMaybeAsync(admitBody(core, view, { asked, body, warnings }), () => {
       const admitted = admittedBinding(kind, what, object, core.clock.wallMs());
-      const produce: Change['produce'] = (current) => ({ object: bound(current, admitted), warnings });
-      return after(planUpdate(core, asked, { produce })(view), (plan) => {
+      const produce: UpdateSpec['produce'] = (current) => ({ object: bound(current, admitted), warnings });
+      return thenMaybeAsync(planUpdate(core, asked, { produce })(view), (plan) => {
         if (quick !== undefined) core.bindings.learn(quick.pod, quick.binding, plan);
         return plan;
       });
@@ -55,14 +55,14 @@ export function planBinding(core: RegistryCore, asked: Asked, what: Binding): Pl
 function quickBindingOf(
   core: RegistryCore,
   view: StoreView,
-  { kind, namespace, name, identity, options }: Asked,
+  { kind, namespace, name, identity, options }: RegistryWriteRequest,
   { uid, node, labels }: Pick<QuickBinding, 'uid' | 'node' | 'labels'>,
 ): { pod: StoredValue; binding: QuickBinding } | undefined {
-  if (nodeNameOf(identity) !== undefined || asksOthers(core, view)) return undefined;
-  const key = objectKey(kind, namespace, name);
+  if (nodeNameOfIdentity(identity) !== undefined || hasWebhooksOrPolicies(core, view)) return undefined;
+  const key = objectStoreKey(kind, namespace, name);
   const pod = view.get(key);
   if (pod === undefined) return undefined;
-  const { manager, time } = writerOf(core, identity, options);
+  const { manager, time } = managedFieldsWriterOf(core, identity, options);
   return { pod, binding: { key, name, uid, node, labels, manager, time } };
 }
 
@@ -130,21 +130,25 @@ function bound(object: NamedObject, request: BindingRequest): NamedObject {
   }
   if (request.uid !== '' && request.uid !== pod.metadata.uid) {
     const why = `Precondition failed: UID in precondition: ${request.uid}, UID in object meta: ${pod.metadata.uid ?? ''}`;
-    throw conflict(request.kind, name, why);
+    throw conflictError(request.kind, name, why);
   }
   const { resourceVersion: revision } = request;
   if (revision !== undefined && revision !== pod.metadata.resourceVersion) {
     const why = `Precondition failed: ResourceVersion in precondition: ${revision}, ResourceVersion in object meta: ${pod.metadata.resourceVersion ?? ''}`;
-    throw conflict(request.kind, name, why);
+    throw conflictError(request.kind, name, why);
   }
   if (pod.metadata.deletionTimestamp !== undefined) {
-    throw conflict(request.kind, name, `pod ${name} is being deleted, cannot be assigned to a host`);
+    throw conflictError(request.kind, name, `pod ${name} is being deleted, cannot be assigned to a host`);
   }
   if ((pod.spec?.nodeName ?? '') !== '') {
-    throw conflict(request.kind, name, `pod ${name} is already assigned to node ${JSON.stringify(pod.spec?.nodeName)}`);
+    throw conflictError(
+      request.kind,
+      name,
+      `pod ${name} is already assigned to node ${JSON.stringify(pod.spec?.nodeName)}`,
+    );
   }
   if ((pod.spec?.schedulingGates ?? []).length > 0) {
-    throw conflict(request.kind, name, `pod ${name} has non-empty .spec.schedulingGates`);
+    throw conflictError(request.kind, name, `pod ${name} has non-empty .spec.schedulingGates`);
   }
   const now = formatTime(request.nowMs);
   const conditions = withCondition(pod.status?.conditions, { type: 'PodScheduled', status: 'True' }, now);

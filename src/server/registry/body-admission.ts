@@ -4,13 +4,13 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { after, optionsOf } from './admission/admission.ts';
-import type { AdmissionOperation, Attributes, BodyKind } from './admission/attributes.ts';
+import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
+import type { AdmissionAttributes, AdmissionOperation, BodyKind } from './admission/attributes.ts';
 import { mutateByPolicies } from './admission/mutating-policies.ts';
-import { judgeByPolicies } from './admission/validating-policies.ts';
-import { callMutating, callValidating } from './admission/webhooks.ts';
-import { judged, type RegistryCore } from './core.ts';
-import type { Asked } from './plan.ts';
+import { runValidatingPolicies } from './admission/validating-policies.ts';
+import { callMutatingWebhooks, callValidatingWebhooks } from './admission/webhooks.ts';
+import { type RegistryCore, withConfirmedRejection } from './core.ts';
+import type { RegistryWriteRequest } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 
 export interface AdmittedBody {
@@ -29,12 +29,12 @@ export interface AdmittedBody {
 export function admitBody(
   core: RegistryCore,
   view: StoreView,
-  { asked, body: sent, warnings }: { asked: Asked; body: AdmittedBody; warnings: string[] },
+  { asked, body: sent, warnings }: { asked: RegistryWriteRequest; body: AdmittedBody; warnings: string[] },
 ): void | Promise<void> {
   const { kind, namespace, name, subresource = '', identity } = asked;
   const { operation, body, object, old, optionsKind } = sent;
   const { dryRun } = asked.options;
-  const attributes: Attributes = {
+  const attributes: AdmissionAttributes = {
     core,
     view,
     request: asked,
@@ -48,29 +48,33 @@ export function admitBody(
     object: object as NamedObject,
     old: old as NamedObject | undefined,
     dryRun: dryRun === true,
-    options: optionsKind === undefined ? {} : optionsOf(optionsKind, asked.options),
+    options: optionsKind === undefined ? {} : admissionOptionsOf(optionsKind, asked.options),
     warnings,
     annotations: core.annotations ?? {},
   };
   const policies = mutateByPolicies(attributes);
-  return after(callMutating(attributes, policies.changed, policies.again), () => {
+  return thenMaybeAsync(callMutatingWebhooks(attributes, policies.changed, policies.again), () => {
     sent.onMutated?.();
-    judgeByPolicies(attributes);
-    return callValidating(attributes);
+    runValidatingPolicies(attributes);
+    return callValidatingWebhooks(attributes);
   });
 }
 
 /** The result of admission for a connection. The connection uses these options, which webhooks may have changed. */
-export interface Connected {
+export interface ConnectAdmissionResult {
   options: KubeObject;
   warnings: string[];
 }
 
 /** Admission of exec, attach, portforward and proxy, before anything is connected. @throws ApiError. */
-export async function admitConnect(core: RegistryCore, asked: Asked, options: KubeObject): Promise<Connected> {
-  let connected: Connected = { options, warnings: [] };
+export async function admitConnect(
+  core: RegistryCore,
+  asked: RegistryWriteRequest,
+  options: KubeObject,
+): Promise<ConnectAdmissionResult> {
+  let connected: ConnectAdmissionResult = { options, warnings: [] };
   const body = { group: '', version: 'v1', kind: options.kind ?? '' };
-  await judged(core, (view) => {
+  await withConfirmedRejection(core, (view) => {
     // If admission runs again, it starts from the options as they were sent.
     connected = { options: { ...options }, warnings: [] };
     const sent: AdmittedBody = { operation: 'CONNECT', body, object: connected.options };

@@ -50,7 +50,7 @@ function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8
  * Decodes a stored value into a new object that the caller may modify. `isLean` leaves out managedFields, which make up
  * half of it.
  */
-export function decodeValue(value: StoredValue, isLean = false): KubeObject & { metadata: ObjectMeta } {
+export function decodeStoredObject(value: StoredValue, isLean = false): KubeObject & { metadata: ObjectMeta } {
   const cut = isLean ? skimManagedFields(value) : undefined;
   const object = parseExactJson(value.bytes, cut) as KubeObject & { metadata: ObjectMeta };
   const metadata = object.metadata as unknown as Record<string, unknown>;
@@ -67,7 +67,7 @@ export function markerBytes(holder: Record<string, string>): { head: Uint8Array;
   };
 }
 
-export function isHeldBy(marker: StoredValue, holder: Record<string, string>): boolean {
+export function isMarkerHeldBy(marker: StoredValue, holder: Record<string, string>): boolean {
   const { holder: found } = parseExactJson(marker.bytes) as { holder?: Record<string, string> };
   return deepEqual(found, holder);
 }

@@ -111,13 +111,19 @@ function pickIp(place: Place, family: string, taken: Taken, refuse: Refuse): str
   const band = size <= 32 ? 1 : Math.min(Math.max(16, Math.floor(size / 16)), 256);
   const at = (offset: number): string => range.write(range.base + BigInt(offset));
   const free = (offset: number): boolean => !taken(serviceIpKey(at(offset)));
-  const found = pick(place.random, band, last, free) ?? pick(place.random, 2, Math.min(band - 1, last), free);
+  const found =
+    pickFreeNumber(place.random, band, last, free) ?? pickFreeNumber(place.random, 2, Math.min(band - 1, last), free);
   if (found === undefined) throw refuse(full);
   return at(found);
 }
 
 /** Returns a free number in [from, to]: the next free one after a random start. */
-export function pick(random: Random, from: number, to: number, free: (n: number) => boolean): number | undefined {
+export function pickFreeNumber(
+  random: Random,
+  from: number,
+  to: number,
+  free: (n: number) => boolean,
+): number | undefined {
   const count = to - from + 1;
   if (count <= 0) return undefined;
   const start = random.below(count);

@@ -9,11 +9,11 @@ import { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreKey, Transaction, TransactionCondition, TransactionResult } from '#src/base/store/command.ts';
 import type { Identity, WriteOptions } from '#src/client/client.ts';
 import { inStoredVersion, withConversions } from './conversion.ts';
-import { judged, type RegistryCore, viewOf, WRITE_DEADLINE_MS } from './core.ts';
-import { betweenStages, LARGE_BYTES } from './large-writes.ts';
-import type { Plan, Planner, WriteAnswer } from './plan.ts';
+import { awaitFreshView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore, withConfirmedRejection } from './core.ts';
+import { LARGE_OBJECT_BYTES, yieldIfLargeWrite } from './large-writes.ts';
+import type { RegistryWriteResult, WritePlan, WritePlanner } from './plan.ts';
 import { isStoredForm } from './raw.ts';
-import { fenced, qualified } from './refusals.ts';
+import { fencedWriteError, qualifiedResourceName } from './refusals.ts';
 
 /** How long, and how many times, a write that loses races is replanned. Its client may wait for a minute. */
 export const CONTENTION_MS_MAX = 30_000;
@@ -29,40 +29,44 @@ const PLAN_SLICE_WRITES = 64;
  * A batch is planned and proposed in parts of about this many bytes, written or removed, because every server applies a
  * proposal in a single event-loop turn. A typical batch of Pods is one part.
  */
-export const BATCH_BYTES_MAX = 1024 * 1024;
+export const WRITE_BATCH_BYTES_MAX = 1024 * 1024;
 
-export interface CommitOptions extends WriteOptions {
+export interface CommitWriteOptions extends WriteOptions {
   /** The writer's identity, for the store's quota. If absent, the writer counts as an ordinary user. */
   identity?: Identity;
 }
 
-export async function commit(core: RegistryCore, planner: Planner, options: CommitOptions): Promise<WriteAnswer> {
-  const [committed] = await commitAll(core, [planner], options);
+export async function commitWrite(
+  core: RegistryCore,
+  planner: WritePlanner,
+  options: CommitWriteOptions,
+): Promise<RegistryWriteResult> {
+  const [committed] = await commitWrites(core, [planner], options);
   if (committed === undefined) throw new ApiError(500, 'InternalError', 'a write had no answer');
   if (!committed.ok) throw committed.error;
   return committed;
 }
 
-export type Committed = ({ ok: true } & WriteAnswer) | { ok: false; error: Error };
+export type CommitResult = ({ ok: true } & RegistryWriteResult) | { ok: false; error: Error };
 
 /**
  * Commits independent writes as one proposal, or several if they are large. Writes that lose a race are replanned and
  * proposed again together. A write that was rejected before planning is passed in as its error. When one of several
  * writes removes a large object, only its metadata is returned.
  */
-export async function commitAll(
+export async function commitWrites(
   core: RegistryCore,
-  planners: readonly (Planner | ApiError)[],
-  options: CommitOptions,
+  planners: readonly (WritePlanner | ApiError)[],
+  options: CommitWriteOptions,
   plansAtOnce = 1,
-): Promise<Committed[]> {
-  const done = planners.map((one): Committed | undefined =>
+): Promise<CommitResult[]> {
+  const done = planners.map((one): CommitResult | undefined =>
     one instanceof ApiError ? { ok: false, error: one } : undefined,
   );
   let waiting = planners.flatMap((_, i) => (done[i] === undefined ? [i] : []));
   const endMs = core.clock.monotonicMs() + CONTENTION_MS_MAX;
   /** The last plan of each write that has lost a race. */
-  const lost = new Map<number, Plan>();
+  const lost = new Map<number, WritePlan>();
   let endTurn: (() => void) | undefined;
   try {
     for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX && waiting.length > 0; attempt += 1) {
@@ -96,12 +100,12 @@ function lostKey(transaction: Transaction | undefined, result: TransactionResult
 
 /** One attempt at the writes of a batch that have no outcome yet. */
 interface Batch {
-  planners: readonly (Planner | ApiError)[];
+  planners: readonly (WritePlanner | ApiError)[];
   /** The indexes of the planners that have no outcome yet. */
   waiting: readonly number[];
   plansAtOnce: number;
-  options: CommitOptions;
-  done: (Committed | undefined)[];
+  options: CommitWriteOptions;
+  done: (CommitResult | undefined)[];
   /** The first position in `waiting` that has not been planned yet. */
   next: number;
   /** The plans that have not been put into a part yet, in the order in which the writes were given. */
@@ -109,17 +113,17 @@ interface Batch {
 }
 
 /** Plans, each with the index of its write. */
-type Part = [number, Plan][];
+type Part = [number, WritePlan][];
 
 /** Plans writes until there are enough for one proposal, and returns them. */
 async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
   const { planners, waiting, plansAtOnce, options, done, planned } = batch;
   const slices = new TimeSlicer(core.clock, PLAN_SLICE_WRITES);
   let bytes = planned.reduce((sum, [, plan]) => sum + bytesMovedBy(plan), 0);
-  while (batch.next < waiting.length && bytes < BATCH_BYTES_MAX) {
+  while (batch.next < waiting.length && bytes < WRITE_BATCH_BYTES_MAX) {
     const some = waiting.slice(batch.next, batch.next + plansAtOnce);
     batch.next += some.length;
-    const begun = some.map((i) => planAtOnce(core, planners[i] as Planner, options));
+    const begun = some.map((i) => planAtOnce(core, planners[i] as WritePlanner, options));
     const isReady = !begun.some((one) => one instanceof Promise);
     const ended = isReady ? (begun as Planned[]) : await Promise.all(begun.map(async (one) => await one));
     for (const [at, one] of ended.entries()) {
@@ -132,18 +136,19 @@ async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
     if (slices.isOver(some.length) && batch.next < waiting.length) await slices.next();
   }
   let count = 0;
-  for (bytes = 0; count < planned.length && bytes < BATCH_BYTES_MAX; count++) bytes += bytesMovedBy(planned[count]![1]);
+  for (bytes = 0; count < planned.length && bytes < WRITE_BATCH_BYTES_MAX; count++)
+    bytes += bytesMovedBy(planned[count]![1]);
   return planned.splice(0, count);
 }
 
-function putBytes({ operations: [first] }: Plan): number {
+function putBytes({ operations: [first] }: WritePlan): number {
   return first?.type === 'put' ? first.tail.length : 0;
 }
 
-const bytesMovedBy = (plan: Plan): number => plan.removedBytes ?? putBytes(plan);
+const bytesMovedBy = (plan: WritePlan): number => plan.removedBytes ?? putBytes(plan);
 
-function withoutRemoved(plan: Plan): Plan {
-  if ((plan.removedBytes ?? 0) < LARGE_BYTES) return plan;
+function withoutRemoved(plan: WritePlan): WritePlan {
+  if ((plan.removedBytes ?? 0) < LARGE_OBJECT_BYTES) return plan;
   const { apiVersion = '', kind = '', metadata } = plan.object;
   return { ...plan, object: { apiVersion, kind, metadata } };
 }
@@ -156,13 +161,13 @@ async function proposePart(
 ): Promise<{ transactions: Transaction[]; results: TransactionResult[] }> {
   if (part.length === 0) return { transactions: [], results: [] };
   // Yield first, because encoding a large proposal for the log and the peers is a stage of its own.
-  await betweenStages(core.clock, Math.max(...part.map(([, plan]) => putBytes(plan))));
+  await yieldIfLargeWrite(core.clock, Math.max(...part.map(([, plan]) => putBytes(plan))));
   const plans = part.map(([, plan]) => plan);
   let room = core.storeQuota.reserve(plans, options);
   if (room.refusals.size > 0) {
     // The local state may lack a deletion that another server has acknowledged.
     room.release();
-    await viewOf(core, { type: 'linearizable' });
+    await awaitFreshView(core, { type: 'linearizable' });
     room = core.storeQuota.reserve(plans, options);
     for (const [at, error] of [...room.refusals].toReversed()) done[part.splice(at, 1)[0]![0]] = { ok: false, error };
   }
@@ -177,7 +182,7 @@ async function proposePart(
 /** Proposes everything at once, or in as few parts as the byte limit of a log entry allows: the writes are independent. */
 async function propose(core: RegistryCore, transactions: Transaction[]): Promise<TransactionResult[]> {
   try {
-    return await core.proposer.propose(transactions, { deadlineMs: WRITE_DEADLINE_MS });
+    return await core.proposer.propose(transactions, { deadlineMs: REGISTRY_WRITE_DEADLINE_MS });
   } catch (error) {
     if (!isFault(error, 'REPLICA_TOO_LARGE') || transactions.length === 1) throw error;
     const half = Math.ceil(transactions.length / 2);
@@ -186,15 +191,15 @@ async function propose(core: RegistryCore, transactions: Transaction[]): Promise
   }
 }
 
-type Planned = { plan: Plan } | { committed: Committed };
+type Planned = { plan: WritePlan } | { committed: CommitResult };
 
 /**
  * Most writes wait for nothing and are not refused. Planning them synchronously saves a promise for each, which is noticeable
  * in a large batch.
  */
-function planAtOnce(core: RegistryCore, planner: Planner, options: WriteOptions): Planned | Promise<Planned> {
+function planAtOnce(core: RegistryCore, planner: WritePlanner, options: WriteOptions): Planned | Promise<Planned> {
   /** The first result, from the local state, is reused below, so that no webhook is called twice. */
-  let first: (() => Plan | Promise<Plan>) | undefined;
+  let first: (() => WritePlan | Promise<WritePlan>) | undefined;
   if (options.dryRun !== true) {
     try {
       const plan = planner(core.reader.local());
@@ -206,7 +211,7 @@ function planAtOnce(core: RegistryCore, planner: Planner, options: WriteOptions)
       };
     }
   }
-  const next: Planner = (view) => {
+  const next: WritePlanner = (view) => {
     const known = first;
     first = undefined;
     return known === undefined ? planner(view) : known();
@@ -215,19 +220,19 @@ function planAtOnce(core: RegistryCore, planner: Planner, options: WriteOptions)
 }
 
 /** Whether the plan writes something and needs no conversion to the stored version. */
-function isReady({ operations, resource }: Plan): boolean {
+function isReady({ operations, resource }: WritePlan): boolean {
   return operations.length > 0 && (resource as Partial<ApiKind>).custom?.conversion === undefined;
 }
 
-async function planOne(core: RegistryCore, planner: Planner, options: WriteOptions): Promise<Planned> {
+async function planOne(core: RegistryCore, planner: WritePlanner, options: WriteOptions): Promise<Planned> {
   try {
     if (options.dryRun !== true) {
-      const plan = await judged(core, planner);
+      const plan = await withConfirmedRejection(core, planner);
       if (plan.operations.length > 0) return { plan: await inStoredVersion(core, plan) };
     }
     // This plan writes nothing, so no condition will be checked when the log is applied; the state behind it must be
     // confirmed by a quorum now.
-    const confirmed = await planner(await viewOf(core, { type: 'linearizable' }));
+    const confirmed = await planner(await awaitFreshView(core, { type: 'linearizable' }));
     if (confirmed.operations.length > 0 && options.dryRun !== true)
       return { plan: await inStoredVersion(core, confirmed) };
     const { object, outcome, warnings } = confirmed;
@@ -242,13 +247,13 @@ async function planOne(core: RegistryCore, planner: Planner, options: WriteOptio
  * Turns an error into the result of one write, even if it is a bug, so that the other writes proceed. Faults of the
  * replica affect all writes and are rethrown.
  */
-function refusalOf(error: unknown): { committed: Committed } {
+function refusalOf(error: unknown): { committed: CommitResult } {
   if (error instanceof ApiError || (error instanceof Error && !isFault(error)))
     return { committed: { ok: false, error } };
   throw error;
 }
 
-function transactionOf(plan: Plan, options: WriteOptions): Transaction {
+function transactionOf(plan: WritePlan, options: WriteOptions): Transaction {
   const fence: TransactionCondition[] = options.term === undefined ? [] : [{ type: 'entryTerm', term: options.term }];
   return { conditions: [...fence, ...plan.conditions], operations: plan.operations };
 }
@@ -258,18 +263,18 @@ function transactionOf(plan: Plan, options: WriteOptions): Transaction {
  * replanned.
  */
 function interpretResult(
-  plan: Plan,
+  plan: WritePlan,
   result: TransactionResult | undefined,
   options: WriteOptions,
-): Committed | undefined {
+): CommitResult | undefined {
   if (result === undefined) return undefined;
   if (!result.ok) {
     const isFence = options.term !== undefined && result.failed.type === 'condition' && result.failed.index === 0;
-    return isFence ? { ok: false, error: fenced(plan.resource, plan.name, options.term ?? 0) } : undefined;
+    return isFence ? { ok: false, error: fencedWriteError(plan.resource, plan.name, options.term ?? 0) } : undefined;
   }
   const resourceVersion = String(result.revisions[0] ?? 0);
   const { outcome, warnings } = plan;
-  let object: WriteAnswer['object'] | undefined;
+  let object: RegistryWriteResult['object'] | undefined;
   return {
     ok: true,
     outcome,
@@ -287,7 +292,7 @@ function interpretResult(
 }
 
 /** Joins the bytes as the store does (store/version.ts). */
-function bytesOf({ resource, outcome, operations }: Plan, resourceVersion: string): Uint8Array | undefined {
+function bytesOf({ resource, outcome, operations }: WritePlan, resourceVersion: string): Uint8Array | undefined {
   const [put] = operations;
   if (put?.type !== 'put' || outcome === 'removed' || !('storedAs' in resource)) return undefined;
   const kind = resource as ApiKind;
@@ -304,8 +309,8 @@ function bytesOf({ resource, outcome, operations }: Plan, resourceVersion: strin
  * Returns 429 for a write that kept losing races. It is not a 409, because no condition set by the client failed, and
  * clients retry a 429 by themselves.
  */
-function lostRace(plan: Plan | undefined): Committed {
+function lostRace(plan: WritePlan | undefined): CommitResult {
   if (plan === undefined) return { ok: false, error: new ApiError(500, 'InternalError', 'a write was never planned') };
-  const text = `${qualified(plan.resource)} "${plan.name}" was not written, because too many other writes compete with it; try again`;
+  const text = `${qualifiedResourceName(plan.resource)} "${plan.name}" was not written, because too many other writes compete with it; try again`;
   return { ok: false, error: new ApiError(429, 'TooManyRequests', text, { details: { retryAfterSeconds: 1 } }) };
 }

@@ -7,10 +7,10 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { ListOptions } from '#src/client/client.ts';
-import { type RegistryCore, viewOf } from './core.ts';
-import { foundRaw, type RawObject } from './raw.ts';
-import { type RawList, selectionOf } from './read.ts';
-import { notFound } from './refusals.ts';
+import { awaitFreshView, type RegistryCore } from './core.ts';
+import { computedRawObject, type RawObject } from './raw.ts';
+import { parseObjectSelection, type RawList } from './read.ts';
+import { notFoundError } from './refusals.ts';
 
 const COMPONENTS = ['controller-manager', 'etcd-0', 'scheduler'];
 
@@ -19,12 +19,12 @@ export function isComponentStatus({ group, resource }: ApiKind): boolean {
 }
 
 export async function getComponentStatus(core: RegistryCore, kind: ApiKind, name: string): Promise<RawObject> {
-  if (!COMPONENTS.includes(name)) throw notFound(kind, name);
+  if (!COMPONENTS.includes(name)) throw notFoundError(kind, name);
   return statusOf(kind, name, await problemOf(core));
 }
 
 export async function listComponentStatuses(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
-  const selection = selectionOf(kind, options);
+  const selection = parseObjectSelection(kind, options);
   const problem = await problemOf(core);
   const items = COMPONENTS.map((name) => statusOf(kind, name, problem)).filter(
     (item) => selection.everything || selection.matches(item.object()),
@@ -35,7 +35,7 @@ export async function listComponentStatuses(core: RegistryCore, kind: ApiKind, o
 /** Returns why no quorum confirms the state; undefined if one does. */
 async function problemOf(core: RegistryCore): Promise<string | undefined> {
   try {
-    await viewOf(core, { type: 'linearizable' });
+    await awaitFreshView(core, { type: 'linearizable' });
     return undefined;
   } catch (error) {
     if (isApiError(error) || isFault(error)) return errorMessageOf(error);
@@ -49,5 +49,5 @@ function statusOf(kind: ApiKind, name: string, problem: string | undefined): Raw
       ? { type: 'Healthy', status: 'True', message: 'ok' }
       : { type: 'Healthy', status: 'False', message: problem };
   const object = { kind: kind.kind, apiVersion: kind.apiVersion, metadata: { name }, conditions: [condition] };
-  return foundRaw(kind, object);
+  return computedRawObject(kind, object);
 }

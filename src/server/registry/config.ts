@@ -3,12 +3,12 @@ import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 import type { JwtSigningAlgorithm } from '#src/base/ports/web-keys.ts';
 
 export interface AccessWebhookSettings {
-  server: ReviewServer;
+  server: ReviewWebhookServer;
   allowedCacheSeconds: number;
   refusedCacheSeconds: number;
 }
 
-export interface ReviewServer {
+export interface ReviewWebhookServer {
   /** The webhook's URL: https://HOST:PORT/PATH. */
   url: string;
   /** The CA certificates to trust; by default the system's. */
@@ -41,14 +41,14 @@ export interface OidcSettings {
  * The settings for external authentication and authorization. Each part is absent if the node's settings do not
  * configure it.
  */
-export interface OutsideSettings {
+export interface ExternalAuthSettings {
   oidc?: OidcSettings | undefined;
   tokenWebhook?: TokenWebhookSettings | undefined;
   accessWebhook?: AccessWebhookSettings | undefined;
 }
 
 export interface TokenWebhookSettings {
-  server: ReviewServer;
+  server: ReviewWebhookServer;
   cacheSeconds: number;
 }
 
@@ -66,7 +66,7 @@ export interface RegistryConfig {
   /** Defaults and exemptions of Pod Security admission. */
   podSecurity?: PodSecuritySettings;
   /** External authentication and authorization servers. */
-  outside?: OutsideSettings;
+  outside?: ExternalAuthSettings;
 }
 
 type Check<T> = (value: T) => unknown;

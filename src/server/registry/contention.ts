@@ -4,7 +4,7 @@
  */
 import type { StoreKey } from '#src/base/store/command.ts';
 
-export class Contention {
+export class ContendedWriteQueue {
   /**
    * For each key, a promise that resolves when the last queued write is done. Each entry belongs to a running request,
    * which bounds the map's size.

@@ -11,8 +11,8 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { ListOptions, WatchOptions } from '#src/client/client.ts';
 import { splitAroundRevision } from './bytes.ts';
 import type { RegistryCore, WebhookContext } from './core.ts';
-import type { Plan } from './plan.ts';
-import { MadeRaw, type NamedObject, type RawObject } from './raw.ts';
+import type { WritePlan } from './plan.ts';
+import { DerivedRawObject, type NamedObject, type RawObject } from './raw.ts';
 import { type RawList, readList, readObject } from './read.ts';
 import { openWatch, type RawWatch } from './watch.ts';
 import { callWebhook } from './webhook-client.ts';
@@ -70,11 +70,11 @@ async function convertRaws(core: WebhookContext, kind: ApiKind, raws: readonly R
   return raws.map((raw, i) => {
     const own = stored[i] as NamedObject;
     const object = own.apiVersion === kind.apiVersion ? own : (converted[next++] as NamedObject);
-    return new MadeRaw(raw, () => custom.fromStored(object) as NamedObject);
+    return new DerivedRawObject(raw, () => custom.fromStored(object) as NamedObject);
   });
 }
 
-export async function readConverted(
+export async function readConvertedObject(
   core: RegistryCore,
   kind: ApiKind,
   place: Parameters<typeof readObject>[2],
@@ -85,13 +85,17 @@ export async function readConverted(
 }
 
 /** Lists objects and converts them. Field selectors match the stored version. */
-export async function listConverted(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
+export async function listConvertedObjects(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
   if (kind.custom?.conversion === undefined) return await readList(core, kind, options);
   const list = await readList(core, storedKind(kind), options);
   return { ...list, items: await convertRaws(core, kind, list.items) };
 }
 
-export async function watchConverted(core: RegistryCore, kind: ApiKind, options: WatchOptions): Promise<RawWatch> {
+export async function watchConvertedObjects(
+  core: RegistryCore,
+  kind: ApiKind,
+  options: WatchOptions,
+): Promise<RawWatch> {
   if (kind.custom?.conversion === undefined) return await openWatch(core, kind, options);
   const watch = await openWatch(core, storedKind(kind), options);
   return {
@@ -125,7 +129,7 @@ export async function withConversions<T>(core: WebhookContext, plan: () => Promi
 }
 
 /** Converts the object of the plan into the storage version. */
-export async function inStoredVersion(core: WebhookContext, plan: Plan): Promise<Plan> {
+export async function inStoredVersion(core: WebhookContext, plan: WritePlan): Promise<WritePlan> {
   const conversion = (plan.resource as Partial<ApiKind>).custom?.conversion;
   const [first, ...rest] = plan.operations;
   if (conversion === undefined || first?.type !== 'put' || plan.object.apiVersion === conversion.storedVersion) {

@@ -15,21 +15,21 @@ import type { WebKeys } from '#src/base/ports/web-keys.ts';
 import type { Proposer, StoreKey } from '#src/base/store/command.ts';
 import type { ReadFreshness, StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Rbac } from './access-questions.ts';
-import type { Alike } from './alike.ts';
+import type { ValidationCache } from './alike.ts';
 import type { RegistryConfig, SettingsChecks } from './config.ts';
-import type { Contention } from './contention.ts';
-import type { Programs } from './programs.ts';
-import { FinalRefusal } from './final-refusal.ts';
+import type { ContendedWriteQueue } from './contention.ts';
+import type { CelProgramCache } from './programs.ts';
+import { StateIndependentRejection } from './final-refusal.ts';
 import type { WebhookFailures } from './admission/webhook-failures.ts';
-import type { QuickBindings } from './quick-binding.ts';
+import type { FastBindingPlanner } from './quick-binding.ts';
 import type { DecodedCache } from './raw.ts';
-import { badRequest, futureRevision } from './refusals.ts';
-import { CONFIRM_DEADLINE_MS, type ServedKinds } from './served-kinds.ts';
+import { badRequest, revisionTooLargeError } from './refusals.ts';
+import { LINEARIZABLE_READ_DEADLINE_MS, type ServedKinds } from './served-kinds.ts';
 import type { StoreLimit, StoreQuota } from './store-quota.ts';
-import type { Lookups } from './stored-objects.ts';
-import type { TokenJudge, TokenKeys } from './tokens/tokens.ts';
+import type { StoredObjectCache } from './stored-objects.ts';
+import type { TokenAuthenticator, TokenKeys } from './tokens/tokens.ts';
 import type { EventLoopTurnQueue } from '#src/base/turns.ts';
-import type { Waits } from './waits.ts';
+import type { ExternalWaitTimer } from './waits.ts';
 
 export interface RegistryPorts {
   clock: Clock;
@@ -66,61 +66,61 @@ export interface RegistryPorts {
 export interface RegistryCore extends RegistryPorts {
   config: Required<RegistryConfig>;
   decoded: DecodedCache;
-  lookups: Lookups;
+  lookups: StoredObjectCache;
   /** The last new object of each kind, whose validation result is reused for objects from the same template. */
-  alike: Alike;
-  bindings: QuickBindings;
-  contention: Contention;
+  alike: ValidationCache;
+  bindings: FastBindingPlanner;
+  contention: ContendedWriteQueue;
   storeQuota: StoreQuota;
   kinds: ServedKinds;
   /** Compiled expressions of webhooks and policies. */
-  programs: Programs;
+  programs: CelProgramCache;
   webhookFailures: WebhookFailures;
   rbac: Rbac;
   /** Verifies bearer tokens; absent if no tokens are accepted. */
-  judgeToken?: TokenJudge;
+  judgeToken?: TokenAuthenticator;
   /** Shares event-loop turns fairly among all open watches. */
   turns: EventLoopTurnQueue;
   /** The audit annotations that webhooks and policies add to one request, keyed by `name/key`. */
   annotations?: Record<string, string>;
   /** Measures how long one request has waited for others. */
-  waits?: Waits;
+  waits?: ExternalWaitTimer;
   /** For one read: the newest revision at the time it arrived, already requested from a quorum. */
   newest?: Promise<number> | undefined;
 }
 
 /** A subset of the registry core. Each stage of a write declares the parts that it uses. */
-export type Uses<Part extends keyof RegistryCore> = Pick<RegistryCore, Part>;
+export type RegistryCoreSubset<Part extends keyof RegistryCore> = Pick<RegistryCore, Part>;
 
 /** The dependencies of a webhook call. It reads the local state, and cannot wait for a confirmed read. */
-export type WebhookContext = Uses<'http' | 'random' | 'waits'> & { reader: Pick<StoreReader, 'local'> };
+export type WebhookContext = RegistryCoreSubset<'http' | 'random' | 'waits'> & { reader: Pick<StoreReader, 'local'> };
 
 /** The dependencies of admission: its plugins, policies and webhooks. */
 export type AdmissionContext = WebhookContext &
-  Uses<
+  RegistryCoreSubset<
     'clock' | 'config' | 'decoded' | 'kinds' | 'log' | 'lookups' | 'programs' | 'rbac' | 'tokens' | 'webhookFailures'
   > &
-  Uses<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
+  RegistryCoreSubset<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
 
 /** The dependencies of all stages of a write together. None of the stages can propose. */
-export type WriteContext = AdmissionContext & Uses<'alike'>;
+export type WriteContext = AdmissionContext & RegistryCoreSubset<'alike'>;
 
 /** The per-request fields of the registry core. */
-export type OfRequest = Pick<RegistryCore, 'waits' | 'newest'>;
+export type PerRequestRegistryState = Pick<RegistryCore, 'waits' | 'newest'>;
 
 /**
  * Returns a view of the store once the local state has the requested freshness. @throws ApiError 504 if the revision
  * does not arrive in time.
  */
-export async function viewOf(core: RegistryCore, freshness: ReadFreshness): Promise<StoreView> {
+export async function awaitFreshView(core: RegistryCore, freshness: ReadFreshness): Promise<StoreView> {
   if (freshness.type === 'linearizable' && core.newest !== undefined)
-    return await viewOf(core, { type: 'atLeast', revision: await core.newest });
-  const deadlineMs = freshness.type === 'atLeast' ? FRESHNESS_DEADLINE_MS : CONFIRM_DEADLINE_MS;
+    return await awaitFreshView(core, { type: 'atLeast', revision: await core.newest });
+  const deadlineMs = freshness.type === 'atLeast' ? FRESHNESS_DEADLINE_MS : LINEARIZABLE_READ_DEADLINE_MS;
   try {
     return await core.reader.confirm(freshness, { deadlineMs });
   } catch (error) {
     if (freshness.type === 'atLeast' && isFault(error, 'REPLICA_FUTURE_REVISION')) {
-      throw futureRevision(freshness.revision, core.reader.local().revision);
+      throw revisionTooLargeError(freshness.revision, core.reader.local().revision);
     }
     throw error;
   }
@@ -130,10 +130,10 @@ export async function viewOf(core: RegistryCore, freshness: ReadFreshness): Prom
  * A rejection that depends on a single object. If the confirmed state has the same version of that object, the
  * rejection stands and no webhook is called again.
  */
-export class RefusalOfObject extends ApiError {
+export class ObjectVersionRejection extends ApiError {
   readonly judged: { key: StoreKey; revision: number };
 
-  constructor(judged: RefusalOfObject['judged'], ...refusal: ConstructorParameters<typeof ApiError>) {
+  constructor(judged: ObjectVersionRejection['judged'], ...refusal: ConstructorParameters<typeof ApiError>) {
     super(...refusal);
     this.judged = judged;
   }
@@ -143,13 +143,16 @@ export class RefusalOfObject extends ApiError {
  * Evaluates a request against the local state. A rejection is returned only after ReadIndex has confirmed that state.
  * `judge` may wait for webhooks, because the conditions of its plan cover changes in between.
  */
-export async function judged<T>(core: RegistryCore, judge: (view: StoreView) => T | Promise<T>): Promise<T> {
+export async function withConfirmedRejection<T>(
+  core: RegistryCore,
+  judge: (view: StoreView) => T | Promise<T>,
+): Promise<T> {
   try {
     return await judge(core.reader.local());
   } catch (error) {
-    if (!(error instanceof ApiError) || error instanceof FinalRefusal) throw error;
-    const confirmed = await viewOf(core, { type: 'linearizable' });
-    if (error instanceof RefusalOfObject) {
+    if (!(error instanceof ApiError) || error instanceof StateIndependentRejection) throw error;
+    const confirmed = await awaitFreshView(core, { type: 'linearizable' });
+    if (error instanceof ObjectVersionRejection) {
       const { key, revision } = error.judged;
       if (confirmed.get(key)?.modRevision === revision) throw error;
     }
@@ -158,7 +161,7 @@ export async function judged<T>(core: RegistryCore, judge: (view: StoreView) => 
 }
 
 /** Parses a resourceVersion. @throws ApiError 400 if it is not a decimal number. */
-export function parseRevision(text: string): number {
+export function parseResourceVersion(text: string): number {
   const revision = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(revision)) throw badRequest(`invalid resource version ${JSON.stringify(text)}`);
   return revision;
@@ -167,4 +170,4 @@ export function parseRevision(text: string): number {
 /** How long to wait for the local state to reach a requested revision. Kubernetes waits about 3 s. */
 const FRESHNESS_DEADLINE_MS = 3_000;
 /** How long to wait for a write to be applied on this node. */
-export const WRITE_DEADLINE_MS = 30_000;
+export const REGISTRY_WRITE_DEADLINE_MS = 30_000;

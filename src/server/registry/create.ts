@@ -4,24 +4,29 @@ import { deepCopy, formatTime, type KubeObject } from '#src/api/object.ts';
 import { generateObjectName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { optionsOf } from './admission/admission.ts';
+import { admissionOptionsOf } from './admission/admission.ts';
 import type { RegistryCore } from './core.ts';
 import { isNamespaceKind, prepareNamespace, requireOpenNamespace } from './namespaces.ts';
-import { requireOpenDefinition } from './definitions.ts';
-import { objectKey } from './keys.ts';
-import { SET_AT_CREATION } from './metadata.ts';
-import type { Asked, Planner } from './plan.ts';
+import { requireCrdNotTerminating } from './definitions.ts';
+import { objectStoreKey } from './keys.ts';
+import { FIELDS_SET_AT_CREATION } from './metadata.ts';
+import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
 import { isServiceKind } from './services.ts';
 import { planWrite } from './write.ts';
-import type { Draft } from './admission/attributes.ts';
+import type { WriteDraft } from './admission/attributes.ts';
 
 /** The number of names tried for one generateName, as in Kubernetes since 1.30. */
 const GENERATE_NAME_TRIES_MAX = 8;
 
 /** Plans a create. `isApply` marks a server-side apply, whose object already has its managedFields. */
-export function planCreate(core: RegistryCore, asked: Asked, sent: KubeObject, { isApply = false } = {}): Planner {
+export function planCreate(
+  core: RegistryCore,
+  asked: RegistryWriteRequest,
+  sent: KubeObject,
+  { isApply = false } = {},
+): WritePlanner {
   let given: Given | undefined;
   return (view) => {
     given ??= { uid: core.random.uuid(), creationTimestamp: formatTime(core.clock.wallMs()), name: '' };
@@ -42,17 +47,17 @@ interface Given {
 }
 
 interface Started {
-  asked: Asked;
+  asked: RegistryWriteRequest;
   sent: KubeObject;
   object: NamedObject;
   isApply: boolean;
 }
 
-function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApply }: Started): Draft {
+function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApply }: Started): WriteDraft {
   const { kind, identity, options } = asked;
   const { namespace, name = '' } = object.metadata;
-  requireOpenDefinition(kind, name);
-  const key = objectKey(kind, namespace, name);
+  requireCrdNotTerminating(kind, name);
+  const key = objectStoreKey(kind, namespace, name);
   return {
     core,
     request: asked,
@@ -66,10 +71,10 @@ function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApp
     old: undefined,
     identity,
     dryRun: options.dryRun === true,
-    options: optionsOf('CreateOptions', options),
+    options: admissionOptionsOf('CreateOptions', options),
     warnings: [],
     annotations: core.annotations ?? {},
-    unsent: SET_AT_CREATION,
+    unsent: FIELDS_SET_AT_CREATION,
     key,
     taken: view.get(key),
     result: object,
@@ -91,7 +96,7 @@ function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApp
 function prepare(
   core: RegistryCore,
   view: StoreView,
-  { asked, sent: whole, given }: { asked: Asked; sent: KubeObject; given: Given },
+  { asked, sent: whole, given }: { asked: RegistryWriteRequest; sent: KubeObject; given: Given },
 ): NamedObject {
   const { kind } = asked;
   const object = deepCopy(whole) as NamedObject & { status?: unknown };
@@ -157,7 +162,8 @@ function nameFor(
       },
     ]);
   }
-  const isFree = (name: string): boolean => name !== '' && view.get(objectKey(kind, namespace, name)) === undefined;
+  const isFree = (name: string): boolean =>
+    name !== '' && view.get(objectStoreKey(kind, namespace, name)) === undefined;
   for (let i = 0; i < GENERATE_NAME_TRIES_MAX && !isFree(given.name); i += 1)
     given.name = generateObjectName(base, core.random.bytes(GENERATED_SUFFIX_LENGTH));
   return given.name;

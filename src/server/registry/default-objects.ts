@@ -17,8 +17,8 @@ import { CONFIG_MAPS, type ResourceRef, STORAGE_CLASSES } from '#src/api/resourc
 import { Fault } from '#src/base/fault.ts';
 import { type Client, found, type WriteOptions } from '#src/client/client.ts';
 import { CLUSTER_SETTINGS_RESOURCE, readSettingsObject } from '#src/client/cluster-settings.ts';
-import { applyFirstObjects } from './first-objects.ts';
-import { covers } from './rbac.ts';
+import { createMissingObjects } from './first-objects.ts';
+import { rulesCoverRule } from './rbac.ts';
 
 const RECORD = { namespace: 'kube-system', name: 'kontiki-first-objects' };
 /** The key in the record that holds the manifests' version, next to the names of the objects that were created once. */
@@ -49,8 +49,8 @@ const GIVEN_ANNOTATION = 'kontiki/given';
 /** The annotation that marks a CRD which a Helm chart has taken over. */
 const HELM_RELEASE = 'meta.helm.sh/release-name';
 
-export interface Manifests {
-  /** Returns the default objects. Those that already exist, as `isThere` reports by type and name, may be left out. */
+export interface DefaultManifests {
+  /** Returns the default objects. Those that already exist, as `defaultObjectExists` reports by type and name, may be left out. */
   read: (isThere?: (head: KubeObject) => Promise<boolean>) => Promise<KubeObject[]> | KubeObject[];
   /** A version string that differs between releases with different manifests. */
   version: string;
@@ -60,7 +60,10 @@ export interface Manifests {
  * Whether an object exists. Trying to create it would cost a hundred times as much, and a new leader has other work to
  * do.
  */
-export async function isThere(client: Client, { apiVersion = '', kind = '', metadata }: KubeObject): Promise<boolean> {
+export async function defaultObjectExists(
+  client: Client,
+  { apiVersion = '', kind = '', metadata }: KubeObject,
+): Promise<boolean> {
   const resource = kindServed(client, { apiVersion, kind });
   const { name = '', namespace } = metadata ?? {};
   if (resource === undefined) return false;
@@ -85,10 +88,10 @@ const kindServed = (client: Client, { apiVersion = '', kind = '' }: KubeObject):
   findKindByName(apiVersion, kind) ?? client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
 const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}.${metadata?.name}`;
 
-/** Creates the missing default objects, and returns how many were created. Faults: those of `applyFirstObjects`. */
-export async function giveManifests(
+/** Creates the missing default objects, and returns how many were created. Faults: those of `createMissingObjects`. */
+export async function applyDefaultManifests(
   client: Client,
-  { manifests, isNewCluster }: { manifests: Manifests; isNewCluster: boolean },
+  { manifests, isNewCluster }: { manifests: DefaultManifests; isNewCluster: boolean },
   options: WriteOptions = {},
 ): Promise<number> {
   // Validation is skipped, because compiling the CRDs' rules would take a large part of a new cluster's startup time.
@@ -96,7 +99,7 @@ export async function giveManifests(
   const record = isNewCluster ? undefined : await readRecord(client);
   const isKnown = record?.data?.[RELEASE] === manifests.version;
   const omitted = isNewCluster ? [] : await omittedGroups(client);
-  const all = await manifests.read(isKnown ? (head) => isThere(client, head) : undefined);
+  const all = await manifests.read(isKnown ? (head) => defaultObjectExists(client, head) : undefined);
   const objects = all.filter((object) => !isDefinitionIn(omitted, object));
   const given = isNewCluster ? new Set<string>() : await givenBefore(client, record);
   const missing: KubeObject[] = [];
@@ -105,16 +108,16 @@ export async function giveManifests(
     const group = object.apiVersion?.split('/')[0] ?? '';
     const wasGiven = given.has(keyOf(object)) && !missing.some((one) => isDefinitionIn([group], one));
     if (isGivenOnce(object) && (wasGiven || (await isReplaced(client, object)))) continue;
-    if (isNewCluster || !(await isThere(client, object))) missing.push(object);
+    if (isNewCluster || !(await defaultObjectExists(client, object))) missing.push(object);
   }
-  const fixed = await applyFirstObjects(
+  const fixed = await createMissingObjects(
     client,
     missing.filter((object) => !isCustom(object)),
     checked,
   );
   // Custom resources come second. Their CRDs have just been created, unless the user omits them or has others.
   const custom = missing.filter((object) => isCustom(object) && kindServed(client, object) !== undefined);
-  const created = fixed + (await applyFirstObjects(client, custom, checked));
+  const created = fixed + (await createMissingObjects(client, custom, checked));
   if ((isKnown && custom.length === 0) || objects.length === 0) return created;
   const once = objects.filter((object) => isGivenOnce(object) && (!isCustom(object) || custom.includes(object)));
   if (!isNewCluster) {
@@ -142,13 +145,13 @@ const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean 
 
 /**
  * Removes the built-in CRDs of a group, and removes them and their classes from the record of created objects.
- * `giveManifests` then creates the class again once a chart has installed its kind, and the CRDs once the group is no
+ * `applyDefaultManifests` then creates the class again once a chart has installed its kind, and the CRDs once the group is no
  * longer omitted. Returns false while CRDs of the group are being deleted. Faults: MANIFEST_IN_USE if the group has
  * user objects, which would be deleted with their CRDs.
  */
 export async function omitDefinitions(
   client: Client,
-  { manifests, group }: { manifests: Manifests; group: string },
+  { manifests, group }: { manifests: DefaultManifests; group: string },
   options: WriteOptions = {},
 ): Promise<boolean> {
   const { items } = await client.list<CustomResourceDefinition>(DEFINITIONS);
@@ -274,7 +277,7 @@ function completed(stored: Access, wanted: Access): Access | undefined {
   // The rules of an aggregated role come from the roles that it aggregates, so they are not added here.
   const rules =
     wanted.aggregationRule === undefined
-      ? (wanted.rules ?? []).filter((rule) => !covers(stored.rules ?? [], rule))
+      ? (wanted.rules ?? []).filter((rule) => !rulesCoverRule(stored.rules ?? [], rule))
       : [];
   const subjects = (wanted.subjects ?? []).filter((one) => !stored.subjects?.some((held) => isSame(held, one)));
   if (rules.length === 0 && subjects.length === 0) return undefined;

@@ -14,13 +14,13 @@ import { deepEqual, formatTime } from '#src/api/object.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { decodeValue } from './bytes.ts';
+import { decodeStoredObject } from './bytes.ts';
 import { objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
-import { forbidden } from './refusals.ts';
+import { forbiddenError } from './refusals.ts';
 
 /** Applies a CRD's defaults in place. Does nothing for other kinds. */
-export function fillDefinition(kind: ApiKind, object: NamedObject): void {
+export function applyDefaultsIfCrd(kind: ApiKind, object: NamedObject): void {
   if (isCrdKind(kind) && 'spec' in object) applyCrdDefaults(object as unknown as CustomResourceDefinition);
 }
 
@@ -28,7 +28,7 @@ export function fillDefinition(kind: ApiKind, object: NamedObject): void {
  * Applies a CRD's defaults in place, and validates it. Does nothing for other kinds. `current` is undefined for a
  * create.
  */
-export function judgeDefinition(
+export function defaultAndValidateCrd(
   { kind, isChecked }: { kind: ApiKind; isChecked: boolean },
   object: NamedObject,
   current: NamedObject | undefined,
@@ -56,7 +56,7 @@ export function judgeDefinition(
 }
 
 /** Sets the accepted names of a CRD whose spec has changed, in place. Does nothing for other kinds. */
-export function acceptNames(
+export function acceptNamesIfCrd(
   { clock, view, kind, isChecked }: { clock: Clock; view: StoreView; kind: ApiKind; isChecked: boolean },
   object: NamedObject,
   current: NamedObject | undefined,
@@ -81,7 +81,7 @@ function takenNames(view: StoreView, kind: ApiKind, definition: CustomResourceDe
   const stored = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE }).items.flatMap(({ key, value }) => {
     // A CRD's name ends with its group, so those of other groups need not be decoded.
     if (!key.endsWith(`.${group}`)) return [];
-    const other = decodeValue(value) as unknown as CustomResourceDefinition;
+    const other = decodeStoredObject(value) as unknown as CustomResourceDefinition;
     const names = other.status?.acceptedNames;
     if (other.spec.group !== group || other.metadata.name === definition.metadata.name || names === undefined)
       return [];
@@ -92,12 +92,12 @@ function takenNames(view: StoreView, kind: ApiKind, definition: CustomResourceDe
 }
 
 /** Adds the cleanup finalizer and the condition Terminating to a definition that is being deleted. */
-export function markTerminating(kind: ApiKind, object: NamedObject, nowMs: number): void {
+export function markTerminatingIfCrd(kind: ApiKind, object: NamedObject, nowMs: number): void {
   if (isCrdKind(kind)) markCrdTerminating(object as unknown as CustomResourceDefinition, formatTime(nowMs));
 }
 
 /** Rejects a create while the kind's CRD is being deleted. @throws ApiError 403. */
-export function requireOpenDefinition(kind: ApiKind, name: string): void {
+export function requireCrdNotTerminating(kind: ApiKind, name: string): void {
   if (kind.custom?.terminating === true)
-    throw forbidden(kind, name, 'create not allowed while custom resource definition is terminating');
+    throw forbiddenError(kind, name, 'create not allowed while custom resource definition is terminating');
 }

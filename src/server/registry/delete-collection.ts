@@ -6,8 +6,8 @@ import { parseExactJson } from '#src/base/exact-integers.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import type { DeleteOptions, Identity, ListOptions } from '#src/client/client.ts';
-import { commitAll, DELETIONS_AT_ONCE } from './commit.ts';
-import { listConverted } from './conversion.ts';
+import { commitWrites, DELETIONS_AT_ONCE } from './commit.ts';
+import { listConvertedObjects } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
 import { planDelete } from './delete.ts';
 import type { RawObject } from './raw.ts';
@@ -17,7 +17,7 @@ const DELETE_LOT_OBJECTS = 128;
 const DELETE_SLICE_BYTES = 256 * 1024;
 const DELETE_LOTS_AT_ONCE = 3;
 
-export interface Deleted {
+export interface DeleteCollectionResult {
   items: RawObject[];
   /** The revision of the list that selected the objects. */
   revision: number;
@@ -26,9 +26,9 @@ export interface Deleted {
 export async function deleteCollection(
   core: RegistryCore,
   what: { kind: ApiKind; selection: ListOptions; identity: Identity; options: DeleteOptions },
-): Promise<Deleted> {
+): Promise<DeleteCollectionResult> {
   const { kind, identity, options } = what;
-  const found = await listConverted(core, kind, what.selection);
+  const found = await listConvertedObjects(core, kind, what.selection);
   const deleteLot = async (raws: readonly RawObject[]): Promise<RawObject[]> => {
     const lot = await metadataOf(core, raws);
     const planners = lot.map(({ namespace, name = '', uid }) =>
@@ -41,7 +41,7 @@ export async function deleteCollection(
         options: { ...options, preconditions: { ...(uid === undefined ? {} : { uid }), ...options.preconditions } },
       }),
     );
-    const results = await commitAll(core, planners, { ...options, identity }, DELETIONS_AT_ONCE);
+    const results = await commitWrites(core, planners, { ...options, identity }, DELETIONS_AT_ONCE);
     return raws.filter((_, i) => {
       const result = results[i];
       if (result?.ok === false && !isGone(result.error)) throw result.error;

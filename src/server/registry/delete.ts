@@ -11,19 +11,19 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
-import { after, optionsOf } from './admission/admission.ts';
+import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
 import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
-import { encode, isFinished, planUnchanged } from './encode-draft.ts';
-import { isNamespaceKind, refuseProtected } from './namespaces.ts';
-import { markTerminating } from './definitions.ts';
-import { objectKey } from './keys.ts';
-import { betweenStages } from './large-writes.ts';
-import type { Asked, Plan, Planner } from './plan.ts';
-import { objectOf, type NamedObject } from './raw.ts';
-import { conflict, notFound } from './refusals.ts';
+import { encodeDraftAsPlan, isReadyForRemoval, planUnchanged } from './encode-draft.ts';
+import { isNamespaceKind, rejectProtectedNamespace } from './namespaces.ts';
+import { markTerminatingIfCrd } from './definitions.ts';
+import { objectStoreKey } from './keys.ts';
+import { yieldIfLargeWrite } from './large-writes.ts';
+import type { RegistryWriteRequest, WritePlan, WritePlanner } from './plan.ts';
+import { decodeObjectAsKind, type NamedObject } from './raw.ts';
+import { conflictError, notFoundError } from './refusals.ts';
 import { planWrite } from './write.ts';
-import type { Draft } from './admission/attributes.ts';
+import type { WriteDraft } from './admission/attributes.ts';
 
 export const POD_GRACE_PERIOD_SECONDS_DEFAULT = 30;
 const ORPHAN = 'orphan';
@@ -32,7 +32,7 @@ const FOREGROUND = 'foregroundDeletion';
 const PRESERVED =
   'child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning';
 
-export interface AskedDeletion extends Asked {
+export interface DeleteRequest extends RegistryWriteRequest {
   readonly options: DeleteOptions;
   /**
    * For an eviction: the condition that is added to the Pod's status. Webhooks have already seen the Eviction and are
@@ -41,26 +41,26 @@ export interface AskedDeletion extends Asked {
   readonly eviction?: Omit<PodCondition, 'lastTransitionTime'>;
 }
 
-export function planDelete(core: RegistryCore, request: AskedDeletion): Planner {
+export function planDelete(core: RegistryCore, request: DeleteRequest): WritePlanner {
   const { kind, namespace, name, options } = request;
   checkOptions(options);
-  const key = objectKey(kind, namespace, name);
-  const planFrom = (view: StoreView): Plan | Promise<Plan> => {
+  const key = objectStoreKey(kind, namespace, name);
+  const planFrom = (view: StoreView): WritePlan | Promise<WritePlan> => {
     const value = view.get(key);
-    if (value === undefined) throw notFound(kind, name);
-    const current = objectOf(kind, value);
+    if (value === undefined) throw notFoundError(kind, name);
+    const current = decodeObjectAsKind(kind, value);
     requireOwnBoundPod(kind, request.identity, current);
     checkPreconditions(request, current);
     const warnings = options.propagationPolicy === undefined && kind.resource === 'jobs' ? [PRESERVED] : [];
     const marked = mark(core, request, current);
     if (marked === undefined) return planUnchanged(kind, current, warnings);
     const draft = begin(core, view, request, { key, value, current, marked, warnings });
-    return request.eviction === undefined ? planWrite(draft) : encode(draft);
+    return request.eviction === undefined ? planWrite(draft) : encodeDraftAsPlan(draft);
   };
   return (view) => {
-    refuseProtected(kind, name);
+    rejectProtectedNamespace(kind, name);
     const value = view.get(key);
-    return after(betweenStages(core.clock, value && storedValueByteLength(value)), () => planFrom(view));
+    return thenMaybeAsync(yieldIfLargeWrite(core.clock, value && storedValueByteLength(value)), () => planFrom(view));
   };
 }
 
@@ -72,7 +72,7 @@ interface Started {
   warnings: string[];
 }
 
-function begin(core: RegistryCore, view: StoreView, request: AskedDeletion, started: Started): Draft {
+function begin(core: RegistryCore, view: StoreView, request: DeleteRequest, started: Started): WriteDraft {
   const { kind, namespace, name, identity, options } = request;
   const { gracePeriodSeconds, propagationPolicy, preconditions, dryRun } = options;
   const { key, value, current, marked, warnings } = started;
@@ -90,7 +90,7 @@ function begin(core: RegistryCore, view: StoreView, request: AskedDeletion, star
     identity,
     dryRun: dryRun === true,
     options: {
-      ...optionsOf('DeleteOptions', { dryRun }),
+      ...admissionOptionsOf('DeleteOptions', { dryRun }),
       gracePeriodSeconds,
       propagationPolicy,
       preconditions,
@@ -121,11 +121,11 @@ function checkOptions(options: DeleteOptions): void {
   }
 }
 
-function checkPreconditions(request: AskedDeletion, current: NamedObject): void {
+function checkPreconditions(request: DeleteRequest, current: NamedObject): void {
   const { kind, name } = request;
   const wanted = request.options.preconditions;
   if (wanted?.uid !== undefined && wanted.uid !== current.metadata.uid) {
-    throw conflict(
+    throw conflictError(
       kind,
       name,
       `Precondition failed: UID in precondition: ${wanted.uid}, UID in object meta: ${current.metadata.uid ?? ''}`,
@@ -134,7 +134,7 @@ function checkPreconditions(request: AskedDeletion, current: NamedObject): void 
   const revision = wanted?.resourceVersion;
   if (revision !== undefined && revision !== current.metadata.resourceVersion) {
     const found = current.metadata.resourceVersion ?? '';
-    throw conflict(
+    throw conflictError(
       kind,
       name,
       `Precondition failed: ResourceVersion in precondition: ${revision}, ResourceVersion in object meta: ${found}`,
@@ -143,7 +143,7 @@ function checkPreconditions(request: AskedDeletion, current: NamedObject): void 
 }
 
 /** Returns the object marked for deletion; undefined if the delete changes nothing. */
-function mark(core: RegistryCore, request: AskedDeletion, current: NamedObject): NamedObject | undefined {
+function mark(core: RegistryCore, request: DeleteRequest, current: NamedObject): NamedObject | undefined {
   const { kind, options } = request;
   const object = deepCopy(current);
   const meta = object.metadata;
@@ -156,7 +156,7 @@ function mark(core: RegistryCore, request: AskedDeletion, current: NamedObject):
     if (!isNamespaceKind(kind)) meta.deletionGracePeriodSeconds = graceSeconds;
     if (meta.generation !== undefined) meta.generation += 1;
     if (isNamespaceKind(kind)) setTerminating(object);
-    markTerminating(kind, object, core.clock.wallMs());
+    markTerminatingIfCrd(kind, object, core.clock.wallMs());
     if (request.eviction !== undefined) setCondition(object, request.eviction, formatTime(core.clock.wallMs()));
     return object;
   }
@@ -169,7 +169,7 @@ function mark(core: RegistryCore, request: AskedDeletion, current: NamedObject):
     meta.deletionGracePeriodSeconds = graceSeconds;
     return object;
   }
-  return changedFinalizers || isFinished(kind, object) ? object : undefined;
+  return changedFinalizers || isReadyForRemoval(kind, object) ? object : undefined;
 }
 
 /** The longest grace period: the largest int32, which is 68 years. */

@@ -15,16 +15,16 @@ import type {
 } from '#src/api/objects/devices.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { fixedKind } from './admission/attributes.ts';
-import { objectKey } from './keys.ts';
-import { type NamedObject, objectOf } from './raw.ts';
+import { requireBuiltInKind } from './admission/attributes.ts';
+import { objectStoreKey } from './keys.ts';
+import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 
-const NAMESPACES = fixedKind('', 'v1', 'namespaces');
+const NAMESPACES = requireBuiltInKind('', 'v1', 'namespaces');
 /** The label of a namespace whose claims may have `adminAccess` (KEP-5018). */
 const ADMIN_ACCESS = 'resource.kubernetes.io/admin-access';
 
 /** Validates the changed fields of a resource.k8s.io object. Does nothing for other kinds. */
-export function judgeDevices(
+export function validateDeviceRules(
   { view, kind }: { view: StoreView; kind: ApiKind },
   object: NamedObject,
   current: NamedObject | undefined,
@@ -42,8 +42,8 @@ export function judgeDevices(
         : undefined;
   if (claim?.spec !== undefined) {
     const isAdmin = (): boolean => {
-      const value = view.get(objectKey(NAMESPACES, undefined, object.metadata.namespace ?? ''));
-      return value !== undefined && objectOf(NAMESPACES, value).metadata.labels?.[ADMIN_ACCESS] === 'true';
+      const value = view.get(objectStoreKey(NAMESPACES, undefined, object.metadata.namespace ?? ''));
+      return value !== undefined && decodeObjectAsKind(NAMESPACES, value).metadata.labels?.[ADMIN_ACCESS] === 'true';
     };
     validateClaim(causes, claim.field, claim.spec, isAdmin);
   }

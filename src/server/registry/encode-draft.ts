@@ -6,42 +6,44 @@ import { deepEqual } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { objectWarnings } from '#src/api/warnings.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import { type Draft, isPodKind } from './admission/attributes.ts';
+import { isPodKind, type WriteDraft } from './admission/attributes.ts';
 import { releaseGroupKey } from './admission/definition-names.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
-import { decodeValue, splitAroundRevision } from './bytes.ts';
-import type { Uses } from './core.ts';
-import { closeMarker, isNamespaceKind, openMarker } from './namespaces.ts';
-import type { Plan } from './plan.ts';
+import { decodeStoredObject, splitAroundRevision } from './bytes.ts';
+import type { RegistryCoreSubset } from './core.ts';
+import { deleteOpenNamespaceMarker, isNamespaceKind, putOpenNamespaceMarker } from './namespaces.ts';
+import type { WritePlan } from './plan.ts';
 import type { NamedObject } from './raw.ts';
-import { alreadyExists, generatedNameTaken } from './refusals.ts';
+import { alreadyExistsError, generatedNameTakenError } from './refusals.ts';
 import { deleteEndpointsOf } from './service-endpoints.ts';
-import { allocateAddresses, isServiceKind, releaseAddresses } from './services.ts';
+import { allocateServiceAddresses, isServiceKind, releaseServiceAddresses } from './services.ts';
 
-export function encode(draft: Draft<Uses<'clock' | 'config' | 'lookups' | 'random'>>): Plan {
+export function encodeDraftAsPlan(
+  draft: WriteDraft<RegistryCoreSubset<'clock' | 'config' | 'lookups' | 'random'>>,
+): WritePlan {
   return draft.old === undefined ? planNew(draft) : planChanged(draft, draft.old);
 }
 
 /** Returns the plan for a write that changes nothing. */
-export function planUnchanged(kind: ApiKind, object: NamedObject, warnings: string[]): Plan {
+export function planUnchanged(kind: ApiKind, object: NamedObject, warnings: string[]): WritePlan {
   const name = object.metadata.name ?? '';
   return { resource: kind, name, outcome: 'unchanged', object, conditions: [], operations: [], warnings };
 }
 
 /** Plans the write of a new object. @throws ApiError 409 if the name is taken. */
-function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
+function planNew(draft: WriteDraft<RegistryCoreSubset<'config' | 'random'>>): WritePlan {
   const { kind, key, name, result, taken } = draft;
   if (taken !== undefined) {
-    const isGoing = decodeValue(taken).metadata.deletionTimestamp !== undefined;
-    throw draft.isGenerated === true ? generatedNameTaken(kind, name) : alreadyExists(kind, name, isGoing);
+    const isGoing = decodeStoredObject(taken).metadata.deletionTimestamp !== undefined;
+    throw draft.isGenerated === true ? generatedNameTakenError(kind, name) : alreadyExistsError(kind, name, isGoing);
   }
-  const allocation = isServiceKind(kind) ? allocateAddresses(draft, result, undefined) : undefined;
+  const allocation = isServiceKind(kind) ? allocateServiceAddresses(draft, result, undefined) : undefined;
   const stored = convertToStored(kind, result);
   // The JSON in `likeness` is reused, since it equals the stored object's unless a conversion or new addresses have
   // changed it.
   const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
   const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(stored, content) };
-  const marker = isNamespaceKind(kind) ? [openMarker(name)] : [];
+  const marker = isNamespaceKind(kind) ? [putOpenNamespaceMarker(name)] : [];
   return {
     resource: kind,
     name,
@@ -70,17 +72,17 @@ function asRead(kind: ApiKind, object: NamedObject): NamedObject {
 }
 
 /** Whether the update has to be written; false if it leaves the object unchanged. */
-function isWritten({ allocation, isSame, result, old }: Draft<unknown>): boolean {
+function isWritten({ allocation, isSame, result, old }: WriteDraft<unknown>): boolean {
   if (isSame !== true || (allocation?.operations.length ?? 0) > 0) return true;
   return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields);
 }
 
-function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject): Plan {
+function planChanged(draft: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, old: NamedObject): WritePlan {
   const { kind, key, name, result, allocation = { conditions: [], operations: [] } } = draft;
   const unchanged = planUnchanged(kind, old, warningsOfChange(draft, old));
   if (!isWritten(draft)) return unchanged;
-  const conditions: Plan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
-  if (isFinished(kind, result)) {
+  const conditions: WritePlan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
+  if (isReadyForRemoval(kind, result)) {
     const endpoints = isServiceKind(kind) ? deleteEndpointsOf(draft, old) : undefined;
     const group = isCrdKind(kind) ? releaseGroupKey(draft.view, kind, old) : undefined;
     // An update returns the object as it made it. A delete returns the object as it was, or for a Pod with its deletion
@@ -97,7 +99,7 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
   const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(convertToStored(kind, result)) };
   const { deletionTimestamp } = old.metadata;
   const isMarked = deletionTimestamp === undefined && result.metadata.deletionTimestamp !== undefined;
-  const marker = isMarked && isNamespaceKind(kind) ? [closeMarker(name)] : [];
+  const marker = isMarked && isNamespaceKind(kind) ? [deleteOpenNamespaceMarker(name)] : [];
   return {
     ...unchanged,
     outcome: 'updated',
@@ -108,7 +110,7 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
   };
 }
 
-function warningsOfChange({ kind, operation, result, ...draft }: Draft<unknown>, old: NamedObject): string[] {
+function warningsOfChange({ kind, operation, result, ...draft }: WriteDraft<unknown>, old: NamedObject): string[] {
   const isWritersOwn = operation === 'UPDATE' && result.metadata.generation !== old.metadata.generation;
   const own = isWritersOwn ? [...missingControllerWarnings(kind), ...objectWarnings(kind, result)] : [];
   return [...draft.sentWarnings, ...own, ...draft.warnings];
@@ -119,12 +121,12 @@ function warningsOfChange({ kind, operation, result, ...draft }: Draft<unknown>,
  * holds, not what this write would have left.
  */
 function removalOf(
-  { core, view, kind, key, name }: Draft<Uses<'clock' | 'lookups'>>,
+  { core, view, kind, key, name }: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,
   old: NamedObject,
 ): StoreOperation[] {
   const operations: StoreOperation[] = [{ type: 'delete', key }];
-  if (isServiceKind(kind)) operations.push(...releaseAddresses(view, old));
-  if (isNamespaceKind(kind)) operations.push(closeMarker(name));
+  if (isServiceKind(kind)) operations.push(...releaseServiceAddresses(view, old));
+  if (isNamespaceKind(kind)) operations.push(deleteOpenNamespaceMarker(name));
   return [...operations, ...releaseQuota({ core, view }, kind, old, core.clock.wallMs())];
 }
 
@@ -132,7 +134,7 @@ function removalOf(
  * Whether an object is marked for deletion and has no finalizers and no grace period left. The write that leaves it in
  * this state removes it.
  */
-export function isFinished(kind: ApiKind, object: NamedObject): boolean {
+export function isReadyForRemoval(kind: ApiKind, object: NamedObject): boolean {
   const { metadata } = object;
   if (metadata.deletionTimestamp === undefined) return false;
   if ((metadata.finalizers ?? []).length > 0 || (metadata.deletionGracePeriodSeconds ?? 0) > 0) return false;

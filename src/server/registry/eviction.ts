@@ -20,17 +20,17 @@ import { isPodActive, isPodTerminal } from '#src/api/pod-state.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
-import { after } from './admission/admission.ts';
+import { thenMaybeAsync } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
 import { admitBody, type AdmittedBody } from './body-admission.ts';
 import { splitAroundRevision } from './bytes.ts';
 import type { RegistryCore } from './core.ts';
-import { planDelete, type AskedDeletion } from './delete.ts';
-import { objectKey, objectRange } from './keys.ts';
-import type { Asked, Plan, Planner } from './plan.ts';
+import { planDelete, type DeleteRequest } from './delete.ts';
+import { objectRange, objectStoreKey } from './keys.ts';
+import type { RegistryWriteRequest, WritePlan, WritePlanner } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
-import { scaleOf as scaleObjectOf } from './scale.ts';
+import { toScaleSubresource } from './scale.ts';
 
 const EVICTION: BodyKind = { group: 'policy', version: 'v1', kind: 'Eviction' };
 /** The reason in the condition of the Pod, which controllers read when they count failures. */
@@ -43,20 +43,20 @@ type PodObject = NamedObject & Pod;
  * Plans an eviction. @throws ApiError 429 if a budget does not allow it, 500 if several budgets cover the Pod (as in
  * Kubernetes).
  */
-export function planEviction(core: RegistryCore, asked: Asked, sent: KubeObject): Planner {
+export function planEviction(core: RegistryCore, asked: RegistryWriteRequest, sent: KubeObject): WritePlanner {
   const { name, options } = asked;
   return (view) => {
     const eviction = structuredClone(sent);
     const warnings: string[] = [];
     const body: AdmittedBody = { operation: 'CREATE', body: EVICTION, object: eviction, optionsKind: 'CreateOptions' };
-    return after(admitBody(core, view, { asked, body, warnings }), () => {
-      const deletion: AskedDeletion = {
+    return thenMaybeAsync(admitBody(core, view, { asked, body, warnings }), () => {
+      const deletion: DeleteRequest = {
         ...asked,
         subresource: '',
         options: { ...(evictionOptions(eviction, name) as DeleteOptions), ...options },
         eviction: { type: 'DisruptionTarget', status: 'True', ...EVICTED },
       };
-      return after(planDelete(core, deletion)(view), (plan) => {
+      return thenMaybeAsync(planDelete(core, deletion)(view), (plan) => {
         const { warnings: own, ...allowed } = spared(core, deletion, view, plan);
         return { ...allowed, warnings: [...own, ...warnings] };
       });
@@ -71,8 +71,8 @@ function evictionOptions(eviction: KubeObject, name: string): Record<string, unk
   return sent.deleteOptions ?? {};
 }
 
-function spared(core: RegistryCore, request: AskedDeletion, view: StoreView, plan: Plan): Plan {
-  const value = view.get(objectKey(request.kind, request.namespace, request.name));
+function spared(core: RegistryCore, request: DeleteRequest, view: StoreView, plan: WritePlan): WritePlan {
+  const value = view.get(objectStoreKey(request.kind, request.namespace, request.name));
   if (value === undefined || plan.operations.length === 0) return plan;
   const pod = core.decoded.peek(request.kind, value) as PodObject;
   if (ignoresBudgets(pod)) return plan;
@@ -108,12 +108,12 @@ function budgetOf(core: RegistryCore, view: StoreView, pod: PodObject): FoundBud
 }
 
 interface Spending extends FoundBudget {
-  plan: Plan;
-  request: AskedDeletion;
+  plan: WritePlan;
+  request: DeleteRequest;
   pod: PodObject;
 }
 
-function spend(core: RegistryCore, view: StoreView, at: Spending): Plan {
+function spend(core: RegistryCore, view: StoreView, at: Spending): WritePlan {
   const { plan, request, pod, budget, kind } = at;
   const policy = budget.spec?.unhealthyPodEvictionPolicy ?? 'IfHealthyBudget';
   const healthy = isHealthyPod(pod);
@@ -146,7 +146,7 @@ function spend(core: RegistryCore, view: StoreView, at: Spending): Plan {
       ...plan.operations,
       {
         type: 'put',
-        key: objectKey(kind, budget.metadata.namespace, budget.metadata.name ?? ''),
+        key: objectStoreKey(kind, budget.metadata.namespace, budget.metadata.name ?? ''),
         ...splitAroundRevision(updated),
       },
     ],
@@ -180,10 +180,10 @@ function customScaleOf(core: RegistryCore, view: StoreView, pod: Pod, namespace:
   const reference = controllerOf(pod);
   const kind = reference && core.kinds.of(reference.apiVersion, reference.kind);
   if (kind?.custom?.scale === undefined || !kind.namespaced) return undefined;
-  const value = view.get(objectKey(kind, namespace, reference?.name ?? ''));
+  const value = view.get(objectStoreKey(kind, namespace, reference?.name ?? ''));
   const owner = value && core.decoded.peek(kind, value);
   if (owner === undefined || owner.metadata.uid !== reference?.uid) return undefined;
-  return { uid: owner.metadata.uid ?? '', replicas: scaleObjectOf(owner, kind).spec.replicas ?? 0 };
+  return { uid: owner.metadata.uid ?? '', replicas: toScaleSubresource(owner, kind).spec.replicas ?? 0 };
 }
 
 /** The topmost owner: for a ReplicaSet its Deployment, since the ReplicaSet itself is scaled during a rollout. */
@@ -196,7 +196,7 @@ function scaledOwner(
   const reference = controllerOf(object);
   if (reference === undefined || !Object.hasOwn(SCALABLE_OWNER_KINDS, reference.kind)) return undefined;
   const kind = findKindByName(SCALABLE_OWNER_KINDS[reference.kind] ?? '', reference.kind);
-  const value = kind === undefined ? undefined : view.get(objectKey(kind, namespace, reference.name));
+  const value = kind === undefined ? undefined : view.get(objectStoreKey(kind, namespace, reference.name));
   if (kind === undefined || value === undefined) return undefined;
   const owner = core.decoded.peek(kind, value);
   if (owner.metadata.uid !== reference.uid) return undefined;

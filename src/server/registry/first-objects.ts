@@ -8,7 +8,7 @@ import type { Client, WriteOptions } from '#src/client/client.ts';
 import { firstServiceIp, serviceIpAt } from './services.ts';
 
 /** The namespaces that every cluster has. */
-export const FIRST_NAMESPACES: readonly string[] = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
+export const DEFAULT_NAMESPACES: readonly string[] = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
 
 /** The number of objects created in one proposal. They are batched because a new cluster waits for all of them. */
 const BATCH_OBJECTS = 10;
@@ -17,7 +17,7 @@ const BATCH_OBJECTS = 10;
  * Creates the missing objects in the given order, with namespaces before the objects in them. Existing objects are left
  * unchanged. Returns how many were created. Faults: MANIFEST_UNKNOWN_KIND; the ApiError of the first rejection.
  */
-export async function applyFirstObjects(
+export async function createMissingObjects(
   client: Client,
   manifests: readonly KubeObject[],
   options: WriteOptions = {},
@@ -48,8 +48,8 @@ function servedKind(client: Client, { apiVersion = '', kind: kindName = '', meta
   );
 }
 
-export function firstNamespaces(): KubeObject[] {
-  return FIRST_NAMESPACES.map((name) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }));
+export function defaultNamespaceObjects(): KubeObject[] {
+  return DEFAULT_NAMESPACES.map((name) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }));
 }
 
 /**
@@ -97,7 +97,7 @@ export async function createDnsService(
 }
 
 /** Returns the Services that every cluster has and that can be computed without querying it. */
-export function presumedServices(config: { serviceCidr: string; apiServerPort: number }): KubeObject[] {
+export function wellKnownServices(config: { serviceCidr: string; apiServerPort: number }): KubeObject[] {
   return [kubernetesService(config), dnsService(serviceIpAt(config.serviceCidr, DNS_ADDRESS))];
 }
 

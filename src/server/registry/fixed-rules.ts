@@ -1,39 +1,46 @@
 /** The permissions of the cluster's own components, which no role changes. Pure. */
 import type { ResourceRef } from '#src/api/resources.ts';
 
-export interface FixedRule {
+export interface BuiltInAccessRule {
   group: string;
   /** `resource` or `resource/subresource`. */
   resources: readonly string[];
   verbs: readonly string[];
 }
 
-export const READ = ['get', 'list', 'watch'];
-export const WRITE = ['create', 'update', 'patch', 'delete'];
+export const BUILT_IN_READ_VERBS = ['get', 'list', 'watch'];
+export const BUILT_IN_WRITE_VERBS = ['create', 'update', 'patch', 'delete'];
 
-export const rule = (group: string, resources: readonly string[], verbs: readonly string[]): FixedRule => ({
+export const builtInAccessRule = (
+  group: string,
+  resources: readonly string[],
+  verbs: readonly string[],
+): BuiltInAccessRule => ({
   group,
   resources,
   verbs,
 });
 
-export function fits(
-  { group, resources, verbs }: FixedRule,
+export function builtInRuleAllows(
+  { group, resources, verbs }: BuiltInAccessRule,
   { verb, resource, subresource }: { verb: string; resource: ResourceRef; subresource?: string | undefined },
 ): boolean {
   if (group !== resource.group || !verbs.includes(verb)) return false;
   return resources.includes(subresource === undefined ? resource.resource : `${resource.resource}/${subresource}`);
 }
 
-export const EVENTS = ['', 'events.k8s.io'].map((group) => rule(group, ['events'], ['create', 'update', 'patch']));
+export const EVENT_WRITER_RULES = ['', 'events.k8s.io'].map((group) =>
+  builtInAccessRule(group, ['events'], ['create', 'update', 'patch']),
+);
 
 const GATEWAYS = 'gateway.networking.k8s.io';
-const SLICES = (verbs: readonly string[]): FixedRule => rule('discovery.k8s.io', ['endpointslices'], verbs);
-const SETTINGS = rule('kontiki.io', ['settings'], ['get']);
+const SLICES = (verbs: readonly string[]): BuiltInAccessRule =>
+  builtInAccessRule('discovery.k8s.io', ['endpointslices'], verbs);
+const SETTINGS = builtInAccessRule('kontiki.io', ['settings'], ['get']);
 
-export const COMPONENTS: Readonly<Record<string, readonly FixedRule[]>> = {
+export const COMPONENT_ACCESS_RULES: Readonly<Record<string, readonly BuiltInAccessRule[]>> = {
   'system:kube-scheduler': [
-    rule(
+    builtInAccessRule(
       '',
       [
         'pods',
@@ -44,29 +51,33 @@ export const COMPONENTS: Readonly<Record<string, readonly FixedRule[]>> = {
         'persistentvolumes',
         'persistentvolumeclaims',
       ],
-      READ,
+      BUILT_IN_READ_VERBS,
     ),
-    rule('', ['pods'], ['delete']),
-    rule('', ['pods/binding', 'bindings'], ['create']),
-    rule('', ['pods/status', 'persistentvolumeclaims'], ['update', 'patch']),
-    rule('apps', ['replicasets', 'statefulsets'], READ),
-    rule('storage.k8s.io', ['storageclasses', 'csinodes', 'volumeattachments'], READ),
-    rule('resource.k8s.io', ['resourceclaims', 'resourceslices', 'deviceclasses'], READ),
-    rule('resource.k8s.io', ['resourceclaims', 'resourceclaims/status'], ['update', 'patch']),
-    rule('scheduling.k8s.io', ['priorityclasses', 'podgroups'], READ),
-    rule('policy', ['poddisruptionbudgets'], READ),
-    rule('coordination.k8s.io', ['leases'], [...READ, ...WRITE]),
-    ...EVENTS,
+    builtInAccessRule('', ['pods'], ['delete']),
+    builtInAccessRule('', ['pods/binding', 'bindings'], ['create']),
+    builtInAccessRule('', ['pods/status', 'persistentvolumeclaims'], ['update', 'patch']),
+    builtInAccessRule('apps', ['replicasets', 'statefulsets'], BUILT_IN_READ_VERBS),
+    builtInAccessRule('storage.k8s.io', ['storageclasses', 'csinodes', 'volumeattachments'], BUILT_IN_READ_VERBS),
+    builtInAccessRule('resource.k8s.io', ['resourceclaims', 'resourceslices', 'deviceclasses'], BUILT_IN_READ_VERBS),
+    builtInAccessRule('resource.k8s.io', ['resourceclaims', 'resourceclaims/status'], ['update', 'patch']),
+    builtInAccessRule('scheduling.k8s.io', ['priorityclasses', 'podgroups'], BUILT_IN_READ_VERBS),
+    builtInAccessRule('policy', ['poddisruptionbudgets'], BUILT_IN_READ_VERBS),
+    builtInAccessRule('coordination.k8s.io', ['leases'], [...BUILT_IN_READ_VERBS, ...BUILT_IN_WRITE_VERBS]),
+    ...EVENT_WRITER_RULES,
   ],
-  'system:kube-proxy': [rule('', ['services', 'endpoints', 'nodes'], READ), SLICES(READ), ...EVENTS],
+  'system:kube-proxy': [
+    builtInAccessRule('', ['services', 'endpoints', 'nodes'], BUILT_IN_READ_VERBS),
+    SLICES(BUILT_IN_READ_VERBS),
+    ...EVENT_WRITER_RULES,
+  ],
   'system:ingress': [
-    rule('', ['secrets', 'configmaps'], ['get']),
-    rule('', ['nodes'], ['patch']),
-    rule('apiextensions.k8s.io', ['customresourcedefinitions'], ['get']),
-    rule('networking.k8s.io', ['ingresses'], ['get']),
-    rule('networking.k8s.io', ['ingresses/status'], ['update']),
-    rule(GATEWAYS, ['gatewayclasses'], ['patch']),
-    rule(
+    builtInAccessRule('', ['secrets', 'configmaps'], ['get']),
+    builtInAccessRule('', ['nodes'], ['patch']),
+    builtInAccessRule('apiextensions.k8s.io', ['customresourcedefinitions'], ['get']),
+    builtInAccessRule('networking.k8s.io', ['ingresses'], ['get']),
+    builtInAccessRule('networking.k8s.io', ['ingresses/status'], ['update']),
+    builtInAccessRule(GATEWAYS, ['gatewayclasses'], ['patch']),
+    builtInAccessRule(
       GATEWAYS,
       [
         ...['gatewayclasses', 'gateways', 'listenersets', 'backendtlspolicies'],
@@ -75,26 +86,29 @@ export const COMPONENTS: Readonly<Record<string, readonly FixedRule[]>> = {
       ['update'],
     ),
     // A Gateway with its own address has a Service that routes to the proxies.
-    rule('', ['services'], ['create', 'update', 'delete']),
+    builtInAccessRule('', ['services'], ['create', 'update', 'delete']),
     SLICES(['create', 'update', 'delete']),
-    ...EVENTS,
+    ...EVENT_WRITER_RULES,
   ],
   /** The certificate issuer writes certificates into Secrets in any namespace. */
   'system:ingress-certificates': [
-    rule('', ['secrets'], ['get', 'create', 'update', 'delete']),
-    rule('', ['configmaps'], ['get']),
+    builtInAccessRule('', ['secrets'], ['get', 'create', 'update', 'delete']),
+    builtInAccessRule('', ['configmaps'], ['get']),
     SETTINGS,
-    ...EVENTS,
+    ...EVENT_WRITER_RULES,
   ],
   'system:telemetry': [
-    rule(
+    builtInAccessRule(
       'monitoring.coreos.com',
       ['servicemonitors', 'podmonitors', 'probes', 'scrapeconfigs', 'prometheusrules', 'alertmanagerconfigs'],
-      READ,
+      BUILT_IN_READ_VERBS,
     ),
-    rule('', ['configmaps', 'secrets', 'services'], ['get']),
+    builtInAccessRule('', ['configmaps', 'secrets', 'services'], ['get']),
     SETTINGS,
-    ...EVENTS,
+    ...EVENT_WRITER_RULES,
   ],
-  'system:coredns': [rule('', ['services', 'endpoints', 'pods', 'namespaces', 'nodes'], READ), SLICES(READ)],
+  'system:coredns': [
+    builtInAccessRule('', ['services', 'endpoints', 'pods', 'namespaces', 'nodes'], BUILT_IN_READ_VERBS),
+    SLICES(BUILT_IN_READ_VERBS),
+  ],
 };

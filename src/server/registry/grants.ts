@@ -4,10 +4,10 @@
  */
 import type { PolicyRule } from '#src/api/objects/access.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Grant, RoleGrant } from './access-questions.ts';
+import type { AuthorizationGrant, RoleGrant } from './access-questions.ts';
 
 /** Returns why a request is allowed, as shown in `status.reason` of a SubjectAccessReview. */
-export function reasonOf(grant: Grant, { user, groups }: Identity): string {
+export function describeGrant(grant: AuthorizationGrant, { user, groups }: Identity): string {
   switch (grant.by) {
     case 'unlimited':
       return groups.includes('system:masters')

@@ -2,9 +2,9 @@
 import type { Identity } from '#src/client/client.ts';
 import type { Rbac } from './access-questions.ts';
 import { requireAllowed } from './authorize.ts';
-import { groupsOf } from './tokens/claims.ts';
+import { serviceAccountGroups } from './tokens/claims.ts';
 
-export interface Impersonated {
+export interface ImpersonationRequest {
   user: string;
   groups: string[];
   uid?: string | undefined;
@@ -18,7 +18,7 @@ const AUTHENTICATION = 'authentication.k8s.io';
 const SERVICE_ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
 /** Returns the impersonated identity. @throws ApiError 403 for the first part that the caller may not impersonate. */
-export function impersonate(rbac: Rbac, identity: Identity, as: Impersonated): Identity {
+export function impersonate(rbac: Rbac, identity: Identity, as: ImpersonationRequest): Identity {
   const require = (resource: string, name: string, more: { group?: string; namespace?: string; key?: string } = {}) =>
     requireAllowed({
       identity,
@@ -39,7 +39,7 @@ export function impersonate(rbac: Rbac, identity: Identity, as: Impersonated): I
   if (as.uid !== undefined) require('uids', as.uid, { group: AUTHENTICATION });
 
   // A ServiceAccount has its default groups unless the request names others.
-  const named = as.groups.length === 0 && namespace !== undefined ? groupsOf(namespace) : as.groups;
+  const named = as.groups.length === 0 && namespace !== undefined ? serviceAccountGroups(namespace) : as.groups;
   const everybody = as.user === ANONYMOUS ? UNAUTHENTICATED : AUTHENTICATED;
   const isPlaced = named.includes(AUTHENTICATED) || named.includes(UNAUTHENTICATED);
   return {

@@ -5,15 +5,15 @@ import { TimeSlicer } from '#src/base/slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
-import { LARGE_BYTES } from './large-writes.ts';
+import { LARGE_OBJECT_BYTES } from './large-writes.ts';
 import type { RawObject } from './raw.ts';
 import { requireKind } from './served-kinds.ts';
-import type { Verbs } from './verbs.ts';
+import type { RegistryVerbs } from './verbs.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
 
 export { requireKind };
 
-export function inProcessClient(core: RegistryCore, verbs: Verbs): Client {
+export function inProcessClient(core: RegistryCore, verbs: RegistryVerbs): Client {
   return {
     identity: verbs.identity,
     kinds: () => core.kinds.all(),
@@ -85,7 +85,7 @@ function objectWatch<T extends KubeObject>(
       if (event === undefined) return undefined;
       // Yield directly instead of queueing with the lists: behind a hundred of them, the node's cache would fall out of
       // the retained history.
-      if (event.type !== 'BOOKMARK' && storedValueByteLength(event.object.value) >= LARGE_BYTES)
+      if (event.type !== 'BOOKMARK' && storedValueByteLength(event.object.value) >= LARGE_OBJECT_BYTES)
         await new Promise<void>((resolve) => core.clock.soon(resolve));
       return objectEvent<T>(event, isLean);
     },

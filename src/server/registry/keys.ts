@@ -9,7 +9,7 @@ function prefixOf(kind: ApiKind, namespace: string | undefined): string {
   return namespace === undefined ? base : `${base}${namespace}/`;
 }
 
-export function objectKey(kind: ApiKind, namespace: string | undefined, name: string): StoreKey {
+export function objectStoreKey(kind: ApiKind, namespace: string | undefined, name: string): StoreKey {
   return prefixOf(kind, kind.namespaced ? (namespace ?? '') : undefined) + name;
 }
 
@@ -50,11 +50,11 @@ export function keyAfter(key: StoreKey): StoreKey {
   return `${key}\u0000`;
 }
 
-export const QUOTA_COUNTERS = '/kontiki/quota/';
+export const QUOTA_COUNTERS_PREFIX = '/kontiki/quota/';
 
 /** Returns the key of the counter for one resource's usage in the quota with this uid. */
 export function quotaCounterKey(namespace: string, uid: string, resource: string): StoreKey {
-  return `${QUOTA_COUNTERS}${namespace}/${uid}/${resource}`;
+  return `${QUOTA_COUNTERS_PREFIX}${namespace}/${uid}/${resource}`;
 }
 
 /** A pseudo resource name for the counter that holds the requests for a recount. */

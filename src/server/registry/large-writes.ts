@@ -6,7 +6,7 @@ import { createTurnQueue } from '#src/base/turns.ts';
  * The size from which a write counts as large. One stage of such a write takes about a millisecond, and ten for the
  * largest objects.
  */
-export const LARGE_BYTES = 128 * 1024;
+export const LARGE_OBJECT_BYTES = 128 * 1024;
 
 /** The queue is bounded by the large requests that the API has admitted. */
 const waitForTurn = createTurnQueue(1);
@@ -15,6 +15,6 @@ const waitForTurn = createTurnQueue(1);
  * Yields to other work between the stages of a large write; for other writes it returns undefined, so they do not wait.
  * Only one large write proceeds per event-loop turn.
  */
-export function betweenStages(clock: Clock, bytes: number | undefined): Promise<void> | undefined {
-  return bytes === undefined || bytes < LARGE_BYTES ? undefined : waitForTurn(clock);
+export function yieldIfLargeWrite(clock: Clock, bytes: number | undefined): Promise<void> | undefined {
+  return bytes === undefined || bytes < LARGE_OBJECT_BYTES ? undefined : waitForTurn(clock);
 }

@@ -9,7 +9,7 @@ interface ListToken {
   after: string;
 }
 
-export function encodeToken(token: ListToken): string {
+export function encodeContinueToken(token: ListToken): string {
   const json = JSON.stringify({ v: 'meta.k8s.io/v1', rv: token.revision, start: `${token.after}\u0000` });
   // Encoded as UTF-8 first: btoa refuses characters beyond Latin-1, which names of roles may contain.
   const bytes = Array.from(utf8(json), (byte) => String.fromCharCode(byte)).join('');
@@ -17,7 +17,7 @@ export function encodeToken(token: ListToken): string {
 }
 
 /** Parses a continue token. @throws ApiError 400 if the token is not from this server. */
-export function decodeToken(encoded: string): ListToken {
+export function decodeContinueToken(encoded: string): ListToken {
   try {
     const text = atob(encoded.replaceAll('-', '+').replaceAll('_', '/'));
     const bytes = Uint8Array.from(text, (letter) => letter.charCodeAt(0));

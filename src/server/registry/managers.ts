@@ -8,10 +8,10 @@ import {
 import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Draft } from './admission/attributes.ts';
-import { likenessOf, type Likeness } from './alike.ts';
-import type { Uses } from './core.ts';
-import { LARGE_BYTES } from './large-writes.ts';
+import type { WriteDraft } from './admission/attributes.ts';
+import { templateFingerprintOf, type TemplateFingerprint } from './alike.ts';
+import type { RegistryCoreSubset } from './core.ts';
+import { LARGE_OBJECT_BYTES } from './large-writes.ts';
 import { withManagedFields } from './metadata.ts';
 import type { NamedObject } from './raw.ts';
 
@@ -19,7 +19,7 @@ import type { NamedObject } from './raw.ts';
  * Returns the field manager's name: the one in the request, else the program in the user agent, else the last part of
  * the user's name.
  */
-export function managerOf(identity: Identity, fieldManager: string | undefined): string {
+export function fieldManagerNameOf(identity: Identity, fieldManager: string | undefined): string {
   if (fieldManager !== undefined && fieldManager !== '') return fieldManager;
   const program = identity.userAgent?.split('/')[0] ?? '';
   if (program !== '') return program.slice(0, FIELD_MANAGER_LENGTH_MAX);
@@ -27,32 +27,32 @@ export function managerOf(identity: Identity, fieldManager: string | undefined):
   return identity.user.slice(identity.user.lastIndexOf(':') + 1).slice(0, FIELD_MANAGER_LENGTH_MAX);
 }
 
-export function writerOf(
+export function managedFieldsWriterOf(
   core: { clock: Clock },
   identity: Identity,
   { fieldManager, subresource = '' }: { fieldManager?: string | undefined; subresource?: string },
 ): FieldManagerIdentity {
   // A Scale is a view of the object, and a binding or resize writes into the object: the entry names the subresource.
-  return { manager: managerOf(identity, fieldManager), subresource, time: formatTime(core.clock.wallMs()) };
+  return { manager: fieldManagerNameOf(identity, fieldManager), subresource, time: formatTime(core.clock.wallMs()) };
 }
 
 /**
  * Returns the validation cache's fingerprint of a new object; undefined for a custom resource, or for an object too
  * large to serialize quickly.
  */
-export function likenessOfNew({ kind, result, bytes }: Draft<unknown>): Likeness | undefined {
-  return kind.custom === undefined && bytes < LARGE_BYTES ? likenessOf(result) : undefined;
+export function fingerprintOfNewObject({ kind, result, bytes }: WriteDraft<unknown>): TemplateFingerprint | undefined {
+  return kind.custom === undefined && bytes < LARGE_OBJECT_BYTES ? templateFingerprintOf(result) : undefined;
 }
 
 /** Prepares the computation of which fields the write changes. */
-export function compareFields(draft: Draft<Uses<'alike' | 'clock'>>): void {
+export function computeFieldOwnership(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): void {
   const compute = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
   let known: { entries: Entries } | undefined;
   draft.managersOf = () => (known ??= { entries: compute() }).entries;
 }
 
 /** Writes the resulting managedFields into the object. */
-export function recordManagers(draft: Draft<unknown>): void {
+export function recordManagers(draft: WriteDraft<unknown>): void {
   const { old, result, managersOf } = draft;
   if (old !== undefined) draft.isSame = saysTheSame(old, result);
   result.metadata = withManagedFields(result.metadata, managersOf?.());
@@ -60,13 +60,13 @@ export function recordManagers(draft: Draft<unknown>): void {
 
 type Entries = NamedObject['metadata']['managedFields'];
 
-function managersOfNew(draft: Draft<Uses<'alike' | 'clock'>>): () => Entries {
+function managersOfNew(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock'>>): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
-  const writer = writerOf(core, draft.identity, draft);
+  const writer = managedFieldsWriterOf(core, draft.identity, draft);
   // The creation time is used, so that a replanned write shows webhooks the same object.
   writer.time = result.metadata.creationTimestamp ?? writer.time;
-  const likeness = likenessOfNew(draft);
+  const likeness = fingerprintOfNewObject(draft);
   const known = likeness && core.alike.managedFields(kind, likeness, writer);
   if (known !== undefined) return () => known;
   const entries = beginManagedFieldsUpdate(kind, undefined, result, writer);
@@ -77,7 +77,7 @@ function managersOfNew(draft: Draft<Uses<'alike' | 'clock'>>): () => Entries {
   };
 }
 
-function managersOfChanged(draft: Draft<Uses<'clock'>>, old: NamedObject): () => Entries {
+function managersOfChanged(draft: WriteDraft<RegistryCoreSubset<'clock'>>, old: NamedObject): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply) return () => sentManagers;
   const before = old.metadata.managedFields;
@@ -86,7 +86,7 @@ function managersOfChanged(draft: Draft<Uses<'clock'>>, old: NamedObject): () =>
   const managedFields = (isEdited ? managedFieldsAsSent(sentManagers) : undefined) ?? before;
   if (saysTheSame(old, result)) return () => managedFields;
   const live = { ...old, metadata: withManagedFields(old.metadata, managedFields) };
-  return beginManagedFieldsUpdate(kind, live, result, writerOf(core, draft.identity, draft));
+  return beginManagedFieldsUpdate(kind, live, result, managedFieldsWriterOf(core, draft.identity, draft));
 }
 
 const METADATA: ReadonlySet<string> = new Set(['metadata']);

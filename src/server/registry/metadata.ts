@@ -18,15 +18,20 @@ const SYSTEM_FIELDS = [
 ] as const;
 
 /** The metadata fields that Kubernetes sets after mutating admission. */
-export const SET_AT_CREATION = ['uid', 'creationTimestamp', 'generation', 'resourceVersion'] as const;
-export type SystemField = (typeof SET_AT_CREATION)[number];
+export const FIELDS_SET_AT_CREATION = ['uid', 'creationTimestamp', 'generation', 'resourceVersion'] as const;
+export type SystemField = (typeof FIELDS_SET_AT_CREATION)[number];
 
 /** Returns the system fields that the body of a PUT leaves to the server. */
-export const unsentOf = ({ metadata }: NamedObject): SystemField[] =>
-  SET_AT_CREATION.filter((field) => !metadata?.[field]);
+export const unsentSystemFields = ({ metadata }: NamedObject): SystemField[] =>
+  FIELDS_SET_AT_CREATION.filter((field) => !metadata?.[field]);
 
 /** Returns the metadata that results from writing a subresource. */
-export function partMetadata(kind: ApiKind, subresource: string, sent: Metadata, current: Metadata): Metadata {
+export function metadataAfterSubresource(
+  kind: ApiKind,
+  subresource: string,
+  sent: Metadata,
+  current: Metadata,
+): Metadata {
   // A status that is sent without finalizers must not remove them.
   const parts = writableMetadataParts(kind, subresource).filter(
     (part) => part !== 'finalizers' || sent.finalizers !== undefined,
@@ -60,7 +65,7 @@ export function withManagedFields(
 }
 
 /** Increments metadata.generation if the desired state has changed. */
-export function countGeneration(kind: ApiKind, updated: NamedObject, current: NamedObject): void {
+export function updateGeneration(kind: ApiKind, updated: NamedObject, current: NamedObject): void {
   const before = current as unknown as Record<string, unknown>;
   const after = updated as unknown as Record<string, unknown>;
   if (generationFieldsOf(kind, before, after).some((field) => !deepEqual(before[field], after[field]))) {

@@ -3,9 +3,9 @@
  * history, because the contents of an earlier namespace with the same name belonged to other users.
  */
 import type { StoreView } from '#src/base/store/view.ts';
-import { decodeValue } from './bytes.ts';
+import { decodeStoredObject } from './bytes.ts';
 
-export interface NamespaceLife {
+export interface NamespaceIncarnation {
   /** The revision that created the namespace. Every version of its objects has a later one. */
   revision: number;
   /** The namespace's creationTimestamp, which has whole seconds. */
@@ -15,15 +15,15 @@ export interface NamespaceLife {
 }
 
 /** The value for a namespace that does not exist, and so has no history. */
-const NONE: NamespaceLife = {
+const NONE: NamespaceIncarnation = {
   revision: Number.MAX_SAFE_INTEGER,
   createdMs: Date.UTC(2200, 0),
   ownSinceMs: Date.UTC(2200, 0),
 };
 
-export function namespaceLifeOf(view: StoreView, name: string): NamespaceLife {
+export function namespaceIncarnationOf(view: StoreView, name: string): NamespaceIncarnation {
   const value = view.get(`/registry/core/namespaces/${name}`);
   if (value === undefined) return NONE;
-  const createdMs = Date.parse(decodeValue(value).metadata.creationTimestamp ?? '') || 0;
+  const createdMs = Date.parse(decodeStoredObject(value).metadata.creationTimestamp ?? '') || 0;
   return { revision: value.createRevision, createdMs, ownSinceMs: createdMs + 1000 };
 }

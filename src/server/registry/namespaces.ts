@@ -8,7 +8,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { markerBytes } from './bytes.ts';
 import { openNamespaceKey } from './keys.ts';
 import type { NamedObject } from './raw.ts';
-import { forbidden, notFound } from './refusals.ts';
+import { forbiddenError, notFoundError } from './refusals.ts';
 
 const NAMESPACE_KEY_PREFIX = '/registry/core/namespaces/';
 /** The namespaces that cannot be deleted, as in Kubernetes' NamespaceLifecycle admission. */
@@ -31,17 +31,22 @@ export function requireOpenNamespace(
   const key = openNamespaceKey(namespace);
   if (view.get(key) !== undefined) return { type: 'exists', key };
   const stored = view.get(NAMESPACE_KEY_PREFIX + namespace);
-  if (stored === undefined) throw notFound(NAMESPACES, namespace);
-  throw forbidden(kind, name, `unable to create new content in namespace ${namespace} because it is being terminated`, [
-    {
-      reason: 'NamespaceTerminating',
-      message: `namespace ${namespace} is being terminated`,
-      field: 'metadata.namespace',
-    },
-  ]);
+  if (stored === undefined) throw notFoundError(NAMESPACES, namespace);
+  throw forbiddenError(
+    kind,
+    name,
+    `unable to create new content in namespace ${namespace} because it is being terminated`,
+    [
+      {
+        reason: 'NamespaceTerminating',
+        message: `namespace ${namespace} is being terminated`,
+        field: 'metadata.namespace',
+      },
+    ],
+  );
 }
 
-export function openMarker(namespace: string): StoreOperation {
+export function putOpenNamespaceMarker(namespace: string): StoreOperation {
   return { type: 'put', key: openNamespaceKey(namespace), ...markerBytes({ namespace }) };
 }
 
@@ -49,7 +54,7 @@ export function openMarker(namespace: string): StoreOperation {
  * Returns the operation that removes a namespace's marker. Unlike `delete`, it also works if the marker is already
  * gone.
  */
-export function closeMarker(namespace: string): StoreOperation {
+export function deleteOpenNamespaceMarker(namespace: string): StoreOperation {
   const key = openNamespaceKey(namespace);
   return { type: 'deleteRange', from: key, to: `${key}\u0000`, limit: 1 };
 }
@@ -70,8 +75,8 @@ export function prepareNamespace(object: NamedObject): void {
 }
 
 /** Rejects the deletion of a namespace that every cluster needs. @throws ApiError 403. */
-export function refuseProtected(kind: ApiKind, name: string): void {
+export function rejectProtectedNamespace(kind: ApiKind, name: string): void {
   if (isNamespaceKind(kind) && PROTECTED.includes(name)) {
-    throw forbidden(kind, name, 'this namespace may not be deleted');
+    throw forbiddenError(kind, name, 'this namespace may not be deleted');
   }
 }

@@ -5,15 +5,22 @@
  */
 import type { ResourceRef } from '#src/api/resources.ts';
 import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
-import { EVENTS, fits, READ, rule, WRITE, type FixedRule } from './fixed-rules.ts';
+import {
+  EVENT_WRITER_RULES,
+  builtInRuleAllows,
+  BUILT_IN_READ_VERBS,
+  builtInAccessRule,
+  BUILT_IN_WRITE_VERBS,
+  type BuiltInAccessRule,
+} from './fixed-rules.ts';
 
 /**
  * The subresource for the reduced lists of node-view.ts. It is a separate permission, so that an access review of
  * whether a node may list Pods, such as the dashboard's, is denied.
  */
-export const REDUCED = 'reduced';
+export const REDUCED_SUBRESOURCE = 'reduced';
 
-export interface NodeQuestion {
+export interface NodeAccessQuery {
   verb: string;
   resource: ResourceRef;
   subresource?: string | undefined;
@@ -24,12 +31,12 @@ export interface NodeQuestion {
 }
 
 /** Whether a node runs this object, or runs a Pod that uses it (node-relations.ts). */
-export type IsRelated = (
+export type IsRelatedToNode = (
   node: string,
   object: { resource: string; namespace?: string | undefined; name: string },
 ) => boolean;
 
-type Condition = (node: string, question: NodeQuestion, isRelated: IsRelated) => boolean;
+type Condition = (node: string, question: NodeAccessQuery, isRelated: IsRelatedToNode) => boolean;
 
 const related: Condition = (node, { resource: { resource }, namespace, name }, isRelated) =>
   name !== undefined && isRelated(node, { resource, namespace, name });
@@ -46,56 +53,64 @@ const loadedImages: Condition = (_node, { namespace, name }) =>
 
 const CHANGE = ['update', 'patch'];
 
-const RULES: readonly (readonly [FixedRule, Condition?])[] = [
-  [rule('', ['secrets', 'configmaps', 'pods'], READ), related],
-  [rule('', ['serviceaccounts', 'persistentvolumeclaims', 'persistentvolumes'], ['get']), related],
-  [rule('', ['serviceaccounts/token'], ['create']), related],
-  [rule('', ['persistentvolumeclaims/status'], CHANGE), related],
-  [rule('', ['pods'], READ), selected],
-  [rule('', ['pods'], ['create', 'delete'])],
-  [rule('', ['pods/status'], CHANGE)],
-  [rule('', ['pods/eviction'], ['create'])],
-  [rule('', ['nodes'], READ), ownName],
-  [rule('', ['nodes'], ['create', ...CHANGE])],
-  [rule('', ['nodes/status'], CHANGE)],
-  [rule('', ['services'], READ)],
-  [rule('', ['endpoints'], ['get'])],
-  [rule('coordination.k8s.io', ['leases'], ['get', ...WRITE]), ownLease],
-  [rule('storage.k8s.io', ['csinodes'], ['get', ...WRITE]), ownName],
-  [rule('storage.k8s.io', ['csidrivers'], READ)],
-  [rule('storage.k8s.io', ['volumeattachments'], ['get']), related],
-  [rule('node.k8s.io', ['runtimeclasses'], READ)],
-  [rule('resource.k8s.io', ['resourceclaims'], ['get']), related],
-  [rule('resource.k8s.io', ['resourceslices'], ['create'])],
-  [rule('resource.k8s.io', ['resourceslices'], ['get', ...CHANGE, 'delete']), related],
-  [rule('resource.k8s.io', ['resourceslices'], READ), selected],
-  [rule('authentication.k8s.io', ['tokenreviews'], ['create'])],
-  [rule('authorization.k8s.io', ['subjectaccessreviews', 'localsubjectaccessreviews'], ['create'])],
-  [rule('certificates.k8s.io', ['certificatesigningrequests'], ['create', ...READ])],
-  ...EVENTS.map((one) => [one] as const),
+const RULES: readonly (readonly [BuiltInAccessRule, Condition?])[] = [
+  [builtInAccessRule('', ['secrets', 'configmaps', 'pods'], BUILT_IN_READ_VERBS), related],
+  [builtInAccessRule('', ['serviceaccounts', 'persistentvolumeclaims', 'persistentvolumes'], ['get']), related],
+  [builtInAccessRule('', ['serviceaccounts/token'], ['create']), related],
+  [builtInAccessRule('', ['persistentvolumeclaims/status'], CHANGE), related],
+  [builtInAccessRule('', ['pods'], BUILT_IN_READ_VERBS), selected],
+  [builtInAccessRule('', ['pods'], ['create', 'delete'])],
+  [builtInAccessRule('', ['pods/status'], CHANGE)],
+  [builtInAccessRule('', ['pods/eviction'], ['create'])],
+  [builtInAccessRule('', ['nodes'], BUILT_IN_READ_VERBS), ownName],
+  [builtInAccessRule('', ['nodes'], ['create', ...CHANGE])],
+  [builtInAccessRule('', ['nodes/status'], CHANGE)],
+  [builtInAccessRule('', ['services'], BUILT_IN_READ_VERBS)],
+  [builtInAccessRule('', ['endpoints'], ['get'])],
+  [builtInAccessRule('coordination.k8s.io', ['leases'], ['get', ...BUILT_IN_WRITE_VERBS]), ownLease],
+  [builtInAccessRule('storage.k8s.io', ['csinodes'], ['get', ...BUILT_IN_WRITE_VERBS]), ownName],
+  [builtInAccessRule('storage.k8s.io', ['csidrivers'], BUILT_IN_READ_VERBS)],
+  [builtInAccessRule('storage.k8s.io', ['volumeattachments'], ['get']), related],
+  [builtInAccessRule('node.k8s.io', ['runtimeclasses'], BUILT_IN_READ_VERBS)],
+  [builtInAccessRule('resource.k8s.io', ['resourceclaims'], ['get']), related],
+  [builtInAccessRule('resource.k8s.io', ['resourceslices'], ['create'])],
+  [builtInAccessRule('resource.k8s.io', ['resourceslices'], ['get', ...CHANGE, 'delete']), related],
+  [builtInAccessRule('resource.k8s.io', ['resourceslices'], BUILT_IN_READ_VERBS), selected],
+  [builtInAccessRule('authentication.k8s.io', ['tokenreviews'], ['create'])],
+  [builtInAccessRule('authorization.k8s.io', ['subjectaccessreviews', 'localsubjectaccessreviews'], ['create'])],
+  [builtInAccessRule('certificates.k8s.io', ['certificatesigningrequests'], ['create', ...BUILT_IN_READ_VERBS])],
+  ...EVENT_WRITER_RULES.map((one) => [one] as const),
 
   // The remaining rules go beyond Kubernetes (docs/access.md lists them).
   // kubeadm grants this one through a binding: it makes the signing controller approve a node's request for its own
   // certificate.
-  [rule('certificates.k8s.io', ['certificatesigningrequests/selfnodeclient'], ['create'])],
+  [builtInAccessRule('certificates.k8s.io', ['certificatesigningrequests/selfnodeclient'], ['create'])],
   // A node acts as its own kube-proxy, network plugin and DNS server.
-  [rule('', ['nodes', 'namespaces'], ['list', 'watch'])],
-  [rule('discovery.k8s.io', ['endpointslices'], ['list', 'watch'])],
-  [rule('networking.k8s.io', ['networkpolicies'], ['list', 'watch'])],
-  [rule('', [`pods/${REDUCED}`, `persistentvolumes/${REDUCED}`], READ)],
-  [rule('storage.k8s.io', [`volumeattachments/${REDUCED}`], ['get'])],
+  [builtInAccessRule('', ['nodes', 'namespaces'], ['list', 'watch'])],
+  [builtInAccessRule('discovery.k8s.io', ['endpointslices'], ['list', 'watch'])],
+  [builtInAccessRule('networking.k8s.io', ['networkpolicies'], ['list', 'watch'])],
+  [
+    builtInAccessRule(
+      '',
+      [`pods/${REDUCED_SUBRESOURCE}`, `persistentvolumes/${REDUCED_SUBRESOURCE}`],
+      BUILT_IN_READ_VERBS,
+    ),
+  ],
+  [builtInAccessRule('storage.k8s.io', [`volumeattachments/${REDUCED_SUBRESOURCE}`], ['get'])],
   // A node reports whether a volume's directory is in use or has been removed.
-  [rule('', ['persistentvolumes'], ['patch']), related],
+  [builtInAccessRule('', ['persistentvolumes'], ['patch']), related],
   // A node keeps every image that was loaded into the cluster.
-  [rule('', ['configmaps'], ['get']), loadedImages],
+  [builtInAccessRule('', ['configmaps'], ['get']), loadedImages],
 ];
 
 /** Returns the position, starting at 1, of the first rule that allows the request; undefined if none does. */
-export function nodeRuleOf(
+export function matchingNodeRuleIndex(
   node: string,
-  question: NodeQuestion,
-  isRelated: IsRelated = () => false,
+  question: NodeAccessQuery,
+  isRelated: IsRelatedToNode = () => false,
 ): number | undefined {
-  const at = RULES.findIndex(([one, holds]) => fits(one, question) && (holds?.(node, question, isRelated) ?? true));
+  const at = RULES.findIndex(
+    ([one, holds]) => builtInRuleAllows(one, question) && (holds?.(node, question, isRelated) ?? true),
+  );
   return at === -1 ? undefined : at + 1;
 }

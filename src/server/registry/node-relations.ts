@@ -12,13 +12,19 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { assert } from '#src/base/fault.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import { keyAfter, objectKey, objectRange } from './keys.ts';
-import type { IsRelated } from './node-authorizer.ts';
-import { objectOf, rawOf, type DecodedCache, type NamedObject } from './raw.ts';
-import { selectionOf } from './read.ts';
+import { keyAfter, objectRange, objectStoreKey } from './keys.ts';
+import type { IsRelatedToNode } from './node-authorizer.ts';
+import { decodeObjectAsKind, storedRawObject, type DecodedCache, type NamedObject } from './raw.ts';
+import { parseObjectSelection } from './read.ts';
 
 /** The kinds that Pods name. */
-export const USED_BY_PODS = ['secrets', 'configmaps', 'serviceaccounts', 'persistentvolumeclaims', 'resourceclaims'];
+export const RESOURCES_USED_BY_PODS = [
+  'secrets',
+  'configmaps',
+  'serviceaccounts',
+  'persistentvolumeclaims',
+  'resourceclaims',
+];
 
 /** The kinds that name their node in `spec.nodeName`. */
 const PLACED: Record<string, ResourceRef> = {
@@ -42,7 +48,7 @@ function kindOf(resource: ResourceRef): ApiKind {
   return kind;
 }
 
-export function createNodeRelations(reader: StoreReader, decoded: DecodedCache): IsRelated {
+export function createNodeRelations(reader: StoreReader, decoded: DecodedCache): IsRelatedToNode {
   const pods = kindOf(PODS);
   /**
    * For each relation, the key of the Pod that last proved it. The Pod is read again each time, so a relation ends with
@@ -52,7 +58,7 @@ export function createNodeRelations(reader: StoreReader, decoded: DecodedCache):
 
   function find<T>(resource: ResourceRef, namespace: string | undefined, name: string): (NamedObject & T) | undefined {
     const kind = kindOf(resource);
-    const value = reader.local().get(objectKey(kind, namespace, name));
+    const value = reader.local().get(objectStoreKey(kind, namespace, name));
     return value && (decoded.peek(kind, value) as NamedObject & T);
   }
 
@@ -65,11 +71,13 @@ export function createNodeRelations(reader: StoreReader, decoded: DecodedCache):
     uses: (pod: Pod) => boolean,
   ): boolean {
     const view = reader.local();
-    const selection = selectionOf(pods, { fieldSelector: `spec.nodeName=${node.replaceAll(/[\\,=]/g, '\\$&')}` });
+    const selection = parseObjectSelection(pods, {
+      fieldSelector: `spec.nodeName=${node.replaceAll(/[\\,=]/g, '\\$&')}`,
+    });
     const shows = (value: StoredValue | undefined): boolean => {
       if (value === undefined) return false;
-      const decode = (): NamedObject => objectOf(pods, value);
-      if (!selection.selects(rawOf(pods, value), { decode })) return false;
+      const decode = (): NamedObject => decodeObjectAsKind(pods, value);
+      if (!selection.selects(storedRawObject(pods, value), { decode })) return false;
       const pod = decode() as Pod;
       return pod.metadata.annotations?.[MIRROR_POD_ANNOTATION] === undefined && uses(pod);
     };
@@ -125,7 +133,7 @@ export function createNodeRelations(reader: StoreReader, decoded: DecodedCache):
     { resource, namespace, name }: { resource: string; namespace: string; name: string },
   ): boolean {
     const names = (object: unknown, home: string | undefined): boolean =>
-      namedIn(object, resource).some((one) => one.name === name && (one.namespace ?? home) === namespace);
+      findReferencedObjects(object, resource).some((one) => one.name === name && (one.namespace ?? home) === namespace);
     const relation = `${resource} ${namespace}/${name}`;
     if (runs(node, { relation, namespace }, (pod) => names(pod, pod.metadata.namespace))) return true;
     // The Secrets of a volume may be in another namespace than its claim.
@@ -169,7 +177,7 @@ const FIELDS: Record<string, RegExp> = { secrets: /^(?!controller).*secret/i, co
  * volume type refers to a Secret in its own way, but always with a telling name: `secretName`, `secretRef`,
  * `imagePullSecrets`, `configMapKeyRef`. Pure.
  */
-export function namedIn(object: unknown, resource: string): Named[] {
+export function findReferencedObjects(object: unknown, resource: string): Named[] {
   const field = FIELDS[resource];
   if (field !== undefined) return underFields((object as { spec?: unknown } | undefined)?.spec ?? object, field);
   const pod = object as Pod;

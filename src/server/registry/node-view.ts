@@ -9,14 +9,14 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { NotPermitted } from './access-questions.ts';
-import { isAllowed } from './authorize.ts';
-import { watchConverted } from './conversion.ts';
-import { viewOf, type RegistryCore } from './core.ts';
-import { REDUCED } from './node-authorizer.ts';
-import { foundRaw, type RawObject } from './raw.ts';
+import { NotPermittedError } from './access-questions.ts';
+import { isRequestAuthorized } from './authorize.ts';
+import { watchConvertedObjects } from './conversion.ts';
+import { awaitFreshView, type RegistryCore } from './core.ts';
+import { REDUCED_SUBRESOURCE } from './node-authorizer.ts';
+import { computedRawObject, type RawObject } from './raw.ts';
 import { readList, readObject } from './read.ts';
-import type { Verbs } from './verbs.ts';
+import type { RegistryVerbs } from './verbs.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
 
 /**
@@ -26,9 +26,15 @@ const reduced = new WeakMap<StoredValue, RawObject>();
 /** The JSON of each reduced Pod without its revision, which differs with every change. */
 const shownTexts = new WeakMap<RawObject, string>();
 
-export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Verbs {
+export function withReducedNodeView(core: RegistryCore, verbs: RegistryVerbs, node: string): RegistryVerbs {
   const mayReduced = (resource: ApiKind, verb: string): boolean =>
-    isAllowed({ identity: verbs.identity, verb, resource, subresource: REDUCED, rbac: core.rbac });
+    isRequestAuthorized({
+      identity: verbs.identity,
+      verb,
+      resource,
+      subresource: REDUCED_SUBRESOURCE,
+      rbac: core.rbac,
+    });
 
   /**
    * Retries a denied action against a confirmed state, because the authorizer reads relations from the local state,
@@ -36,7 +42,7 @@ export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Ve
    */
   const confirmed = <T>(act: () => Promise<T>): Promise<T> =>
     unlessRefused(act, async () => {
-      await viewOf(core, { type: 'linearizable' });
+      await awaitFreshView(core, { type: 'linearizable' });
       return await act();
     });
 
@@ -66,7 +72,7 @@ export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Ve
       const whole = () => verbs.watch(kind, options);
       if (!mayReduced(kind, 'watch')) return confirmed(whole);
       return unlessRefused(whole, async () =>
-        filtered(await watchConverted(core, kind, options), (raw) => shownTo(kind, node, raw)),
+        filtered(await watchConvertedObjects(core, kind, options), (raw) => shownTo(kind, node, raw)),
       );
     },
     write: (write, options) => confirmed(() => verbs.write(write, options)),
@@ -74,11 +80,14 @@ export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Ve
   };
 }
 
-async function unlessRefused<T>(act: () => Promise<T>, otherwise: (refusal: NotPermitted) => Promise<T>): Promise<T> {
+async function unlessRefused<T>(
+  act: () => Promise<T>,
+  otherwise: (refusal: NotPermittedError) => Promise<T>,
+): Promise<T> {
   try {
     return await act();
   } catch (error) {
-    if (!(error instanceof NotPermitted)) throw error;
+    if (!(error instanceof NotPermittedError)) throw error;
     return await otherwise(error);
   }
 }
@@ -95,7 +104,7 @@ function reducedPod(kind: ApiKind, raw: RawObject): RawObject {
   const known = reduced.get(raw.value);
   if (known !== undefined) return known;
   const pod = toNetworkPod(raw.object(true) as Pod);
-  const made = foundRaw(kind, pod);
+  const made = computedRawObject(kind, pod);
   reduced.set(raw.value, made);
   const { resourceVersion: _each, ...metadata } = pod.metadata;
   shownTexts.set(made, JSON.stringify({ ...pod, metadata }));

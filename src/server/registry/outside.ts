@@ -4,14 +4,14 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { assert, errorMessageOf } from '#src/base/fault.ts';
 import type { AccessWebhook } from './access-questions.ts';
-import { AnswerCache, askReview } from './review-server.ts';
+import { ReviewResponseCache, sendWebhookReview } from './review-server.ts';
 import { createIssuerKeys } from './tokens/issuer-keys.ts';
 import { TOKEN_CHARACTERS_MAX } from './tokens/jwt.ts';
-import { createOidcJudge } from './tokens/oidc.ts';
-import { API_AUDIENCES, type Judgement, type TokenJudge } from './tokens/tokens.ts';
+import { createOidcAuthenticator } from './tokens/oidc.ts';
+import { API_AUDIENCES, type TokenAuthenticator, type TokenAuthResult } from './tokens/tokens.ts';
 import { createAccessWebhook } from './webhook-authorizer.ts';
-import { INVALID_TOKEN, refusedToken } from './tokens/token-judge.ts';
-import type { TokenWebhookSettings, OutsideSettings } from './config.ts';
+import { INVALID_TOKEN, invalidTokenResult } from './tokens/token-judge.ts';
+import type { TokenWebhookSettings, ExternalAuthSettings } from './config.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { WebKeys } from '#src/base/ports/web-keys.ts';
 
@@ -21,18 +21,20 @@ const WEBHOOK_DOWN: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-export function createOutside(
-  { oidc, tokenWebhook, accessWebhook }: OutsideSettings,
+export function createExternalAuth(
+  { oidc, tokenWebhook, accessWebhook }: ExternalAuthSettings,
   ports: { http?: Pick<Http, 'fetch'> | undefined; webKeys?: WebKeys | undefined; clock: Clock; log: Log },
-): { judges: TokenJudge[]; access: AccessWebhook | undefined } {
+): { judges: TokenAuthenticator[]; access: AccessWebhook | undefined } {
   if (oidc === undefined && tokenWebhook === undefined && accessWebhook === undefined)
     return { judges: [], access: undefined };
   const { http, webKeys, clock, log } = ports;
   assert(http !== undefined, 'servers outside of the cluster are asked over HTTP');
-  const judges: TokenJudge[] = [];
+  const judges: TokenAuthenticator[] = [];
   if (oidc !== undefined) {
     assert(webKeys !== undefined, 'tokens of an OpenID issuer need the port that verifies them');
-    judges.push(createOidcJudge(oidc, { keys: createIssuerKeys({ ...oidc, http, clock, log }), webKeys, clock }));
+    judges.push(
+      createOidcAuthenticator(oidc, { keys: createIssuerKeys({ ...oidc, http, clock, log }), webKeys, clock }),
+    );
   }
   if (tokenWebhook !== undefined) judges.push(createTokenWebhook(tokenWebhook, { http, clock, log }));
   return { judges, access: accessWebhook && createAccessWebhook(accessWebhook, { http, clock, log }) };
@@ -47,8 +49,8 @@ const ANSWERS_MAX = 4096;
 function createTokenWebhook(
   { server, cacheSeconds }: TokenWebhookSettings,
   { http, clock, log }: { http: Pick<Http, 'fetch'>; clock: Clock; log: Log },
-): TokenJudge {
-  const known = new AnswerCache<Judgement>(ANSWERS_MAX);
+): TokenAuthenticator {
+  const known = new ReviewResponseCache<TokenAuthResult>(ANSWERS_MAX);
   return async (token, asked) => {
     if (token.length > TOKEN_CHARACTERS_MAX) return { ok: false, why: INVALID_TOKEN };
     const audiences = asked.length === 0 ? API_AUDIENCES : asked;
@@ -57,7 +59,7 @@ function createTokenWebhook(
     if (remembered !== undefined) return remembered;
     try {
       const review = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenReview', spec: { token, audiences } };
-      const judgement = judgementOf(await askReview(http, server, review), audiences);
+      const judgement = judgementOf(await sendWebhookReview(http, server, review), audiences);
       known.set(key, judgement, clock.monotonicMs() + cacheSeconds * 1000);
       return judgement;
     } catch (error) {
@@ -70,21 +72,21 @@ function createTokenWebhook(
         },
         WEBHOOK_DOWN,
       );
-      return refusedToken('the webhook for tokens does not answer');
+      return invalidTokenResult('the webhook for tokens does not answer');
     }
   };
 }
 
-function judgementOf(status: Record<string, unknown>, wanted: readonly string[]): Judgement {
+function judgementOf(status: Record<string, unknown>, wanted: readonly string[]): TokenAuthResult {
   const { authenticated, user, audiences } = status;
   if (authenticated !== true) return { ok: false, why: INVALID_TOKEN };
   const { username, uid, groups = [], extra } = (user ?? {}) as Record<string, unknown>;
   if (typeof username !== 'string' || username === '' || !isTexts(groups))
-    return refusedToken('the webhook for tokens names no user');
+    return invalidTokenResult('the webhook for tokens names no user');
   // If the webhook returns no audiences, the token counts as valid for the API's own.
   const held = isTexts(audiences) && audiences.length > 0 ? audiences : API_AUDIENCES;
   const common = wanted.filter((one) => held.includes(one));
-  if (common.length === 0) return refusedToken('the token is for another audience');
+  if (common.length === 0) return invalidTokenResult('the token is for another audience');
   const values = Object.entries((extra ?? {}) as Record<string, unknown>).filter(([, value]) => isTexts(value));
   const identity = {
     user: username,

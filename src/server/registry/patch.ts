@@ -8,28 +8,28 @@ import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { applyResizeToPodSpec } from '#src/api/validation/resize.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { after, optionsOf } from './admission/admission.ts';
-import { type Draft, isFromOutside } from './admission/attributes.ts';
+import { admissionOptionsOf, thenMaybeAsync } from './admission/admission.ts';
+import { isExternalWrite, type WriteDraft } from './admission/attributes.ts';
 import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
-import { objectKey } from './keys.ts';
-import { betweenStages } from './large-writes.ts';
-import { partMetadata, unsentOf, withSystemFields } from './metadata.ts';
+import { objectStoreKey } from './keys.ts';
+import { yieldIfLargeWrite } from './large-writes.ts';
+import { metadataAfterSubresource, unsentSystemFields, withSystemFields } from './metadata.ts';
 import { isNamespaceKind } from './namespaces.ts';
-import type { Asked, Planner } from './plan.ts';
-import { objectOf, type NamedObject } from './raw.ts';
-import { badRequest, conflict, MODIFIED, notFound } from './refusals.ts';
+import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
+import { decodeObjectAsKind, type NamedObject } from './raw.ts';
+import { badRequest, conflictError, notFoundError, OBJECT_MODIFIED_MESSAGE } from './refusals.ts';
 import { planWrite } from './write.ts';
 
 /** Describes how an update turns the stored object into the desired one. */
-export interface Change {
+export interface UpdateSpec {
   /**
    * Returns the desired object. It does not modify the current one, but may share parts with it. A PUT ignores the
    * current one.
    */
   produce: (current: NamedObject, view: StoreView) => { object: NamedObject; warnings: string[] };
   /** The plan of a create, for kinds that a PUT may create. */
-  createInstead?: Planner;
+  createInstead?: WritePlanner;
   /** Set for a server-side apply, whose produced object already has its managedFields. */
   isApply?: boolean;
   /**
@@ -59,24 +59,24 @@ const SUBRESOURCE_FIELDS: Record<string, string[]> = {
  * Plans a PUT or PATCH: starts a draft from the stored object and the desired one, and keeps the fields that the caller
  * may not change.
  */
-export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Planner {
+export function planUpdate(core: RegistryCore, asked: RegistryWriteRequest, change: UpdateSpec): WritePlanner {
   const { kind, namespace, name, identity, options } = asked;
-  const key = objectKey(kind, namespace, name);
+  const key = objectStoreKey(kind, namespace, name);
   return (view) => {
     const value = change.from ?? view.get(key);
     if (value === undefined) {
       if (change.createInstead !== undefined) return change.createInstead(view);
-      throw notFound(kind, name);
+      throw notFoundError(kind, name);
     }
-    const old = objectOf(kind, value);
+    const old = decodeObjectAsKind(kind, value);
     // An object stored by an earlier release may lack the fields that are always written, and adding them must not
     // count as a change.
     if (kind.custom === undefined) addAlwaysSerializedFields(kind.typeName, old);
     requireOwnBoundPod(kind, identity, old);
     const bytes = Math.max(storedValueByteLength(value), options.bodyBytes ?? 0);
-    return after(betweenStages(core.clock, bytes), () => {
+    return thenMaybeAsync(yieldIfLargeWrite(core.clock, bytes), () => {
       const produced = change.produce(old, view);
-      return after(betweenStages(core.clock, bytes), () =>
+      return thenMaybeAsync(yieldIfLargeWrite(core.clock, bytes), () =>
         planWrite(begin(core, view, asked, { change, key, revision: value.modRevision, old, produced, bytes })),
       );
     });
@@ -84,20 +84,20 @@ export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Pl
 }
 
 interface Started {
-  change: Change;
+  change: UpdateSpec;
   key: StoreKey;
   revision: number;
   old: NamedObject;
-  produced: ReturnType<Change['produce']>;
+  produced: ReturnType<UpdateSpec['produce']>;
   bytes: number;
 }
 
-function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Started): Draft {
+function begin(core: RegistryCore, view: StoreView, asked: RegistryWriteRequest, started: Started): WriteDraft {
   const { kind, namespace, name, subresource = '', identity, options } = asked;
   const { change, key, revision, old, produced, bytes } = started;
   const isPut = change.isPut === true;
   checkPreconditions(asked, isPut, produced.object, old);
-  if (subresource === '' && isFromOutside(asked)) refuseDeletionMarks(asked, produced.object, old);
+  if (subresource === '' && isExternalWrite(asked)) refuseDeletionMarks(asked, produced.object, old);
   const updated = carryOver(kind, subresource, produced.object, old);
   return {
     core,
@@ -112,10 +112,10 @@ function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Start
     old,
     identity,
     dryRun: options.dryRun === true,
-    options: optionsOf(isPut ? 'UpdateOptions' : 'PatchOptions', options),
+    options: admissionOptionsOf(isPut ? 'UpdateOptions' : 'PatchOptions', options),
     warnings: [],
     annotations: core.annotations ?? {},
-    ...(isPut && { unsent: unsentOf(produced.object) }),
+    ...(isPut && { unsent: unsentSystemFields(produced.object) }),
     key,
     result: updated,
     revision,
@@ -130,7 +130,12 @@ function begin(core: RegistryCore, view: StoreView, asked: Asked, started: Start
   };
 }
 
-function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, current: NamedObject): void {
+function checkPreconditions(
+  asked: RegistryWriteRequest,
+  isPut: boolean,
+  wanted: NamedObject,
+  current: NamedObject,
+): void {
   const { kind, name, namespace } = asked;
   const meta = wanted.metadata ?? {};
   const sentName = meta.name ?? '';
@@ -144,13 +149,13 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
   }
   if ((meta.uid ?? '') !== '' && meta.uid !== current.metadata.uid) {
     // Controllers that adopt an object with a patch rely on this 422 to detect a different object with the same name.
-    if (!isPut && asked.subresource !== 'scale' && isFromOutside(asked)) {
+    if (!isPut && asked.subresource !== 'scale' && isExternalWrite(asked)) {
       const causes = new ValidationCauses();
       causes.immutable('metadata.uid', meta.uid);
       throw invalidObjectError(kind, name, causes.list);
     }
     const why = `Precondition failed: UID in precondition: ${meta.uid ?? ''}, UID in object meta: ${current.metadata.uid ?? ''}`;
-    throw conflict(kind, name, why);
+    throw conflictError(kind, name, why);
   }
   const revision = meta.resourceVersion ?? '';
   if (revision === '' || revision === '0') {
@@ -165,11 +170,15 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
     }
     return;
   }
-  if (revision !== current.metadata.resourceVersion) throw conflict(kind, name, MODIFIED);
+  if (revision !== current.metadata.resourceVersion) throw conflictError(kind, name, OBJECT_MODIFIED_MESSAGE);
 }
 
 /** Rejects an update that sets the deletion fields, because only a delete may start a deletion. */
-function refuseDeletionMarks({ kind, name }: Asked, { metadata }: NamedObject, current: NamedObject): void {
+function refuseDeletionMarks(
+  { kind, name }: RegistryWriteRequest,
+  { metadata }: NamedObject,
+  current: NamedObject,
+): void {
   if (current.metadata.deletionTimestamp !== undefined) return;
   const causes = new ValidationCauses();
   for (const mark of ['deletionTimestamp', 'deletionGracePeriodSeconds'] as const)
@@ -181,7 +190,7 @@ function refuseDeletionMarks({ kind, name }: Asked, { metadata }: NamedObject, c
 function carryOver(kind: ApiKind, subresource: string, wanted: NamedObject, current: NamedObject): NamedObject {
   const sent = wanted.metadata;
   const fields = SUBRESOURCE_FIELDS[subresource];
-  const metadata = subresource === '' ? sent : partMetadata(kind, subresource, sent, current.metadata);
+  const metadata = subresource === '' ? sent : metadataAfterSubresource(kind, subresource, sent, current.metadata);
   const updated = subresource === '' ? { ...wanted } : { ...current };
   const from = wanted as unknown as Record<string, unknown>;
   const into = updated as unknown as Record<string, unknown>;

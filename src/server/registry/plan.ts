@@ -6,7 +6,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity, WriteOptions } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
 
-export interface Place {
+export interface WriteTarget {
   namespace?: string | undefined;
   name: string;
   /** The subresource; '' or absent for the object itself. */
@@ -14,13 +14,13 @@ export interface Place {
 }
 
 /** A write request without its content. It stays the same object when the write is replanned. */
-export interface Asked extends Place {
+export interface RegistryWriteRequest extends WriteTarget {
   readonly kind: ApiKind;
   readonly identity: Identity;
   readonly options: WriteOptions;
 }
 
-export interface WriteAnswer {
+export interface RegistryWriteResult {
   /** The object as written, or as it was before its removal. */
   object: NamedObject;
   /** The stored bytes, built on first use; undefined if nothing was written, or if they are in another API version. */
@@ -36,7 +36,7 @@ export interface WriteAnswer {
  * once it is applied. `object` does not have its new resourceVersion yet; an unchanged or removed object has the old
  * one. A plan without operations writes nothing.
  */
-export interface Plan extends Transaction, Omit<WriteAnswer, 'bytes'> {
+export interface WritePlan extends Transaction, Omit<RegistryWriteResult, 'bytes'> {
   resource: ResourceRef;
   name: string;
   /** Whether the write marks the object as being deleted. */
@@ -46,4 +46,4 @@ export interface Plan extends Transaction, Omit<WriteAnswer, 'bytes'> {
 }
 
 /** Makes the plan of one write from a state of the store. @throws ApiError if the write is rejected. */
-export type Planner = (view: StoreView) => Plan | Promise<Plan>;
+export type WritePlanner = (view: StoreView) => WritePlan | Promise<WritePlan>;

@@ -3,19 +3,19 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Identity, Patch, Write, WriteOptions } from '#src/client/client.ts';
-import { applyPatch, bodyType } from './apply-patch.ts';
+import { applyPatch, subresourceBodyType } from './apply-patch.ts';
 import { planBinding } from './binding.ts';
 import type { RegistryCore } from './core.ts';
 import { planCreate } from './create.ts';
 import { planDelete } from './delete.ts';
 import { planEviction } from './eviction.ts';
 import { planUpdate } from './patch.ts';
-import type { Asked, Place, Planner } from './plan.ts';
+import type { RegistryWriteRequest, WritePlanner, WriteTarget } from './plan.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
-import { planScale, scaleOf } from './scale.ts';
+import { planScale, toScaleSubresource } from './scale.ts';
 import { requireKind, requireVerb } from './served-kinds.ts';
-import { type Creating, planApply, planCreateInstead, requireSameName } from './server-side-apply.ts';
+import { planApply, planCreateInstead, requireSameName, type WithCreatePermission } from './server-side-apply.ts';
 
 /** Checks a permission. @throws ApiError 403 if the identity does not have it. */
 export type RequirePermission = (
@@ -30,17 +30,21 @@ export type RequirePermission = (
 ) => void;
 
 /** Checks the permission for a write, and returns its planner. @throws ApiError. */
-export type PlannerOf = (write: Write, options: WriteOptions) => Planner;
+export type WritePlannerFactory = (write: Write, options: WriteOptions) => WritePlanner;
 
-export function plannerOf(core: RegistryCore, identity: Identity, require: RequirePermission): PlannerOf {
+export function createWritePlannerFactory(
+  core: RegistryCore,
+  identity: Identity,
+  require: RequirePermission,
+): WritePlannerFactory {
   return (write, options) => {
     const kind = requireKind(core, 'resource' in write ? write.resource : PODS);
     const { namespace, name, subresource } = placeOf(write);
-    const asked: Asked = { kind, namespace, name, subresource, identity, options };
+    const asked: RegistryWriteRequest = { kind, namespace, name, subresource, identity, options };
     // The kind's verbs are checked only for the object itself; a subresource was already resolved earlier.
     if (subresource === '') requireVerb(kind, write.verb as 'create' | 'update' | 'patch' | 'delete');
     require(kind, write.verb === 'bind' || write.verb === 'evict' ? 'create' : write.verb, asked);
-    const creating: Creating = (planner) => (view) => {
+    const creating: WithCreatePermission = (planner) => (view) => {
       require(kind, 'create', asked);
       return planner(view);
     };
@@ -64,7 +68,7 @@ export function plannerOf(core: RegistryCore, identity: Identity, require: Requi
 }
 
 /** Returns the target of a write. The name of a new object is '' here, since it may be generated later. */
-function placeOf(write: Write): Place & { subresource: string } {
+function placeOf(write: Write): WriteTarget & { subresource: string } {
   switch (write.verb) {
     case 'create':
       return { namespace: write.namespace ?? write.object.metadata?.namespace, name: '', subresource: '' };
@@ -84,7 +88,12 @@ function placeOf(write: Write): Place & { subresource: string } {
   }
 }
 
-function planPut(core: RegistryCore, asked: Asked, object: KubeObject, creating: Creating): Planner {
+function planPut(
+  core: RegistryCore,
+  asked: RegistryWriteRequest,
+  object: KubeObject,
+  creating: WithCreatePermission,
+): WritePlanner {
   const { kind, name, subresource } = asked;
   const wanted = { ...object, metadata: { ...object.metadata } } as NamedObject;
   // This check precedes the lookup, so that a body with a different name is rejected as such, even if the object in the
@@ -101,11 +110,16 @@ function planPut(core: RegistryCore, asked: Asked, object: KubeObject, creating:
   });
 }
 
-function planPatch(core: RegistryCore, asked: Asked, patch: Patch, creating: Creating): Planner {
+function planPatch(
+  core: RegistryCore,
+  asked: RegistryWriteRequest,
+  patch: Patch,
+  creating: WithCreatePermission,
+): WritePlanner {
   if (patch.type === 'apply') return planApply(core, asked, patch, creating);
   const { kind, subresource = '' } = asked;
-  const type = bodyType(kind, subresource);
+  const type = subresourceBodyType(kind, subresource);
   if (subresource === 'scale')
-    return planScale(core, asked, (current) => applyPatch(type, scaleOf(current, kind), patch), {});
+    return planScale(core, asked, (current) => applyPatch(type, toScaleSubresource(current, kind), patch), {});
   return planUpdate(core, asked, { produce: (current) => applyPatch(type, current, patch) });
 }

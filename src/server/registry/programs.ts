@@ -9,7 +9,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
  * The size of the cache of compiled expressions; any others are compiled again on each use. One expression may have
  * 100,000 characters.
  */
-export const PROGRAMS_BYTES_MAX = 64 * MIB;
+export const CEL_PROGRAMS_BYTES_MAX = 64 * MIB;
 
 /** The variables that every expression may use; `params` and `variables` exist only in policies. */
 const VARIABLES: Record<string, CelType> = Object.fromEntries(
@@ -20,9 +20,9 @@ const VARIABLES: Record<string, CelType> = Object.fromEntries(
 );
 
 /** `Object`, `patches` and `part` are results of mutating policies, whose expressions may build objects and patches. */
-export type ResultType = 'bool' | 'string' | 'dyn' | 'Object' | 'patches' | 'part';
+export type AdmissionCelResultType = 'bool' | 'string' | 'dyn' | 'Object' | 'patches' | 'part';
 
-const RESULTS: Record<ResultType, CelType> = {
+const RESULTS: Record<AdmissionCelResultType, CelType> = {
   bool: 'bool',
   string: 'string',
   dyn: 'dyn',
@@ -36,10 +36,13 @@ function isMutatingStruct(name: string): boolean {
 }
 
 /** The cache of compiled expressions. The registry has one for all its writes. */
-export class Programs {
-  readonly #compiled = new BoundedCache<string, CelCompileResult>({ bytesMax: PROGRAMS_BYTES_MAX, entriesMax: 8192 });
+export class CelProgramCache {
+  readonly #compiled = new BoundedCache<string, CelCompileResult>({
+    bytesMax: CEL_PROGRAMS_BYTES_MAX,
+    entriesMax: 8192,
+  });
 
-  compiled(expression: string, result: ResultType): CelCompileResult {
+  compiled(expression: string, result: AdmissionCelResultType): CelCompileResult {
     const key = `${result} ${expression}`;
     const known = this.#compiled.get(key);
     if (known !== undefined) return known;

@@ -8,17 +8,17 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import { utf8 } from './bytes.ts';
-import type { Plan } from './plan.ts';
-import { objectOf, type NamedObject } from './raw.ts';
+import type { WritePlan } from './plan.ts';
+import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 
 const { indexOf, lastIndexOf } = Buffer.prototype;
 
 /** Byte patterns to search for. A key is enclosed in unescaped quotes, which cannot occur inside a JSON string. */
-const BOOKS = utf8(',"managedFields":[');
-const BOOK = utf8('{"manager":"');
-const BOOK_FIELDS = utf8('"fieldsType":');
+const MANAGED_FIELDS_KEY = utf8(',"managedFields":[');
+const MANAGED_ENTRY_START = utf8('{"manager":"');
+const MANAGED_ENTRY_FIELDS = utf8('"fieldsType":');
 /** The end of managedFields when its last entry has fields and belongs to no subresource. */
-const BOOKS_END = utf8('}}}]');
+const MANAGED_FIELDS_END = utf8('}}}]');
 const UID = utf8(',"uid":');
 const LABELS = utf8(',"labels":{"');
 /** A brace ends the labels, since no label contains one. */
@@ -34,8 +34,9 @@ const QUOTE = 0x22;
  */
 const LEFT_TO_OTHERS = ['"deletionTimestamp":', 'nodeName":', '"schedulingGates":', '"f:status":'].map(utf8);
 /** The maximum length of a managedFields entry before its fields. Clients may choose long manager names. */
-const HEAD_OF_BOOK_MAX = 512;
-const HEAD_OF_BOOK = /^\{"manager":"([ !#-[\]-~]*)","operation":"(Apply|Update)","apiVersion":"v1","time":"([^"]*)",$/;
+const MANAGED_ENTRY_HEAD_MAX = 512;
+const MANAGED_ENTRY_HEAD =
+  /^\{"manager":"([ !#-[\]-~]*)","operation":"(Apply|Update)","apiVersion":"v1","time":"([^"]*)",$/;
 
 export interface QuickBinding {
   readonly key: StoreKey;
@@ -68,7 +69,7 @@ interface Texts {
 /** The maximum number of field managers (schedulers) whose texts are cached. */
 const MANAGERS_MAX = 32;
 
-export class QuickBindings {
+export class FastBindingPlanner {
   /** The texts, keyed by manager and by the names of the labels, which managedFields lists. */
   readonly #texts = new BoundedCache<string, Texts>({ bytesMax: 4 * MIB, entriesMax: MANAGERS_MAX });
   #newest: { texts: Texts; time: string; book: Uint8Array; status: Uint8Array } | undefined;
@@ -77,7 +78,7 @@ export class QuickBindings {
    * Plans a binding on the fast path. Returns undefined if it must be planned as a normal update, from which `learn`
    * then takes the texts.
    */
-  plan(kind: ApiKind, pod: StoredValue, binding: QuickBinding): Plan | undefined {
+  plan(kind: ApiKind, pod: StoredValue, binding: QuickBinding): WritePlan | undefined {
     const texts = this.#texts.get(writerKey(binding));
     const places = texts && placesIn(pod, binding);
     if (texts === undefined || places === undefined) return undefined;
@@ -91,7 +92,7 @@ export class QuickBindings {
       outcome: 'updated',
       /** The object is decoded on first use, since a scheduler that binds hundreds of Pods reads none of them. */
       get object() {
-        object ??= objectOf(kind, { ...pod, bytes: joined([head, tail]) });
+        object ??= decodeObjectAsKind(kind, { ...pod, bytes: joined([head, tail]) });
         return object;
       },
       conditions: [{ type: 'modRevision', key, revision: pod.modRevision }],
@@ -101,7 +102,7 @@ export class QuickBindings {
   }
 
   /** Learns the texts from the plan that the normal path produced for this Pod. */
-  learn(pod: StoredValue, binding: QuickBinding, { object, operations }: Plan): void {
+  learn(pod: StoredValue, binding: QuickBinding, { object, operations }: WritePlan): void {
     const places = placesIn(pod, binding);
     const [put, ...more] = operations;
     if (places === undefined || put?.type !== 'put' || more.length > 0) return;
@@ -153,10 +154,11 @@ function placesIn(
   { uid, labels, manager, time }: QuickBinding,
 ): Places | undefined {
   const metadataEnd = indexOf.call(bytes, SPEC, revisionAt);
-  const books = metadataEnd < 0 ? -1 : indexOf.call(bytes, BOOKS, revisionAt);
+  const books = metadataEnd < 0 ? -1 : indexOf.call(bytes, MANAGED_FIELDS_KEY, revisionAt);
   if (books < 0 || books > metadataEnd) return undefined;
   const booksEnd = metadataEnd - 1;
-  if (indexOf.call(bytes.subarray(metadataEnd - BOOKS_END.length, metadataEnd), BOOKS_END) !== 0) return undefined;
+  if (indexOf.call(bytes.subarray(metadataEnd - MANAGED_FIELDS_END.length, metadataEnd), MANAGED_FIELDS_END) !== 0)
+    return undefined;
   const specEnd = lastIndexOf.call(bytes, STATUS);
   // The status must end with its qosClass.
   const statusEnd = bytes.length - 2;
@@ -166,7 +168,8 @@ function placesIn(
   const own = indexOf.call(metadata, UID);
   if (own < 0 || indexOf.call(metadata, `,"uid":${JSON.stringify(uid)}`) !== own) return undefined;
   if (LEFT_TO_OTHERS.some((key) => indexOf.call(bytes, key, revisionAt) >= 0)) return undefined;
-  if (!isAfterOnly({ bytes, from: books + BOOKS.length, to: booksEnd }, { manager, time })) return undefined;
+  if (!isAfterOnly({ bytes, from: books + MANAGED_FIELDS_KEY.length, to: booksEnd }, { manager, time }))
+    return undefined;
   const length = labels === undefined ? 0 : endOfLabels(metadata, Object.keys(labels));
   if (length === undefined) return undefined;
   return { labelsEnd: revisionAt + revisionLength + length, booksEnd, specEnd, statusEnd };
@@ -193,10 +196,10 @@ function isAfterOnly(
   { bytes, from, to }: { bytes: Uint8Array; from: number; to: number },
   { manager, time }: Pick<QuickBinding, 'manager' | 'time'>,
 ): boolean {
-  const next = indexOf.call(bytes, BOOK, from + 1);
-  const fields = indexOf.call(bytes, BOOK_FIELDS, from);
-  if ((next >= 0 && next < to) || fields < 0 || fields - from > HEAD_OF_BOOK_MAX) return false;
-  const [, who = '', operation, when = ''] = HEAD_OF_BOOK.exec(asciiOf(bytes, from, fields)) ?? [];
+  const next = indexOf.call(bytes, MANAGED_ENTRY_START, from + 1);
+  const fields = indexOf.call(bytes, MANAGED_ENTRY_FIELDS, from);
+  if ((next >= 0 && next < to) || fields < 0 || fields - from > MANAGED_ENTRY_HEAD_MAX) return false;
+  const [, who = '', operation, when = ''] = MANAGED_ENTRY_HEAD.exec(asciiOf(bytes, from, fields)) ?? [];
   if (operation === undefined) return false;
   return operation === 'Apply' || when < time || (when === time && who < manager);
 }

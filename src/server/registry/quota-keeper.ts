@@ -12,16 +12,16 @@ import type { ResourceQuota } from '#src/api/objects/policy.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { concerns, countName, textOf, usageOf } from './admission/quota-usage.ts';
+import { formatQuotaUnits, quotaAppliesTo, quotaCountResourceName, quotaUsageOf } from './admission/quota-usage.ts';
 import { splitAroundRevision } from './bytes.ts';
-import { viewOf, WRITE_DEADLINE_MS, type RegistryCore } from './core.ts';
+import { awaitFreshView, REGISTRY_WRITE_DEADLINE_MS, type RegistryCore } from './core.ts';
 import { keyAfter, objectRange, QUOTA_RECOUNT, quotaCounterKey } from './keys.ts';
-import { objectOf } from './raw.ts';
+import { decodeObjectAsKind } from './raw.ts';
 
 /** Interval at which `status.used` is updated from the counters. */
-export const MIRROR_MS = 1_000;
+export const QUOTA_STATUS_SYNC_MS = 1_000;
 /** Interval at which every quota is recounted; --resource-quota-sync-period of Kubernetes. */
-export const RECOUNT_MS = 300_000;
+export const QUOTA_RECOUNT_MS = 300_000;
 /** The number of objects decoded before yielding to other work. */
 const COUNT_SLICE_OBJECTS = 256;
 const COUNT_SLICE_BYTES = 512 * 1024;
@@ -59,7 +59,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
       .range({ from: current.from ?? range.from, to: range.to, limit: core.config.roundQuotasMax, bytesMax: Infinity });
     for (const { key, value } of items) {
       if (term !== undefined && term !== office) return;
-      const { metadata } = objectOf(kind, value);
+      const { metadata } = decodeObjectAsKind(kind, value);
       current.present.add(metadata.uid ?? '');
       // The position moves on before the quota is handled, so that one that fails does not block the others.
       current.from = keyAfter(key);
@@ -73,7 +73,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
   const loop = createLoop({
     clock: core.clock,
     look: () => round(office),
-    pauseMs: MIRROR_MS,
+    pauseMs: QUOTA_STATUS_SYNC_MS,
     failed: (error) => core.log.warn('quotas are not counted; trying again', { error: errorMessageOf(error) }),
     log: core.log,
     problem: {
@@ -115,22 +115,22 @@ async function settle(core: RegistryCore, { kind, key, counted, term }: Settling
   const local = core.reader.local();
   const known = local.get(key);
   if (known === undefined) return;
-  const quota = objectOf(kind, known) as ResourceQuota;
+  const quota = decodeObjectAsKind(kind, known) as ResourceQuota;
   const uid = quota.metadata.uid ?? '';
   const spec = JSON.stringify(quota.spec ?? {});
   const last = counted.get(uid);
   const nowMs = core.clock.monotonicMs();
   const recountKey = quotaCounterKey(quota.metadata.namespace ?? '', uid, QUOTA_RECOUNT);
   const isAsked = local.counter(recountKey) > 0;
-  const isDue = last === undefined || last.spec !== spec || nowMs - last.atMs >= RECOUNT_MS || isAsked;
+  const isDue = last === undefined || last.spec !== spec || nowMs - last.atMs >= QUOTA_RECOUNT_MS || isAsked;
   if (!isDue) {
     await write(core, { key, kind, revision: known.modRevision, quota, status: statusOf(local, quota), term });
     return;
   }
-  const view = await viewOf(core, { type: 'linearizable' });
+  const view = await awaitFreshView(core, { type: 'linearizable' });
   const value = view.get(key);
   if (value === undefined) return;
-  const fresh = objectOf(kind, value) as ResourceQuota;
+  const fresh = decodeObjectAsKind(kind, value) as ResourceQuota;
   const status = statusOf(view, fresh);
   const used = counters(view, fresh);
   const asked = view.counter(recountKey);
@@ -143,7 +143,7 @@ async function settle(core: RegistryCore, { kind, key, counted, term }: Settling
   });
   if (asked > 0) corrections.push({ type: 'addBounded', key: recountKey, delta: -asked, max: Number.MAX_SAFE_INTEGER });
   for (const [resource, limit] of Object.entries(fresh.spec?.hard ?? {})) {
-    status.used[resource] = textOf(resource, actual.get(resource) ?? 0, limit);
+    status.used[resource] = formatQuotaUnits(resource, actual.get(resource) ?? 0, limit);
   }
   const done = await write(core, {
     key,
@@ -171,7 +171,7 @@ function counters(view: StoreView, { metadata, spec }: ResourceQuota): Map<strin
 function statusOf(view: StoreView, quota: ResourceQuota): QuotaStatus {
   const hard = quota.spec?.hard ?? {};
   const read = counters(view, quota);
-  const used = Object.keys(hard).map((name) => [name, textOf(name, read.get(name) ?? 0, hard[name] ?? '0')]);
+  const used = Object.keys(hard).map((name) => [name, formatQuotaUnits(name, read.get(name) ?? 0, hard[name] ?? '0')]);
   return { hard: { ...hard }, used: Object.fromEntries(used) as Record<string, string> };
 }
 
@@ -199,7 +199,7 @@ async function write(
         operations: [{ type: 'put', key, ...splitAroundRevision({ ...quota, status } as KubeObject) }, ...corrections],
       },
     ],
-    { deadlineMs: WRITE_DEADLINE_MS },
+    { deadlineMs: REGISTRY_WRITE_DEADLINE_MS },
   );
   return result?.ok === true;
 }
@@ -233,7 +233,9 @@ function isCounted(kind: ApiKind, quota: ResourceQuota): boolean {
   if (!kind.namespaced || !kind.verbs.includes('list') || kind.resource === 'events') return false;
   const hard = Object.keys(quota.spec?.hard ?? {});
   const isMeasured = kind.group === '' && MEASURED.includes(kind.resource);
-  return isMeasured || hard.includes(countName(kind)) || (kind.group === '' && hard.includes(kind.resource));
+  return (
+    isMeasured || hard.includes(quotaCountResourceName(kind)) || (kind.group === '' && hard.includes(kind.resource))
+  );
 }
 
 async function countKind(
@@ -252,9 +254,9 @@ async function countKind(
       atRevision,
     });
     for (const { value } of page.items) {
-      const object = objectOf(kind, value);
-      if (!concerns(quota, kind, object)) continue;
-      for (const [name, units] of usageOf(kind, object, core.clock.wallMs()))
+      const object = decodeObjectAsKind(kind, value);
+      if (!quotaAppliesTo(quota, kind, object)) continue;
+      for (const [name, units] of quotaUsageOf(kind, object, core.clock.wallMs()))
         total.set(name, (total.get(name) ?? 0) + units);
     }
     const last = page.items.at(-1);

@@ -9,22 +9,22 @@ import { controllerOf, deepCopy, deepEqual, equalBut } from '#src/api/object.ts'
 import { validateCreate } from '#src/api/validation.ts';
 import { VALIDATION_CAUSES_MAX } from '#src/api/validation/causes.ts';
 import { valueAtPath } from '#src/api/validation/field-path.ts';
-import type { Attributes } from './admission/attributes.ts';
-import type { Uses } from './core.ts';
-import { objectKey } from './keys.ts';
-import { objectOf, type NamedObject } from './raw.ts';
+import type { AdmissionAttributes } from './admission/attributes.ts';
+import type { RegistryCoreSubset } from './core.ts';
+import { objectStoreKey } from './keys.ts';
+import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 
 /** Validates an object as a new one, or as an update of `old`, and returns the errors. It may modify `object`. */
-export type Rules = (object: NamedObject, old: NamedObject | undefined) => readonly StatusCause[];
+export type ValidationRules = (object: NamedObject, old: NamedObject | undefined) => readonly StatusCause[];
 
 const CONTROLLERS = 'system:kube-controller-manager';
 const METADATA: ReadonlySet<string> = new Set(['metadata']);
 
 /** Returns those of `causes`, which `rules` found in the write, that are not excused and so reject it. */
-export function refusingCauses(
-  attributes: Attributes<Uses<'kinds'>>,
+export function causesAfterRatcheting(
+  attributes: AdmissionAttributes<RegistryCoreSubset<'kinds'>>,
   causes: readonly StatusCause[],
-  rules: Rules,
+  rules: ValidationRules,
 ): StatusCause[] {
   const { object, old, isRestored, identity, kind } = attributes;
   if (causes.length === 0 || object === undefined) return [...causes];
@@ -58,7 +58,7 @@ const isAmong = (causes: readonly StatusCause[], cause: StatusCause): boolean =>
 const isOfMetadata = (cause: StatusCause | undefined): boolean => cause?.field?.startsWith('metadata.') === true;
 
 /** Returns the errors in the object itself: as a new object, or in an update that changes nothing. */
-function faultsOf({ old }: Attributes<unknown>, object: NamedObject, rules: Rules): StatusCause[] {
+function faultsOf({ old }: AdmissionAttributes<unknown>, object: NamedObject, rules: ValidationRules): StatusCause[] {
   const asNew = rules(deepCopy(object), undefined);
   const unchanged = old === undefined ? [] : rules(deepCopy(object), object);
   return [...asNew, ...unchanged.filter((cause) => !isAmong(asNew, cause))];
@@ -97,16 +97,17 @@ function unexcused(causes: readonly StatusCause[], object: NamedObject, known: F
  * stored owner's template, including any errors in it.
  */
 function notInherited(
-  attributes: Attributes<Uses<'kinds'>>,
+  attributes: AdmissionAttributes<RegistryCoreSubset<'kinds'>>,
   object: NamedObject,
   causes: readonly StatusCause[],
 ): StatusCause[] {
   const { core, view, namespace } = attributes;
   const reference = controllerOf(object);
   const kind = reference && core.kinds.of(reference.apiVersion, reference.kind);
-  const value = kind?.namespaced === true ? view.get(objectKey(kind, namespace, reference?.name ?? '')) : undefined;
+  const value =
+    kind?.namespaced === true ? view.get(objectStoreKey(kind, namespace, reference?.name ?? '')) : undefined;
   if (kind === undefined || value === undefined) return [...causes];
   const shortly = ({ field = '', message }: StatusCause): string => `${field.split('.').at(-1)} ${message}`;
-  const inherited = new Set(validateCreate(kind, objectOf(kind, value)).map(shortly));
+  const inherited = new Set(validateCreate(kind, decodeObjectAsKind(kind, value)).map(shortly));
   return causes.filter((cause) => !inherited.has(shortly(cause)));
 }

@@ -5,8 +5,8 @@ import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { decodeValue, utf8 } from './bytes.ts';
-import { skimLabels, type Skimmed, skimMetadata } from './skim-metadata.ts';
+import { decodeStoredObject, utf8 } from './bytes.ts';
+import { skimLabels, type SkimmedLabels, skimMetadata } from './skim-metadata.ts';
 
 export type NamedObject = KubeObject & { metadata: ObjectMeta };
 
@@ -48,21 +48,21 @@ function isReady(kind: ApiKind, value: StoredValue): boolean {
   return indexOf.call(end < 0 ? bytes : bytes.subarray(revisionAt, end), LEFT_NULL) < 0;
 }
 
-export function objectOf(kind: ApiKind, value: StoredValue, isLean = false): NamedObject {
+export function decodeObjectAsKind(kind: ApiKind, value: StoredValue, isLean = false): NamedObject {
   // A custom resource may have a field of its own with the name managedFields.
-  const stored = decodeValue(value, isLean && kind.custom === undefined);
+  const stored = decodeStoredObject(value, isLean && kind.custom === undefined);
   const isAsStored = kind.custom === undefined ? isStoredForm(kind) : isReady(kind, value);
   return isAsStored ? stored : (convertToVersion(kind, stored) as NamedObject);
 }
 
-export function rawOf(kind: ApiKind, value: StoredValue): RawObject {
+export function storedRawObject(kind: ApiKind, value: StoredValue): RawObject {
   return new StoredRaw(kind, value);
 }
 
 /** Wraps an object that was computed for this request and is not stored. */
-export function foundRaw(kind: ApiKind, object: KubeObject): RawObject {
+export function computedRawObject(kind: ApiKind, object: KubeObject): RawObject {
   const bytes = utf8(JSON.stringify(object));
-  return rawOf(kind, { bytes, revisionAt: 0, revisionLength: 0, modRevision: 0, createRevision: 0 });
+  return storedRawObject(kind, { bytes, revisionAt: 0, revisionLength: 0, modRevision: 0, createRevision: 0 });
 }
 
 /** A stored value as a `RawObject`. A list has one for each object, so it converts and encodes only on demand. */
@@ -90,7 +90,7 @@ class StoredRaw implements RawObject {
   }
 
   object(isLean = false): NamedObject {
-    return objectOf(this.#kind, this.value, isLean);
+    return decodeObjectAsKind(this.#kind, this.value, isLean);
   }
 
   metadata(): Uint8Array {
@@ -100,7 +100,7 @@ class StoredRaw implements RawObject {
 }
 
 /** A `RawObject` with the value and revision of `at`, but with a different object, which is built on demand. */
-export class MadeRaw implements RawObject {
+export class DerivedRawObject implements RawObject {
   readonly value: StoredValue;
   readonly revision: number;
   readonly #make: () => NamedObject;
@@ -133,7 +133,7 @@ export class MadeRaw implements RawObject {
 }
 
 /** The size of the cache of decoded objects. It exists because the selectors of many watchers read the same event. */
-export const DECODED_BYTES_MAX = 32 * MIB;
+export const DECODED_CACHE_BYTES_MAX = 32 * MIB;
 /** A decoded object takes about this many times the bytes of its JSON. */
 const DECODED_FACTOR = 2;
 
@@ -143,12 +143,12 @@ const SKIMMED_MAX = 512;
 export class DecodedCache {
   /** Decoded objects by value. Each is stored with its kind, since another version of a kind has other fields. */
   readonly #objects = new BoundedCache<StoredValue, { kind: ApiKind | 'stored'; object: NamedObject }[]>({
-    bytesMax: DECODED_BYTES_MAX,
+    bytesMax: DECODED_CACHE_BYTES_MAX,
   });
   /** Labels of the most recently selected values, for the next selector. */
-  readonly #labels = new BoundedCache<StoredValue, Skimmed>({ bytesMax: 4 * MIB, entriesMax: SKIMMED_MAX });
+  readonly #labels = new BoundedCache<StoredValue, SkimmedLabels>({ bytesMax: 4 * MIB, entriesMax: SKIMMED_MAX });
 
-  skim(value: StoredValue): Skimmed {
+  skim(value: StoredValue): SkimmedLabels {
     const known = this.#labels.get(value);
     if (known !== undefined) return known;
     const labels = skimLabels(value);
@@ -161,7 +161,7 @@ export class DecodedCache {
     const known = this.#objects.get(value);
     const found = known?.find((one) => one.kind === as);
     if (found !== undefined) return found.object;
-    const object = objectOf(kind, value);
+    const object = decodeObjectAsKind(kind, value);
     const forms = [...(known ?? []), { kind: as, object } as const];
     this.#objects.set(value, forms, forms.length * value.bytes.length * DECODED_FACTOR);
     return object;

@@ -7,17 +7,17 @@ import type { ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, Subject 
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Question, Rbac, RoleGrant, RoleRefLike } from './access-questions.ts';
-import { objectKey } from './keys.ts';
-import { hasFirstRoles, holdsUrl } from './path-rules.ts';
+import type { Rbac, ResourceAccessQuery, RoleGrant, RoleRefLike } from './access-questions.ts';
+import { objectStoreKey } from './keys.ts';
+import { hasDefaultRoles, nonResourceUrlMatches } from './path-rules.ts';
 import type { DecodedCache, NamedObject } from './raw.ts';
-import { Lookups } from './stored-objects.ts';
+import { StoredObjectCache } from './stored-objects.ts';
 
 const GROUP = 'rbac.authorization.k8s.io';
 
 export function createRbac(reader: StoreReader, decoded: DecodedCache): Rbac {
   /** A cache, so that reads between two writes reuse the same decoded bindings. */
-  const lookups = new Lookups(decoded);
+  const lookups = new StoredObjectCache(decoded);
   const kindOf = (resource: string): ApiKind | undefined =>
     findKindByResource({ group: GROUP, version: 'v1', resource });
 
@@ -31,7 +31,7 @@ export function createRbac(reader: StoreReader, decoded: DecodedCache): Rbac {
   function rulesOfRole({ kind: kindName, name }: RoleRefLike, namespace: string | undefined): PolicyRule[] | undefined {
     const view = reader.local();
     const kind = kindOf(kindName === 'Role' ? 'roles' : 'clusterroles');
-    const value = kind && view.get(objectKey(kind, kind.namespaced ? namespace : undefined, name));
+    const value = kind && view.get(objectStoreKey(kind, kind.namespaced ? namespace : undefined, name));
     if (kind === undefined || value === undefined) return undefined;
     const role = decoded.peek(kind, value) as NamedObject & ClusterRole;
     const selectors = role.aggregationRule?.clusterRoleSelectors ?? [];
@@ -101,14 +101,16 @@ export function createRbac(reader: StoreReader, decoded: DecodedCache): Rbac {
         ({ roleRef, metadata }) => rulesOfRole(roleRef, metadata.namespace) ?? [],
       ),
     rulesOfRole,
-    isSeeded: () => hasFirstRoles(reader),
+    isSeeded: () => hasDefaultRoles(reader),
     pathGrantOf: ({ identity, verb, path }) =>
       firstGrant(
         identity,
         undefined,
-        (rule) => has(rule.verbs, verb) && rule.nonResourceURLs?.some((own) => holdsUrl(own, path)) === true,
+        (rule) =>
+          has(rule.verbs, verb) && rule.nonResourceURLs?.some((own) => nonResourceUrlMatches(own, path)) === true,
       ),
-    grantOf: (question) => firstGrant(question.identity, question.namespace, (rule) => ruleAllows(rule, question)),
+    grantOf: (question) =>
+      firstGrant(question.identity, question.namespace, (rule) => policyRuleAllows(rule, question)),
   };
 }
 
@@ -125,7 +127,7 @@ function has(list: readonly string[] | undefined, value: string): boolean {
   return list?.includes('*') === true || list?.includes(value) === true;
 }
 
-export function ruleAllows(rule: PolicyRule, question: Omit<Question, 'identity'>): boolean {
+export function policyRuleAllows(rule: PolicyRule, question: Omit<ResourceAccessQuery, 'identity'>): boolean {
   const { resource, subresource, verb, name } = question;
   if (!has(rule.verbs, verb) || !has(rule.apiGroups, resource.group)) return false;
   const whole = subresource === undefined ? resource.resource : `${resource.resource}/${subresource}`;
@@ -137,12 +139,12 @@ export function ruleAllows(rule: PolicyRule, question: Omit<Question, 'identity'
 }
 
 /** Returns true if `held` together allow everything that `wanted` allows, compared permission by permission. */
-export function covers(held: readonly PolicyRule[], wanted: PolicyRule): boolean {
+export function rulesCoverRule(held: readonly PolicyRule[], wanted: PolicyRule): boolean {
   const each = (list: readonly string[] | undefined): readonly string[] => list ?? [];
   for (const verb of wanted.verbs) {
     for (const url of each(wanted.nonResourceURLs)) {
       const isHeld = held.some(
-        (rule) => has(rule.verbs, verb) && each(rule.nonResourceURLs).some((own) => holdsUrl(own, url)),
+        (rule) => has(rule.verbs, verb) && each(rule.nonResourceURLs).some((own) => nonResourceUrlMatches(own, url)),
       );
       if (!isHeld) return false;
     }
@@ -152,7 +154,7 @@ export function covers(held: readonly PolicyRule[], wanted: PolicyRule): boolean
         for (const name of names) {
           const [main = '', subresource] = resource.split('/');
           const question = { verb, resource: { group, version: '*', resource: main }, subresource, name };
-          if (!held.some((rule) => ruleAllows(rule, question))) return false;
+          if (!held.some((rule) => policyRuleAllows(rule, question))) return false;
         }
       }
     }

@@ -10,14 +10,14 @@ import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import type { KeyRange, RangeResult, ReadFreshness, StoreView } from '#src/base/store/view.ts';
 import type { ListOptions } from '#src/client/client.ts';
-import { parseRevision, type RegistryCore, viewOf } from './core.ts';
-import { keyAfter, objectKey, objectRange } from './keys.ts';
+import { awaitFreshView, parseResourceVersion, type RegistryCore } from './core.ts';
+import { keyAfter, objectRange, objectStoreKey } from './keys.ts';
 import { checkListOptions } from './list-options.ts';
-import { decodeToken, encodeToken } from './list-token.ts';
-import { isStoredForm, type NamedObject, type RawObject, rawOf } from './raw.ts';
-import { badRequest, expired, notFound } from './refusals.ts';
-import { fieldSkimmer, OUTLINE_FIELDS } from './skim-fields.ts';
-import { skimLabels, type Skimmed } from './skim-metadata.ts';
+import { decodeContinueToken, encodeContinueToken } from './list-token.ts';
+import { isStoredForm, type NamedObject, type RawObject, storedRawObject } from './raw.ts';
+import { badRequest, notFoundError, resourceExpiredError } from './refusals.ts';
+import { createFieldSkimmer, OUTLINE_FIELDS } from './skim-fields.ts';
+import { skimLabels, type SkimmedLabels } from './skim-metadata.ts';
 
 export interface RawList {
   revision: number;
@@ -30,7 +30,7 @@ export interface RawList {
  * A page ends with the object that reaches this many bytes, even if its `limit` allows more, because a client that
  * reads in pages holds each page in memory. The API allows short pages, and the response has a `continue` token.
  */
-export const PAGE_BYTES_MAX = 8 * 1024 * 1024;
+export const LIST_PAGE_BYTES_MAX = 8 * 1024 * 1024;
 /**
  * The number of bytes read from the store in one step. Encrypted values that nobody has read yet are decrypted in that
  * step.
@@ -50,11 +50,11 @@ const READ_STEP_OBJECTS = 2048;
 /** The number of objects read from the store before yielding to other work. */
 const READ_SLICE_OBJECTS = 2048;
 
-export interface Selection {
+export interface ObjectSelection {
   everything: boolean;
   matches(object: NamedObject): boolean;
   /** Like `matches`, but for a stored value, which it decodes only if necessary. */
-  selects(raw: RawObject, look: { decode: () => NamedObject; skim?: (value: StoredValue) => Skimmed }): boolean;
+  selects(raw: RawObject, look: { decode: () => NamedObject; skim?: (value: StoredValue) => SkimmedLabels }): boolean;
   /** The only name that can match, if the field selector names one. */
   name: string | undefined;
 }
@@ -63,12 +63,15 @@ export interface Selection {
  * Parses the label and field selectors. @throws ApiError 400 for selectors that cannot be parsed, and for fields that
  * the kind does not support.
  */
-export function selectionOf(kind: ApiKind, options: { labelSelector?: string; fieldSelector?: string }): Selection {
+export function parseObjectSelection(
+  kind: ApiKind,
+  options: { labelSelector?: string; fieldSelector?: string },
+): ObjectSelection {
   const labels = parseLabelSelector(options.labelSelector);
   const fields = parseFieldSelector(kind, options.fieldSelector);
   const isReady = kind.custom?.conversion === undefined;
   // The selector refers to fields of the requested version, so bytes stored in another version cannot be skimmed.
-  const skimFields = isReady && isStoredForm(kind) && !fields.everything ? fieldSkimmer(fields) : undefined;
+  const skimFields = isReady && isStoredForm(kind) && !fields.everything ? createFieldSkimmer(fields) : undefined;
   const isOutlined = isReady && isStoredForm(kind) && fields.terms.every(({ path }) => OUTLINE_FIELDS.includes(path));
   const matches = (object: NamedObject): boolean => labels.matches(object.metadata.labels) && fields.matches(object);
   return {
@@ -96,14 +99,14 @@ export function selectionOf(kind: ApiKind, options: { labelSelector?: string; fi
  * Returns the key range to read. It is a single key if only one name can match, so that `kubectl wait` and informers
  * for one object read only that object.
  */
-export function selectedRange(
+export function keyRangeForSelection(
   kind: ApiKind,
   namespace: string | undefined,
-  selection: Selection,
+  selection: ObjectSelection,
 ): { from: StoreKey; to: StoreKey } {
   const isPlaced = !kind.namespaced || (namespace !== undefined && namespace !== '');
   if (selection.name === undefined || !isPlaced) return objectRange(kind, namespace);
-  const from = objectKey(kind, namespace, selection.name);
+  const from = objectStoreKey(kind, namespace, selection.name);
   return { from, to: keyAfter(from) };
 }
 
@@ -113,20 +116,20 @@ export async function readObject(
   place: { namespace?: string | undefined; name: string; resourceVersion?: string | undefined },
 ): Promise<RawObject> {
   const freshness = freshnessOf(place.resourceVersion);
-  const view = await viewOf(core, freshness);
-  const value = view.get(objectKey(kind, place.namespace, place.name));
-  if (value !== undefined) return rawOf(kind, value);
-  if (freshness.type !== 'any') throw notFound(kind, place.name);
+  const view = await awaitFreshView(core, freshness);
+  const value = view.get(objectStoreKey(kind, place.namespace, place.name));
+  if (value !== undefined) return storedRawObject(kind, value);
+  if (freshness.type !== 'any') throw notFoundError(kind, place.name);
   // "Not found" in a state of unknown age is a rejection, so a quorum must confirm it.
-  const confirmed = await viewOf(core, { type: 'linearizable' });
-  const again = confirmed.get(objectKey(kind, place.namespace, place.name));
-  if (again === undefined) throw notFound(kind, place.name);
-  return rawOf(kind, again);
+  const confirmed = await awaitFreshView(core, { type: 'linearizable' });
+  const again = confirmed.get(objectStoreKey(kind, place.namespace, place.name));
+  if (again === undefined) throw notFoundError(kind, place.name);
+  return storedRawObject(kind, again);
 }
 
 export function freshnessOf(resourceVersion: string | undefined): ReadFreshness {
   if (resourceVersion === undefined || resourceVersion === '') return { type: 'linearizable' };
-  const revision = parseRevision(resourceVersion);
+  const revision = parseResourceVersion(resourceVersion);
   return revision === 0 ? { type: 'any' } : { type: 'atLeast', revision };
 }
 
@@ -153,19 +156,19 @@ function planContinuation(token: string, resourceVersion: string): ListPlan {
   if (resourceVersion !== '' && resourceVersion !== '0') {
     throw badRequest('specifying resource version is not allowed when using continue');
   }
-  const { revision, after } = decodeToken(token);
+  const { revision, after } = decodeContinueToken(token);
   if (revision < 0) return { freshness: { type: 'linearizable' }, atRevision: undefined, after };
   if (revision === 0) throw badRequest('continue key is not valid: it names no revision');
   return { freshness: { type: 'atLeast', revision }, atRevision: revision, after };
 }
 
 export async function readList(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
-  const selection = selectionOf(kind, options);
+  const selection = parseObjectSelection(kind, options);
   const plan = planList(options);
   const limit = options.limit ?? 0;
   if (!Number.isSafeInteger(limit) || limit < 0) throw badRequest(`limit ${limit} is not a whole number of objects`);
-  const view = await viewOf(core, plan.freshness);
-  const range = selectedRange(kind, options.namespace, selection);
+  const view = await awaitFreshView(core, plan.freshness);
+  const range = keyRangeForSelection(kind, options.namespace, selection);
   const prefix = objectRange(kind, options.namespace).from;
   const from = plan.after === undefined ? range.from : keyAfter(prefix + plan.after);
   const page: Page = { view, kind, range: { ...range, from }, limit, plan, prefix };
@@ -205,9 +208,9 @@ function rangeAt(
 }
 
 function tooOld({ plan }: Page): ApiError {
-  if (plan.after === undefined) return expired(`The resourceVersion for the provided list is too old.`);
-  const token = encodeToken({ revision: -1, after: plan.after });
-  return expired(
+  if (plan.after === undefined) return resourceExpiredError(`The resourceVersion for the provided list is too old.`);
+  const token = encodeContinueToken({ revision: -1, after: plan.after });
+  return resourceExpiredError(
     'The provided continue parameter is too old to go on with a consistent list. Start again without it, or use the continue token of this answer for the rest, which may miss or repeat what changed in between.',
     token,
   );
@@ -215,7 +218,7 @@ function tooOld({ plan }: Page): ApiError {
 
 /**
  * Reads a range at one revision, in steps with other work in between, or in a single step if the history is not
- * retained that long. With a `limit` the result is a page, which also ends at `PAGE_BYTES_MAX`.
+ * retained that long. With a `limit` the result is a page, which also ends at `LIST_PAGE_BYTES_MAX`.
  */
 export async function readRange(
   core: RegistryCore,
@@ -224,7 +227,7 @@ export async function readRange(
 ): Promise<RangeResult> {
   const { from, to, limit, atRevision } = range;
   const objectsMax = limit === 0 ? Infinity : limit;
-  const bytesMax = limit === 0 ? Infinity : PAGE_BYTES_MAX;
+  const bytesMax = limit === 0 ? Infinity : LIST_PAGE_BYTES_MAX;
   const slices = new SharedTimeSlicer(core.clock, READ_SLICE_OBJECTS);
   const first = view.range({
     from,
@@ -267,8 +270,10 @@ async function readPage(core: RegistryCore, page: Page): Promise<RawList> {
   const more = found.more && last !== undefined;
   return {
     revision: found.revision,
-    items: found.items.map((item) => rawOf(page.kind, item.value)),
-    continue: more ? encodeToken({ revision: found.revision, after: last.key.slice(page.prefix.length) }) : undefined,
+    items: found.items.map((item) => storedRawObject(page.kind, item.value)),
+    continue: more
+      ? encodeContinueToken({ revision: found.revision, after: last.key.slice(page.prefix.length) })
+      : undefined,
     remainingItemCount: more ? found.count - found.items.length : undefined,
   };
 }
@@ -282,7 +287,7 @@ async function rangeOf(core: RegistryCore, page: Page): Promise<RangeResult> {
 }
 
 /** Selects from one revision, in slices, and decodes as few objects as possible. */
-async function readSelected(core: RegistryCore, page: Page, selection: Selection): Promise<RawList> {
+async function readSelected(core: RegistryCore, page: Page, selection: ObjectSelection): Promise<RawList> {
   const { limit, kind } = page;
   const items: RawObject[] = [];
   const step = Math.max(limit, SELECT_STEP_OBJECTS_MIN);
@@ -296,13 +301,18 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
   const slices = new SharedTimeSlicer(core.clock, SELECT_SLICE_BYTES);
   for (;;) {
     for (const item of found.items) {
-      const raw = rawOf(kind, item.value);
+      const raw = storedRawObject(kind, item.value);
       const { outline } = item.value;
       if (slices.isOver(outline === undefined ? item.value.bytes.length : OUTLINE_BYTES)) await slices.next();
       if (!selection.selects(raw, { decode: () => raw.object() })) continue;
-      if (limit > 0 && (items.length === limit || bytes >= PAGE_BYTES_MAX)) {
+      if (limit > 0 && (items.length === limit || bytes >= LIST_PAGE_BYTES_MAX)) {
         // Another object matches beyond the page, so a continue token is returned that names the page's last object.
-        return { revision, items, continue: encodeToken({ revision, after: from }), remainingItemCount: undefined };
+        return {
+          revision,
+          items,
+          continue: encodeContinueToken({ revision, after: from }),
+          remainingItemCount: undefined,
+        };
       }
       items.push(raw);
       bytes += storedValueByteLength(item.value);

@@ -3,12 +3,12 @@ import { ApiError, type StatusCause } from '#src/api/api-error.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 
-export function qualified(resource: ResourceRef): string {
+export function qualifiedResourceName(resource: ResourceRef): string {
   return resource.group === '' ? resource.resource : `${resource.resource}.${resource.group}`;
 }
 
-export function notFound(resource: ResourceRef, name: string): ApiError {
-  return new ApiError(404, 'NotFound', `${qualified(resource)} "${name}" not found`, {
+export function notFoundError(resource: ResourceRef, name: string): ApiError {
+  return new ApiError(404, 'NotFound', `${qualifiedResourceName(resource)} "${name}" not found`, {
     details: { name, ...groupOf(resource), kind: resource.resource },
   });
 }
@@ -17,37 +17,43 @@ export function notFound(resource: ResourceRef, name: string): ApiError {
  * Returns the 409 for a name that is taken. `isGoing` means that the existing object is being deleted, so a retry will
  * succeed.
  */
-export function alreadyExists(resource: ResourceRef, name: string, isGoing = false): ApiError {
-  const message = `${isGoing ? 'object is being deleted: ' : ''}${qualified(resource)} "${name}" already exists`;
+export function alreadyExistsError(resource: ResourceRef, name: string, isGoing = false): ApiError {
+  const message = `${isGoing ? 'object is being deleted: ' : ''}${qualifiedResourceName(resource)} "${name}" already exists`;
   return new ApiError(409, 'AlreadyExists', message, {
     details: { name, ...groupOf(resource), kind: resource.resource },
   });
 }
 
 /** Returns the error for a generateName whose tried names were all taken; the client is told to try again. */
-export function generatedNameTaken(resource: ResourceRef, name: string): ApiError {
-  const message = `${qualified(resource)} "${name}" already exists, the server was not able to generate a unique name for the object`;
+export function generatedNameTakenError(resource: ResourceRef, name: string): ApiError {
+  const message = `${qualifiedResourceName(resource)} "${name}" already exists, the server was not able to generate a unique name for the object`;
   return new ApiError(409, 'AlreadyExists', message, {
     details: { name, ...groupOf(resource), kind: resource.resource, retryAfterSeconds: 1 },
   });
 }
 
-export function conflict(resource: ResourceRef, name: string, why: string, causes?: StatusCause[]): ApiError {
-  return new ApiError(409, 'Conflict', `Operation cannot be fulfilled on ${qualified(resource)} "${name}": ${why}`, {
-    details: { name, ...groupOf(resource), kind: resource.resource, ...(causes === undefined ? {} : { causes }) },
-  });
+export function conflictError(resource: ResourceRef, name: string, why: string, causes?: StatusCause[]): ApiError {
+  return new ApiError(
+    409,
+    'Conflict',
+    `Operation cannot be fulfilled on ${qualifiedResourceName(resource)} "${name}": ${why}`,
+    {
+      details: { name, ...groupOf(resource), kind: resource.resource, ...(causes === undefined ? {} : { causes }) },
+    },
+  );
 }
 
-export const MODIFIED = 'the object has been modified; please apply your changes to the latest version and try again';
+export const OBJECT_MODIFIED_MESSAGE =
+  'the object has been modified; please apply your changes to the latest version and try again';
 
-export function fenced(resource: ResourceRef, name: string, term: number): ApiError {
-  return conflict(resource, name, `the write is fenced: term ${term} is over`, [
+export function fencedWriteError(resource: ResourceRef, name: string, term: number): ApiError {
+  return conflictError(resource, name, `the write is fenced: term ${term} is over`, [
     { reason: 'FENCED', message: `the writer held office in term ${term}, which is over` },
   ]);
 }
 
-export function forbidden(resource: ResourceRef, name: string, why: string, causes?: StatusCause[]): ApiError {
-  const subject = name === '' ? qualified(resource) : `${qualified(resource)} "${name}"`;
+export function forbiddenError(resource: ResourceRef, name: string, why: string, causes?: StatusCause[]): ApiError {
+  const subject = name === '' ? qualifiedResourceName(resource) : `${qualifiedResourceName(resource)} "${name}"`;
   return new ApiError(403, 'Forbidden', `${subject} is forbidden: ${why}`, {
     details: {
       ...(name === '' ? {} : { name }),
@@ -71,7 +77,7 @@ export function invalidListOptions(causes: StatusCause[]): ApiError {
   return invalidObjectError({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', causes);
 }
 
-export function expired(message: string, listContinue?: string): ApiError {
+export function resourceExpiredError(message: string, listContinue?: string): ApiError {
   return new ApiError(
     410,
     'Expired',
@@ -80,15 +86,15 @@ export function expired(message: string, listContinue?: string): ApiError {
   );
 }
 
-export function tooOldRevision(asked: number, floor: number): ApiError {
-  return expired(`too old resource version: ${asked} (${floor})`);
+export function revisionTooOldError(asked: number, floor: number): ApiError {
+  return resourceExpiredError(`too old resource version: ${asked} (${floor})`);
 }
 
 /**
  * Returns the 504 for a revision that this server has not reached. client-go recognizes the cause
  * ResourceVersionTooLarge and waits.
  */
-export function futureRevision(asked: number, current: number): ApiError {
+export function revisionTooLargeError(asked: number, current: number): ApiError {
   return new ApiError(504, 'Timeout', `Too large resource version: ${asked}, current: ${current}`, {
     details: {
       retryAfterSeconds: 1,

@@ -9,40 +9,40 @@
 import { type ApiKind } from '#src/api/kinds.ts';
 import { FIRST_KEY } from '#src/base/store/view.ts';
 import { assert } from '#src/base/fault.ts';
-import type { AccessWebhook, Attributes } from './access-questions.ts';
+import type { AccessWebhook, AuthorizationAttributes } from './access-questions.ts';
 import { POD_SECURITY_DEFAULTS } from './admission/pod-security-policy.ts';
-import { createAggregation, type Aggregation } from './aggregation.ts';
+import { createApiAggregator, type ApiAggregator } from './aggregation.ts';
 import type { Client, ClientFor, Identity } from '#src/client/client.ts';
-import { requirePath } from './authorize-path.ts';
-import { type RegistryCore, type RegistryPorts, type OfRequest, viewOf } from './core.ts';
+import { requirePathAllowed } from './authorize-path.ts';
+import { type RegistryCore, type RegistryPorts, type PerRequestRegistryState, awaitFreshView } from './core.ts';
 import type { RegistryConfig } from './config.ts';
-import { impersonate, type Impersonated } from './impersonate.ts';
-import { servedKinds, type ServedKinds } from './served-kinds.ts';
+import { impersonate, type ImpersonationRequest } from './impersonate.ts';
+import { createServedKinds, type ServedKinds } from './served-kinds.ts';
 import { StoreQuota } from './store-quota.ts';
-import { Lookups } from './stored-objects.ts';
-import { spend, spendAll } from './tokens/spent-tokens.ts';
+import { StoredObjectCache } from './stored-objects.ts';
+import { revokeAllUserTokens, revokeDashboardToken } from './tokens/spent-tokens.ts';
 import { EventLoopTurnQueue } from '#src/base/turns.ts';
-import { WATCHES_A_TURN } from './watch.ts';
-import { Alike } from './alike.ts';
+import { WATCHES_PER_TURN_MAX } from './watch.ts';
+import { ValidationCache } from './alike.ts';
 import { WebhookFailures } from './admission/webhook-failures.ts';
-import { Programs } from './programs.ts';
+import { CelProgramCache } from './programs.ts';
 import { createQuotaKeeper, ROUND_QUOTAS_MAX, type QuotaKeeper } from './quota-keeper.ts';
 import { inProcessClient } from './in-process-client.ts';
-import { keyAfter, objectKey, objectRange } from './keys.ts';
-import { limitedNodeOf, requireAllowed } from './authorize.ts';
+import { keyAfter, objectRange, objectStoreKey } from './keys.ts';
+import { requireAllowed, restrictedNodeOf } from './authorize.ts';
 import { createNodeRelations } from './node-relations.ts';
-import { withNodeView } from './node-view.ts';
-import { createOutside } from './outside.ts';
+import { withReducedNodeView } from './node-view.ts';
+import { createExternalAuth } from './outside.ts';
 import { createRbac } from './rbac.ts';
-import { QuickBindings } from './quick-binding.ts';
+import { FastBindingPlanner } from './quick-binding.ts';
 import { DecodedCache } from './raw.ts';
 import { parseIpv4Range } from './services.ts';
-import type { Person } from './tokens/person.ts';
-import { firstJudgement, createTokenJudge } from './tokens/token-judge.ts';
-import type { TokenJudge, TokenKeys } from './tokens/tokens.ts';
-import { verbsFor, type Verbs } from './verbs.ts';
-import { namespaceLifeOf, type NamespaceLife } from './namespace-life.ts';
-import { Contention } from './contention.ts';
+import type { DashboardUser } from './tokens/person.ts';
+import { chainTokenAuthenticators, createTokenAuthenticator } from './tokens/token-judge.ts';
+import type { TokenAuthenticator, TokenKeys } from './tokens/tokens.ts';
+import { createRegistryVerbs, type RegistryVerbs } from './verbs.ts';
+import { namespaceIncarnationOf, type NamespaceIncarnation } from './namespace-life.ts';
+import { ContendedWriteQueue } from './contention.ts';
 
 export type { RegistryConfig } from './config.ts';
 export type { RegistryPorts } from './core.ts';
@@ -58,7 +58,7 @@ export interface Registry {
    * Returns the verbs on stored bytes, for the HTTP side. Admission writes audit annotations into `annotations`, and
    * the `waits` of `request` measures how long webhooks took.
    */
-  verbsFor(identity: Identity, annotations?: Record<string, string>, request?: OfRequest): Verbs;
+  verbsFor(identity: Identity, annotations?: Record<string, string>, request?: PerRequestRegistryState): RegistryVerbs;
   /**
    * Returns a quorum-confirmed revision that includes everything written before this call. Faults: those of
    * `Reader.confirm`.
@@ -67,34 +67,34 @@ export interface Registry {
   /** Checks the permission for a non-resource path; the verb is in lower case. @throws ApiError 403. */
   requirePath(identity: Identity, verb: string, path: string): void;
   /** Checks the permission for a resource of an aggregated API server. @throws ApiError 403. */
-  requireAllowed(question: Omit<Attributes, 'rbac'>): void;
+  requireAllowed(question: Omit<AuthorizationAttributes, 'rbac'>): void;
   /** The identity that a request is to be authorized as. @throws ApiError 403 when `identity` may not impersonate it. */
-  impersonate(identity: Identity, as: Impersonated): Identity;
+  impersonate(identity: Identity, as: ImpersonationRequest): Identity;
   /** The number of objects of a kind in the local state, in one namespace or in all. */
   countOf(kind: ApiKind, namespace?: string): number;
   /** The bytes that the objects of a kind, or the named object, occupy in the store. */
   bytesOf(kind: ApiKind, place: { namespace?: string | undefined; name?: string | undefined }): number;
   /** Returns when the namespace with this name was created, according to the local state. */
-  lifeOf(namespace: string): NamespaceLife;
+  lifeOf(namespace: string): NamespaceIncarnation;
   readonly config: Required<RegistryConfig>;
   /** The quota keeper, which runs on the leader. */
   readonly quotas: QuotaKeeper;
   /** The built-in kinds and the custom resources in the local state. */
   readonly kinds: ServedKinds;
   /** Finds the owner of a bearer token; absent where no tokens are accepted. */
-  readonly judgeToken: TokenJudge | undefined;
+  readonly judgeToken: TokenAuthenticator | undefined;
   readonly tokens: TokenKeys | undefined;
   /**
    * Ends a user's login or session on all nodes. Returns false if it had already ended. Faults: those of
    * `Proposer.propose`.
    */
-  spendToken(person: Person): Promise<boolean>;
+  spendToken(person: DashboardUser): Promise<boolean>;
   /** Ends all sessions that this user has now, on all nodes. Faults: those of `Proposer.propose`. */
   spendTokensOf(user: string): Promise<void>;
   /** The authorization webhook, asked about requests that no local rule allows; undefined if none is configured. */
   readonly webhook: AccessWebhook | undefined;
   /** The API groups that aggregated API servers serve. */
-  readonly aggregation: Aggregation;
+  readonly aggregation: ApiAggregator;
 }
 
 export function createRegistry(from: RegistryPorts & { config: RegistryConfig }): Registry {
@@ -112,54 +112,57 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     `serviceCidr ${config.serviceCidr} is not an IPv4 range such as ${SERVICE_CIDR_DEFAULT}`,
   );
   const decoded = new DecodedCache();
-  const outside = createOutside(config.outside, { ...from, log: from.log.scope('registry') });
+  const outside = createExternalAuth(config.outside, { ...from, log: from.log.scope('registry') });
   const core: RegistryCore = {
     ...from,
     log: from.log.scope('registry'),
     config,
     decoded,
-    lookups: new Lookups(decoded),
-    alike: new Alike(),
-    bindings: new QuickBindings(),
-    contention: new Contention(),
+    lookups: new StoredObjectCache(decoded),
+    alike: new ValidationCache(),
+    bindings: new FastBindingPlanner(),
+    contention: new ContendedWriteQueue(),
     storeQuota: new StoreQuota(from),
     rbac: {
       ...createRbac(from.reader, decoded),
       webhook: outside.access,
       isRelated: createNodeRelations(from.reader, decoded),
     },
-    kinds: servedKinds(from.reader),
-    programs: new Programs(),
+    kinds: createServedKinds(from.reader),
+    programs: new CelProgramCache(),
     webhookFailures: new WebhookFailures(from.log.scope('registry')),
-    turns: new EventLoopTurnQueue(from.clock, WATCHES_A_TURN),
+    turns: new EventLoopTurnQueue(from.clock, WATCHES_PER_TURN_MAX),
   };
   const placeNow = () => ({ proposer: core.proposer, view: core.reader.local(), nowMs: core.clock.wallMs() });
-  const judges = [...(core.tokens === undefined ? [] : [createTokenJudge(core, core.tokens)]), ...outside.judges];
-  if (judges.length > 0) core.judgeToken = firstJudgement(judges);
+  const judges = [
+    ...(core.tokens === undefined ? [] : [createTokenAuthenticator(core, core.tokens)]),
+    ...outside.judges,
+  ];
+  if (judges.length > 0) core.judgeToken = chainTokenAuthenticators(judges);
   return {
     config,
-    lifeOf: (namespace) => namespaceLifeOf(core.reader.local(), namespace),
+    lifeOf: (namespace) => namespaceIncarnationOf(core.reader.local(), namespace),
     judgeToken: core.judgeToken,
     tokens: core.tokens,
-    spendToken: (person) => spend(placeNow(), person),
-    spendTokensOf: (user) => spendAll(placeNow(), user),
+    spendToken: (person) => revokeDashboardToken(placeNow(), person),
+    spendTokensOf: (user) => revokeAllUserTokens(placeNow(), user),
     webhook: outside.access,
     quotas: createQuotaKeeper(core),
     kinds: core.kinds,
-    aggregation: createAggregation(core),
+    aggregation: createApiAggregator(core),
     verbsFor(identity, annotations, request) {
       const noting =
         annotations === undefined ? core : { ...core, annotations, waits: request?.waits, newest: request?.newest };
       return verbsOf(noting, identity);
     },
-    newest: async () => (await viewOf(core, { type: 'linearizable' })).revision,
+    newest: async () => (await awaitFreshView(core, { type: 'linearizable' })).revision,
     requireAllowed: (question) => requireAllowed({ ...question, rbac: core.rbac }),
-    requirePath: (identity, verb, path) => requirePath({ identity, verb, path }, core.rbac),
+    requirePath: (identity, verb, path) => requirePathAllowed({ identity, verb, path }, core.rbac),
     impersonate: (identity, as) => impersonate(core.rbac, identity, as),
     countOf: (kind, namespace) =>
       core.reader.local().range({ ...objectRange(kind, kind.namespaced ? namespace : undefined), ...FIRST_KEY }).count,
     bytesOf(kind, { namespace, name }) {
-      const from = name === undefined ? undefined : objectKey(kind, namespace, name);
+      const from = name === undefined ? undefined : objectStoreKey(kind, namespace, name);
       const range = from === undefined ? objectRange(kind, namespace) : { from, to: keyAfter(from) };
       return core.reader.local().storedBytesIn(range);
     },
@@ -167,8 +170,8 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
   };
 }
 
-function verbsOf(core: RegistryCore, identity: Identity): Verbs {
-  const verbs = verbsFor(core, identity);
-  const node = limitedNodeOf(identity);
-  return node === undefined ? verbs : withNodeView(core, verbs, node);
+function verbsOf(core: RegistryCore, identity: Identity): RegistryVerbs {
+  const verbs = createRegistryVerbs(core, identity);
+  const node = restrictedNodeOf(identity);
+  return node === undefined ? verbs : withReducedNodeView(core, verbs, node);
 }

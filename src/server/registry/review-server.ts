@@ -5,21 +5,21 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { utf8 } from './bytes.ts';
-import type { ReviewServer } from './config.ts';
-import { withCleanPath } from './webhook-client.ts';
+import type { ReviewWebhookServer } from './config.ts';
+import { normalizeUrlPath } from './webhook-client.ts';
 
 const TIMEOUT_MS = 10_000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
 /** Sends a review and returns the `status` of the response. @throws Error with the reason if there is none. */
-export async function askReview(
+export async function sendWebhookReview(
   http: Pick<Http, 'fetch'>,
-  { url, token, authorityPem, certificatePem, privateKeyPem }: ReviewServer,
+  { url, token, authorityPem, certificatePem, privateKeyPem }: ReviewWebhookServer,
   review: { apiVersion: string; kind: string; spec: object },
 ): Promise<Record<string, unknown>> {
   const answer = await http.fetch({
     method: 'POST',
-    url: withCleanPath(url),
+    url: normalizeUrlPath(url),
     headers: {
       'content-type': 'application/json',
       accept: 'application/json',
@@ -45,7 +45,7 @@ export async function askReview(
 }
 
 /** A cache of review responses, keyed by request, each with its own expiry. */
-export class AnswerCache<Answer> {
+export class ReviewResponseCache<Answer> {
   readonly #known: BoundedCache<string, { answer: Answer; endMs: number }>;
 
   /** `most` is the number of ordinary-sized responses that are guaranteed to fit. */

@@ -21,14 +21,14 @@ import { isFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { invalidObjectError, validateFields } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isSelectorOperator } from '#src/api/validation/vocabulary.ts';
-import type { AccessQuestion, Rbac } from './access-questions.ts';
+import type { AuthorizationQuery, Rbac } from './access-questions.ts';
 import { pathGrantOf } from './authorize-path.ts';
-import { grantOf, hasFixedRules, isAllowed } from './authorize.ts';
-import { reasonOf } from './grants.ts';
+import { findAuthorizationGrant, hasFixedRules, isRequestAuthorized } from './authorize.ts';
+import { describeGrant } from './grants.ts';
 import { userInfoOf, type Identity } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
 import { badRequest } from './refusals.ts';
-import type { TokenJudge } from './tokens/tokens.ts';
+import type { TokenAuthenticator } from './tokens/tokens.ts';
 
 interface Question {
   kind: ApiKind;
@@ -36,7 +36,7 @@ interface Question {
   namespace: string | undefined;
   object: KubeObject;
   /** Verifies bearer tokens; absent if no tokens are accepted. */
-  judgeToken?: TokenJudge | undefined;
+  judgeToken?: TokenAuthenticator | undefined;
   rbac?: Rbac | undefined;
 }
 
@@ -51,12 +51,12 @@ const ANSWERERS: Record<string, Answerer> = {
   'authorization.k8s.io/v1 SelfSubjectRulesReview': answerRules,
 };
 
-export function isReview(kind: ApiKind): boolean {
+export function isReviewKind(kind: ApiKind): boolean {
   return Object.hasOwn(ANSWERERS, `${kind.apiVersion} ${kind.kind}`);
 }
 
 /** Returns the review with its result in `status`. @throws ApiError 400, 422 for an invalid review. */
-export async function answerReview(question: Question, nowMs: number): Promise<NamedObject> {
+export async function evaluateReview(question: Question, nowMs: number): Promise<NamedObject> {
   const { kind, object } = question;
   const causes = validateFields(kind, object);
   if (causes.length > 0) throw invalidObjectError(kind, '', causes);
@@ -185,7 +185,7 @@ async function decision(
   resource: ResourceAttributes | undefined,
   path: NonResourceAttributes | undefined,
 ): Promise<SubjectAccessReviewStatus> {
-  const question: AccessQuestion =
+  const question: AuthorizationQuery =
     resource === undefined
       ? { identity, verb: path?.verb ?? '', path: path?.path ?? '' }
       : {
@@ -201,11 +201,11 @@ async function decision(
           subresource: resource.subresource || undefined,
           selectedNode: selectedNodeIn(resource),
         };
-  const grant = 'path' in question ? pathGrantOf(question, rbac) : grantOf({ ...question, rbac });
-  if (grant !== undefined) return { allowed: true, reason: reasonOf(grant, identity) };
+  const grant = 'path' in question ? pathGrantOf(question, rbac) : findAuthorizationGrant({ ...question, rbac });
+  if (grant !== undefined) return { allowed: true, reason: describeGrant(grant, identity) };
   const asked = await rbac?.webhook?.ask(question);
   if (asked?.allowed === true)
-    return { allowed: true, reason: reasonOf({ by: 'webhook', reason: asked.reason }, identity) };
+    return { allowed: true, reason: describeGrant({ by: 'webhook', reason: asked.reason }, identity) };
   return { allowed: false, ...(asked === undefined || asked.reason === '' ? {} : { reason: asked.reason }) };
 }
 
@@ -236,7 +236,7 @@ function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status
   const namespace = (question.object as SelfSubjectRulesReview).spec?.namespace ?? '';
   if (namespace === '') throw badRequest('no namespace on request');
   const any = { group: '*', version: '*', resource: '*' };
-  if (isAllowed({ identity, verb: '*', resource: any, namespace, rbac: question.rbac })) {
+  if (isRequestAuthorized({ identity, verb: '*', resource: any, namespace, rbac: question.rbac })) {
     const everything = ['*'];
     return {
       resourceRules: [{ verbs: everything, apiGroups: everything, resources: everything }],
@@ -251,7 +251,7 @@ function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status
     for (const subresource of [undefined, ...kind.subresources]) {
       const verbs = (subresource?.verbs ?? kind.verbs).filter((verb) =>
         // Rules of roles are added below in their own form, since they also name custom resources and single objects.
-        isAllowed({
+        isRequestAuthorized({
           identity,
           verb,
           resource: kind,

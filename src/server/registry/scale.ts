@@ -10,21 +10,21 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { after, asksOthers } from './admission/admission.ts';
+import { hasWebhooksOrPolicies, thenMaybeAsync } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
 import { admitBody, type AdmittedBody } from './body-admission.ts';
 import type { RegistryCore } from './core.ts';
-import { objectKey } from './keys.ts';
-import { writerOf } from './managers.ts';
+import { objectStoreKey } from './keys.ts';
+import { managedFieldsWriterOf } from './managers.ts';
 import { withManagedFields } from './metadata.ts';
-import type { Asked, Planner } from './plan.ts';
-import { objectOf, type NamedObject } from './raw.ts';
-import { badRequest, notFound } from './refusals.ts';
-import { planUpdate, type Change } from './patch.ts';
+import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
+import { decodeObjectAsKind, type NamedObject } from './raw.ts';
+import { badRequest, notFoundError } from './refusals.ts';
+import { planUpdate, type UpdateSpec } from './patch.ts';
 
 const SCALE: BodyKind = { group: 'autoscaling', version: 'v1', kind: 'Scale' };
 
-export interface Scale extends KubeObject {
+export interface ScaleSubresource extends KubeObject {
   metadata: ObjectMeta;
   spec: { replicas?: number };
   status: { replicas: number; selector?: string };
@@ -36,7 +36,7 @@ interface Scalable {
 }
 
 /** autoscaling/v1 Scale of a Deployment, ReplicaSet, StatefulSet or ReplicationController, or of a custom resource. */
-export function scaleOf(object: NamedObject, kind?: ApiKind): Scale {
+export function toScaleSubresource(object: NamedObject, kind?: ApiKind): ScaleSubresource {
   if (kind?.custom?.scale !== undefined) return customScaleOf(object, kind.custom.scale);
   const scalable = object as NamedObject & Scalable;
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
@@ -53,11 +53,11 @@ export function scaleOf(object: NamedObject, kind?: ApiKind): Scale {
 
 type CustomScale = NonNullable<NonNullable<ApiKind['custom']>['scale']>;
 
-function customScaleOf(object: NamedObject, paths: CustomScale): Scale {
+function customScaleOf(object: NamedObject, paths: CustomScale): ScaleSubresource {
   const replicas = memberAt(object, paths.specReplicas);
   const current = memberAt(object, paths.statusReplicas);
   const selector = paths.labelSelector === undefined ? undefined : memberAt(object, paths.labelSelector);
-  const scale = scaleOf({ ...object, spec: undefined, status: undefined } as unknown as NamedObject);
+  const scale = toScaleSubresource({ ...object, spec: undefined, status: undefined } as unknown as NamedObject);
   return {
     ...scale,
     spec: typeof replicas === 'number' ? { replicas } : {},
@@ -93,8 +93,8 @@ function selectorText(selector: LabelSelector | Record<string, string> | undefin
 }
 
 /** Returns the object with the replicas that the Scale requests. @throws ApiError 422. */
-export function withScale(kind: ApiKind, object: NamedObject, wanted: KubeObject): NamedObject {
-  const scale = wanted as Partial<Scale>;
+export function applyScaleToObject(kind: ApiKind, object: NamedObject, wanted: KubeObject): NamedObject {
+  const scale = wanted as Partial<ScaleSubresource>;
   const replicas = scale.spec?.replicas ?? 0;
   const name = object.metadata.name ?? '';
   if ((scale.metadata?.name ?? name) !== name) {
@@ -124,8 +124,8 @@ export function withScale(kind: ApiKind, object: NamedObject, wanted: KubeObject
 }
 
 /** Returns a Scale's replicas as a partial object of the scaled kind. */
-export function replicasOf({ apiVersion, kind, custom }: ApiKind, scale: KubeObject): KubeObject {
-  const { metadata, spec } = scale as Scale;
+export function scaleAsPartialObject({ apiVersion, kind, custom }: ApiKind, scale: KubeObject): KubeObject {
+  const { metadata, spec } = scale as ScaleSubresource;
   const path = custom?.scale?.specReplicas ?? ['spec', 'replicas'];
   return withMember({ apiVersion, kind, metadata: { name: metadata.name } }, path, spec.replicas) as KubeObject;
 }
@@ -133,35 +133,35 @@ export function replicasOf({ apiVersion, kind, custom }: ApiKind, scale: KubeObj
 /** Plans a write of …/scale. `wanted` returns the Scale that was sent, or the result of patching the current one. */
 export function planScale(
   core: RegistryCore,
-  asked: Asked,
+  asked: RegistryWriteRequest,
   wanted: (current: NamedObject) => { object: KubeObject; warnings: string[] },
   how: {
     isApply?: boolean;
     /** Puts the admitted Scale into the object; by default only the replicas change. */
     write?: (current: NamedObject, scale: KubeObject) => NamedObject;
   },
-): Planner {
+): WritePlanner {
   const { kind, namespace, name } = asked;
   return (view) => {
-    const value = view.get(objectKey(kind, namespace, name));
-    if (value === undefined) throw notFound(kind, name);
-    const current = objectOf(kind, value);
+    const value = view.get(objectStoreKey(kind, namespace, name));
+    if (value === undefined) throw notFoundError(kind, name);
+    const current = decodeObjectAsKind(kind, value);
     const { object: sent, warnings: found } = wanted(current);
     const warnings = [...found];
-    const scale = scaleOf(withScale(kind, current, sent), kind);
-    const old = scaleOf(current, kind);
+    const scale = toScaleSubresource(applyScaleToObject(kind, current, sent), kind);
+    const old = toScaleSubresource(current, kind);
     scale.status = old.status;
     const body: AdmittedBody = { operation: 'UPDATE', body: SCALE, object: scale, old, optionsKind: 'UpdateOptions' };
-    if (asksOthers(core, view)) {
+    if (hasWebhooksOrPolicies(core, view)) {
       showManagers(core, asked, { current, old, scale, isApply: how.isApply === true });
       body.onMutated = () => {
         for (const one of [old, scale]) delete one.metadata?.managedFields;
       };
     }
-    return after(admitBody(core, view, { asked, body, warnings }), () => {
+    return thenMaybeAsync(admitBody(core, view, { asked, body, warnings }), () => {
       const admitted = { ...sent, spec: scale.spec } as KubeObject;
-      const write = how.write ?? ((now: NamedObject) => withScale(kind, now, admitted));
-      const produce: Change['produce'] = (now) => ({ object: write(now, admitted), warnings });
+      const write = how.write ?? ((now: NamedObject) => applyScaleToObject(kind, now, admitted));
+      const produce: UpdateSpec['produce'] = (now) => ({ object: write(now, admitted), warnings });
       return planUpdate(core, asked, { produce, from: value, isApply: how.isApply === true })(view);
     });
   };
@@ -173,13 +173,18 @@ export function planScale(
  */
 function showManagers(
   core: RegistryCore,
-  { kind, identity, options }: Asked,
-  { current, old, scale, isApply }: { current: NamedObject; old: Scale; scale: Scale; isApply: boolean },
+  { kind, identity, options }: RegistryWriteRequest,
+  {
+    current,
+    old,
+    scale,
+    isApply,
+  }: { current: NamedObject; old: ScaleSubresource; scale: ScaleSubresource; isApply: boolean },
 ): void {
   const shown = { apiVersion: 'autoscaling/v1', path: ['spec', 'replicas'] };
   const before = managersOfField(current, kind.custom?.scale?.specReplicas ?? shown.path, shown);
   old.metadata = withManagedFields(old.metadata, before);
-  const writer = writerOf(core, identity, { fieldManager: options.fieldManager, subresource: 'scale' });
+  const writer = managedFieldsWriterOf(core, identity, { fieldManager: options.fieldManager, subresource: 'scale' });
   const config = { spec: scale.spec } as KubeObject;
   const entries = isApply
     ? applyConfiguration(scaleKind(kind), old, config, { ...writer, force: true }).metadata?.managedFields

@@ -9,11 +9,11 @@ import { type ApiKind, type ApiVerb, BUILT_IN_KINDS, findKindByName, findKindByR
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { decodeValue } from './bytes.ts';
-import { objectKey, objectRange } from './keys.ts';
+import { decodeStoredObject } from './bytes.ts';
+import { objectRange, objectStoreKey } from './keys.ts';
 import { methodNotAllowed } from './refusals.ts';
 
-export const DEFINITIONS = findKindByResource({
+export const CRD_RESOURCE_KIND = findKindByResource({
   group: 'apiextensions.k8s.io',
   version: 'v1',
   resource: 'customresourcedefinitions',
@@ -36,9 +36,9 @@ interface Ready {
 }
 
 /** The deadline for a linearizable read, long enough to outlast one leader election. */
-export const CONFIRM_DEADLINE_MS = 10_000;
+export const LINEARIZABLE_READ_DEADLINE_MS = 10_000;
 
-export function servedKinds(reader: StoreReader): ServedKinds {
+export function createServedKinds(reader: StoreReader): ServedKinds {
   /** The kinds of each stored CRD, keyed by its store key. */
   const ready = new Map<string, Ready>();
   let whole: { kinds: readonly ApiKind[]; values: readonly StoredValue[] } = { kinds: BUILT_IN_KINDS, values: [] };
@@ -47,7 +47,7 @@ export function servedKinds(reader: StoreReader): ServedKinds {
     const known = ready.get(key);
     if (known?.value === value) return known.kinds;
     // A built-in kind takes precedence, so a CRD for the same resource is not served.
-    const kinds = servedKindsOfCrd(decodeValue(value) as unknown as CustomResourceDefinition).filter(
+    const kinds = servedKindsOfCrd(decodeStoredObject(value) as unknown as CustomResourceDefinition).filter(
       (kind) => findKindByResource(kind) === undefined,
     );
     ready.set(key, { value, kinds });
@@ -55,13 +55,13 @@ export function servedKinds(reader: StoreReader): ServedKinds {
   };
 
   const findIn = (view: StoreView, ref: ResourceRef): ApiKind | undefined => {
-    const key = objectKey(DEFINITIONS, undefined, `${ref.resource}.${ref.group}`);
+    const key = objectStoreKey(CRD_RESOURCE_KIND, undefined, `${ref.resource}.${ref.group}`);
     const value = ref.group === '' ? undefined : view.get(key);
     return value === undefined ? undefined : kindsOf(key, value).find((kind) => kind.version === ref.version);
   };
 
   const all = (): readonly ApiKind[] => {
-    const { items } = reader.local().range({ ...objectRange(DEFINITIONS, undefined), ...WHOLE_RANGE });
+    const { items } = reader.local().range({ ...objectRange(CRD_RESOURCE_KIND, undefined), ...WHOLE_RANGE });
     const values = items.map((item) => item.value);
     const same = values.length === whole.values.length && values.every((value, i) => value === whole.values[i]);
     if (!same) {
@@ -80,7 +80,7 @@ export function servedKinds(reader: StoreReader): ServedKinds {
       const known = findKindByResource(ref) ?? findIn(reader.local(), ref);
       if (known !== undefined || ref.group === '') return known;
       // A confirmed read is needed, because another node may have just reported that the CRD is established.
-      return findIn(await reader.confirm({ type: 'linearizable' }, { deadlineMs: CONFIRM_DEADLINE_MS }), ref);
+      return findIn(await reader.confirm({ type: 'linearizable' }, { deadlineMs: LINEARIZABLE_READ_DEADLINE_MS }), ref);
     },
     of: (apiVersion, name) =>
       findKindByName(apiVersion, name) ?? all().find((kind) => kind.apiVersion === apiVersion && kind.kind === name),

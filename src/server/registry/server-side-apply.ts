@@ -9,24 +9,24 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import type { Patch } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
 import { planCreate } from './create.ts';
-import { writerOf } from './managers.ts';
+import { managedFieldsWriterOf } from './managers.ts';
 import { withManagedFields } from './metadata.ts';
 import { planUpdate } from './patch.ts';
-import type { Asked, Planner } from './plan.ts';
+import type { RegistryWriteRequest, WritePlanner } from './plan.ts';
 import type { NamedObject } from './raw.ts';
-import { badRequest, conflict } from './refusals.ts';
-import { planScale, replicasOf, type Scale, scaleKind, withScale } from './scale.ts';
+import { badRequest, conflictError } from './refusals.ts';
+import { applyScaleToObject, planScale, scaleAsPartialObject, scaleKind, type ScaleSubresource } from './scale.ts';
 
 /** Wraps the planner for an update or apply that finds no object, so that it also requires the verb `create`. */
-export type Creating = (planner: Planner) => Planner;
+export type WithCreatePermission = (planner: WritePlanner) => WritePlanner;
 
 /** Plans a PUT or an apply that finds no object. `sent` is the body as it was received. */
 export function planCreateInstead(
   core: RegistryCore,
-  asked: Asked,
+  asked: RegistryWriteRequest,
   object: KubeObject,
   { sent, isApply }: { sent: KubeObject; isApply: boolean },
-): Planner {
+): WritePlanner {
   const { kind, name } = asked;
   const { resourceVersion: _ofAnother, ...metadata } = object.metadata ?? {};
   const create = planCreate(core, asked, { ...object, metadata }, { isApply });
@@ -34,7 +34,7 @@ export function planCreateInstead(
     // Controllers send the uid so that an object which was deleted in the meantime is not recreated.
     const uid = sent.metadata?.uid ?? '';
     if (uid !== '')
-      throw conflict(
+      throw conflictError(
         kind,
         name,
         `uid mismatch: the provided object specified uid ${uid}, and no existing object was found`,
@@ -55,7 +55,12 @@ export function requireSameName(sent: string, asked: string): void {
  * Plans a server-side apply. @throws ApiError 409 for fields that others manage, 400 and 422 for a configuration that
  * cannot be read.
  */
-export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creating: Creating): Planner {
+export function planApply(
+  core: RegistryCore,
+  asked: RegistryWriteRequest,
+  patch: Patch,
+  creating: WithCreatePermission,
+): WritePlanner {
   const { kind, name, subresource = '', identity, options } = asked;
   const { fieldManager, force = false } = options;
   if ((fieldManager ?? '') === '')
@@ -66,7 +71,7 @@ export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creati
         message: 'Required value: is required for apply patch',
       },
     ]);
-  const writer = { ...writerOf(core, identity, { fieldManager, subresource }), force };
+  const writer = { ...managedFieldsWriterOf(core, identity, { fieldManager, subresource }), force };
   if (subresource === 'scale') return planApplyScale(core, asked, patch, writer);
   const { config, warnings } = configurationOf(asked, patch);
   requireSameName(config.metadata?.name ?? '', name);
@@ -99,22 +104,22 @@ export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creati
  */
 function planApplyScale(
   core: RegistryCore,
-  asked: Asked,
+  asked: RegistryWriteRequest,
   patch: Patch,
   writer: FieldManagerIdentity & { force: boolean },
-): Planner {
+): WritePlanner {
   const { kind, name } = asked;
   const { config, warnings } = configurationOf({ ...asked, kind: scaleKind(kind) }, patch);
   requireSameName(config.metadata?.name ?? '', name);
-  if ((config as Partial<Scale>).spec?.replicas === undefined)
+  if ((config as Partial<ScaleSubresource>).spec?.replicas === undefined)
     throw invalidObjectError({ group: 'autoscaling', kind: 'Scale' }, name, [
       { reason: 'FieldValueRequired', field: 'spec.replicas', message: 'Required value' },
     ]);
   return planScale(core, asked, () => ({ object: config, warnings }), {
     isApply: true,
     write: (current, scale) => {
-      const { metadata } = withScale(kind, current, scale);
-      const applied = applyConfiguration(kind, current, replicasOf(kind, scale), writer);
+      const { metadata } = applyScaleToObject(kind, current, scale);
+      const applied = applyConfiguration(kind, current, scaleAsPartialObject(kind, scale), writer);
       const { managedFields } = applied.metadata ?? {};
       return { ...canonical(applied, kind, current), metadata: withManagedFields(metadata, managedFields) };
     },
@@ -129,7 +134,10 @@ function canonical(object: KubeObject, kind: ApiKind, stored?: KubeObject): Name
   return decodeKind(object, kind, { fieldValidation: 'Ignore', stored }).object as unknown as NamedObject;
 }
 
-function configurationOf({ kind, name, namespace }: Asked, patch: Patch): { config: KubeObject; warnings: string[] } {
+function configurationOf(
+  { kind, name, namespace }: RegistryWriteRequest,
+  patch: Patch,
+): { config: KubeObject; warnings: string[] } {
   requireTyped(kind, { name, namespace }, patch.body);
   const { object, warnings } = decodeKind(patch.body, kind, {
     fieldValidation: patch.fieldValidation ?? 'Ignore',

@@ -6,12 +6,12 @@ import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { controllerOf, formatTime } from '#src/api/object.ts';
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import type { Draft } from './admission/attributes.ts';
-import type { Uses } from './core.ts';
+import type { WriteDraft } from './admission/attributes.ts';
+import type { RegistryCoreSubset } from './core.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
 import { splitAroundRevision } from './bytes.ts';
-import { objectKey } from './keys.ts';
-import { type NamedObject, objectOf } from './raw.ts';
+import { objectStoreKey } from './keys.ts';
+import { decodeObjectAsKind, type NamedObject } from './raw.ts';
 
 const KIND = findKindByResource(ENDPOINTS) as ApiKind;
 
@@ -20,13 +20,13 @@ const KIND = findKindByResource(ENDPOINTS) as ApiKind;
  * and those that the Service controls are left to the garbage collector.
  */
 export function deleteEndpointsOf(
-  at: Pick<Draft<Uses<'clock' | 'lookups'>>, 'core' | 'view'>,
+  at: Pick<WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>, 'core' | 'view'>,
   { metadata: service }: NamedObject,
 ): Transaction {
-  const key = objectKey(KIND, service.namespace, service.name ?? '');
+  const key = objectStoreKey(KIND, service.namespace, service.name ?? '');
   const value = at.view.get(key);
   if (value === undefined) return { conditions: [{ type: 'absent', key }], operations: [] };
-  const endpoints = objectOf(KIND, value);
+  const endpoints = decodeObjectAsKind(KIND, value);
   const { metadata } = endpoints;
   if (controllerOf(endpoints)?.uid === service.uid || metadata.deletionTimestamp !== undefined)
     return { conditions: [], operations: [] };

@@ -19,7 +19,7 @@ const other = (family: string | undefined): string => (family === 'IPv6' ? 'IPv4
  * change just because the cluster has gained another family. Source: kubernetes/pkg/registry/core/service/storage,
  * 1.36.
  */
-export function settleFamilies(
+export function resolveServiceIpFamilies(
   service: Service,
   old: Service | undefined,
   { hasSecond }: { hasSecond: boolean },

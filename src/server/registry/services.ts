@@ -9,14 +9,14 @@ import type { Service, ServicePort, ServiceSpec } from '#src/api/objects/service
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreKey, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { isHeldBy, markerBytes } from './bytes.ts';
-import { clusterIpKey, fillClusterIps, pick } from './cluster-ips.ts';
+import { isMarkerHeldBy, markerBytes } from './bytes.ts';
+import { clusterIpKey, fillClusterIps, pickFreeNumber } from './cluster-ips.ts';
 import type { RegistryCore } from './core.ts';
 import { nodePortKey } from './keys.ts';
 import type { NamedObject } from './raw.ts';
-import { settleFamilies } from './service-families.ts';
+import { resolveServiceIpFamilies } from './service-families.ts';
 
-export interface Allocation {
+export interface ServiceAllocation {
   conditions: TransactionCondition[];
   operations: StoreOperation[];
 }
@@ -65,11 +65,11 @@ export function serviceIpAt(serviceCidr: string, offset: number): string {
 }
 
 /** Fills in addresses and ports, keeps those of `current`, and returns the keys to create and delete. @throws ApiError 422. */
-export function allocateAddresses(
+export function allocateServiceAddresses(
   place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: ApiKind },
   object: NamedObject,
   current: NamedObject | undefined,
-): Allocation {
+): ServiceAllocation {
   const service = object as ServiceObject;
   const old = current as ServiceObject | undefined;
   const name = service.metadata.name ?? '';
@@ -82,7 +82,7 @@ export function allocateAddresses(
   else {
     if (service.spec?.clusterIP) service.spec.clusterIPs ??= [service.spec.clusterIP];
     const hasSecond = place.core.config.secondServiceCidr !== '';
-    const refused = settleFamilies(service, old, { hasSecond });
+    const refused = resolveServiceIpFamilies(service, old, { hasSecond });
     if (refused) throw refuse(refused);
     fillClusterIps(place.core, service, { taken, refuse, before: old === undefined ? [] : clusterIpsOf(old) });
   }
@@ -99,7 +99,7 @@ export function allocateAddresses(
 }
 
 /** Operations that free the addresses and ports of a removed Service. */
-export function releaseAddresses(view: StoreView, object: NamedObject): StoreOperation[] {
+export function releaseServiceAddresses(view: StoreView, object: NamedObject): StoreOperation[] {
   return heldKeys(view, object as ServiceObject).map(releaseOf);
 }
 
@@ -110,7 +110,7 @@ export function releaseAddresses(view: StoreView, object: NamedObject): StoreOpe
 function heldKeys(view: StoreView, service: ServiceObject): StoreKey[] {
   return allocatedKeys(service).filter((key) => {
     const value = view.get(key);
-    return value !== undefined && isHeldBy(value, holderOf(service));
+    return value !== undefined && isMarkerHeldBy(value, holderOf(service));
   });
 }
 
@@ -288,7 +288,7 @@ function fillNodePorts(
     const found =
       given !== undefined && free(port, given)
         ? given
-        : pick(core.random, from, to, (n) => alike.every((one) => free(one, n)));
+        : pickFreeNumber(core.random, from, to, (n) => alike.every((one) => free(one, n)));
     if (found === undefined) {
       throw refuse({
         reason: 'FieldValueInvalid',
@@ -324,7 +324,7 @@ function fillHealthCheck(
   }
   // Node ports that the Service itself requests are not free.
   const asked = new Set((service.spec.ports ?? []).map(({ nodePort }) => nodePort));
-  const found = pick(core.random, from, to, (n) => !taken(nodePortKey('TCP', n)) && !asked.has(n));
+  const found = pickFreeNumber(core.random, from, to, (n) => !taken(nodePortKey('TCP', n)) && !asked.has(n));
   if (found === undefined) throw failed(`failed to allocate a nodePort: range ${from}-${to} is full`);
   service.spec.healthCheckNodePort = found;
 }

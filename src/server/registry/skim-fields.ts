@@ -7,7 +7,7 @@ import {
   selectorFieldPaths,
 } from '#src/api/selectors.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { stringEnd, valueEnd } from './skim-metadata.ts';
+import { jsonStringEnd, jsonValueEnd } from './skim-metadata.ts';
 
 const decoder = new TextDecoder();
 const QUOTE = 0x22;
@@ -31,7 +31,7 @@ type Wanted = Map<string, Wanted | true>;
  * remaining objects it walks to the members that the selector names and skips the rest. It works only for bytes in the
  * version that the selector refers to.
  */
-export function fieldSkimmer(fields: FieldMatcher): FieldSkimmer {
+export function createFieldSkimmer(fields: FieldMatcher): FieldSkimmer {
   const searches = fields.terms.map((term) => ({ equal: term.equal, texts: textsOf(term) }));
   const wanted: Wanted = new Map();
   const paths = fields.terms.flatMap(({ path }) => selectorFieldPaths(path));
@@ -114,7 +114,7 @@ function project(walk: Walk, wanted: Wanted): Record<string, unknown> | undefine
   }
   for (;;) {
     if (bytes[walk.at] !== QUOTE) return undefined;
-    const keyEnd = stringEnd(bytes, walk.at);
+    const keyEnd = jsonStringEnd(bytes, walk.at);
     if (keyEnd < 0 || bytes[keyEnd] !== COLON) return undefined;
     const inner = wantedAt(wanted, bytes, walk.at, keyEnd);
     const from = keyEnd + 1;
@@ -124,7 +124,7 @@ function project(walk: Walk, wanted: Wanted): Record<string, unknown> | undefine
       if (value === undefined) return undefined;
       found[inner.key] = value;
     } else {
-      const end = valueEnd(bytes, from);
+      const end = jsonValueEnd(bytes, from);
       if (end < 0) return undefined;
       if (inner !== undefined) found[inner.key] = JSON.parse(decoder.decode(bytes.subarray(from, end)));
       walk.at = end;

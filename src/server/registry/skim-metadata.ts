@@ -22,20 +22,20 @@ const LABELS = new TextEncoder().encode('labels":');
  * The labels read from stored bytes. `known: false` means that the bytes are not in the form that we write, and must be
  * decoded.
  */
-export type Skimmed = { known: true; labels: Labels | undefined } | { known: false };
+export type SkimmedLabels = { known: true; labels: Labels | undefined } | { known: false };
 
-const UNKNOWN: Skimmed = { known: false };
-const NONE: Skimmed = { known: true, labels: undefined };
+const UNKNOWN: SkimmedLabels = { known: false };
+const NONE: SkimmedLabels = { known: true, labels: undefined };
 
 /** False if the labels of a stored object certainly fail the test. It neither decodes nor decrypts the object. */
 export function mayHaveLabels(value: StoredValue, matches: (labels: Labels) => boolean): boolean {
   const outline = value.outline?.members as { metadata?: { labels?: Labels } } | undefined;
-  const skimmed: Skimmed =
+  const skimmed: SkimmedLabels =
     outline === undefined ? skimLabels(value) : { known: true, labels: outline.metadata?.labels };
   return !skimmed.known || matches(skimmed.labels ?? {});
 }
 
-export function skimLabels({ bytes, revisionAt, revisionLength }: StoredValue): Skimmed {
+export function skimLabels({ bytes, revisionAt, revisionLength }: StoredValue): SkimmedLabels {
   let at = revisionAt + revisionLength;
   if (bytes[at] !== QUOTE) return UNKNOWN;
   at += 1;
@@ -43,13 +43,13 @@ export function skimLabels({ bytes, revisionAt, revisionLength }: StoredValue): 
     if (bytes[at + 1] !== QUOTE) return UNKNOWN;
     if (isLabels(bytes, at + 2)) {
       const from = at + 2 + LABELS.length;
-      const end = valueEnd(bytes, from);
+      const end = jsonValueEnd(bytes, from);
       if (end < 0 || bytes[from] !== OPEN_BRACE) return UNKNOWN;
       return { known: true, labels: JSON.parse(decoder.decode(bytes.subarray(from, end))) as Labels };
     }
-    const key = stringEnd(bytes, at + 1);
+    const key = jsonStringEnd(bytes, at + 1);
     if (key < 0 || bytes[key] !== COLON) return UNKNOWN;
-    at = valueEnd(bytes, key + 1);
+    at = jsonValueEnd(bytes, key + 1);
     if (at < 0) return UNKNOWN;
   }
   return bytes[at] === CLOSE_BRACE ? NONE : UNKNOWN;
@@ -62,12 +62,12 @@ const META_START = new TextEncoder().encode('{"resourceVersion":"');
 export function skimMetadata({ bytes, revisionAt }: StoredValue): Uint8Array | undefined {
   const from = revisionAt - META_START.length;
   for (let i = 0; i < META_START.length; i += 1) if (bytes[from + i] !== META_START[i]) return undefined;
-  const end = valueEnd(bytes, from);
+  const end = jsonValueEnd(bytes, from);
   return end < 0 ? undefined : bytes.subarray(from, end);
 }
 
 /** The pattern includes the opening bracket of the list, since a label may also be named managedFields. */
-const BOOKS = new TextEncoder().encode(',"managedFields":[');
+const MANAGED_FIELDS_KEY = new TextEncoder().encode(',"managedFields":[');
 const { indexOf } = Buffer.prototype;
 
 /**
@@ -75,8 +75,8 @@ const { indexOf } = Buffer.prototype;
  * there are none.
  */
 export function skimManagedFields({ bytes, revisionAt }: StoredValue): { from: number; to: number } | undefined {
-  const from = indexOf.call(bytes, BOOKS, revisionAt);
-  const to = from < 0 ? -1 : valueEnd(bytes, from + BOOKS.length - 1);
+  const from = indexOf.call(bytes, MANAGED_FIELDS_KEY, revisionAt);
+  const to = from < 0 ? -1 : jsonValueEnd(bytes, from + MANAGED_FIELDS_KEY.length - 1);
   return to < 0 || bytes[to] !== CLOSE_BRACE ? undefined : { from, to };
 }
 
@@ -91,7 +91,7 @@ function isLabels(bytes: Uint8Array, at: number): boolean {
 const SHORT_STRING_BYTES = 40;
 
 /** Returns the offset after the JSON string that starts at `at`; negative if the string is unterminated. */
-export function stringEnd(bytes: Uint8Array, at: number): number {
+export function jsonStringEnd(bytes: Uint8Array, at: number): number {
   let end = at + 1;
   for (const short = at + SHORT_STRING_BYTES; end < short;) {
     const code = bytes[end];
@@ -111,13 +111,13 @@ export function stringEnd(bytes: Uint8Array, at: number): number {
  * Returns the offset after the value that starts at `at`, in JSON without spaces; negative if the value is
  * unterminated.
  */
-export function valueEnd(bytes: Uint8Array, at: number): number {
-  if (bytes[at] === QUOTE) return stringEnd(bytes, at);
+export function jsonValueEnd(bytes: Uint8Array, at: number): number {
+  if (bytes[at] === QUOTE) return jsonStringEnd(bytes, at);
   let depth = 0;
   for (let place = at; place < bytes.length;) {
     const code = bytes[place];
     if (code === QUOTE) {
-      place = stringEnd(bytes, place);
+      place = jsonStringEnd(bytes, place);
       if (place < 0) return -1;
       continue;
     }

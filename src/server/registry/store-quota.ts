@@ -16,9 +16,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { keyValueStateBytes, storedValueByteLength } from '#src/base/store/command.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Plan } from './plan.ts';
-import { qualified } from './refusals.ts';
-import { mebibytes } from './store-usage.ts';
+import type { WritePlan } from './plan.ts';
+import { qualifiedResourceName } from './refusals.ts';
+import { formatWholeMebibytes } from './store-usage.ts';
 
 export interface StoreLimit {
   quotaBytes: number;
@@ -32,9 +32,9 @@ export interface StoreLimit {
 }
 
 /** The fraction of the quota at which the cluster starts to report a problem. */
-export const WARNING_PART = 0.7;
+export const STORE_WARNING_FRACTION = 0.7;
 /** The size of the reserve, as a fraction of the quota. */
-export const RESERVE_PART = 1 / 4;
+export const STORE_RESERVE_FRACTION = 1 / 4;
 /**
  * The fraction of the quota that Events may use once the store is above the warning level. A flood of Events must not
  * block all other writes.
@@ -65,14 +65,14 @@ interface Writer {
   isRestored?: boolean;
 }
 
-export interface Reservation {
+export interface StoreSpaceReservation {
   /** The errors of the rejected plans, keyed by the index of the plan, in ascending order. */
   refusals: ReadonlyMap<number, ApiError>;
   /** Releases the reserved space. Call it once the accepted plans have been applied or have failed. */
   release(): void;
 }
 
-const NO_REFUSALS: Reservation['refusals'] = new Map();
+const NO_REFUSALS: StoreSpaceReservation['refusals'] = new Map();
 
 export class StoreQuota {
   readonly #ports: QuotaPorts;
@@ -85,14 +85,14 @@ export class StoreQuota {
   }
 
   /** Reserves space for the plans that fit, and rejects the others. */
-  reserve(plans: readonly Plan[], writer: Writer): Reservation {
+  reserve(plans: readonly WritePlan[], writer: Writer): StoreSpaceReservation {
     const view = this.#ports.reader.local();
     const limit = this.#limit(view);
     const usedBytes = view.storedBytes + this.#pendingBytes;
     let bytes = plans.reduce((sum, plan) => sum + writtenBy(plan), 0);
     let refusals = NO_REFUSALS;
     // Well below the quota, there is no need to look up the size of the values that the writes replace.
-    if (limit !== undefined && usedBytes + bytes > limit.quotaBytes * WARNING_PART) {
+    if (limit !== undefined && usedBytes + bytes > limit.quotaBytes * STORE_WARNING_FRACTION) {
       const refused = new Map<number, ApiError>();
       bytes = 0;
       for (const [at, plan] of plans.entries()) {
@@ -115,7 +115,7 @@ export class StoreQuota {
   }
 }
 
-function writtenBy({ operations }: Plan): number {
+function writtenBy({ operations }: WritePlan): number {
   let bytes = 0;
   for (const one of operations)
     if (one.type === 'put') bytes += keyValueStateBytes(one.key, one.head.length + one.tail.length);
@@ -126,7 +126,7 @@ function writtenBy({ operations }: Plan): number {
  * Returns the number of bytes by which a plan grows the state. Revision digits are not counted, so a Lease does not
  * grow when its revision gains a digit.
  */
-function growthOf(plan: Plan, view: StoreView): number {
+function growthOf(plan: WritePlan, view: StoreView): number {
   if (plan.outcome === 'removed') return 0;
   let bytes = writtenBy(plan);
   for (const one of plan.operations) {
@@ -139,16 +139,16 @@ function growthOf(plan: Plan, view: StoreView): number {
 
 /** Returns the maximum state size that this write may reach. */
 function ceilingOf(
-  { plan, growth, writer, view }: { plan: Plan; growth: number; writer: Writer; view: StoreView },
+  { plan, growth, writer, view }: { plan: WritePlan; growth: number; writer: Writer; view: StoreView },
   { quotaBytes, reserveFromBytes }: StoreLimit,
 ): number {
   if (plan.isDeletion === true) return Infinity;
-  const withReserve = (part: number): number => reserveFromBytes + part * RESERVE_PART * quotaBytes;
+  const withReserve = (part: number): number => reserveFromBytes + part * STORE_RESERVE_FRACTION * quotaBytes;
   const isOwn = isClusterItself(writer) && growth <= OWN_SMALL_BYTES;
   const isSmall = growth <= USER_SMALL_BYTES;
   const isNew = plan.outcome === 'created';
   if (isEvent(plan)) {
-    if (view.storedBytesIn(EVENTS) > EVENTS_PART * quotaBytes) return WARNING_PART * quotaBytes;
+    if (view.storedBytesIn(EVENTS) > EVENTS_PART * quotaBytes) return STORE_WARNING_FRACTION * quotaBytes;
     return isOwn ? withReserve(1 / 4) : quotaBytes;
   }
   // Heartbeats, leader elections and status updates may use the whole reserve.
@@ -159,10 +159,10 @@ function ceilingOf(
   return isSmall && !isNew ? withReserve(1 / 2) : quotaBytes;
 }
 
-const isLease = ({ resource }: Plan): boolean =>
+const isLease = ({ resource }: WritePlan): boolean =>
   resource.resource === 'leases' && resource.group === 'coordination.k8s.io';
 
-const isEvent = ({ resource }: Plan): boolean =>
+const isEvent = ({ resource }: WritePlan): boolean =>
   resource.resource === 'events' && (resource.group === '' || resource.group === 'events.k8s.io');
 
 /**
@@ -175,10 +175,10 @@ function isClusterItself({ identity, isRestored }: Writer): boolean {
   return user.startsWith('system:') && !isOthers && isRestored !== true;
 }
 
-function refusalOf(plan: Plan, usedBytes: number, { quotaBytes }: StoreLimit): ApiError {
+function refusalOf(plan: WritePlan, usedBytes: number, { quotaBytes }: StoreLimit): ApiError {
   const message =
-    `${qualified(plan.resource)} "${plan.name}" was not written: the cluster's store has no room for it ` +
-    `(${mebibytes(usedBytes)} of its quota of ${mebibytes(quotaBytes)} are used). Delete objects, or raise the quota; ` +
+    `${qualifiedResourceName(plan.resource)} "${plan.name}" was not written: the cluster's store has no room for it ` +
+    `(${formatWholeMebibytes(usedBytes)} of its quota of ${formatWholeMebibytes(quotaBytes)} are used). Delete objects, or raise the quota; ` +
     "'kontiki status' shows how, and what takes the most room";
   const details = { name: plan.name, group: plan.resource.group, kind: plan.resource.resource };
   return new ApiError(507, 'InsufficientStorage', message, { details });

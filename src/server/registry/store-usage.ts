@@ -6,7 +6,7 @@ import { TimeSlicer } from '#src/base/slices.ts';
 import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 
 /** The space used by the objects of one resource in one namespace. */
-export interface StoreShare {
+export interface ResourceStoreUsage {
   /** The resource name in kubectl's notation: `secrets`, `widgets.example.com`. */
   resource: string;
   /** The namespace, or undefined for a cluster-scoped resource. */
@@ -22,9 +22,9 @@ const SLICE_SHARES = 256;
  * Returns the largest share, or undefined if there are no objects. `view` must be the raw store view, because the
  * registry's view would decrypt values.
  */
-export async function largestShare(view: StoreView, clock: Clock): Promise<StoreShare | undefined> {
+export async function findLargestStoreUsage(view: StoreView, clock: Clock): Promise<ResourceStoreUsage | undefined> {
   const slices = new TimeSlicer(clock, SLICE_SHARES);
-  let largest: StoreShare | undefined;
+  let largest: ResourceStoreUsage | undefined;
   for (let { from } = OBJECTS; ;) {
     const [first] = view.range({ from, to: OBJECTS.to, ...FIRST_KEY, uncounted: true }).items;
     if (first === undefined) return largest;
@@ -39,4 +39,4 @@ export async function largestShare(view: StoreView, clock: Clock): Promise<Store
   }
 }
 
-export const mebibytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
+export const formatWholeMebibytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;

@@ -5,10 +5,10 @@
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { objectKey, objectRange } from './keys.ts';
+import { objectRange, objectStoreKey } from './keys.ts';
 import type { DecodedCache, NamedObject } from './raw.ts';
 
-export class Lookups {
+export class StoredObjectCache {
   readonly #decoded: DecodedCache;
   #view: StoreView | undefined;
   #revision = -1;
@@ -50,7 +50,7 @@ export class Lookups {
   }
 
   one(view: StoreView, kind: ApiKind, namespace: string | undefined, name: string): NamedObject | undefined {
-    const value = view.get(objectKey(kind, namespace, name));
+    const value = view.get(objectStoreKey(kind, namespace, name));
     return value === undefined ? undefined : this.#decoded.peek(kind, value);
   }
 }

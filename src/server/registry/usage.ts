@@ -8,15 +8,15 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { buildNodeMetrics, buildPodMetrics } from '#src/api/usage.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
-import { foundRaw, type NamedObject, type RawObject } from './raw.ts';
-import { type RawList, readList, readObject, selectionOf } from './read.ts';
-import { notFound } from './refusals.ts';
+import { computedRawObject, type NamedObject, type RawObject } from './raw.ts';
+import { parseObjectSelection, type RawList, readList, readObject } from './read.ts';
+import { notFoundError } from './refusals.ts';
 
 const GROUP = 'metrics.k8s.io';
 const NODES = findKindByResource({ group: '', version: 'v1', resource: 'nodes' }) as ApiKind;
 const PODS = findKindByResource({ group: '', version: 'v1', resource: 'pods' }) as ApiKind;
 
-export function isMetrics({ group }: ApiKind): boolean {
+export function isMetricsKind({ group }: ApiKind): boolean {
   return group === GROUP;
 }
 
@@ -27,9 +27,9 @@ export async function getMetrics(
 ): Promise<RawObject> {
   const object = (await readObject(core, measuredKind(kind), { namespace, name })).object();
   const [metrics] = await measure(core, kind, [object]);
-  if (metrics !== undefined) return foundRaw(kind, metrics);
+  if (metrics !== undefined) return computedRawObject(kind, metrics);
   const shown = kind.namespaced ? `${namespace}/${name}` : name;
-  throw notFound({ group: GROUP, version: kind.version, resource: kind.kind.toLowerCase() }, shown);
+  throw notFoundError({ group: GROUP, version: kind.version, resource: kind.kind.toLowerCase() }, shown);
 }
 
 /**
@@ -38,7 +38,7 @@ export async function getMetrics(
  */
 export async function listMetrics(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
   // Metrics have no other fields that a selector could name.
-  selectionOf(kind, options);
+  parseObjectSelection(kind, options);
   const { namespace, labelSelector, fieldSelector } = options;
   const found = await readList(core, measuredKind(kind), {
     ...(namespace === undefined ? {} : { namespace }),
@@ -50,7 +50,7 @@ export async function listMetrics(core: RegistryCore, kind: ApiKind, options: Li
     kind,
     found.items.map((item) => item.object()),
   );
-  const items = objects.map((object) => foundRaw(kind, object));
+  const items = objects.map((object) => computedRawObject(kind, object));
   return { revision: found.revision, continue: undefined, remainingItemCount: undefined, items };
 }
 

@@ -10,25 +10,25 @@ import { parseFieldSelector } from '#src/api/selectors.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import type { DeleteOptions, Identity, ListOptions, WatchOptions, Write, WriteOptions } from '#src/client/client.ts';
 import { requireAllowed } from './authorize.ts';
-import { admitConnect, type Connected } from './body-admission.ts';
-import { commit, commitAll, type Committed, DELETIONS_AT_ONCE } from './commit.ts';
+import { admitConnect, type ConnectAdmissionResult } from './body-admission.ts';
+import { type CommitResult, commitWrite, commitWrites, DELETIONS_AT_ONCE } from './commit.ts';
 import { getComponentStatus, isComponentStatus, listComponentStatuses } from './component-statuses.ts';
-import { listConverted, readConverted, watchConverted } from './conversion.ts';
+import { listConvertedObjects, readConvertedObject, watchConvertedObjects } from './conversion.ts';
 import type { RegistryCore } from './core.ts';
-import { deleteCollection, type Deleted } from './delete-collection.ts';
+import { deleteCollection, type DeleteCollectionResult } from './delete-collection.ts';
 import { isNamespaceKind } from './namespaces.ts';
-import type { Place, Planner, WriteAnswer } from './plan.ts';
-import { plannerOf, type RequirePermission } from './planners.ts';
+import type { RegistryWriteResult, WritePlanner, WriteTarget } from './plan.ts';
+import { createWritePlannerFactory, type RequirePermission } from './planners.ts';
 import type { RawObject } from './raw.ts';
 import type { RawList } from './read.ts';
-import { answerReview, isReview } from './reviews.ts';
-import { scaleOf } from './scale.ts';
+import { evaluateReview, isReviewKind } from './reviews.ts';
+import { toScaleSubresource } from './scale.ts';
 import { requireKind, requireVerb } from './served-kinds.ts';
 import { requestToken } from './tokens/token-request.ts';
-import { getMetrics, isMetrics, listMetrics } from './usage.ts';
+import { getMetrics, isMetricsKind, listMetrics } from './usage.ts';
 import type { RawWatch } from './watch.ts';
 
-export interface Verbs {
+export interface RegistryVerbs {
   readonly identity: Identity;
   /**
    * The milliseconds since a quorum last confirmed the local state, which serves reads at resourceVersion=0. Undefined
@@ -37,20 +37,20 @@ export interface Verbs {
   stateAgeMs(): number | undefined;
   /** Checks a permission. @throws ApiError 403 if this identity does not have it. */
   require: RequirePermission;
-  get(kind: ApiKind, place: Place & { resourceVersion?: string | undefined }): Promise<RawObject>;
+  get(kind: ApiKind, place: WriteTarget & { resourceVersion?: string | undefined }): Promise<RawObject>;
   /** Returns the Scale subresource of the object. */
-  getScale(kind: ApiKind, place: Place): Promise<KubeObject>;
+  getScale(kind: ApiKind, place: WriteTarget): Promise<KubeObject>;
   list(kind: ApiKind, options: ListOptions): Promise<RawList>;
   watch(kind: ApiKind, options: WatchOptions): Promise<RawWatch>;
-  write(write: Write, options?: WriteOptions): Promise<WriteAnswer>;
+  write(write: Write, options?: WriteOptions): Promise<RegistryWriteResult>;
   /** Commits independent writes in one proposal, and returns one result for each, in order. */
-  writeAll(writes: readonly Write[], options?: WriteOptions): Promise<Committed[]>;
+  writeAll(writes: readonly Write[], options?: WriteOptions): Promise<CommitResult[]>;
   /** Runs admission for exec, attach, portforward or proxy with the given options. */
-  connect(kind: ApiKind, place: Place, options: KubeObject): Promise<Connected>;
+  connect(kind: ApiKind, place: WriteTarget, options: KubeObject): Promise<ConnectAdmissionResult>;
   /** Handles POST serviceaccounts/NAME/token. */
   requestToken(
     kind: ApiKind,
-    place: Place,
+    place: WriteTarget,
     request: TokenRequestObject,
     options: WriteOptions,
   ): Promise<TokenRequestObject & { warnings: string[] }>;
@@ -58,7 +58,7 @@ export interface Verbs {
    * Deletes the selected objects and returns their last state. Objects that another client deleted meanwhile are
    * omitted.
    */
-  deleteCollection(kind: ApiKind, selection: ListOptions, options: DeleteOptions): Promise<Deleted>;
+  deleteCollection(kind: ApiKind, selection: ListOptions, options: DeleteOptions): Promise<DeleteCollectionResult>;
 }
 
 /**
@@ -70,7 +70,7 @@ function homeOf(kind: ApiKind, verb: string, place: { namespace?: string | undef
   return isNamespaceKind(kind) && verb !== 'list' && verb !== 'watch' ? place.name : undefined;
 }
 
-export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
+export function createRegistryVerbs(core: RegistryCore, identity: Identity): RegistryVerbs {
   const require: RequirePermission = (kind, verb, { namespace, name: given, subresource, selectedNode }) => {
     // A new object may have no name yet.
     const name = given === '' ? undefined : given;
@@ -85,9 +85,9 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
       rbac: core.rbac,
     });
   };
-  const plan = plannerOf(core, identity, require);
+  const plan = createWritePlannerFactory(core, identity, require);
   /** An error during planning fails only that one write of the batch. */
-  const tryPlan = (write: Write, options: WriteOptions): Planner | ApiError => {
+  const tryPlan = (write: Write, options: WriteOptions): WritePlanner | ApiError => {
     try {
       return plan(write, options);
     } catch (error) {
@@ -103,35 +103,35 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
       requireVerb(kind, 'get');
       require(kind, 'get', place);
       if (isComponentStatus(kind)) return await getComponentStatus(core, kind, place.name);
-      if (isMetrics(kind)) return await getMetrics(core, kind, place);
-      return await readConverted(core, kind, place);
+      if (isMetricsKind(kind)) return await getMetrics(core, kind, place);
+      return await readConvertedObject(core, kind, place);
     },
     async getScale(kind, place) {
       require(kind, 'get', { ...place, subresource: 'scale' });
-      return scaleOf((await readConverted(core, kind, place)).object(), kind);
+      return toScaleSubresource((await readConvertedObject(core, kind, place)).object(), kind);
     },
     async list(kind, options) {
       requireVerb(kind, 'list');
       require(kind, 'list', selectedBy(kind, options));
       if (isComponentStatus(kind)) return await listComponentStatuses(core, kind, options);
-      if (isMetrics(kind)) return await listMetrics(core, kind, options);
-      return await listConverted(core, kind, options);
+      if (isMetricsKind(kind)) return await listMetrics(core, kind, options);
+      return await listConvertedObjects(core, kind, options);
     },
     async watch(kind, options) {
       requireVerb(kind, 'watch');
       require(kind, 'watch', selectedBy(kind, options));
-      return await watchConverted(core, kind, options);
+      return await watchConvertedObjects(core, kind, options);
     },
     async write(write, options = {}) {
-      if (write.verb === 'create' && isReview(requireKind(core, write.resource)))
+      if (write.verb === 'create' && isReviewKind(requireKind(core, write.resource)))
         return await answered(core, identity, write, require);
-      const answer = await commit(core, plan(write, options), { ...options, identity });
+      const answer = await commitWrite(core, plan(write, options), { ...options, identity });
       return 'subresource' in write && write.subresource === 'scale' ? asScale(core, write, answer) : answer;
     },
     async writeAll(writes, options = {}) {
       const planners = writes.map((write) => tryPlan(write, options));
       const isDeletion = writes.every(({ verb }) => verb === 'delete');
-      return await commitAll(core, planners, { ...options, identity }, isDeletion ? DELETIONS_AT_ONCE : 1);
+      return await commitWrites(core, planners, { ...options, identity }, isDeletion ? DELETIONS_AT_ONCE : 1);
     },
     connect: async (kind, place, options) =>
       await admitConnect(core, { kind, ...place, identity, options: {} }, options),
@@ -167,9 +167,13 @@ function selectedBy(kind: ApiKind, { namespace, fieldSelector = '' }: ListOption
 }
 
 /** Converts the result of a write to the scale subresource into the Scale that the client expects. */
-function asScale(core: RegistryCore, { resource }: { resource: ResourceRef }, answer: WriteAnswer): WriteAnswer {
+function asScale(
+  core: RegistryCore,
+  { resource }: { resource: ResourceRef },
+  answer: RegistryWriteResult,
+): RegistryWriteResult {
   const { object, outcome, warnings } = answer;
-  return { object: scaleOf(object, requireKind(core, resource)), outcome, warnings };
+  return { object: toScaleSubresource(object, requireKind(core, resource)), outcome, warnings };
 }
 
 /** Evaluates a review and returns the result without storing it. */
@@ -178,10 +182,10 @@ async function answered(
   identity: Identity,
   { resource, namespace, object }: Extract<Write, { verb: 'create' }>,
   require: RequirePermission,
-): Promise<WriteAnswer> {
+): Promise<RegistryWriteResult> {
   const kind = requireKind(core, resource);
   requireVerb(kind, 'create');
   require(kind, 'create', { namespace });
   const question = { kind, identity, namespace, object, judgeToken: core.judgeToken, rbac: core.rbac };
-  return { object: await answerReview(question, core.clock.wallMs()), outcome: 'created', warnings: [] };
+  return { object: await evaluateReview(question, core.clock.wallMs()), outcome: 'created', warnings: [] };
 }

@@ -5,7 +5,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
  * Measures how long one request has waited for other servers, such as webhooks. The server's latency objectives exclude
  * this time.
  */
-export class Waits {
+export class ExternalWaitTimer {
   readonly #clock: Clock;
   #open = 0;
   #sinceMs = 0;

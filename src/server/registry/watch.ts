@@ -9,11 +9,11 @@ import { isFault } from '#src/base/fault.ts';
 import { storedValueByteLength, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView, StoreWatch } from '#src/base/store/view.ts';
 import type { WatchOptions } from '#src/client/client.ts';
-import { viewOf, type RegistryCore } from './core.ts';
+import { awaitFreshView, type RegistryCore } from './core.ts';
 import { checkWatchOptions } from './list-options.ts';
-import { MadeRaw, rawOf, type NamedObject, type RawObject } from './raw.ts';
-import { freshnessOf, readRange, selectedRange, type Selection, selectionOf } from './read.ts';
-import { expired, tooOldRevision } from './refusals.ts';
+import { DerivedRawObject, storedRawObject, type NamedObject, type RawObject } from './raw.ts';
+import { freshnessOf, keyRangeForSelection, type ObjectSelection, parseObjectSelection, readRange } from './read.ts';
+import { resourceExpiredError, revisionTooOldError } from './refusals.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 
 export type RawWatchEvent =
@@ -32,7 +32,7 @@ export interface RawWatch {
 /** Kubernetes sends a bookmark about once a minute. */
 export const BOOKMARK_INTERVAL_MS = 60_000;
 /** How long before the timeout a final bookmark is sent, so that the next watch starts where this one ended. */
-export const LAST_BOOKMARK_MS = 2_000;
+export const FINAL_BOOKMARK_LEAD_MS = 2_000;
 /**
  * The maximum size of a watch's queued events. Beyond it the watch is closed, and the client resumes from its last
  * revision.
@@ -43,7 +43,7 @@ export const WATCH_QUEUE_BYTES_MAX = 8 * 1024 * 1024;
  */
 const INITIAL_LOT_BYTES = 256 * 1024;
 /** The number of watches that are resumed per event-loop turn to filter, encode and write their events. */
-export const WATCHES_A_TURN = 96;
+export const WATCHES_PER_TURN_MAX = 96;
 /** The number of events that are decoded for a selector per event-loop turn. */
 const SELECT_LOT_EVENTS = 256;
 const SELECT_LOT_BYTES = 1024 * 1024;
@@ -58,11 +58,11 @@ interface WatchStart {
 
 export async function openWatch(core: RegistryCore, kind: ApiKind, options: WatchOptions): Promise<RawWatch> {
   checkWatchOptions(options);
-  const selection = selectionOf(kind, options);
+  const selection = parseObjectSelection(kind, options);
   const given = options.resourceVersion ?? '';
   const freshness = freshnessOf(given);
-  const view = await viewOf(core, freshness);
-  const range = selectedRange(kind, options.namespace, selection);
+  const view = await awaitFreshView(core, freshness);
+  const range = keyRangeForSelection(kind, options.namespace, selection);
   // A watch without a revision, at revision 0, or with sendInitialEvents begins with the current objects.
   const fromNow = freshness.type === 'atLeast' && options.sendInitialEvents !== true;
   const start: WatchStart = fromNow
@@ -80,7 +80,7 @@ async function initialOf(
   if (options.sendInitialEvents === false) return { initial: [], revision: view.revision, endsWithBookmark: false };
   const found = await readRange(core, view, { ...range, limit: 0 });
   return {
-    initial: found.items.map((item) => rawOf(kind, item.value)),
+    initial: found.items.map((item) => storedRawObject(kind, item.value)),
     revision: found.revision,
     endsWithBookmark: options.sendInitialEvents === true && options.allowBookmarks === true,
   };
@@ -90,7 +90,7 @@ function watchStore(view: StoreView, range: { from: string; to: string }, afterR
   try {
     return view.watch({ ...range, afterRevision, queueBytesMax: WATCH_QUEUE_BYTES_MAX });
   } catch (error) {
-    if (isFault(error, 'STORE_COMPACTED')) throw tooOldRevision(afterRevision, view.compactedRevision);
+    if (isFault(error, 'STORE_COMPACTED')) throw revisionTooOldError(afterRevision, view.compactedRevision);
     throw error;
   }
 }
@@ -99,13 +99,13 @@ function watchStore(view: StoreView, range: { from: string; to: string }, afterR
  * Translates a store event for a selector. An object that starts to match is reported as ADDED, and one that stops
  * matching as DELETED.
  */
-export function selectEvent(
+export function filterWatchEvent(
   core: RegistryCore,
   kind: ApiKind,
-  selection: Selection,
+  selection: ObjectSelection,
   event: StoreEvent,
 ): RawWatchEvent | undefined {
-  const object = rawOf(kind, event.value);
+  const object = storedRawObject(kind, event.value);
   const selects = (raw: RawObject): boolean =>
     selection.everything ||
     selection.selects(raw, {
@@ -113,7 +113,7 @@ export function selectEvent(
       skim: (value) => core.decoded.skim(value),
     });
   if (event.type === 'delete') return selects(object) ? { type: 'DELETED', object } : undefined;
-  const previous = event.previous === undefined ? undefined : rawOf(kind, event.previous);
+  const previous = event.previous === undefined ? undefined : storedRawObject(kind, event.previous);
   if (selection.everything)
     return previous === undefined ? { type: 'ADDED', object } : { type: 'MODIFIED', object, previous };
   const matches = selects(object);
@@ -126,7 +126,7 @@ export function selectEvent(
     shown.metadata.resourceVersion = String(event.revision);
     return shown;
   };
-  return { type: 'DELETED', object: new MadeRaw(object, last) };
+  return { type: 'DELETED', object: new DerivedRawObject(object, last) };
 }
 
 /**
@@ -149,7 +149,7 @@ type Ending = { type: 'over' } | { type: 'failed'; error: unknown };
 class PulledWatch implements RawWatch {
   readonly #core: RegistryCore;
   readonly #kind: ApiKind;
-  readonly #selection: Selection;
+  readonly #selection: ObjectSelection;
   readonly #start: WatchStart;
   readonly #watch: StoreWatch;
   readonly #bookmarks: boolean;
@@ -175,7 +175,7 @@ class PulledWatch implements RawWatch {
   constructor(from: {
     core: RegistryCore;
     kind: ApiKind;
-    selection: Selection;
+    selection: ObjectSelection;
     start: WatchStart;
     watch: StoreWatch;
     options: WatchOptions;
@@ -289,7 +289,7 @@ class PulledWatch implements RawWatch {
     const seen: RawWatchEvent[] = [];
     for (const stored of lot) {
       const event = this.#watch.readable === undefined ? stored : this.#watch.readable(stored);
-      const selected = event && selectEvent(this.#core, this.#kind, this.#selection, event);
+      const selected = event && filterWatchEvent(this.#core, this.#kind, this.#selection, event);
       if (selected !== undefined) seen.push(selected);
     }
     return seen;
@@ -327,7 +327,7 @@ class PulledWatch implements RawWatch {
 
   #armBookmark(): void {
     if (!this.#bookmarks || this.#lastBookmarkArmed) return;
-    const leftMs = this.#deadlineMs - this.#core.clock.monotonicMs() - LAST_BOOKMARK_MS;
+    const leftMs = this.#deadlineMs - this.#core.clock.monotonicMs() - FINAL_BOOKMARK_LEAD_MS;
     this.#lastBookmarkArmed = leftMs <= BOOKMARK_INTERVAL_MS;
     if (leftMs <= 0) return;
     this.#timers.bookmark = this.#core.clock.after(Math.min(leftMs, BOOKMARK_INTERVAL_MS), () => {
@@ -349,9 +349,11 @@ class PulledWatch implements RawWatch {
     if (ending.type === 'over') return undefined;
     const { error } = ending;
     if (isFault(error, 'STORE_COMPACTED'))
-      throw tooOldRevision(this.#watch.progress(), this.#core.reader.local().compactedRevision);
+      throw revisionTooOldError(this.#watch.progress(), this.#core.reader.local().compactedRevision);
     if (isFault(error, 'STORE_WATCH_OVERFLOW'))
-      throw expired('the watch was too slow: more events waited than its queue holds; list and watch again');
+      throw resourceExpiredError(
+        'the watch was too slow: more events waited than its queue holds; list and watch again',
+      );
     throw error;
   }
 

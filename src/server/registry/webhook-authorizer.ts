@@ -10,9 +10,14 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { AccessQuestion, AccessWebhook, Attributes, Verdict } from './access-questions.ts';
+import type {
+  AccessWebhook,
+  AuthorizationAttributes,
+  AuthorizationQuery,
+  WebhookAccessDecision,
+} from './access-questions.ts';
 import type { AccessWebhookSettings } from './config.ts';
-import { AnswerCache, askReview } from './review-server.ts';
+import { ReviewResponseCache, sendWebhookReview } from './review-server.ts';
 
 const WEBHOOK_DOWN: ExpiringProblemKind = {
   part: 'authorization',
@@ -28,13 +33,13 @@ export function createAccessWebhook(
   { server, allowedCacheSeconds, refusedCacheSeconds }: AccessWebhookSettings,
   { http, clock, log }: { http: Pick<Http, 'fetch'>; clock: Clock; log: Log },
 ): AccessWebhook {
-  const known = new AnswerCache<Verdict>(ANSWERS_MAX);
-  const asking = new Map<string, Promise<Verdict>>();
+  const known = new ReviewResponseCache<WebhookAccessDecision>(ANSWERS_MAX);
+  const asking = new Map<string, Promise<WebhookAccessDecision>>();
 
-  async function answerTo(spec: object, key: string): Promise<Verdict> {
+  async function answerTo(spec: object, key: string): Promise<WebhookAccessDecision> {
     try {
       const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SubjectAccessReview', spec };
-      const { allowed, denied, reason } = await askReview(http, server, review);
+      const { allowed, denied, reason } = await sendWebhookReview(http, server, review);
       const verdict = {
         allowed: allowed === true && denied !== true,
         reason: typeof reason === 'string' ? reason : '',
@@ -74,7 +79,7 @@ export function createAccessWebhook(
   };
 }
 
-function specOf(question: AccessQuestion): object {
+function specOf(question: AuthorizationQuery): object {
   const { identity, verb } = question;
   const what =
     'path' in question
@@ -83,7 +88,7 @@ function specOf(question: AccessQuestion): object {
   return { ...what, ...subjectOf(identity) };
 }
 
-function resourceOf({ verb, resource, subresource, namespace, name }: Omit<Attributes, 'rbac'>): object {
+function resourceOf({ verb, resource, subresource, namespace, name }: Omit<AuthorizationAttributes, 'rbac'>): object {
   const { group, version, resource: plural } = resource;
   return {
     verb,

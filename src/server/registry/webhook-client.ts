@@ -5,9 +5,9 @@ import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
-import { decodeValue, utf8 } from './bytes.ts';
+import { decodeStoredObject, utf8 } from './bytes.ts';
 import type { WebhookContext } from './core.ts';
-import { objectKey, objectRange } from './keys.ts';
+import { objectRange, objectStoreKey } from './keys.ts';
 import { mayHaveLabels } from './skim-metadata.ts';
 
 export interface WebhookTarget {
@@ -18,7 +18,7 @@ export interface WebhookTarget {
 }
 
 /** The maximum size of one webhook response. */
-export const WEBHOOK_ANSWER_BYTES_MAX = 16 * 1024 * 1024;
+export const WEBHOOK_RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface WebhookCallOptions {
   timeoutMs: number;
@@ -37,7 +37,7 @@ export async function callWebhook(
   try {
     return parseStrictJson(answer).value;
   } catch (error) {
-    throw failed(withCleanPath(target.url ?? serviceUrl(target)), errorMessageOf(error), error);
+    throw failed(normalizeUrlPath(target.url ?? serviceUrl(target)), errorMessageOf(error), error);
   }
 }
 
@@ -50,7 +50,7 @@ export async function postToWebhook(
 ): Promise<Uint8Array> {
   const { http } = core;
   const asked = (url: string): string => {
-    const clean = withCleanPath(url);
+    const clean = normalizeUrlPath(url);
     return query === '' ? clean : `${clean}${clean.includes('?') ? '&' : '?'}${query}`;
   };
   const shown = asked(target.url ?? serviceUrl(target));
@@ -64,7 +64,7 @@ export async function postToWebhook(
       headers: { 'content-type': 'application/json', accept: 'application/json', host: new URL(shown).host },
       body: utf8(JSON.stringify(body)),
       timeoutMs,
-      bodyBytesMax: WEBHOOK_ANSWER_BYTES_MAX,
+      bodyBytesMax: WEBHOOK_RESPONSE_BYTES_MAX,
       ...(serverName === undefined ? {} : { serverName }),
       ...(target.caBundle === undefined ? { systemAuthorities: true } : { authorityPem: atob(target.caBundle) }),
     });
@@ -72,7 +72,7 @@ export async function postToWebhook(
     if (answer.status < 200 || answer.status > 299) throw new Error(`it answered with status ${answer.status}`);
     return answer.body;
   } catch (error) {
-    throw failed(shown, whyNoAnswer(error), error);
+    throw failed(shown, describeWebhookFailure(error), error);
   }
 }
 
@@ -80,7 +80,7 @@ export async function postToWebhook(
  * Normalizes the path of a URL as Go's client does: `//x/./y/` is requested as `/x/y`. A server that expects the
  * normalized form would otherwise respond with 404 or with a redirect, which is not followed.
  */
-export function withCleanPath(url: string): string {
+export function normalizeUrlPath(url: string): string {
   const [, origin = url, path = '', query = ''] = /^([^:]+:\/\/[^/?#]*)([^?#]*)(.*)$/.exec(url) ?? [];
   const parts: string[] = [];
   for (const part of path.split('/')) {
@@ -91,7 +91,7 @@ export function withCleanPath(url: string): string {
 }
 
 /** Describes a failed webhook call. A timeout uses Go's wording, because clients match on it. */
-export function whyNoAnswer(error: unknown): string {
+export function describeWebhookFailure(error: unknown): string {
   return isFault(error, 'HTTP_TIMEOUT') ? 'context deadline exceeded' : errorMessageOf(error);
 }
 
@@ -107,7 +107,7 @@ function serviceUrl({ service }: WebhookTarget): string {
 function addressOf(core: WebhookContext, target: WebhookTarget): { url: string; serverName?: string } {
   if (target.service === undefined) return { url: target.url ?? '' };
   const { namespace, name, path = '/', port = 443 } = target.service;
-  const { host, port: at } = endpointOf(core, { namespace, name, port });
+  const { host, port: at } = findReadyServiceEndpoint(core, { namespace, name, port });
   const shown = host.includes(':') ? `[${host}]` : host;
   // The certificate is issued for the Service name, whichever Pod responds.
   return {
@@ -123,21 +123,21 @@ const kindOf = (group: string, resource: string): ApiKind =>
  * Finds a ready endpoint of a Service in the local state, so that calls also work on nodes without a service proxy.
  * @throws if there is none.
  */
-export function endpointOf(
+export function findReadyServiceEndpoint(
   core: WebhookContext,
   { namespace, name, port }: { namespace: string; name: string; port: number },
 ): { host: string; port: number } {
   const view = core.reader.local();
-  const stored = view.get(objectKey(kindOf('', 'services'), namespace, name));
+  const stored = view.get(objectStoreKey(kindOf('', 'services'), namespace, name));
   if (stored === undefined) throw new Error(`service "${name}" not found`);
-  const service = decodeValue(stored) as unknown as Service;
+  const service = decodeStoredObject(stored) as unknown as Service;
   const wanted = service.spec?.ports?.find((one) => one.port === port);
   if (wanted === undefined) throw new Error(`no service port ${port} found for service "${name}"`);
   if (service.spec?.type === 'ExternalName') return { host: service.spec.externalName ?? '', port };
   const range = objectRange(kindOf('discovery.k8s.io', 'endpointslices'), namespace);
   const found = view.range({ ...range, ...WHOLE_RANGE }).items.flatMap(({ value }) => {
     if (!mayHaveLabels(value, (labels) => labels[SERVICE_NAME_LABEL] === name)) return [];
-    const slice = decodeValue(value) as unknown as EndpointSlice;
+    const slice = decodeStoredObject(value) as unknown as EndpointSlice;
     if (slice.metadata.labels?.[SERVICE_NAME_LABEL] !== name) return [];
     const at = slice.ports?.find((one) => (one.name ?? '') === (wanted.name ?? ''))?.port;
     if (at === undefined) return [];

@@ -13,31 +13,31 @@ import {
   validateNewMetadata,
   validateUpdate,
 } from '#src/api/validation.ts';
-import { after, mutate, validate } from './admission/admission.ts';
-import { isPodKind, type Draft, isFromOutside } from './admission/attributes.ts';
-import { judgeApiService, markLocalApiService } from './api-services.ts';
-import type { AdmissionContext, Uses } from './core.ts';
-import { acceptNames, fillDefinition, judgeDefinition } from './definitions.ts';
-import { judgeDevices } from './device-rules.ts';
-import { encode } from './encode-draft.ts';
-import { betweenStages } from './large-writes.ts';
-import { compareFields, likenessOfNew, recordManagers } from './managers.ts';
-import { countGeneration, withManagedFields } from './metadata.ts';
-import type { Plan } from './plan.ts';
+import { runMutatingAdmission, runValidatingAdmission, thenMaybeAsync } from './admission/admission.ts';
+import { isPodKind, type WriteDraft, isExternalWrite } from './admission/attributes.ts';
+import { defaultAndValidateApiService, markLocalApiService } from './api-services.ts';
+import type { AdmissionContext, RegistryCoreSubset } from './core.ts';
+import { acceptNamesIfCrd, applyDefaultsIfCrd, defaultAndValidateCrd } from './definitions.ts';
+import { validateDeviceRules } from './device-rules.ts';
+import { encodeDraftAsPlan } from './encode-draft.ts';
+import { yieldIfLargeWrite } from './large-writes.ts';
+import { computeFieldOwnership, fingerprintOfNewObject, recordManagers } from './managers.ts';
+import { updateGeneration, withManagedFields } from './metadata.ts';
+import type { WritePlan } from './plan.ts';
 import { checkPolicyTypes } from './policy-types.ts';
-import { refusingCauses } from './ratchet.ts';
+import { causesAfterRatcheting } from './ratchet.ts';
 import type { NamedObject } from './raw.ts';
-import { allocateAddresses, isServiceKind } from './services.ts';
+import { allocateServiceAddresses, isServiceKind } from './services.ts';
 import { prepareForCreate, prepareForUpdate } from './strategy.ts';
 
 /** A stage returns a promise only when it must wait, so that most writes are planned synchronously. @throws ApiError. */
-type Stage = (draft: Draft) => void | Promise<void>;
+type Stage = (draft: WriteDraft) => void | Promise<void>;
 
 const STAGES: readonly Stage[] = [
   fillDefaults,
   // The field manager owns the fields that it sent and the defaults. Fields added by admission and strategies have no
   // owner.
-  compareFields,
+  computeFieldOwnership,
   mutateAsSent,
   applyStrategy,
   validateKind,
@@ -46,37 +46,37 @@ const STAGES: readonly Stage[] = [
 ];
 
 /** A deletion has no new object that could be prepared, validated or managed. */
-const DELETION_STAGES: readonly Stage[] = [mutate, admit];
+const DELETION_STAGES: readonly Stage[] = [runMutatingAdmission, admit];
 
 /** Runs a draft through the stages, starting at index `from`, and returns its plan. @throws ApiError. */
-export function planWrite(draft: Draft, from = 0): Plan | Promise<Plan> {
+export function planWrite(draft: WriteDraft, from = 0): WritePlan | Promise<WritePlan> {
   const stages = draft.operation === 'DELETE' ? DELETION_STAGES : STAGES;
   for (let at = from; at < stages.length; at += 1) {
-    const waiting = stages[at]!(draft) ?? betweenStages(draft.core.clock, draft.bytes);
+    const waiting = stages[at]!(draft) ?? yieldIfLargeWrite(draft.core.clock, draft.bytes);
     if (waiting !== undefined) return waiting.then(() => planWrite(draft, at + 1));
   }
-  return encode(draft);
+  return encodeDraftAsPlan(draft);
 }
 
-function fillDefaults({ kind, result }: Draft<unknown>): void {
+function fillDefaults({ kind, result }: WriteDraft<unknown>): void {
   applyDefaults(kind, result);
-  fillDefinition(kind, result);
+  applyDefaultsIfCrd(kind, result);
 }
 
-function mutateAsSent(draft: Draft<AdmissionContext>): void | Promise<void> {
+function mutateAsSent(draft: WriteDraft<AdmissionContext>): void | Promise<void> {
   draft.asSent = () => {
     const metadata = { ...withManagedFields(draft.result.metadata, draft.managersOf?.()) };
     for (const field of draft.unsent ?? []) delete metadata[field];
     return { ...draft.result, metadata };
   };
-  return after(mutate(draft), () => (draft.asSent = undefined));
+  return thenMaybeAsync(runMutatingAdmission(draft), () => (draft.asSent = undefined));
 }
 
 /**
  * Applies the strategy of the kind. This runs after mutating admission, because the resources that a LimitRange adds to
  * a Pod affect its QoS class.
  */
-function applyStrategy(draft: Draft<Uses<'clock' | 'config' | 'random'>>): void {
+function applyStrategy(draft: WriteDraft<RegistryCoreSubset<'clock' | 'config' | 'random'>>): void {
   const { core, kind, result, old, identity, subresource } = draft;
   const request = { identity, nowMs: core.clock.wallMs(), subresource };
   if (old === undefined) {
@@ -84,24 +84,24 @@ function applyStrategy(draft: Draft<Uses<'clock' | 'config' | 'random'>>): void 
     return;
   }
   prepareForUpdate(kind, result, old, request);
-  if (isServiceKind(kind) && subresource === '') draft.allocation = allocateAddresses(draft, result, old);
+  if (isServiceKind(kind) && subresource === '') draft.allocation = allocateServiceAddresses(draft, result, old);
   // A binding does not increment the generation, because the Pod's owner did not request the node.
-  if (subresource !== 'binding') countGeneration(kind, result, old);
+  if (subresource !== 'binding') updateGeneration(kind, result, old);
 }
 
 /** Validates the object against the rules of its kind. @throws ApiError 422 with all violations. */
-function validateKind(draft: Draft<Uses<'alike' | 'clock' | 'kinds'>>): void {
+function validateKind(draft: WriteDraft<RegistryCoreSubset<'alike' | 'clock' | 'kinds'>>): void {
   const { core, view, kind, result, old } = draft;
   const isChecked = draft.isChecked === true;
-  if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = likenessOfNew(draft);
+  if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = fingerprintOfNewObject(draft);
   // Pod validation reads only the spec, so it is skipped if the previous new Pod had the same spec.
   const isKnown = draft.likeness !== undefined && core.alike.isKnown(kind, draft.likeness);
   const found = causesOf(draft, result, old, isKnown || isChecked);
   if (found.length > 0) {
-    const causes = refusingCauses(draft, found, (object, current) => causesOf(draft, object, current, false));
+    const causes = causesAfterRatcheting(draft, found, (object, current) => causesOf(draft, object, current, false));
     if (causes.length > 0) throw invalidObjectError(kind, draft.name, causes, result);
   } else if (draft.likeness !== undefined) core.alike.noteValid(kind, draft.likeness);
-  acceptNames({ clock: core.clock, view, kind, isChecked }, result, old);
+  acceptNamesIfCrd({ clock: core.clock, view, kind, isChecked }, result, old);
   markLocalApiService(core.clock, kind, result);
   if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
 }
@@ -111,7 +111,7 @@ function validateKind(draft: Draft<Uses<'alike' | 'clock' | 'kinds'>>): void {
  * metadata.
  */
 function causesOf(
-  draft: Draft<unknown>,
+  draft: WriteDraft<unknown>,
   object: NamedObject,
   old: NamedObject | undefined,
   isKnown: boolean,
@@ -120,15 +120,16 @@ function causesOf(
   const validateNew = isKnown ? validateNewMetadata : validateCreate;
   const causes = [
     ...(old === undefined ? validateNew(kind, object) : validateUpdate(kind, object, old, subresource)),
-    ...judgeDefinition({ kind, isChecked: draft.isChecked === true }, object, old),
-    ...judgeApiService(kind, object),
-    ...judgeDevices({ view, kind }, object, old),
+    ...defaultAndValidateCrd({ kind, isChecked: draft.isChecked === true }, object, old),
+    ...defaultAndValidateApiService(kind, object),
+    ...validateDeviceRules({ view, kind }, object, old),
   ];
-  if (isFromOutside(draft)) causes.push(...validateFields(kind, object, { current: old, subresource, known: causes }));
+  if (isExternalWrite(draft))
+    causes.push(...validateFields(kind, object, { current: old, subresource, known: causes }));
   return causes;
 }
 
 /** Runs validating admission. Conditions and usage counts that its plugins add become part of the transaction. */
-function admit(draft: Draft<AdmissionContext>): void | Promise<void> {
-  return validate(draft, draft);
+function admit(draft: WriteDraft<AdmissionContext>): void | Promise<void> {
+  return runValidatingAdmission(draft, draft);
 }

@@ -30,7 +30,7 @@ import {
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { explainWhyWaiting } from '#src/node/health/why/why.ts';
 import { definitions, FILE, fileText } from '#test/scripts/snapshots/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
@@ -59,7 +59,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
   );
   const { admin, run, pass, controllers } = plane;
   const create = (resource: ResourceRef, object: object) => run(admin.create(resource, object as KubeObject));
-  await run(applyFirstObjects(admin, definitions()));
+  await run(createMissingObjects(admin, definitions()));
   await create(NODES, { apiVersion: 'v1', metadata: { name: 'n1' } });
   const setReady = async (): Promise<void> => {
     const status = { conditions: [{ type: 'Ready', status: 'True' }] };

@@ -11,7 +11,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 import { simulateRestore, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
-import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
+import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
 
@@ -110,7 +110,7 @@ function replace(store: KeyValueStore, key: string, change: (text: string) => st
 test.serial(
   'a restore rehearsal of a good state brings the Pods back on three nodes, with the Secret that they need',
   async (t) => {
-    const result = await play((store) => t.true(isSealed(store.get(SECRET_KEY)!)));
+    const result = await play((store) => t.true(isEncryptedValue(store.get(SECRET_KEY)!)));
     t.is(failedIn(t, result), '');
     t.like(result.workloads, [{ name: 'Deployment default/web', before: 2, now: 2 }]);
     t.true((result.readyMs ?? Infinity) < 60_000);

@@ -5,7 +5,7 @@
 import test from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import type { FakeRequest } from '#test/support/fake-exchange.ts';
 import { manifests } from '#test/support/kubectl-server.ts';
 import { realServer } from '#test/support/real-server.ts';
@@ -20,7 +20,7 @@ const HIDDEN = 'aGlkZGVu';
 
 async function bench(): Promise<ServerFixture> {
   const f = await serverFixture();
-  await f.run(applyFirstObjects(f.admin, manifests()));
+  await f.run(createMissingObjects(f.admin, manifests()));
   await f.run(f.admin.create(core('secrets'), object('v1', 'Secret', 's', { data: { key: HIDDEN } })));
   await f.run(f.admin.create(PODS, pod('p')));
   for (const role of ['view', 'edit', 'admin']) {

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { createRemoteDiscovery, DISCOVERED_MS } from '#src/server/apiserver/aggregated.ts';
+import { AGGREGATED_DISCOVERY_TTL_MS, createAggregatedDiscoveryCache } from '#src/server/apiserver/aggregated.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -10,8 +10,8 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import type { HttpRequest, HttpResponse, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { send, type FakeAnswer, type FakeRequest } from '#test/support/fake-exchange.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
@@ -126,7 +126,7 @@ async function fixture() {
   const config = { serviceCidr: '10.96.0.0/16' };
   const registry = createRegistry({ ...ports, ...replica, http, frontProxy, config });
   const admin = registry.clientFor({ user: 'admin', groups: ['system:masters'] });
-  await applyFirstObjects(admin, firstNamespaces());
+  await createMissingObjects(admin, defaultNamespaceObjects());
   const version = { major: '1', minor: '36', gitVersion: 'v1.36.0', gitCommit: '', gitTreeState: '' };
   const server = createApiServer({
     ...ports,
@@ -156,7 +156,7 @@ async function fixture() {
     endpoints: [{ addresses: ['127.0.0.1'], conditions: { ready: true } }],
     ports: [{ name: '', port: other.ports[0] }],
   };
-  const put = { type: 'put' as const, key: objectKey(kind, 'default', 'metrics'), ...splitAroundRevision(slice) };
+  const put = { type: 'put' as const, key: objectStoreKey(kind, 'default', 'metrics'), ...splitAroundRevision(slice) };
   await replica.proposer.propose([{ conditions: [], operations: [put] }], { deadlineMs: 5_000 });
   const caBundle = Buffer.from(authority.certificatePem).toString('base64');
   const adminPem = await crypto.issueCertificate(proxies, {
@@ -378,7 +378,7 @@ test('an aggregated server that stops responding keeps its last discovery data a
   const { registry } = f;
   let nowMs = 0;
   const clock = { ...f.clock, monotonicMs: () => nowMs };
-  const discovery = createRemoteDiscovery(registry, clock);
+  const discovery = createAggregatedDiscoveryCache(registry, clock);
   const [service] = registry.aggregation.all();
   if (service === undefined) throw new Error('the APIService was made');
   const versions = async () => (await discovery.groups())[0]?.versions[0];
@@ -389,7 +389,7 @@ test('an aggregated server that stops responding keeps its last discovery data a
   f.said.isDown = true;
   t.deepEqual(await registry.aggregation.ask(service, upload), { status: 500, body: undefined });
   t.is((await versions())?.freshness, 'Current');
-  nowMs += DISCOVERED_MS;
+  nowMs += AGGREGATED_DISCOVERY_TTL_MS;
   t.like(await versions(), { freshness: 'Stale', resources: [{ resource: 'gauges' }] });
   const url = String.raw`https://10\.96\.\d+\.\d+:443/apis/metrics\.example\.com/v1`;
   t.regex(

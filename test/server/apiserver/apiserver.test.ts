@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import { EXEMPT_MAX } from '#src/server/apiserver/fairness/fairness.ts';
-import { BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
+import { EXEMPT_REQUESTS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
+import { API_BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import { STALLED_READER_MS } from '#src/server/apiserver/list-answer.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -314,7 +314,7 @@ test('watchers with and without a label selector each get the right event type f
 
 test('the API server limits requests in flight with 429, and times out a hanging request with 504', async (t) => {
   const f = await serverFixture();
-  const hanging = Array.from({ length: EXEMPT_MAX }, () =>
+  const hanging = Array.from({ length: EXEMPT_REQUESTS_MAX }, () =>
     f.open({ method: 'POST', url: CONFIGMAPS, body: '', bodyless: true }),
   );
   const refused = await f.ask({ url: '/version' });
@@ -402,7 +402,7 @@ const refusals: [string, FakeRequest, number, string, (string | RegExp)?][] = [
   ],
   [
     'a body beyond the limit',
-    { method: 'POST', url: PODS, body: 'x'.repeat(BODY_BYTES_MAX + 1) },
+    { method: 'POST', url: PODS, body: 'x'.repeat(API_BODY_BYTES_MAX + 1) },
     413,
     'RequestEntityTooLarge',
     /Request entity too large: limit is 3145728/,

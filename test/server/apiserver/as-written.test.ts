@@ -5,7 +5,7 @@
 import test from 'ava';
 import { findKindByName } from '#src/api/kinds.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 
@@ -61,7 +61,7 @@ test.serial('a null stored by an earlier release is read as an absent field', as
   const tail = `","name":"old","namespace":"default","uid":"u","labels":null,"finalizers":null,"managedFields":[]},"data":{}}`;
   const put = {
     type: 'put' as const,
-    key: objectKey(findKindByName('v1', 'ConfigMap')!, 'default', 'old'),
+    key: objectStoreKey(findKindByName('v1', 'ConfigMap')!, 'default', 'old'),
     head: utf8(stored),
     tail: utf8(tail),
   };

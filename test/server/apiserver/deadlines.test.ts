@@ -1,10 +1,10 @@
 import test from 'ava';
-import { Deadlines } from '#src/server/apiserver/deadlines.ts';
+import { RequestDeadlines } from '#src/server/apiserver/deadlines.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('Deadlines gives each request its full timeout while sharing one timer', (t) => {
   const { clock, move, wakes } = byHand();
-  const deadlines = new Deadlines(clock, 60);
+  const deadlines = new RequestDeadlines(clock, 60);
   const over: string[] = [];
   const first = deadlines.after(() => over.push('first'));
   move(20);

@@ -4,8 +4,12 @@
  */
 import test from 'ava';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import { answerFar, passToCluster, type FarRequest } from '#src/server/apiserver/far-clusters.ts';
-import type { Exchange } from '#src/server/apiserver/exchange.ts';
+import {
+  serveRemoteClusterRequest,
+  proxyToRemoteCluster,
+  type RemoteClusterRequest,
+} from '#src/server/apiserver/far-clusters.ts';
+import type { ApiExchange } from '#src/server/apiserver/exchange.ts';
 import type { Http, HttpOpenOptions } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
@@ -24,7 +28,9 @@ function streamOf(...lines: string[]): { stream: ByteStream; written: () => stri
   return { stream, written: () => sent.join('') };
 }
 
-async function answered(request: Partial<FarRequest>): Promise<{ asked: HttpOpenOptions[]; written: string }> {
+async function answered(
+  request: Partial<RemoteClusterRequest>,
+): Promise<{ asked: HttpOpenOptions[]; written: string }> {
   const asked: HttpOpenOptions[] = [];
   const open = async (options: HttpOpenOptions) => {
     asked.push(options);
@@ -39,7 +45,7 @@ async function answered(request: Partial<FarRequest>): Promise<{ asked: HttpOpen
   const { stream, written } = streamOf();
   const whole = { method: 'GET', url: '/api', headers: {}, hasBody: false, user: 'dora', isAllowed: true, ...request };
   const api = { http: { open } as unknown as Http, server: 'https://127.0.0.1:6443', clock: undefined as never };
-  await answerFar(stream, whole, { ...api, identity: { user: 'visitor', groups: ['visitors'] } });
+  await serveRemoteClusterRequest(stream, whole, { ...api, identity: { user: 'visitor', groups: ['visitors'] } });
   return { asked, written: written() };
 }
 
@@ -81,9 +87,9 @@ test('a response from another cluster cannot set cookies or run scripts in the b
       end: () => undefined,
     },
     head: (...given: unknown[]) => said.push(given),
-  } as unknown as Exchange;
+  } as unknown as ApiExchange;
   const registry = { requirePath: () => undefined } as unknown as Registry;
-  await passToCluster(
+  await proxyToRemoteCluster(
     exchange,
     { cluster: 'b', path: '/x' },
     { registry, far: { open: async () => await Promise.resolve(stream) } },

@@ -5,7 +5,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import { askOver, type Answer } from '#src/server/apiserver/http-client.ts';
+import { sendHttpOverStream, type PodHttpResponse } from '#src/server/apiserver/http-client.ts';
 import { isFault } from '#src/base/fault.ts';
 
 /** Returns a stream that yields `bytes`, split at the given positions. */
@@ -27,10 +27,10 @@ function saying(bytes: Uint8Array, cuts: number[]): ByteStream {
   };
 }
 
-const request = { method: 'GET', target: '/', headers: [] } satisfies Parameters<typeof askOver>[1];
+const request = { method: 'GET', target: '/', headers: [] } satisfies Parameters<typeof sendHttpOverStream>[1];
 const anyCuts = fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1, maxLength: 8 });
 
-async function whole(answer: Answer): Promise<string> {
+async function whole(answer: PodHttpResponse): Promise<string> {
   let text = '';
   for await (const chunk of answer.body) text += Buffer.from(chunk).toString('latin1');
   return text;
@@ -47,7 +47,7 @@ for (const [what, head, body, want] of [
     const bytes = Buffer.from(`${head}\r\n\r\n${body}`);
     await fc.assert(
       fc.asyncProperty(anyCuts, async (cuts) => {
-        t.is(await whole(await askOver(saying(bytes, cuts), request)), want);
+        t.is(await whole(await sendHttpOverStream(saying(bytes, cuts), request)), want);
       }),
     );
   });
@@ -67,7 +67,7 @@ test('random bytes after or instead of a response head give a response or an HTT
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...beginnings), texts, anyCuts, async (beginning, junk, cuts) => {
       try {
-        await whole(await askOver(saying(Buffer.concat([Buffer.from(beginning), junk]), cuts), request));
+        await whole(await sendHttpOverStream(saying(Buffer.concat([Buffer.from(beginning), junk]), cuts), request));
       } catch (error) {
         t.true(isFault(error, 'HTTP_UPSTREAM'), String(error));
       }
@@ -78,7 +78,7 @@ test('random bytes after or instead of a response head give a response or an HTT
 
 test('the HTTP client refuses to send a header value that contains a line break', async (t) => {
   const headers: [string, string][] = [['X', 'a\r\nHost: other']];
-  await t.throwsAsync(askOver(saying(new Uint8Array(), [1]), { ...request, headers }), {
+  await t.throwsAsync(sendHttpOverStream(saying(new Uint8Array(), [1]), { ...request, headers }), {
     code: 'HTTP_UPSTREAM',
     message: /line break/,
   });

@@ -1,12 +1,12 @@
 import test from 'ava';
-import { BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
+import { API_BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
 import {
+  BODY_READ_BYTES_MAX,
+  BODY_READ_BYTES_PER_USER_MAX,
+  BODY_READS_PER_USER_MAX,
   BodyReader,
-  READING_BYTES_MAX,
-  READING_BYTES_PER_USER_MAX,
-  READING_PER_USER_MAX,
 } from '#src/server/apiserver/intake.ts';
 
 interface Slow {
@@ -30,7 +30,7 @@ function slow(headers: Record<string, string> = { 'content-length': '10' }): Slo
 
 test('BodyReader rejects a user with too many pending bodies until one arrives or fails, without delaying other users', async (t) => {
   const bodyReader = new BodyReader();
-  const bodies = Array.from({ length: READING_PER_USER_MAX }, () => slow());
+  const bodies = Array.from({ length: BODY_READS_PER_USER_MAX }, () => slow());
   const taken = bodies.map(async ({ request }) => await bodyReader.take('eve', request));
   await t.throwsAsync(bodyReader.take('eve', slow().request), { message: /have not arrived/ });
   const other = slow();
@@ -54,7 +54,7 @@ test('BodyReader rejects a user with too many pending bodies until one arrives o
 test('BodyReader counts a pending body at its announced length, and a chunked body at the maximum body size', async (t) => {
   const bodyReader = new BodyReader();
   const chunked = { 'transfer-encoding': 'chunked', 'content-type': 'application/json' };
-  const fits = Math.floor(READING_BYTES_PER_USER_MAX / BODY_BYTES_MAX);
+  const fits = Math.floor(BODY_READ_BYTES_PER_USER_MAX / API_BODY_BYTES_MAX);
   const bodies = Array.from({ length: fits }, () => slow(chunked));
   const taken = bodies.map(async ({ request }) => await bodyReader.take('eve', request));
   await t.throwsAsync(bodyReader.take('eve', slow(chunked).request), { message: /have not arrived/ });
@@ -67,7 +67,7 @@ test('BodyReader counts a pending body at its announced length, and a chunked bo
 test("BodyReader reads a small body, such as a heartbeat, while other users' large bodies use up the byte budget", async (t) => {
   const bodyReader = new BodyReader();
   const megabyte = { 'content-length': String(2 ** 20) };
-  const bodies = Array.from({ length: READING_BYTES_MAX / 2 ** 20 }, () => slow(megabyte));
+  const bodies = Array.from({ length: BODY_READ_BYTES_MAX / 2 ** 20 }, () => slow(megabyte));
   const taken = bodies.map(async ({ request }, at) => await bodyReader.take(`user-${at}`, request));
   await t.throwsAsync(bodyReader.take('alice', slow(megabyte).request), { message: /have not arrived/ });
   const lease = slow({ 'content-length': '900' });

@@ -6,7 +6,7 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
-import { hashOf } from '#src/server/apiserver/paths.ts';
+import { documentHashOf } from '#src/server/apiserver/paths.ts';
 import { ProtobufReader } from '#src/base/protobuf.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -488,9 +488,9 @@ test('hashOf changes when any bit of its input changes', (t) => {
       const other = bytes.slice();
       const index = at % bytes.length;
       other[index] = (other[index] ?? 0) ^ (1 << bit);
-      t.not(hashOf(bytes), hashOf(other));
-      t.is(hashOf(bytes), hashOf(Uint8Array.of(9, ...bytes).subarray(1)));
-      t.regex(hashOf(bytes), /^[0-9A-F]{16}$/);
+      t.not(documentHashOf(bytes), documentHashOf(other));
+      t.is(documentHashOf(bytes), documentHashOf(Uint8Array.of(9, ...bytes).subarray(1)));
+      t.regex(documentHashOf(bytes), /^[0-9A-F]{16}$/);
     }),
     { numRuns: runs(500) },
   );

@@ -3,11 +3,11 @@
  * The tests count operations and never measure time.
  */
 import test from 'ava';
-import { STEPS_A_TURN } from '#src/server/apiserver/openapi-v2.ts';
-import { FrameCache } from '#src/server/apiserver/watch-answer.ts';
+import { OPENAPI_V2_STEPS_PER_TURN } from '#src/server/apiserver/openapi-v2.ts';
+import { WatchFrameCache } from '#src/server/apiserver/watch-answer.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 
@@ -46,7 +46,7 @@ function fill(f: ServerFixture): void {
     const name = `many-${at}`;
     const metadata = { name, namespace: 'default', labels: { odd: String(at % 2 === 1) } };
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { value: 'x'.repeat(VALUE_BYTES) } };
-    const key = objectKey(kind, 'default', name);
+    const key = objectStoreKey(kind, 'default', name);
     return { conditions: [], operations: [{ type: 'put' as const, key, ...splitAroundRevision(object) }] };
   });
   f.replica.apply(transactions);
@@ -58,7 +58,7 @@ async function linesOf(f: ServerFixture, watches: FakeAnswer[], count: number): 
 }
 
 test('a watch event is encoded once per output format, however many clients watch', async (t) => {
-  const frames = new FrameCache();
+  const frames = new WatchFrameCache();
   const f = await serverFixture(() => ({ frames }));
   const forms = [
     { accept: 'application/json', selector: '' },
@@ -96,7 +96,7 @@ test('a watch event is encoded once per output format, however many clients watc
 });
 
 test('a watch that reaches an event later reuses the cached encoding', async (t) => {
-  const frames = new FrameCache();
+  const frames = new WatchFrameCache();
   const f = await serverFixture(() => ({ frames }));
   const from = f.replica.store.revision;
   await f.ask({ method: 'POST', url: PATH, body: configMap('a') });
@@ -186,7 +186,7 @@ test('the OpenAPI v2 document is built a few paths and types per event-loop turn
   // a member).
   const groupCount = Object.keys(groups).length;
   const slices = Math.floor(swagger.text.length / (72 * 1024));
-  const least = groupCount + Math.floor(steps / STEPS_A_TURN) + slices;
+  const least = groupCount + Math.floor(steps / OPENAPI_V2_STEPS_PER_TURN) + slices;
   t.true(yields() >= least, `${yields()} of ${least} turns`);
 });
 

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 
 const N1 = { commonName: 'system:node:n1', organizations: ['system:nodes'] };
@@ -120,7 +120,7 @@ for (const [url, isAllowed] of READS)
     t.is((await f.ask({ url, client: N1 })).status, isAllowed ? 200 : 403);
     const { verb, group, resource, subresource, namespace, name } = requestInfoOf(
       { method: 'GET', url },
-      parseTarget(url),
+      parseRequestTarget(url),
     );
     const body = { spec: { resourceAttributes: { verb, group, resource, subresource, namespace, name } } };
     const review = await f.ask({

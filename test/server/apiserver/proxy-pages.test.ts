@@ -8,10 +8,10 @@ import { request as httpsRequest } from 'node:https';
 import { deflateRawSync, deflateSync, gunzipSync, gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { LinkRewriter, type PageAddress, rewriteLink } from '#src/server/apiserver/proxy-links.ts';
+import { LinkRewriter, type ProxiedPageAddress, rewriteLink } from '#src/server/apiserver/proxy-links.ts';
 import { twoNodes } from '#test/support/two-nodes.ts';
 
-const ADDRESS: PageAddress = { hosts: ['10.0.0.7:80', 'localhost:8001'], prefix: '/api/v1/x/proxy' };
+const ADDRESS: ProxiedPageAddress = { hosts: ['10.0.0.7:80', 'localhost:8001'], prefix: '/api/v1/x/proxy' };
 
 for (const [link, want] of [
   ['/style.css', '/api/v1/x/proxy/style.css'],

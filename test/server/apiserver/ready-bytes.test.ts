@@ -13,8 +13,8 @@ import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isComponentStatus } from '#src/server/registry/component-statuses.ts';
 import { skimLabels, skimMetadata } from '#src/server/registry/skim-metadata.ts';
-import { isMetrics } from '#src/server/registry/usage.ts';
-import { objectKey, objectRange } from '#src/server/registry/keys.ts';
+import { isMetricsKind } from '#src/server/registry/usage.ts';
+import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
@@ -56,7 +56,7 @@ function put(f: ServerFixture, kind: ApiKind, name: string, random: Json): void 
   const given = { ...random, apiVersion: kind.apiVersion, kind: kind.kind };
   const metadata = { ...meta, name, ...(kind.namespaced ? { namespace: 'default' } : {}) };
   const { object } = decodeObject({ ...given, metadata }, kind.typeName, { fieldValidation: 'Ignore' });
-  const key = objectKey(kind, namespaceOf(kind), name);
+  const key = objectStoreKey(kind, namespaceOf(kind), name);
   const [result] = f.replica.apply([
     {
       conditions: [],
@@ -97,7 +97,8 @@ async function events(f: ServerFixture, kind: ApiKind, revision: number, accept:
 
 // The stored kinds. ComponentStatus and metrics are computed on request and never stored.
 const stored = BUILT_IN_KINDS.filter(
-  (kind) => kind.verbs.includes('list') && kind.verbs.includes('get') && !isComponentStatus(kind) && !isMetrics(kind),
+  (kind) =>
+    kind.verbs.includes('list') && kind.verbs.includes('get') && !isComponentStatus(kind) && !isMetricsKind(kind),
 );
 for (const kind of stored) {
   test(`${kind.apiVersion} ${kind.kind}: GET, LIST, WATCH, Table and metadata responses from stored bytes equal the decoded object`, async (t) => {
@@ -107,7 +108,7 @@ for (const kind of stored) {
     for (const [at, random] of samples.entries()) put(f, kind, `sample-${at}`, random);
     const slow = allShown(f, kind);
     for (const [at] of samples.entries()) {
-      const value = f.replica.store.get(objectKey(kind, namespaceOf(kind), `sample-${at}`));
+      const value = f.replica.store.get(objectStoreKey(kind, namespaceOf(kind), `sample-${at}`));
       if (value === undefined) return t.fail(`sample-${at} is not there`);
       const object = shown(kind, value);
       const url = `${collectionOf(kind)}/sample-${at}`;

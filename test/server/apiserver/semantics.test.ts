@@ -2,8 +2,8 @@
  * Tests of Kubernetes' API semantics for reads and responses as clients see them, one rule per row, with Kubernetes'
  * messages.
  */
-import { READING_PER_USER_MAX } from '#src/server/apiserver/intake.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { BODY_READS_PER_USER_MAX } from '#src/server/apiserver/intake.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import type { HttpClientIdentity } from '#src/base/ports/http.ts';
 import { manifests } from '#test/support/kubectl-server.ts';
 import test, { type ExecutionContext } from 'ava';
@@ -232,7 +232,7 @@ test("?watch on a single object's path is a plain GET, and the legacy watch/ pat
 test("health endpoints support Kubernetes' verbose, exclude and single checks, and show reasons only to administrators", async (t) => {
   let wrong: string | undefined = 'no leader';
   const f = await serverFixture(() => ({ readinessChecks: [{ name: 'raft', check: () => wrong }] }));
-  await f.run(applyFirstObjects(f.admin, manifests()));
+  await f.run(createMissingObjects(f.admin, manifests()));
   const monitoring = { commonName: 'prometheus', organizations: ['system:monitoring'] };
   const text = async (url: string, client?: HttpClientIdentity): Promise<[number, string]> => {
     const answer = await f.ask({ url, ...(client === undefined ? {} : { client }) });
@@ -469,7 +469,7 @@ test('a user whose request bodies never arrive gets 429 with Retry-After, while 
   const flood = Array.from({ length: 3_000 }, () => hang(eve));
   await f.run(flood.at(-1)?.done ?? Promise.resolve());
   const refused = flood.filter(({ status: code }) => code === 429);
-  t.is(refused.length, 3_000 - READING_PER_USER_MAX);
+  t.is(refused.length, 3_000 - BODY_READS_PER_USER_MAX);
   t.is(refused[0]?.headers['retry-after'], '1');
   const before = f.clock.monotonicMs();
   const admin = await f.ask({ url: '/api/v1/namespaces/default' });

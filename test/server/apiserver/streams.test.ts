@@ -11,7 +11,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { rewriteLocation } from '#src/server/apiserver/proxy.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { patchOf, webhookServer } from '#test/support/webhook-server.ts';
 import { listen, twoNodes, type SpdyClient, type TwoNodes } from '#test/support/two-nodes.ts';
 
@@ -508,6 +508,6 @@ for (const [path, want] of [
   ['/api/v1/namespaces/proxy/pods/proxy', { namespace: 'proxy', name: 'proxy', subresource: undefined }],
 ] as const) {
   test(`route: ${path}`, (t) => {
-    t.like(parseTarget(path).route, { type: 'resource', ...want });
+    t.like(parseRequestTarget(path).route, { type: 'resource', ...want });
   });
 }

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
 import { REPEATED_HEADER_SEPARATOR } from '#src/base/ports/http.ts';
@@ -21,7 +21,7 @@ const ISSUER = 'https://kubernetes.default.svc.cluster.local';
 
 async function bench(): Promise<ServerFixture> {
   const f = await serverFixture(undefined, { tokens: await tokenKeys() });
-  await f.run(applyFirstObjects(f.admin, manifests()));
+  await f.run(createMissingObjects(f.admin, manifests()));
   await f.run(f.admin.create(core('serviceaccounts'), object('v1', 'ServiceAccount', 'builder')));
   return f;
 }

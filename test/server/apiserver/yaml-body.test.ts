@@ -1,10 +1,10 @@
 /** Tests that YAML request bodies, in the forms that people save them, are parsed as kubectl parses the same file. */
 import test from 'ava';
-import { readYaml, YamlProblem } from '#src/server/apiserver/yaml-body.ts';
+import { readYamlBody, YamlProblem } from '#src/server/apiserver/yaml-body.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const read = (text: string | Uint8Array): unknown =>
-  JSON.parse(JSON.stringify(readYaml(typeof text === 'string' ? bytes(text) : text).value));
+  JSON.parse(JSON.stringify(readYamlBody(typeof text === 'string' ? bytes(text) : text).value));
 
 const texts: [what: string, text: string | Uint8Array, value: unknown][] = [
   ['octal modes', 'a: 0400\nb: 0o17\nc: "0400"\nd: 09', { a: 256, b: 15, c: '0400', d: 9 }],
@@ -41,11 +41,11 @@ const texts: [what: string, text: string | Uint8Array, value: unknown][] = [
 for (const [what, text, value] of texts) test(`read: ${what}`, (t) => t.deepEqual(read(text), value));
 
 test('readYaml keeps all digits of a large integer', (t) => {
-  t.is(JSON.stringify(readYaml(bytes('a: 3546343826724305833')).value), '{"a":3546343826724305833}');
+  t.is(JSON.stringify(readYamlBody(bytes('a: 3546343826724305833')).value), '{"a":3546343826724305833}');
 });
 
 test('readYaml reports a duplicate key and uses its last value', (t) => {
-  t.deepEqual(readYaml(bytes('spec:\n  a: 1\n  a: 2')).duplicates, ['spec.a']);
+  t.deepEqual(readYamlBody(bytes('spec:\n  a: 1\n  a: 2')).duplicates, ['spec.a']);
   t.deepEqual(read('a: 1\na: 2'), { a: 2 });
 });
 
@@ -74,7 +74,7 @@ const refused: [what: string, text: string | Uint8Array, message: RegExp][] = [
 ];
 for (const [what, text, message] of refused) {
   test(`refused: ${what}`, (t) => {
-    const error = t.throws(() => readYaml(typeof text === 'string' ? bytes(text) : text), {
+    const error = t.throws(() => readYamlBody(typeof text === 'string' ? bytes(text) : text), {
       instanceOf: YamlProblem,
       message,
     });

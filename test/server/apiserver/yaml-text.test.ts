@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { parse } from 'yaml';
-import { yamlText } from '#src/server/apiserver/text-forms.ts';
+import { jsonValueToYaml } from '#src/server/apiserver/text-forms.ts';
 
 test('yamlText formats an object as kubectl prints it', (t) => {
   const value = {
@@ -12,7 +12,7 @@ test('yamlText formats an object as kubectl prints it', (t) => {
     items: [{ x: [1, [], [2]] }, 'null', null],
   };
   t.is(
-    yamlText(value),
+    jsonValueToYaml(value),
     `apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -115,7 +115,7 @@ test('the output of yamlText parses back to the same value under YAML 1.1 and 1.
   fc.assert(
     fc.property(tree, (value) => {
       const plain = JSON.parse(JSON.stringify(value)) as unknown;
-      const written = yamlText(plain);
+      const written = jsonValueToYaml(plain);
       for (const version of ['1.1', '1.2'] as const) t.deepEqual(parse(written, { version }), plain);
     }),
     { numRuns: 300 },

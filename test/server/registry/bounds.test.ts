@@ -3,16 +3,16 @@ import test from 'ava';
 import { estimateCompiledCelBytes } from '#src/api/cel/cel.ts';
 import { CONVERSION_CACHE_ENTRIES_MAX, ConversionNeeded, WebhookConversionCache } from '#src/api/custom/conversion.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
-import { DECODED_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
+import { DECODED_CACHE_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { Programs, PROGRAMS_BYTES_MAX } from '#src/server/registry/programs.ts';
+import { CEL_PROGRAMS_BYTES_MAX, CelProgramCache } from '#src/server/registry/programs.ts';
 
 test('the cache of compiled CEL expressions is bounded in bytes, however long each expression is', (t) => {
-  const programs = new Programs();
+  const programs = new CelProgramCache();
   const first = programs.compiled('object.a == 1', 'bool');
   t.is(programs.compiled('object.a == 1', 'bool'), first);
   const literal = 'x'.repeat(90_000);
-  const count = Math.ceil(PROGRAMS_BYTES_MAX / estimateCompiledCelBytes(literal));
+  const count = Math.ceil(CEL_PROGRAMS_BYTES_MAX / estimateCompiledCelBytes(literal));
   const last = (): unknown => programs.compiled(`"${literal}${count - 1}" == object.a`, 'bool');
   for (let i = 0; i < count; i += 1) programs.compiled(`"${literal}${i}" == object.a`, 'bool');
   t.not(programs.compiled('object.a == 1', 'bool'), first, 'the oldest went');
@@ -33,7 +33,7 @@ test('the cache of decoded objects is bounded in bytes', (t) => {
   const small = value('small', 1);
   const first = cache.peek(kind, small);
   t.is(cache.peek(kind, small), first);
-  for (let i = 0; i < 9; i += 1) cache.peek(kind, value(`large-${i}`, DECODED_BYTES_MAX / 8));
+  for (let i = 0; i < 9; i += 1) cache.peek(kind, value(`large-${i}`, DECODED_CACHE_BYTES_MAX / 8));
   const again = cache.peek(kind, small);
   t.not(again, first, 'the oldest went');
   t.deepEqual(again, first);

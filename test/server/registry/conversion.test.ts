@@ -8,8 +8,8 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 
@@ -96,7 +96,7 @@ async function fixture(answer: (asked: Asked) => unknown) {
   const replica = memoryReplica();
   const registry = createRegistry({ ...ports, ...replica, http, config: { serviceCidr: '10.96.0.0/16' } });
   const admin = registry.clientFor({ user: 'admin', groups: ['system:masters'] });
-  await applyFirstObjects(admin, firstNamespaces());
+  await createMissingObjects(admin, defaultNamespaceObjects());
   const caBundle = Buffer.from(authority.certificatePem).toString('base64');
   const [port = 0] = server.ports;
   return { admin, replica, caBundle, port, url: `https://127.0.0.1:${port}/convert`, close: () => server.close(0) };
@@ -213,7 +213,11 @@ test("a conversion webhook behind a Service is called at a ready endpoint and ve
   // Write this EndpointSlice directly to the store, because the API rejects loopback addresses in slices, as Kubernetes
   // does.
   const kind = findKindByResource({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }) as ApiKind;
-  const put = { type: 'put' as const, key: objectKey(kind, 'default', 'conversion'), ...splitAroundRevision(slice) };
+  const put = {
+    type: 'put' as const,
+    key: objectStoreKey(kind, 'default', 'conversion'),
+    ...splitAroundRevision(slice),
+  };
   await f.replica.proposer.propose([{ conditions: [], operations: [put] }], { deadlineMs: 5_000 });
   t.like(await f.admin.get<Widget>(OLD, 'a', IN), { spec: { length: 3 } });
   await f.close();

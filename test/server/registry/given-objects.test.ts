@@ -7,8 +7,8 @@ import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
-import { giveManifests, isThere } from '#src/server/registry/default-objects.ts';
-import { applyFirstObjects, FIRST_NAMESPACES } from '#src/server/registry/first-objects.ts';
+import { applyDefaultManifests, defaultObjectExists } from '#src/server/registry/default-objects.ts';
+import { createMissingObjects, DEFAULT_NAMESPACES } from '#src/server/registry/first-objects.ts';
 import { definitions as ofGateways } from '#test/scripts/gateway-api/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
@@ -32,7 +32,7 @@ const storageClass = (name: string): KubeObject => ({
 });
 
 const give = async (f: ApiFixture, version: string, objects: KubeObject[], isNewCluster = false): Promise<number> =>
-  await f.run(giveManifests(f.admin, { manifests: { read: () => objects, version }, isNewCluster }));
+  await f.run(applyDefaultManifests(f.admin, { manifests: { read: () => objects, version }, isNewCluster }));
 const classes = async (f: ApiFixture): Promise<string[]> =>
   (await f.run(f.admin.list(CLASSES))).items.map(({ metadata }) => metadata?.name ?? '');
 
@@ -171,12 +171,12 @@ test("a default ClusterRole gains the release's missing rules, unless its autoup
 test("a later leader finds each of this release's default objects by its manifest header, including namespaced ones", async (t) => {
   const f = await apiFixture();
   const objects = await readManifests();
-  t.is(await give(f, '1', objects, true), objects.length - FIRST_NAMESPACES.length);
+  t.is(await give(f, '1', objects, true), objects.length - DEFAULT_NAMESPACES.length);
   const heads: KubeObject[] = [];
   const left = await readManifests((head) => Promise.resolve(heads.push(head) > 0));
   t.deepEqual(left, []);
   t.is(heads.length, objects.length);
-  for (const head of heads) t.true(await f.run(isThere(f.admin, head)), JSON.stringify(head));
+  for (const head of heads) t.true(await f.run(defaultObjectExists(f.admin, head)), JSON.stringify(head));
 });
 
 test("this release's default objects pass validation, which clusters skip for them", async (t) => {
@@ -185,9 +185,9 @@ test("this release's default objects pass validation, which clusters skip for th
   const isCustom = ({ kind = '' }: KubeObject): boolean =>
     ['GatewayClass', 'VolumeSnapshotClass', 'Settings'].includes(kind);
   const fixed = objects.filter((one) => !isCustom(one));
-  t.is(await f.run(applyFirstObjects(f.admin, fixed)), fixed.length - FIRST_NAMESPACES.length);
+  t.is(await f.run(createMissingObjects(f.admin, fixed)), fixed.length - DEFAULT_NAMESPACES.length);
   const custom = objects.filter((one) => isCustom(one));
-  t.is(await f.run(applyFirstObjects(f.admin, custom)), 3);
+  t.is(await f.run(createMissingObjects(f.admin, custom)), 3);
 });
 
 test('extension-apiserver-authentication publishes the client and front-proxy CAs, and keeps CAs that others added', async (t) => {

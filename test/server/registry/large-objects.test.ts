@@ -8,8 +8,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { BATCH_BYTES_MAX } from '#src/server/registry/commit.ts';
-import { PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
+import { WRITE_BATCH_BYTES_MAX } from '#src/server/registry/commit.ts';
+import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { sealedFixture } from './encryption/fixture.ts';
 
@@ -68,7 +68,7 @@ for (const labelSelector of ['', 'owner=helm'])
       while (next !== undefined) {
         const options: ListOptions = { ...HERE, labelSelector, limit: 500, continue: next };
         const { items, metadata } = await run(admin.list(SECRETS, options));
-        t.true((items.length - 1) * RELEASE_BYTES < PAGE_BYTES_MAX);
+        t.true((items.length - 1) * RELEASE_BYTES < LIST_PAGE_BYTES_MAX);
         names.push(...items.map((item) => item.metadata?.name));
         next = metadata.continue;
         if (next !== undefined && labelSelector === '') t.is(metadata.remainingItemCount, RELEASES - names.length);
@@ -97,5 +97,5 @@ test.serial('a batch and a deletecollection remove large objects in proposals of
   const { items } = await run(verbs.deleteCollection(findKindByResource(SECRETS)!, HERE, {}));
   t.is(items.filter(({ bytes }) => bytes.length > RELEASE_BYTES).length, RELEASES / 2);
   t.deepEqual((await run(admin.list(SECRETS, HERE))).items, []);
-  t.is(Math.max(...sizes), Math.ceil(BATCH_BYTES_MAX / RELEASE_BYTES));
+  t.is(Math.max(...sizes), Math.ceil(WRITE_BATCH_BYTES_MAX / RELEASE_BYTES));
 });

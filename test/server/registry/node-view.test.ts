@@ -5,8 +5,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
-import { namedIn } from '#src/server/registry/node-relations.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
+import { findReferencedObjects } from '#src/server/registry/node-relations.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const core = (resource: string): ResourceRef => ({ group: '', version: 'v1', resource });
@@ -26,7 +26,7 @@ const podOn = (nodeName: string, secretName: string): Pod => ({
   },
 });
 
-async function stage(): Promise<{ f: ApiFixture; node: Verbs }> {
+async function stage(): Promise<{ f: ApiFixture; node: RegistryVerbs }> {
   const f = await apiFixture();
   const create = async (resource: string, object: KubeObject): Promise<void> =>
     void (await f.run(f.admin.create(core(resource), object, PLACE)));
@@ -101,7 +101,7 @@ test('every field in which a Pod can refer to a Secret or ConfigMap gives its no
     containers: [{ name: 'm', envFrom: [{ secretRef: { name: 'all' } }, { configMapRef: { name: 'many' } }] }],
   };
   const names = (resource: string): string[] =>
-    namedIn({ metadata: {}, spec }, resource)
+    findReferencedObjects({ metadata: {}, spec }, resource)
       .map(({ name }) => name)
       .toSorted();
   t.deepEqual(names('secrets'), ['all', 'file', 'login', 'mount', 'part']);

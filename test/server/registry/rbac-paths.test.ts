@@ -2,7 +2,7 @@ import test from 'ava';
 import { aggregateRules } from '#actors/controllers/cluster-roles.ts';
 import type { ClusterRole } from '#src/api/objects/access.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { manifests } from '#test/support/kubectl-server.ts';
 import type { Loose } from './admission/support.ts';
@@ -13,7 +13,7 @@ const ALL = 'system:authenticated';
 
 async function seeded(): Promise<ApiFixture> {
   const f = await apiFixture();
-  await f.run(applyFirstObjects(f.admin, manifests()));
+  await f.run(createMissingObjects(f.admin, manifests()));
   return f;
 }
 

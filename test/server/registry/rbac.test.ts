@@ -2,7 +2,7 @@ import test from 'ava';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { manifests } from '#test/support/kubectl-server.ts';
 import { core, NAMESPACES, object, pod, PODS, refusal, type Loose } from './admission/support.ts';
@@ -172,7 +172,7 @@ test('a SelfSubjectAccessReview gives the same decision as the real request, wit
 
 test('the default roles view, edit and admin allow reading, writing and granting, and nothing more', async (t) => {
   const f = await apiFixture();
-  await f.run(applyFirstObjects(f.admin, manifests()));
+  await f.run(createMissingObjects(f.admin, manifests()));
   const secrets = core('secrets');
   const roles = rbac('roles');
   const read = [{ apiGroups: [''], resources: ['pods'], verbs: ['get'] }];

@@ -10,7 +10,7 @@ import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { DeleteOptions, WatchEvent } from '#src/client/client.ts';
 import { claimHealthCheckPorts, kubernetesService } from '#src/server/registry/first-objects.ts';
-import { keyAfter, nodePortKey, objectKey } from '#src/server/registry/keys.ts';
+import { keyAfter, nodePortKey, objectStoreKey } from '#src/server/registry/keys.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const PODS: ResourceRef = { group: '', version: 'v1', resource: 'pods' };
@@ -457,7 +457,7 @@ test('a healthCheckNodePort stored without an allocation record gets one, withou
   const olds = { kept: { externalTrafficPolicy: 'Cluster' }, refused: { externalIPs: ['127.0.0.1'] } };
   for (const [name, old] of Object.entries(olds)) {
     const made = (await f.run(f.admin.create(SERVICES, service(name, local)))) as Service;
-    const put = { type: 'put' as const, key: objectKey(findKindByResource(SERVICES)!, 'default', name) };
+    const put = { type: 'put' as const, key: objectStoreKey(findKindByResource(SERVICES)!, 'default', name) };
     const stored = splitAroundRevision({ ...made, spec: { ...made.spec, ...old } } as Service);
     f.replica.apply([{ conditions: [], operations: [{ ...put, ...stored }] }]);
   }
@@ -481,7 +481,7 @@ test('a Service with stored values that are invalid today can still be changed i
   const made = (await f.run(f.admin.create(SERVICES, service('old', local)))) as Service;
   const old = { externalIPs: ['127.0.0.1'], healthCheckNodePort: 12_345, trafficDistribution: 'Near' };
   const stored = splitAroundRevision({ ...made, spec: { ...made.spec, ...old } } as Service);
-  const put = { type: 'put' as const, key: objectKey(findKindByResource(SERVICES)!, 'default', 'old') };
+  const put = { type: 'put' as const, key: objectStoreKey(findKindByResource(SERVICES)!, 'default', 'old') };
   f.replica.apply([{ conditions: [], operations: [{ ...put, ...stored }] }]);
   const patched = (body: object) =>
     f.admin.patch(SERVICES, 'old', { type: 'merge', body }, { namespace: 'default' }) as Promise<Service>;

@@ -13,10 +13,10 @@ import {
   type FieldMatcher,
   type FieldSelectorTerm,
 } from '#src/api/selectors.ts';
-import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { isStoredForm, rawOf } from '#src/server/registry/raw.ts';
-import { selectionOf } from '#src/server/registry/read.ts';
-import { fieldSkimmer } from '#src/server/registry/skim-fields.ts';
+import { decodeStoredObject, splitAroundRevision } from '#src/server/registry/bytes.ts';
+import { isStoredForm, storedRawObject } from '#src/server/registry/raw.ts';
+import { parseObjectSelection } from '#src/server/registry/read.ts';
+import { createFieldSkimmer } from '#src/server/registry/skim-fields.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
 
@@ -59,11 +59,11 @@ for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && 
       ),
     );
     for (const path of fieldsOf(kind)) {
-      const seen = values.map((value) => selectorFieldValue(decodeValue(value), path));
+      const seen = values.map((value) => selectorFieldValue(decodeStoredObject(value), path));
       for (const wanted of new Set([...seen, '', '0', 'false', 'true', 'Running', 'a'])) {
         for (const equal of [true, false]) {
           const fields = matcherOf([{ path, equal, value: wanted }]);
-          const skim = fieldSkimmer(fields);
+          const skim = createFieldSkimmer(fields);
           const want = seen.map((value) => (value === wanted) === equal);
           t.deepEqual(values.map(skim), want, `${path} ${equal ? '=' : '!='} ${wanted}`);
         }
@@ -119,7 +119,7 @@ test('a field selector with several terms gives the same result on stored bytes 
       const isMeta = typeof metadata === 'object' && metadata !== null && !Array.isArray(metadata);
       const value = stored({ ...object, apiVersion: 'v1', kind: 'X', metadata: isMeta ? metadata : {} } as KubeObject);
       const fields = matcherOf(terms);
-      t.is(fieldSkimmer(fields)(value), fields.matches(decodeValue(value)));
+      t.is(createFieldSkimmer(fields)(value), fields.matches(decodeStoredObject(value)));
     }),
     { numRuns: runs(2000) },
   );
@@ -145,8 +145,8 @@ for (const [fieldSelector, labelSelector, want] of [
   ['spec.nodeName=n1', 'app=db', false],
 ] as const) {
   test(`the field selector ${fieldSelector} with labels "${labelSelector}" is evaluated without decoding`, (t) => {
-    const raw = rawOf(PODS, stored(pod('n1', { app: 'web' })));
-    const selection = selectionOf(PODS, { fieldSelector, labelSelector });
+    const raw = storedRawObject(PODS, stored(pod('n1', { app: 'web' })));
+    const selection = parseObjectSelection(PODS, { fieldSelector, labelSelector });
     const decode = (): never => {
       throw new Error('decoded');
     };
@@ -155,7 +155,7 @@ for (const [fieldSelector, labelSelector, want] of [
 }
 
 test("fieldSkimmer does not match a field's text inside a string or at a deeper level", (t) => {
-  const skim = fieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'));
+  const skim = createFieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'));
   t.false(skim(stored(pod('n2'))));
   const deeper = { ...pod('n2'), status: { nodeName: 'n1', spec: { nodeName: 'n1' } } } as KubeObject;
   t.false(skim(stored(deeper)));
@@ -164,5 +164,5 @@ test("fieldSkimmer does not match a field's text inside a string or at a deeper 
 test('fieldSkimmer gives up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"spec": {"nodeName": "n1"} , "status":{"nodeName":"n1"}}');
   const value: StoredValue = { bytes, revisionAt: 0, revisionLength: 1, modRevision: 7, createRevision: 7 };
-  t.is(fieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'))(value), undefined);
+  t.is(createFieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'))(value), undefined);
 });

@@ -3,8 +3,8 @@ import test from 'ava';
 import type { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, EVENTS, LEASES, PODS } from '#src/api/resources.ts';
-import { RESERVE_PART, type StoreLimit } from '#src/server/registry/store-quota.ts';
-import { largestShare } from '#src/server/registry/store-usage.ts';
+import { STORE_RESERVE_FRACTION, type StoreLimit } from '#src/server/registry/store-quota.ts';
+import { findLargestStoreUsage } from '#src/server/registry/store-usage.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 
@@ -94,7 +94,7 @@ test("each class of small writes still succeeds after the previous class has use
     t.true(replica.store.storedBytes > before + 10_000);
   }
   await untilRefused((name) => admin.patch(LEASES, 'lock', merge({ metadata: { labels: { [name]: '' } } }), HERE));
-  t.true(replica.store.storedBytes <= QUOTA_BYTES * (1 + RESERVE_PART) + 100);
+  t.true(replica.store.storedBytes <= QUOTA_BYTES * (1 + STORE_RESERVE_FRACTION) + 100);
 
   await run(admin.patch(LEASES, 'lock', merge({ spec: { holderIdentity: 'b' } }), HERE));
   await run(admin.delete(CONFIG_MAPS, 'held', HERE));
@@ -135,7 +135,7 @@ test('largestShare finds the kind and namespace that use the most store space', 
   await run(admin.create(CONFIG_MAPS, mapOf('a', 30_000)));
   for (const name of ['a', 'b'])
     await run(admin.create(CONFIG_MAPS, mapOf(name, 20_000, { namespace: 'kube-public' })));
-  const share = await run(largestShare(replica.store, clock));
+  const share = await run(findLargestStoreUsage(replica.store, clock));
   t.like(share, { resource: 'configmaps', namespace: 'kube-public' });
   t.true(share!.bytes > 40_000 && share!.bytes < 43_000);
 });

@@ -5,7 +5,7 @@ import { encodeHex } from '#src/cluster/join.ts';
 import { createTrust, encryptTrustWithKey, publicTrust, type TrustBundle } from '#src/cluster/pki.ts';
 import { beginRotation, distrustFormer, signWithNext } from '#src/cluster/rotation.ts';
 import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
-import { ISSUER, jsonWebKeys } from '#src/server/registry/tokens/tokens.ts';
+import { jsonWebKeys, SERVICE_ACCOUNT_ISSUER } from '#src/server/registry/tokens/tokens.ts';
 import type { TokenRequestObject } from '#src/server/registry/tokens/token-request.ts';
 import { VERIFIED_TOKENS_MAX } from '#src/server/registry/tokens/token-judge.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
@@ -50,11 +50,15 @@ test('a ServiceAccount token has the expected subject, issuer, audience and expi
   const f = await bench();
   const answer = await ask(f);
   t.like(answer, { kind: 'TokenRequest', apiVersion: 'authentication.k8s.io/v1' });
-  t.deepEqual(answer.spec, { audiences: [ISSUER], expirationSeconds: 3600 });
+  t.deepEqual(answer.spec, { audiences: [SERVICE_ACCOUNT_ISSUER], expirationSeconds: 3600 });
   const { claims, keyId } = decodeJwt(answer.status?.token ?? '') ?? {};
   const account = await f.run(f.admin.get(ACCOUNTS, 'builder', { namespace: 'default' }));
   const now = Math.floor(f.clock.wallMs() / 1000);
-  t.like(claims, { iss: ISSUER, aud: [ISSUER], sub: 'system:serviceaccount:default:builder' });
+  t.like(claims, {
+    iss: SERVICE_ACCOUNT_ISSUER,
+    aud: [SERVICE_ACCOUNT_ISSUER],
+    sub: 'system:serviceaccount:default:builder',
+  });
   t.deepEqual(claims?.['kubernetes.io'], {
     namespace: 'default',
     serviceaccount: { name: 'builder', uid: account.metadata?.uid },
@@ -188,7 +192,7 @@ test('a token for other audiences is invalid for the API, but a review may ask f
   const token = await tokenOf(f, { audiences: ['vault', 'mail'] });
   t.is(
     await why(f, token),
-    `[invalid bearer token, token audiences ["vault" "mail"] is invalid for the target audiences ["${ISSUER}"]]`,
+    `[invalid bearer token, token audiences ["vault" "mail"] is invalid for the target audiences ["${SERVICE_ACCOUNT_ISSUER}"]]`,
   );
   t.like(await judge(f, token, ['mail', 'more']), { ok: true, audiences: ['mail'] });
 });

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { Waits } from '#src/server/registry/waits.ts';
+import { ExternalWaitTimer } from '#src/server/registry/waits.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('Waits counts overlapping waits once and does not count the time between waits', async (t) => {
   const { clock, move } = byHand();
-  const waits = new Waits(clock);
+  const waits = new ExternalWaitTimer(clock);
   const [first, second, third] = [1, 2, 3].map(() => Promise.withResolvers<void>());
   const one = waits.during(first!.promise);
   move(10);

@@ -2,10 +2,10 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
-import { parseYaml } from '#src/server/apiserver/body.ts';
+import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import { createCache } from '#src/client/cache.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { followCluster } from '#src/telemetry/cluster/follow.ts';
@@ -36,7 +36,7 @@ async function lab() {
       handle = given;
       return () => undefined;
     },
-    readSettings: (text) => parseYaml(new TextEncoder().encode(text)).value,
+    readSettings: (text) => parseYamlBody(new TextEncoder().encode(text)).value,
     ask(question, body) {
       if (process.isBusy) return Promise.reject(new Fault('TELEMETRY_BUSY', 'too many questions wait', 'later'));
       if (question === 'metrics.use') views.push(body as ClusterView);
@@ -383,7 +383,7 @@ test('invalid new telemetry settings leave the previous settings in force', asyn
 
 test('telemetry settings in the cluster Settings object override the ConfigMap, and errors in them are Events on that object', async (t) => {
   const c = await lab();
-  for (const one of OBJECTS) await c.run(applyFirstObjects(c.admin, [one]));
+  for (const one of OBJECTS) await c.run(createMissingObjects(c.admin, [one]));
   await c.settings('remoteWrite: [{ url: "http://old" }]');
   c.lead(1);
   await c.pass(11_000);

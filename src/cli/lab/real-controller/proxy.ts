@@ -14,9 +14,9 @@ import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf, isProtobufEnvelope } from '#src/api/protobuf.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
-import { BODY_BYTES_MAX, parseYaml } from '#src/server/apiserver/body.ts';
+import { API_BODY_BYTES_MAX, parseYamlBody } from '#src/server/apiserver/body.ts';
 import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import {
   type ApiConnection,
   type LabApiRequest,
@@ -110,13 +110,13 @@ export class ApiProxy {
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!this.#isAllowed(request)) return refuse(response, statusOf(401, 'Unauthorized', 'Unauthorized'));
     const body = await bodyOf(request);
-    if (body.length > BODY_BYTES_MAX)
+    if (body.length > API_BODY_BYTES_MAX)
       return refuse(
         response,
-        statusOf(413, 'RequestEntityTooLarge', `the limit for a body is ${BODY_BYTES_MAX} bytes`),
+        statusOf(413, 'RequestEntityTooLarge', `the limit for a body is ${API_BODY_BYTES_MAX} bytes`),
       );
     const asked = { ...this.#askedBy(request), body: body.length > 0 ? body : undefined };
-    const target = parseTarget(asked.path);
+    const target = parseRequestTarget(asked.path);
     const info = requestInfoOf({ method: asked.method, url: asked.path }, target);
     const resource = info.group === '' ? info.resource : `${info.resource}.${info.group}`;
     const passing = { asked, info, query: target.query, resource, response };
@@ -243,7 +243,7 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
   const parts: Buffer[] = [];
   let bytes = 0;
   for await (const part of request as AsyncIterable<Buffer>) {
-    if (bytes <= BODY_BYTES_MAX) parts.push(part);
+    if (bytes <= API_BODY_BYTES_MAX) parts.push(part);
     bytes += part.length;
   }
   return Buffer.concat(parts);
@@ -251,7 +251,7 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
 
 function metadataIn(body: Buffer): NonNullable<KubeObject['metadata']> {
   try {
-    const object = isProtobufEnvelope(body) ? decodeProtobuf(body).object : parseYaml(body).value;
+    const object = isProtobufEnvelope(body) ? decodeProtobuf(body).object : parseYamlBody(body).value;
     return (object as KubeObject | null)?.metadata ?? {};
   } catch {
     return {}; // The body is malformed; the API server reports that to the controller.

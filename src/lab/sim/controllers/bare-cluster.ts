@@ -11,8 +11,8 @@ import type { Identity } from '#src/client/client.ts';
 import type { StageApiClient, StageWatchEvent } from '#src/lab/controllers/stage.ts';
 import { CommittedLog, type CommittedLogEntry } from '#src/lab/sim/search/federation/log.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
-import { decodeValue } from '#src/server/registry/bytes.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { decodeStoredObject } from '#src/server/registry/bytes.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
 
 export const BARE_CLUSTER_ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
@@ -71,7 +71,9 @@ export class BareCluster implements StageApiClient {
   }
 
   async createNamespaces(): Promise<void> {
-    await applyFirstObjects(this.registry.clientFor(BARE_CLUSTER_ADMIN), firstNamespaces(), { isChecked: true });
+    await createMissingObjects(this.registry.clientFor(BARE_CLUSTER_ADMIN), defaultNamespaceObjects(), {
+      isChecked: true,
+    });
   }
 
   async send(
@@ -102,7 +104,8 @@ export class BareCluster implements StageApiClient {
   follow(listener: (change: StageWatchEvent) => void): void {
     const { store } = this.log;
     const report = (type: StageWatchEvent['type'], key: string, value: StoredValue): void => {
-      if (!key.startsWith('/registry/core/events/')) listener({ type, object: decodeValue(value, true) as KubeObject });
+      if (!key.startsWith('/registry/core/events/'))
+        listener({ type, object: decodeStoredObject(value, true) as KubeObject });
     };
     for (const { key, value } of store.range({ ...OBJECTS, ...WHOLE_RANGE }).items) report('ADDED', key, value);
     const watch = store.watch({ ...OBJECTS, afterRevision: store.revision, queueBytesMax: WATCH_BYTES_MAX });

@@ -12,8 +12,8 @@ import type { HttpRequest } from '#src/base/ports/http.ts';
 import { type Identity, userInfoOf } from '#src/client/client.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RequestInfo } from '../request-info.ts';
-import { statusOf } from '../status.ts';
-import { type AuditDecision, type AuditPolicy, type AuditStage, decide } from './policy.ts';
+import { toFailureStatus } from '../status.ts';
+import { type AuditDecision, type AuditPolicy, type AuditStage, evaluateAuditPolicy } from './policy.ts';
 
 /** The maximum size of a recorded body. A larger body is left out, and the Event notes that. */
 export const AUDIT_BODY_BYTES_MAX = 256 * 1024;
@@ -51,7 +51,7 @@ export interface AuditTrail {
   complete(panic: boolean, annotations?: Readonly<Record<string, string>>): void;
 }
 
-export interface Audit {
+export interface ApiAuditor {
   /** Starts the record of a request. Returns undefined if the policy does not record it. */
   begin(
     request: HttpRequest,
@@ -60,7 +60,7 @@ export interface Audit {
   ): AuditTrail | undefined;
 }
 
-export function createAudit(setup: AuditOptions & { clock: Clock; metrics: Metrics }): Audit {
+export function createApiAuditor(setup: AuditOptions & { clock: Clock; metrics: Metrics }): ApiAuditor {
   const events = setup.metrics.counter('apiserver_audit_event_total', 'Audit events made');
   const errors = setup.metrics.counter('apiserver_audit_error_total', 'Audit events that were lost', ['plugin']);
   const levels = setup.metrics.counter('apiserver_audit_level_total', 'Requests by the level they are recorded at', [
@@ -68,7 +68,7 @@ export function createAudit(setup: AuditOptions & { clock: Clock; metrics: Metri
   ]);
   return {
     begin(request, who, info) {
-      const decision = decide(setup.policy, who.identity, info);
+      const decision = evaluateAuditPolicy(setup.policy, who.identity, info);
       levels.add({ level: decision.level });
       if (decision.level === 'None') return undefined;
       const given = request.headers['audit-id'] ?? '';
@@ -140,7 +140,7 @@ class Trail implements AuditTrail {
   }
 
   refused(error: ApiError): void {
-    const { kind: _kind, apiVersion: _version, ...status } = statusOf(error);
+    const { kind: _kind, apiVersion: _version, ...status } = toFailureStatus(error);
     this.#status = status;
     // An unauthenticated request never reached authorization, so no decision is recorded.
     if (error.status === 401) return;

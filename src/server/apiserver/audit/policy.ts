@@ -7,10 +7,10 @@ import { Fault } from '#src/base/fault.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { RequestInfo } from '../request-info.ts';
 
-export const LEVELS = ['None', 'Metadata', 'Request', 'RequestResponse'] as const;
-export type AuditLevel = (typeof LEVELS)[number];
-export const STAGES = ['RequestReceived', 'ResponseStarted', 'ResponseComplete', 'Panic'] as const;
-export type AuditStage = (typeof STAGES)[number];
+export const AUDIT_LEVELS = ['None', 'Metadata', 'Request', 'RequestResponse'] as const;
+export type AuditLevel = (typeof AUDIT_LEVELS)[number];
+export const AUDIT_STAGES = ['RequestReceived', 'ResponseStarted', 'ResponseComplete', 'Panic'] as const;
+export type AuditStage = (typeof AUDIT_STAGES)[number];
 
 export interface GroupResources {
   group: string;
@@ -42,9 +42,9 @@ export interface AuditDecision {
   omitManagedFields: boolean;
 }
 
-const NOTHING: AuditDecision = { level: 'None', omitStages: STAGES, omitManagedFields: false };
+const NOTHING: AuditDecision = { level: 'None', omitStages: AUDIT_STAGES, omitManagedFields: false };
 
-export function decide(policy: AuditPolicy, identity: Identity, info: RequestInfo): AuditDecision {
+export function evaluateAuditPolicy(policy: AuditPolicy, identity: Identity, info: RequestInfo): AuditDecision {
   const rule = policy.rules.find((one) => matches(one, identity, info));
   if (rule === undefined || rule.level === 'None') return NOTHING;
   return {
@@ -120,7 +120,7 @@ function parseRule(input: unknown, field: string): AuditRule {
   const rule = record(input, field);
   known(rule, field, RULE_FIELDS);
   const level = rule['level'] as AuditLevel;
-  if (!LEVELS.includes(level)) fail(`${field}.level`, level, `one of ${LEVELS.join(', ')}`);
+  if (!AUDIT_LEVELS.includes(level)) fail(`${field}.level`, level, `one of ${AUDIT_LEVELS.join(', ')}`);
   const parsed: AuditRule = {
     level,
     users: textsOf(rule['users'], `${field}.users`),
@@ -167,7 +167,8 @@ function resourcesOf(input: unknown, field: string): GroupResources[] {
 
 function stagesOf(input: unknown, field: string): AuditStage[] {
   const stages = textsOf(input, field);
-  for (const stage of stages) if (!STAGES.includes(stage as AuditStage)) fail(field, stage, `of ${STAGES.join(', ')}`);
+  for (const stage of stages)
+    if (!AUDIT_STAGES.includes(stage as AuditStage)) fail(field, stage, `of ${AUDIT_STAGES.join(', ')}`);
   return stages as AuditStage[];
 }
 

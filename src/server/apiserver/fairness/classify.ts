@@ -1,27 +1,27 @@
 /** Finds the FlowSchema of a request: the first that matches, by precedence and then by name. Pure. */
 import type { Identity } from '#src/client/client.ts';
 import type { RequestInfo } from '../request-info.ts';
-import type { FlowConfiguration, FlowRule, FlowSchema, ResourceRule, Subject } from './configuration.ts';
+import type { FlowConfiguration, FlowResourceRule, FlowRule, FlowSchemaConfig, FlowSubject } from './configuration.ts';
 
-export interface Flow {
-  schema: FlowSchema;
+export interface RequestFlow {
+  schema: FlowSchemaConfig;
   /** Requests with the same schema and distinguisher belong to one flow. */
   distinguisher: string;
 }
 
-export function inOrder(schemas: readonly FlowSchema[]): FlowSchema[] {
+export function sortFlowSchemas(schemas: readonly FlowSchemaConfig[]): FlowSchemaConfig[] {
   return schemas.toSorted((a, b) => a.matchingPrecedence - b.matchingPrecedence || (a.name < b.name ? -1 : 1));
 }
 
 /**
- * Returns a request's flow. `ordered` must come from `inOrder`. Returns undefined if no schema matches, which the
+ * Returns a request's flow. `ordered` must come from `sortFlowSchemas`. Returns undefined if no schema matches, which the
  * mandatory schemas prevent.
  */
-export function classify(
+export function classifyRequestFlow(
   ordered: FlowConfiguration['flowSchemas'],
   identity: Identity,
   info: RequestInfo,
-): Flow | undefined {
+): RequestFlow | undefined {
   const schema = ordered.find(({ rules }) => rules.some((rule) => matches(rule, identity, info)));
   if (schema === undefined) return undefined;
   const distinguisher =
@@ -37,7 +37,7 @@ function matches(rule: FlowRule, identity: Identity, info: RequestInfo): boolean
   );
 }
 
-function isSubject(subject: Subject, identity: Identity): boolean {
+function isSubject(subject: FlowSubject, identity: Identity): boolean {
   switch (subject.kind) {
     case 'User':
       return subject.name === '*' || subject.name === identity.user;
@@ -52,7 +52,7 @@ function isSubject(subject: Subject, identity: Identity): boolean {
   }
 }
 
-function coversResource(rule: ResourceRule, info: RequestInfo): boolean {
+function coversResource(rule: FlowResourceRule, info: RequestInfo): boolean {
   const resource = info.subresource === '' ? info.resource : `${info.resource}/${info.subresource}`;
   if (!has(rule.verbs, info.verb) || !has(rule.apiGroups, info.group) || !has(rule.resources, resource)) return false;
   return info.namespace === '' ? rule.clusterScope === true : has(rule.namespaces ?? [], info.namespace);

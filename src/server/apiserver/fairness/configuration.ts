@@ -4,7 +4,7 @@
  */
 import { FNV_START, fnvText } from '#src/base/fnv1a.ts';
 
-export interface Limited {
+export interface PriorityLevelLimits {
   nominalConcurrencyShares: number;
   /** The share of the nominal seats that other levels may borrow. */
   lendablePercent: number;
@@ -18,16 +18,16 @@ export interface PriorityLevel {
   name: string;
   uid: string;
   /** The level's limits. If absent, the level is exempt. */
-  limited?: Limited;
+  limited?: PriorityLevelLimits;
 }
 
-export interface Subject {
+export interface FlowSubject {
   kind: 'User' | 'Group' | 'ServiceAccount';
   name: string;
   namespace?: string;
 }
 
-export interface ResourceRule {
+export interface FlowResourceRule {
   verbs: string[];
   apiGroups: string[];
   resources: string[];
@@ -36,12 +36,12 @@ export interface ResourceRule {
 }
 
 export interface FlowRule {
-  subjects: Subject[];
-  resourceRules: ResourceRule[];
+  subjects: FlowSubject[];
+  resourceRules: FlowResourceRule[];
   nonResourceRules: { verbs: string[]; nonResourceURLs: string[] }[];
 }
 
-export interface FlowSchema {
+export interface FlowSchemaConfig {
   name: string;
   uid: string;
   priorityLevel: string;
@@ -56,14 +56,14 @@ export interface FlowSchema {
 
 export interface FlowConfiguration {
   priorityLevels: PriorityLevel[];
-  flowSchemas: FlowSchema[];
+  flowSchemas: FlowSchemaConfig[];
 }
 
 /** Names of mandatory objects, which cannot be removed: otherwise a request might match no schema. */
-export const EXEMPT = 'exempt';
-export const CATCH_ALL = 'catch-all';
+export const EXEMPT_LEVEL_NAME = 'exempt';
+export const CATCH_ALL_LEVEL_NAME = 'catch-all';
 
-const EVERYTHING: ResourceRule = {
+const EVERYTHING: FlowResourceRule = {
   verbs: ['*'],
   apiGroups: ['*'],
   resources: ['*'],
@@ -72,16 +72,16 @@ const EVERYTHING: ResourceRule = {
 };
 const EVERY_PATH = { verbs: ['*'], nonResourceURLs: ['*'] };
 
-const user = (name: string): Subject => ({ kind: 'User', name });
-const group = (name: string): Subject => ({ kind: 'Group', name });
-const account = (namespace: string, name: string): Subject => ({ kind: 'ServiceAccount', namespace, name });
+const user = (name: string): FlowSubject => ({ kind: 'User', name });
+const group = (name: string): FlowSubject => ({ kind: 'Group', name });
+const account = (namespace: string, name: string): FlowSubject => ({ kind: 'ServiceAccount', namespace, name });
 const EVERYBODY = [group('system:unauthenticated'), group('system:authenticated')];
 
-function level(name: string, limited?: Limited): PriorityLevel {
+function level(name: string, limited?: PriorityLevelLimits): PriorityLevel {
   return { name, uid: builtInUid('PriorityLevelConfiguration', name), ...(limited === undefined ? {} : { limited }) };
 }
 
-function queued(shares: number, lendablePercent: number, queues: number, handSize: number): Limited {
+function queued(shares: number, lendablePercent: number, queues: number, handSize: number): PriorityLevelLimits {
   return {
     nominalConcurrencyShares: shares,
     lendablePercent,
@@ -93,13 +93,13 @@ type SchemaRow = [
   name: string,
   precedence: number,
   priorityLevel: string,
-  distinguisher: FlowSchema['distinguisher'],
-  subjects: Subject[],
-  resourceRules: ResourceRule[],
+  distinguisher: FlowSchemaConfig['distinguisher'],
+  subjects: FlowSubject[],
+  resourceRules: FlowResourceRule[],
   paths?: FlowRule['nonResourceRules'],
 ];
 
-function onLeases(): ResourceRule {
+function onLeases(): FlowResourceRule {
   return {
     verbs: ['get', 'create', 'update'],
     apiGroups: ['coordination.k8s.io'],
@@ -109,11 +109,11 @@ function onLeases(): ResourceRule {
 }
 
 const SCHEMAS: SchemaRow[] = [
-  [EXEMPT, 1, EXEMPT, undefined, [group('system:masters')], [EVERYTHING], [EVERY_PATH]],
+  [EXEMPT_LEVEL_NAME, 1, EXEMPT_LEVEL_NAME, undefined, [group('system:masters')], [EVERYTHING], [EVERY_PATH]],
   [
     'probes',
     2,
-    EXEMPT,
+    EXEMPT_LEVEL_NAME,
     undefined,
     EVERYBODY,
     [],
@@ -169,14 +169,14 @@ const SCHEMAS: SchemaRow[] = [
   ],
   ['service-accounts', 9000, 'workload-low', 'ByUser', [group('system:serviceaccounts')], [EVERYTHING], [EVERY_PATH]],
   ['global-default', 9900, 'global-default', 'ByUser', EVERYBODY, [EVERYTHING], [EVERY_PATH]],
-  [CATCH_ALL, 10_000, CATCH_ALL, 'ByUser', EVERYBODY, [EVERYTHING], [EVERY_PATH]],
+  [CATCH_ALL_LEVEL_NAME, 10_000, CATCH_ALL_LEVEL_NAME, 'ByUser', EVERYBODY, [EVERYTHING], [EVERY_PATH]],
 ];
 
 /** The objects that every cluster starts with. */
-export const SUGGESTED: FlowConfiguration = {
+export const SUGGESTED_FLOW_CONFIGURATION: FlowConfiguration = {
   priorityLevels: [
-    level(EXEMPT),
-    level(CATCH_ALL, { nominalConcurrencyShares: 5, lendablePercent: 0 }),
+    level(EXEMPT_LEVEL_NAME),
+    level(CATCH_ALL_LEVEL_NAME, { nominalConcurrencyShares: 5, lendablePercent: 0 }),
     level('system', queued(30, 33, 64, 6)),
     level('node-high', queued(40, 25, 64, 6)),
     level('leader-election', queued(10, 0, 16, 4)),

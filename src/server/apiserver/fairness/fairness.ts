@@ -9,34 +9,34 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Metric, Metrics, MetricSeries } from '#src/base/metrics.ts';
 import type { RequestInfo } from '../request-info.ts';
-import { classify, type Flow, inOrder } from './classify.ts';
+import { classifyRequestFlow, type RequestFlow, sortFlowSchemas } from './classify.ts';
 import {
-  CATCH_ALL,
-  EXEMPT,
+  CATCH_ALL_LEVEL_NAME,
+  EXEMPT_LEVEL_NAME,
   type FlowConfiguration,
-  type FlowSchema,
+  type FlowSchemaConfig,
   type PriorityLevel,
-  SUGGESTED,
+  SUGGESTED_FLOW_CONFIGURATION,
 } from './configuration.ts';
-import { QueueSet, type Waiting } from './queue-set.ts';
-import { WIDTH_PART_MAX } from './width.ts';
+import { type QueuedFlowRequest, QueueSet } from './queue-set.ts';
+import { REQUEST_WIDTH_FRACTION_MAX } from './width.ts';
 
 /** Seats of all levels together: --max-requests-inflight 400 and --max-mutating-requests-inflight 200 of Kubernetes. */
-export const SEATS_TOTAL = 600;
+export const FAIRNESS_SEATS_TOTAL = 600;
 /**
  * The longest time that a request waits for a seat before it is rejected: a quarter of its deadline, as in Kubernetes.
  */
 export const QUEUE_WAIT_MS_MAX = 15_000;
-export const RETRY_AFTER_SECONDS = 1;
+export const FAIRNESS_RETRY_AFTER_SECONDS = 1;
 /**
  * The maximum number of concurrent administrator requests. They skip the queues, but still need memory. Health checks
  * do not count.
  */
-export const EXEMPT_MAX = 600;
+export const EXEMPT_REQUESTS_MAX = 600;
 /** The maximum number of queued requests across all levels, since each needs some memory. */
-export const WAITING_MAX = 5_000;
+export const QUEUED_REQUESTS_MAX = 5_000;
 
-export interface Seat {
+export interface FairnessSeat {
   headers: Record<string, string>;
   schema: string;
   level: string;
@@ -44,7 +44,7 @@ export interface Seat {
   release(): void;
 }
 
-export interface LevelView {
+export interface PriorityLevelView {
   name: string;
   exempt: boolean;
   nominalSeats: number;
@@ -54,20 +54,20 @@ export interface LevelView {
   waiting: number;
 }
 
-export interface Fairness {
+export interface PriorityAndFairness {
   /**
    * Waits for a seat. `width` returns the number of seats that the request needs, capped at a fraction of its level's
-   * seats (`WIDTH_PART_MAX`). @throws ApiError 429 if the queue is full or the wait is too long.
+   * seats (`REQUEST_WIDTH_FRACTION_MAX`). @throws ApiError 429 if the queue is full or the wait is too long.
    */
-  admit(identity: Identity, info: RequestInfo, width?: () => number): Promise<Seat>;
+  admit(identity: Identity, info: RequestInfo, width?: () => number): Promise<FairnessSeat>;
   /**
    * Returns a seat at once for an exempt request, such as an administrator's; undefined if the request must go through
    * `admit`.
    */
-  exempt(identity: Identity, info: RequestInfo): Seat | undefined;
+  exempt(identity: Identity, info: RequestInfo): FairnessSeat | undefined;
   /** Replaces the configuration, adding the mandatory objects. Queued and running requests stay in their level. */
   configure(configuration: FlowConfiguration): void;
-  levels(): LevelView[];
+  levels(): PriorityLevelView[];
 }
 
 /** The built-in schema for health checks. */
@@ -93,23 +93,27 @@ interface Meters {
   width: ReturnType<Metrics['histogram']>;
 }
 
-export function createFairness(setup: { clock: Clock; metrics: Metrics; seats?: number }): Fairness {
+export function createPriorityAndFairness(setup: {
+  clock: Clock;
+  metrics: Metrics;
+  seats?: number;
+}): PriorityAndFairness {
   return new Admission(setup);
 }
 
-class Admission implements Fairness {
+class Admission implements PriorityAndFairness {
   readonly #clock: Clock;
   readonly #meters: Meters;
   readonly #seats: number;
-  #schemas: FlowSchema[] = [];
+  #schemas: FlowSchemaConfig[] = [];
   #levels = new Map<string, Level>();
-  #classified: { info: RequestInfo; flow: Flow | undefined } | undefined;
+  #classified: { info: RequestInfo; flow: RequestFlow | undefined } | undefined;
 
   constructor({ clock, metrics, seats }: { clock: Clock; metrics: Metrics; seats?: number }) {
     this.#clock = clock;
-    this.#seats = seats ?? SEATS_TOTAL;
+    this.#seats = seats ?? FAIRNESS_SEATS_TOTAL;
     this.#meters = metersOf(metrics, () => this.levels());
-    this.configure(SUGGESTED);
+    this.configure(SUGGESTED_FLOW_CONFIGURATION);
   }
 
   configure(given: FlowConfiguration): void {
@@ -137,7 +141,9 @@ class Admission implements Fairness {
         this.#levels.set(config.name, { ...sizes, executing: 0, queues, dispatched: new Map() });
       }
     }
-    this.#schemas = inOrder(configuration.flowSchemas.filter((schema) => this.#levels.has(schema.priorityLevel)));
+    this.#schemas = sortFlowSchemas(
+      configuration.flowSchemas.filter((schema) => this.#levels.has(schema.priorityLevel)),
+    );
     const schemas = new Set(this.#schemas.map(({ name }) => name));
     this.#meters.remove(
       ({ priority_level: level = '', flow_schema: schema }) =>
@@ -147,7 +153,7 @@ class Admission implements Fairness {
     this.#serveAll();
   }
 
-  levels(): LevelView[] {
+  levels(): PriorityLevelView[] {
     return [...this.#levels.values()].map(({ config, nominal, executing, queues }) => ({
       name: config.name,
       exempt: config.limited === undefined,
@@ -157,39 +163,40 @@ class Admission implements Fairness {
     }));
   }
 
-  exempt(identity: Identity, info: RequestInfo): Seat | undefined {
-    const flow = classify(this.#schemas, identity, info);
+  exempt(identity: Identity, info: RequestInfo): FairnessSeat | undefined {
+    const flow = classifyRequestFlow(this.#schemas, identity, info);
     this.#classified = { info, flow };
     const level = flow && this.#levels.get(flow.schema.priorityLevel);
-    if (level === undefined || level.config.limited !== undefined || level.executing >= EXEMPT_MAX) return undefined;
+    if (level === undefined || level.config.limited !== undefined || level.executing >= EXEMPT_REQUESTS_MAX)
+      return undefined;
     return this.#seat(level, flow!.schema, 1, () => undefined);
   }
 
   /** Classifies a request, reusing the last result, since `exempt` has often just classified the same request. */
-  #flowOf(identity: Identity, info: RequestInfo): Flow | undefined {
+  #flowOf(identity: Identity, info: RequestInfo): RequestFlow | undefined {
     const last = this.#classified;
     this.#classified = undefined;
-    return last?.info === info ? last.flow : classify(this.#schemas, identity, info);
+    return last?.info === info ? last.flow : classifyRequestFlow(this.#schemas, identity, info);
   }
 
-  async admit(identity: Identity, info: RequestInfo, asked: () => number = () => 1): Promise<Seat> {
+  async admit(identity: Identity, info: RequestInfo, asked: () => number = () => 1): Promise<FairnessSeat> {
     const flow = this.#flowOf(identity, info);
-    const level = this.#levels.get(flow?.schema.priorityLevel ?? CATCH_ALL);
-    if (flow === undefined || level === undefined) throw tooMany();
+    const level = this.#levels.get(flow?.schema.priorityLevel ?? CATCH_ALL_LEVEL_NAME);
+    if (flow === undefined || level === undefined) throw tooManyRequestsError();
     const { schema } = flow;
-    if (level.config.limited === undefined && level.executing >= EXEMPT_MAX && isCapped(schema, info)) {
+    if (level.config.limited === undefined && level.executing >= EXEMPT_REQUESTS_MAX && isCapped(schema, info)) {
       this.#meters.rejected.add(labelsOf(level, schema, 'concurrency-limit'));
-      throw tooMany();
+      throw tooManyRequestsError();
     }
     if (level.config.limited === undefined) return this.#seat(level, schema, 1, () => undefined);
-    const width = Math.max(1, Math.min(asked(), Math.ceil(level.nominal * WIDTH_PART_MAX)));
+    const width = Math.max(1, Math.min(asked(), Math.ceil(level.nominal * REQUEST_WIDTH_FRACTION_MAX)));
     this.#meters.width.observe(labelsOf(level, schema), width);
     if (level.queues === undefined && this.#hasSeats(level, width)) {
       return this.#seat(level, schema, width, () => undefined);
     }
     if (level.queues === undefined) {
       this.#meters.rejected.add(labelsOf(level, schema, 'concurrency-limit'));
-      throw tooMany();
+      throw tooManyRequestsError();
     }
     return await this.#queue(level, schema, {
       queues: level.queues,
@@ -201,18 +208,18 @@ class Admission implements Fairness {
   /** Every limited request passes through a queue, even if it leaves at once, so that the usage of its flow is counted. */
   #queue(
     level: Level,
-    schema: FlowSchema,
+    schema: FlowSchemaConfig,
     { queues, flow, width }: { queues: QueueSet; flow: string; width: number },
-  ): Promise<Seat> {
+  ): Promise<FairnessSeat> {
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined;
       let isWaiting = true;
       const sinceMs = this.#clock.monotonicMs();
       const refuse = (reason: string) => {
         this.#meters.rejected.add(labelsOf(level, schema, reason));
-        reject(tooMany());
+        reject(tooManyRequestsError());
       };
-      const request: Waiting = {
+      const request: QueuedFlowRequest = {
         flow,
         width,
         sinceMs,
@@ -226,7 +233,7 @@ class Admission implements Fairness {
       };
       let waiting = 0;
       for (const one of this.#levels.values()) waiting += one.queues?.length ?? 0;
-      if (waiting >= WAITING_MAX || !queues.enqueue(request, sinceMs)) {
+      if (waiting >= QUEUED_REQUESTS_MAX || !queues.enqueue(request, sinceMs)) {
         refuse('queue-full');
         return;
       }
@@ -239,7 +246,7 @@ class Admission implements Fairness {
     });
   }
 
-  #seat(level: Level, schema: FlowSchema, width: number, done: () => void): Seat {
+  #seat(level: Level, schema: FlowSchemaConfig, width: number, done: () => void): FairnessSeat {
     level.executing += width;
     let dispatched = level.dispatched.get(schema.name);
     if (dispatched === undefined)
@@ -303,10 +310,10 @@ class Admission implements Fairness {
 }
 
 /**
- * Whether an exempt request counts toward `EXEMPT_MAX`. Health checks must pass during a flood, and watches have their
+ * Whether an exempt request counts toward `EXEMPT_REQUESTS_MAX`. Health checks must pass during a flood, and watches have their
  * own limit.
  */
-function isCapped(schema: FlowSchema, info: RequestInfo): boolean {
+function isCapped(schema: FlowSchemaConfig, info: RequestInfo): boolean {
   return schema.name !== PROBES && !info.longRunning;
 }
 
@@ -316,7 +323,7 @@ function sameQueuing(a: PriorityLevel, b: PriorityLevel): boolean {
 
 /** The levels exempt and catch-all always exist with fixed values (mandatory objects of Kubernetes). */
 function withMandatory(given: FlowConfiguration): FlowConfiguration {
-  const names = [EXEMPT, CATCH_ALL];
+  const names = [EXEMPT_LEVEL_NAME, CATCH_ALL_LEVEL_NAME];
   const mandatory = <T extends { name: string }>(all: T[], own: T[]): T[] => [
     ...all.filter(({ name }) => !names.includes(name)),
     ...own
@@ -324,8 +331,8 @@ function withMandatory(given: FlowConfiguration): FlowConfiguration {
       .map((one) => ({ ...one, uid: uidOf(all, one.name) ?? (one as { uid?: string }).uid })),
   ];
   return {
-    priorityLevels: mandatory(given.priorityLevels, SUGGESTED.priorityLevels),
-    flowSchemas: mandatory(given.flowSchemas, SUGGESTED.flowSchemas),
+    priorityLevels: mandatory(given.priorityLevels, SUGGESTED_FLOW_CONFIGURATION.priorityLevels),
+    flowSchemas: mandatory(given.flowSchemas, SUGGESTED_FLOW_CONFIGURATION.flowSchemas),
   };
 }
 
@@ -333,12 +340,12 @@ function uidOf(all: readonly { name: string }[], wanted: string): string | undef
   return (all.find(({ name }) => name === wanted) as { uid?: string } | undefined)?.uid;
 }
 
-function labelsOf(level: Level, schema: FlowSchema, reason?: string): Record<string, string> {
+function labelsOf(level: Level, schema: FlowSchemaConfig, reason?: string): Record<string, string> {
   const labels = { priority_level: level.config.name, flow_schema: schema.name };
   return reason === undefined ? labels : { ...labels, reason };
 }
 
-function metersOf(metrics: Metrics, levels: () => LevelView[]): Meters {
+function metersOf(metrics: Metrics, levels: () => PriorityLevelView[]): Meters {
   const both = ['priority_level', 'flow_schema'];
   const gauge = (name: string, help: string) =>
     metrics.gauge(`apiserver_flowcontrol_${name}`, help, ['priority_level']);
@@ -379,8 +386,8 @@ function metersOf(metrics: Metrics, levels: () => LevelView[]): Meters {
   return { ...meters, remove: (isGone) => all.forEach((metric) => metric.remove(isGone)) };
 }
 
-export function tooMany(): ApiError {
+export function tooManyRequestsError(): ApiError {
   return new ApiError(429, 'TooManyRequests', 'too many requests, please try again later', {
-    details: { retryAfterSeconds: RETRY_AFTER_SECONDS },
+    details: { retryAfterSeconds: FAIRNESS_RETRY_AFTER_SECONDS },
   });
 }

@@ -5,23 +5,23 @@
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
-import { QUEUE_WAIT_MS_MAX, tooMany } from './fairness.ts';
+import { QUEUE_WAIT_MS_MAX, tooManyRequestsError } from './fairness.ts';
 
 const MIB = 1024 * 1024;
 /** A write is large when its body, or the object that it changes, has this many bytes. */
 export const LARGE_WRITE_BYTES = 32 * 1024;
 /** The maximum total size of one user's large writes in progress. One write is always allowed. */
-export const SERVED_BYTES_PER_USER_MAX = MIB;
+export const LARGE_WRITE_USER_BYTES_MAX = MIB;
 /**
  * The maximum total size of all users' large writes in progress. It is large enough that a few users whose clients or
  * webhooks hang cannot use all of it.
  */
-export const SERVED_BYTES_MAX = 32 * MIB;
+export const LARGE_WRITE_TOTAL_BYTES_MAX = 32 * MIB;
 /**
  * The maximum total size of queued writes, per user and overall. It is limited because HTTP/2 receives the start of a
  * body before anybody reads it.
  */
-export const WAITING_BYTES_PER_USER_MAX = 64 * MIB;
+export const QUEUED_WRITE_USER_BYTES_MAX = 64 * MIB;
 const WAITING_BYTES_MAX = 128 * MIB;
 
 interface User {
@@ -30,7 +30,7 @@ interface User {
   waiting: { bytes: number; timer: Timer; start: () => void }[];
 }
 
-export class LargeWrites {
+export class LargeWriteLimiter {
   readonly #clock: Clock;
   /** The users with queued or running writes. The user who most recently started a write comes last. */
   readonly #users = new Map<string, User>();
@@ -47,8 +47,8 @@ export class LargeWrites {
    */
   admit(name: string, bytes: number): Promise<() => void> {
     const user = this.#users.get(name) ?? { servedBytes: 0, waitingBytes: 0, waiting: [] };
-    if (user.waitingBytes + bytes > WAITING_BYTES_PER_USER_MAX || this.#waitingBytes + bytes > WAITING_BYTES_MAX)
-      return Promise.reject(tooMany());
+    if (user.waitingBytes + bytes > QUEUED_WRITE_USER_BYTES_MAX || this.#waitingBytes + bytes > WAITING_BYTES_MAX)
+      return Promise.reject(tooManyRequestsError());
     this.#users.set(name, user);
     return new Promise((resolve, reject) => {
       const release = (): void => {
@@ -58,7 +58,7 @@ export class LargeWrites {
       const giveUp = (): void => {
         user.waiting.splice(user.waiting.indexOf(write), 1);
         this.#count(user, { served: 0, waiting: -bytes });
-        reject(tooMany());
+        reject(tooManyRequestsError());
         this.#serve();
       };
       const write = { bytes, timer: this.#clock.after(QUEUE_WAIT_MS_MAX, giveUp), start: () => resolve(release) };
@@ -86,8 +86,8 @@ export class LargeWrites {
         if (user.servedBytes === 0) this.#users.delete(name);
         continue;
       }
-      const hasShare = user.servedBytes === 0 || user.servedBytes + write.bytes <= SERVED_BYTES_PER_USER_MAX;
-      if (!hasShare || this.#servedBytes >= SERVED_BYTES_MAX) continue;
+      const hasShare = user.servedBytes === 0 || user.servedBytes + write.bytes <= LARGE_WRITE_USER_BYTES_MAX;
+      if (!hasShare || this.#servedBytes >= LARGE_WRITE_TOTAL_BYTES_MAX) continue;
       user.waiting.shift();
       write.timer.cancel();
       this.#count(user, { served: write.bytes, waiting: -write.bytes });

@@ -12,16 +12,16 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
-  SUGGESTED,
+  SUGGESTED_FLOW_CONFIGURATION,
   type FlowConfiguration,
   type FlowRule,
-  type FlowSchema,
-  type Limited,
+  type FlowSchemaConfig,
+  type PriorityLevelLimits,
   type PriorityLevel,
-  type ResourceRule,
-  type Subject,
+  type FlowResourceRule,
+  type FlowSubject,
 } from './configuration.ts';
-import type { Fairness } from './fairness.ts';
+import type { PriorityAndFairness } from './fairness.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
@@ -33,9 +33,9 @@ const TOO_MANY: ProblemKind = {
 };
 
 /** The interval at which changes are applied. */
-export const LOOK_MS = 5_000;
+export const FLOW_OBJECTS_POLL_MS = 5_000;
 /** The maximum number of objects that are applied, since each level needs memory for its queues. */
-export const OBJECTS_MAX = 500;
+export const FLOW_OBJECTS_MAX = 500;
 /** The maximum number of queues in one level; Kubernetes' own levels have at most 128. */
 const QUEUES_MAX = 1_024;
 const INT32_MAX = 2 ** 31 - 1;
@@ -50,29 +50,29 @@ export function followFlowObjects(from: {
   client: Client;
   clock: Clock;
   log: Log;
-  fairness: Pick<Fairness, 'configure'>;
+  fairness: Pick<PriorityAndFairness, 'configure'>;
 }): { stop(): void } {
   const { client, clock, fairness } = from;
   const log = from.log.scope('fairness');
   let seen = '';
-  const look = async (): Promise<void> => {
-    const options = { resourceVersion: '0', limit: OBJECTS_MAX };
+  const applyStoredObjects = async (): Promise<void> => {
+    const options = { resourceVersion: '0', limit: FLOW_OBJECTS_MAX };
     const [schemas, levels] = await Promise.all([client.list(SCHEMAS, options), client.list(LEVELS, options)]);
     const isCut = [schemas, levels].some(({ metadata }) => Boolean(metadata.continue));
     reportOrClearProblem(
       log.problems,
       TOO_MANY,
-      isCut ? `there are more than ${OBJECTS_MAX} FlowSchemas or PriorityLevelConfigurations` : undefined,
+      isCut ? `there are more than ${FLOW_OBJECTS_MAX} FlowSchemas or PriorityLevelConfigurations` : undefined,
     );
     const marks = [...schemas.items, ...levels.items].map(({ metadata }) => metadata?.resourceVersion ?? '');
     if (marks.join() === seen) return;
     seen = marks.join();
-    fairness.configure(withSuggested(configurationOf(schemas.items, levels.items)));
+    fairness.configure(withSuggestedFlowObjects(toFlowConfiguration(schemas.items, levels.items)));
   };
   const loop = createLoop({
     clock,
-    look,
-    pauseMs: LOOK_MS,
+    look: applyStoredObjects,
+    pauseMs: FLOW_OBJECTS_POLL_MS,
     failed: (error) => log.debug('the flow objects could not be read', { error: errorMessageOf(error) }),
     log,
     problem: {
@@ -86,17 +86,20 @@ export function followFlowObjects(from: {
 }
 
 /** Converts the stored objects to a configuration, ignoring any that cannot be understood. */
-export function configurationOf(schemas: readonly KubeObject[], levels: readonly KubeObject[]): FlowConfiguration {
+export function toFlowConfiguration(schemas: readonly KubeObject[], levels: readonly KubeObject[]): FlowConfiguration {
   return { priorityLevels: levels.map(levelOf), flowSchemas: schemas.flatMap(schemaOf) };
 }
 
 /** Adds the suggested objects that Kubernetes creates in every cluster, unless a stored object has the same name. */
-export function withSuggested(given: FlowConfiguration): FlowConfiguration {
+export function withSuggestedFlowObjects(given: FlowConfiguration): FlowConfiguration {
   const missing = <T extends { name: string }>(all: readonly T[], own: readonly T[]): T[] =>
     own.filter(({ name }) => !all.some((one) => one.name === name));
   return {
-    priorityLevels: [...given.priorityLevels, ...missing(given.priorityLevels, SUGGESTED.priorityLevels)],
-    flowSchemas: [...given.flowSchemas, ...missing(given.flowSchemas, SUGGESTED.flowSchemas)],
+    priorityLevels: [
+      ...given.priorityLevels,
+      ...missing(given.priorityLevels, SUGGESTED_FLOW_CONFIGURATION.priorityLevels),
+    ],
+    flowSchemas: [...given.flowSchemas, ...missing(given.flowSchemas, SUGGESTED_FLOW_CONFIGURATION.flowSchemas)],
   };
 }
 
@@ -107,7 +110,7 @@ function levelOf(object: KubeObject): PriorityLevel {
   const limited = recordOf(spec['limited']);
   const response = recordOf(limited['limitResponse']);
   const queuing = recordOf(response['queuing']);
-  const made: Limited = {
+  const made: PriorityLevelLimits = {
     nominalConcurrencyShares: wholeOf(limited['nominalConcurrencyShares'], { fallback: 30 }),
     lendablePercent: wholeOf(limited['lendablePercent'], { fallback: 0, max: 100 }),
   };
@@ -123,7 +126,7 @@ function levelOf(object: KubeObject): PriorityLevel {
   return { name, uid, limited: made };
 }
 
-function schemaOf(object: KubeObject): FlowSchema[] {
+function schemaOf(object: KubeObject): FlowSchemaConfig[] {
   const { name = '', uid = '' } = object.metadata ?? {};
   const spec = specOf(object);
   const priorityLevel = recordOf(spec['priorityLevelConfiguration'])['name'];
@@ -153,7 +156,7 @@ function ruleOf(rule: Loose): FlowRule {
 }
 
 /** An older release may have stored an object with fewer checks: a rule with missing fields does not match. */
-function resourceRuleOf(rule: Loose): ResourceRule {
+function resourceRuleOf(rule: Loose): FlowResourceRule {
   return {
     verbs: textsOf(rule['verbs']),
     apiGroups: textsOf(rule['apiGroups']),
@@ -163,7 +166,7 @@ function resourceRuleOf(rule: Loose): ResourceRule {
   };
 }
 
-function subjectOf(subject: Loose): Subject[] {
+function subjectOf(subject: Loose): FlowSubject[] {
   const { kind } = subject;
   if (kind !== 'User' && kind !== 'Group' && kind !== 'ServiceAccount') return [];
   const { name, namespace } = recordOf(subject[kind === 'ServiceAccount' ? 'serviceAccount' : kind.toLowerCase()]);

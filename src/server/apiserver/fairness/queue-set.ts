@@ -7,9 +7,9 @@
 import { hash32 } from './configuration.ts';
 
 /** The assumed duration of a request until it has ended (Kubernetes: 3 ms). */
-export const ASSUMED_SECONDS = 0.003;
+export const ASSUMED_REQUEST_SECONDS = 0.003;
 
-export interface Waiting {
+export interface QueuedFlowRequest {
   flow: string;
   /** The number of seats that the request needs; its work is this number times its duration. */
   width: number;
@@ -19,7 +19,7 @@ export interface Waiting {
 }
 
 interface Queue {
-  waiting: Waiting[];
+  waiting: QueuedFlowRequest[];
   /** Seats that the waiting requests need. */
   waitingSeats: number;
   /** Seats that the running requests use. */
@@ -61,9 +61,9 @@ export class QueueSet {
   }
 
   /** Adds a request to its flow's shortest queue. Returns false if that queue is full. */
-  enqueue(request: Waiting, nowMs: number): boolean {
+  enqueue(request: QueuedFlowRequest, nowMs: number): boolean {
     this.#advance(nowMs);
-    const queue = this.#shortestOf(hand(request.flow, this.#queues.length, this.#handSize));
+    const queue = this.#shortestOf(shuffleShardQueues(request.flow, this.#queues.length, this.#handSize));
     if (queue.waiting.length >= this.#lengthLimit) return false;
     // An idle queue gets no credit for the time in which it was idle.
     if (isIdle(queue)) queue.nextStart = this.#virtual;
@@ -74,7 +74,7 @@ export class QueueSet {
   }
 
   /** Removes a queued request. Returns false if it is no longer queued. */
-  remove(request: Waiting, nowMs: number): boolean {
+  remove(request: QueuedFlowRequest, nowMs: number): boolean {
     this.#advance(nowMs);
     for (const queue of this.#queues) {
       const at = queue.waiting.indexOf(request);
@@ -104,7 +104,7 @@ export class QueueSet {
     this.#length -= 1;
     queue.executing += width;
     this.#executing += width;
-    queue.nextStart += ASSUMED_SECONDS * width;
+    queue.nextStart += ASSUMED_REQUEST_SECONDS * width;
     let over = false;
     request.dispatch((endMs) => {
       if (over) return;
@@ -113,7 +113,7 @@ export class QueueSet {
       queue.executing -= width;
       this.#executing -= width;
       // Replaces the assumed duration by the real one.
-      queue.nextStart += ((endMs - nowMs) / 1000 - ASSUMED_SECONDS) * width;
+      queue.nextStart += ((endMs - nowMs) / 1000 - ASSUMED_REQUEST_SECONDS) * width;
     });
     return true;
   }
@@ -162,7 +162,7 @@ function isIdle(queue: Queue): boolean {
 }
 
 /** Selects `size` distinct queues for a flow, always the same ones (shuffle sharding). */
-export function hand(flow: string, deck: number, size: number): number[] {
+export function shuffleShardQueues(flow: string, deck: number, size: number): number[] {
   const cards: number[] = [];
   for (let i = 0; i < size; i += 1) {
     let card = hash32(flow, i + 1) % (deck - i);

@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { RequestInfo } from '../request-info.ts';
 
 /** The length of a measurement window. A result covers between one and two windows. */
-export const LOAD_WINDOW_MS = 30_000;
+export const REQUEST_LOAD_WINDOW_MS = 30_000;
 /** The maximum number of users counted in one window. A user who floods the server is among the first to appear. */
 const USERS_MAX = 2000;
 /** This many bytes cost the server about as much as one small request. */
@@ -31,7 +31,7 @@ interface UserLoad {
   object: Vote;
 }
 
-export class RequestLoad {
+export class RequestLoadTracker {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #users = new Map<string, UserLoad>();
   #endsMs = -Infinity;
@@ -70,9 +70,9 @@ export class RequestLoad {
   #advance(): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#endsMs) return;
-    this.#before = nowMs < this.#endsMs + LOAD_WINDOW_MS ? culpritOf(this.#users) : undefined;
+    this.#before = nowMs < this.#endsMs + REQUEST_LOAD_WINDOW_MS ? culpritOf(this.#users) : undefined;
     this.#users = new Map();
-    this.#endsMs = nowMs + LOAD_WINDOW_MS;
+    this.#endsMs = nowMs + REQUEST_LOAD_WINDOW_MS;
   }
 }
 

@@ -3,11 +3,11 @@
  * existing objects, needs one seat for every hundred objects that it reads. Unlike in Kubernetes, a request also needs
  * one seat per megabyte.
  */
-import { PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
+import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
 import type { RequestInfo } from '../request-info.ts';
 
 /** The largest width, as in Kubernetes. */
-export const WIDTH_MAX = 10;
+export const REQUEST_WIDTH_MAX = 10;
 /** Objects for each seat, as in the work estimator of Kubernetes. */
 export const OBJECTS_PER_SEAT = 100;
 /** Bytes for each seat: a hundred objects of 10 KB. */
@@ -16,14 +16,18 @@ export const BYTES_PER_SEAT = 1024 * 1024;
  * The largest fraction of its level's nominal seats that one request may use, so that it can find seats while others
  * are running.
  */
-export const WIDTH_PART_MAX = 0.15;
+export const REQUEST_WIDTH_FRACTION_MAX = 0.15;
 
 /**
- * Returns a request's width, from 1 to `WIDTH_MAX`. `count` returns the number of objects in the collection, or
+ * Returns a request's width, from 1 to `REQUEST_WIDTH_MAX`. `count` returns the number of objects in the collection, or
  * undefined if that is unknown or another server has the collection. Objects are read from memory, so a page costs its
  * length, and a selector costs the whole collection.
  */
-export function widthOf(info: RequestInfo, query: URLSearchParams, count: () => number | undefined): number {
+export function estimateRequestWidth(
+  info: RequestInfo,
+  query: URLSearchParams,
+  count: () => number | undefined,
+): number {
   if (!info.isResource || info.subresource !== '') return 1;
   const isWatch = info.verb === 'watch';
   if (isWatch ? !sendsInitialEvents(query) : info.verb !== 'list') return 1;
@@ -33,11 +37,12 @@ export function widthOf(info: RequestInfo, query: URLSearchParams, count: () => 
   const limit = isWatch ? 0 : Number(query.get('limit') ?? 0);
   const isSelected = fields !== '' || (query.get('labelSelector') ?? '') !== '';
   const looked = limit > 0 && !isSelected ? Math.min(limit, stored) : stored;
-  return Math.min(WIDTH_MAX, Math.max(1, Math.ceil(looked / OBJECTS_PER_SEAT)));
+  return Math.min(REQUEST_WIDTH_MAX, Math.max(1, Math.ceil(looked / OBJECTS_PER_SEAT)));
 }
 
 /** The width of a request that writes or reads this many bytes. */
-export const widthOfBytes = (bytes: number): number => Math.min(WIDTH_MAX, Math.ceil(bytes / BYTES_PER_SEAT));
+export const requestWidthForBytes = (bytes: number): number =>
+  Math.min(REQUEST_WIDTH_MAX, Math.ceil(bytes / BYTES_PER_SEAT));
 
 /**
  * Estimates the bytes that a request writes or reads. `stored` returns the size of its object, or of its collection if
@@ -54,7 +59,7 @@ export function bytesOfRequest(
   if (isWatch ? !sendsInitialEvents(query) : info.verb !== 'list') return bodyBytes;
   if (isByName(query)) return 0;
   const limit = isWatch ? 0 : Number(query.get('limit') ?? 0);
-  return limit > 0 ? Math.min(stored(), PAGE_BYTES_MAX, limit * BYTES_PER_SEAT) : stored();
+  return limit > 0 ? Math.min(stored(), LIST_PAGE_BYTES_MAX, limit * BYTES_PER_SEAT) : stored();
 }
 
 const isByName = (query: URLSearchParams): boolean =>

@@ -25,7 +25,7 @@ const VERBS: Record<string, string> = {
 };
 
 /** Returns the verb and subresources for a request. Permission for any one of the subresources is enough. */
-export function accessTo(method: string, path: string): { verb: string; subresources: string[] } {
+export function kubeletPermissionsFor(method: string, path: string): { verb: string; subresources: string[] } {
   const found = FINE.find(([own]) => path === own || path.startsWith(`${own}/`));
   return { verb: VERBS[method] ?? '', subresources: found?.[1] ?? ['proxy'] };
 }

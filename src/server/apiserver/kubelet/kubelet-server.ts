@@ -12,11 +12,11 @@ import type { Http, HttpServeOptions, HttpServer } from '#src/base/ports/http.ts
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { Exchange } from '../exchange.ts';
-import type { Gate } from '../gate.ts';
-import type { Permission, Permissions, Route } from '../route.ts';
-import { accessTo } from './access.ts';
-import { answerOfKubelet, upgradeAtKubelet } from './paths.ts';
+import { ApiExchange } from '../exchange.ts';
+import type { RequestGate } from '../gate.ts';
+import type { NodeHttpRoute, RoutePermission, RoutePermissionsFor } from '../route.ts';
+import { kubeletPermissionsFor } from './access.ts';
+import { serveKubeletPath, serveKubeletUpgrade } from './paths.ts';
 
 const NO_SERVER: ExpiringProblemKind = {
   part: 'kubelet-server',
@@ -48,7 +48,7 @@ export function createKubeletServer(options: {
   clock: Clock;
   log: Log;
   registry: Registry;
-  gate: Gate;
+  gate: RequestGate;
   streams: Peers;
   node: string;
 }): KubeletServer {
@@ -103,7 +103,7 @@ async function serveNear({ host, port }: Place, serveAt: (place: Place) => Promi
   });
 }
 
-export function kubeletRoutes(of: { registry: Registry; clock: Clock; streams: Peers; node: string }): Route[] {
+export function kubeletRoutes(of: { registry: Registry; clock: Clock; streams: Peers; node: string }): NodeHttpRoute[] {
   const { registry, clock, streams, node } = of;
   const kubelet = {
     node,
@@ -125,10 +125,10 @@ export function kubeletRoutes(of: { registry: Registry; clock: Clock; streams: P
     }
   }
 
-  const permissions: Permissions = ({ method, path }) => {
-    const { verb, subresources } = accessTo(method, path);
+  const permissions: RoutePermissionsFor = ({ method, path }) => {
+    const { verb, subresources } = kubeletPermissionsFor(method, path);
     const [first, ...others] = subresources;
-    const on = (subresource = 'proxy'): Permission => ({ verb, resource: NODES, name: node, subresource });
+    const on = (subresource = 'proxy'): RoutePermission => ({ verb, resource: NODES, name: node, subresource });
     return [on(first), ...others.map(on)];
   };
   return [
@@ -145,8 +145,8 @@ export function kubeletRoutes(of: { registry: Registry; clock: Clock; streams: P
         ),
       }),
       answer: ({ request, response, query, identity, path }) =>
-        counted(() => answerOfKubelet(new Exchange({ request, response, query, identity }), { ...kubelet, path })),
-      upgrade: (upgrade, { path, query }) => counted(() => upgradeAtKubelet(upgrade, { ...kubelet, path, query })),
+        counted(() => serveKubeletPath(new ApiExchange({ request, response, query, identity }), { ...kubelet, path })),
+      upgrade: (upgrade, { path, query }) => counted(() => serveKubeletUpgrade(upgrade, { ...kubelet, path, query })),
     },
   ];
 }

@@ -12,18 +12,18 @@ import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import type { Verbs } from '#src/server/registry/verbs.ts';
-import type { Exchange } from '../exchange.ts';
+import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
+import type { ApiExchange } from '../exchange.ts';
 import { logRequestOf, relayPodLogs } from '../pod-logs.ts';
 import { servePodStream } from '../pod-streams.ts';
-import { unavailable } from '../proxy-target.ts';
-import { runCommand } from './run-command.ts';
+import { proxyUnavailableError } from '../proxy-target.ts';
+import { serveKubeletRun } from './run-command.ts';
 
 /** The timeout for a kubelet page. The slowest one sums up the Pods' disk usage. */
 const PAGE_TIMEOUT_MS = 30_000;
 const STREAMS: Record<string, string> = { exec: 'exec', attach: 'attach', portForward: 'portforward' };
 
-export interface AskedKubelet {
+export interface KubeletPathRequest {
   node: string;
   /** The path without the query. */
   path: string;
@@ -31,7 +31,7 @@ export interface AskedKubelet {
    * The verbs with the server's own permissions, because a user who may call the kubelet need not be allowed to read
    * its Pods.
    */
-  own: Verbs;
+  own: RegistryVerbs;
   streams: Peers;
   clock: Clock;
 }
@@ -43,7 +43,7 @@ interface PodPath {
 }
 
 /** Parses `/WHAT/NAMESPACE/POD[/UID]/CONTAINER`; returns undefined for any other path. @throws ApiError 404. */
-async function podPathOf({ node, path, own }: AskedKubelet): Promise<PodPath | undefined> {
+async function podPathOf({ node, path, own }: KubeletPathRequest): Promise<PodPath | undefined> {
   const [what = '', namespace = '', name = '', ...rest] = path.slice(1).split('/').map(decoded);
   if (!Object.hasOwn(STREAMS, what) && !['containerLogs', 'run'].includes(what)) return undefined;
   const kind = findKindByResource({ group: '', version: 'v1', resource: 'pods' });
@@ -80,7 +80,7 @@ function apiQuery(query: URLSearchParams, container: string): URLSearchParams {
 }
 
 /** Serves a request for a kubelet path. @throws ApiError. */
-export async function answerOfKubelet(exchange: Exchange, asked: AskedKubelet): Promise<void> {
+export async function serveKubeletPath(exchange: ApiExchange, asked: KubeletPathRequest): Promise<void> {
   const { method } = exchange.request;
   const { streams, clock, node, path } = asked;
   const found = await podPathOf(asked);
@@ -94,19 +94,19 @@ export async function answerOfKubelet(exchange: Exchange, asked: AskedKubelet): 
   if (found === undefined) return await sendPage(exchange, { streams, node, path });
   const { pod, container } = found;
   const query = apiQuery(exchange.query, container);
-  if (found.what === 'run') return await runCommand(exchange, { streams, pod, query });
+  if (found.what === 'run') return await serveKubeletRun(exchange, { streams, pod, query });
   await relayPodLogs(exchange, { pod, request: logRequestOf(query, pod), streams, clock });
 }
 
 async function sendPage(
-  exchange: Exchange,
-  { streams, node, path }: Pick<AskedKubelet, 'streams' | 'node' | 'path'>,
+  exchange: ApiExchange,
+  { streams, node, path }: Pick<KubeletPathRequest, 'streams' | 'node' | 'path'>,
 ): Promise<void> {
   let answer: { status: number; contentType: string; body: string };
   try {
     answer = (await streams.request(node, 'kubelet.path', { path }, { timeoutMs: PAGE_TIMEOUT_MS })) as typeof answer;
   } catch (error) {
-    throw unavailable(`error trying to reach service: ${errorMessageOf(error)}`);
+    throw proxyUnavailableError(`error trying to reach service: ${errorMessageOf(error)}`);
   }
   exchange.sendBytes(answer.status, answer.contentType, utf8(answer.body));
 }
@@ -115,9 +115,9 @@ async function sendPage(
  * Serves an upgrade for a kubelet path, and resolves when the connection has closed. @throws ApiError before the
  * handshake.
  */
-export async function upgradeAtKubelet(
+export async function serveKubeletUpgrade(
   upgrade: HttpUpgrade,
-  asked: AskedKubelet & { query: URLSearchParams },
+  asked: KubeletPathRequest & { query: URLSearchParams },
 ): Promise<void> {
   const found = await podPathOf(asked);
   const what = found && STREAMS[found.what];

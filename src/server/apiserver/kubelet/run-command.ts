@@ -2,9 +2,9 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { LengthFrameReader } from '#src/base/length-frames.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Exchange } from '../exchange.ts';
+import type { ApiExchange } from '../exchange.ts';
 import { openKubeletStream } from '../kubelet-stream.ts';
-import { EXEC_MESSAGE_BYTES_MAX, execRequestOf, statusFor } from '../pod-exec.ts';
+import { encodeExecOutcome, EXEC_MESSAGE_BYTES_MAX, execRequestOf } from '../pod-exec.ts';
 
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -12,8 +12,8 @@ const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
  * Serves the request. The kubelet's stream has the channels 1 (stdout), 2 (stderr) and 3 (the outcome). @throws
  * ApiError.
  */
-export async function runCommand(
-  exchange: Exchange,
+export async function serveKubeletRun(
+  exchange: ApiExchange,
   { streams, pod, query }: { streams: Peers; pod: Pod; query: URLSearchParams },
 ): Promise<void> {
   const asked = new URLSearchParams(query);
@@ -32,7 +32,7 @@ export async function runCommand(
   for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read())
     for (const message of reader.push(chunk)) {
       const payload = message.slice(1);
-      if (message[0] === 3) failure = new TextDecoder().decode(statusFor('', payload));
+      if (message[0] === 3) failure = new TextDecoder().decode(encodeExecOutcome('', payload));
       else if (bytes < OUTPUT_BYTES_MAX) {
         said.push(payload);
         bytes += payload.length;

@@ -9,66 +9,71 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { WriteOptions } from '#src/client/client.ts';
 import type { RegistryCore } from '../core.ts';
-import { refusingCauses } from '../ratchet.ts';
-import { judgeKind, type AdmissionEffect, type AdmissionPlugin, type Attributes } from './attributes.ts';
-import { claimResize } from './claim-resize.ts';
-import { compiles } from './compiled-expressions.ts';
-import { cordon } from './cordon.ts';
-import { defaultIngressClass } from './default-ingress-class.ts';
-import { defaultStorageClass } from './default-storage-class.ts';
-import { defaultTolerations } from './default-tolerations.ts';
-import { definitionNames } from './definition-names.ts';
-import { endpointAddresses } from './endpoint-addresses.ts';
-import { federation } from './federation.ts';
-import { limitRanger } from './limit-ranger.ts';
+import { causesAfterRatcheting } from '../ratchet.ts';
+import {
+  admissionConfigKind,
+  type AdmissionEffect,
+  type AdmissionPlugin,
+  type AdmissionAttributes,
+} from './attributes.ts';
+import { claimResizePlugin } from './claim-resize.ts';
+import { compiledExpressionsPlugin } from './compiled-expressions.ts';
+import { cordonWarningsPlugin } from './cordon.ts';
+import { defaultIngressClassPlugin } from './default-ingress-class.ts';
+import { defaultStorageClassPlugin } from './default-storage-class.ts';
+import { defaultTolerationsPlugin } from './default-tolerations.ts';
+import { definitionNamesPlugin } from './definition-names.ts';
+import { endpointAddressesPlugin } from './endpoint-addresses.ts';
+import { federationAdmissionPlugin } from './federation.ts';
+import { limitRangerPlugin } from './limit-ranger.ts';
 import { mutateByPolicies } from './mutating-policies.ts';
-import { nodeRestriction } from './node-restriction.ts';
-import { ownSettings } from './own-settings.ts';
-import { podResize } from './pod-resize.ts';
-import { podSecurity } from './pod-security.ts';
-import { podTopology } from './pod-topology.ts';
-import { priority } from './priority.ts';
-import { rbacEscalation } from './rbac-escalation.ts';
-import { resourceQuota } from './resource-quota.ts';
-import { runtimeClass } from './runtime-class.ts';
-import { serviceAccount } from './service-account.ts';
-import { signingRequests } from './signing-requests.ts';
-import { storageProtection } from './storage-protection.ts';
-import { taintNodes } from './taint-nodes.ts';
-import { validatingPolicies } from './validating-policies.ts';
-import { callMutating, callValidating } from './webhooks.ts';
+import { nodeRestrictionPlugin } from './node-restriction.ts';
+import { clusterSettingsPlugin } from './own-settings.ts';
+import { podResizePlugin } from './pod-resize.ts';
+import { podSecurityPlugin } from './pod-security.ts';
+import { podTopologyPlugin } from './pod-topology.ts';
+import { priorityPlugin } from './priority.ts';
+import { rbacEscalationPlugin } from './rbac-escalation.ts';
+import { resourceQuotaPlugin } from './resource-quota.ts';
+import { runtimeClassPlugin } from './runtime-class.ts';
+import { serviceAccountPlugin } from './service-account.ts';
+import { signingRequestsPlugin } from './signing-requests.ts';
+import { storageProtectionPlugin } from './storage-protection.ts';
+import { taintNodesPlugin } from './taint-nodes.ts';
+import { validatingPoliciesPlugin } from './validating-policies.ts';
+import { callMutatingWebhooks, callValidatingWebhooks } from './webhooks.ts';
 
 /** The RecommendedPluginOrder of kube-apiserver; NamespaceLifecycle is a condition of every create (namespaces.ts). */
 const PLUGINS: readonly AdmissionPlugin[] = [
-  limitRanger,
-  serviceAccount,
-  nodeRestriction,
-  taintNodes,
-  podSecurity,
-  podTopology,
-  priority,
-  defaultTolerations,
-  runtimeClass,
-  defaultStorageClass,
-  storageProtection,
-  defaultIngressClass,
-  claimResize,
-  podResize,
-  rbacEscalation,
-  signingRequests,
-  endpointAddresses,
-  compiles,
-  definitionNames,
-  ownSettings,
-  cordon,
-  federation,
-  validatingPolicies,
+  limitRangerPlugin,
+  serviceAccountPlugin,
+  nodeRestrictionPlugin,
+  taintNodesPlugin,
+  podSecurityPlugin,
+  podTopologyPlugin,
+  priorityPlugin,
+  defaultTolerationsPlugin,
+  runtimeClassPlugin,
+  defaultStorageClassPlugin,
+  storageProtectionPlugin,
+  defaultIngressClassPlugin,
+  claimResizePlugin,
+  podResizePlugin,
+  rbacEscalationPlugin,
+  signingRequestsPlugin,
+  endpointAddressesPlugin,
+  compiledExpressionsPlugin,
+  definitionNamesPlugin,
+  clusterSettingsPlugin,
+  cordonWarningsPlugin,
+  federationAdmissionPlugin,
+  validatingPoliciesPlugin,
 ];
 
-export type { Attributes } from './attributes.ts';
+export type { AdmissionAttributes } from './attributes.ts';
 
 /** The options of the verb as webhooks and policies see them. */
-export function optionsOf(
+export function admissionOptionsOf(
   kind: string,
   { dryRun, fieldManager, askedValidation }: { [K in keyof WriteOptions]?: WriteOptions[K] | undefined },
 ): Record<string, unknown> {
@@ -86,10 +91,10 @@ const ASKED = [
   'validatingwebhookconfigurations',
   'mutatingadmissionpolicies',
   'validatingadmissionpolicies',
-].map(judgeKind);
+].map(admissionConfigKind);
 
 /** Whether the cluster has any admission webhooks or policies. */
-export function asksOthers({ lookups }: Pick<RegistryCore, 'lookups'>, view: StoreView): boolean {
+export function hasWebhooksOrPolicies({ lookups }: Pick<RegistryCore, 'lookups'>, view: StoreView): boolean {
   return ASKED.some((kind) => lookups.all(view, kind).length > 0);
 }
 
@@ -97,13 +102,13 @@ export function asksOthers({ lookups }: Pick<RegistryCore, 'lookups'>, view: Sto
  * Runs mutating admission: plugins, policies and webhooks. Returns a promise only if a webhook is called. @throws
  * ApiError.
  */
-export function mutate(attributes: Attributes): Promise<void> | undefined {
+export function runMutatingAdmission(attributes: AdmissionAttributes): Promise<void> | undefined {
   const plugins = (): void => {
     for (const plugin of PLUGINS) plugin.mutate?.(attributes);
   };
   plugins();
   const policies = mutateByPolicies(attributes);
-  return callMutating(attributes, policies.changed, () => {
+  return callMutatingWebhooks(attributes, policies.changed, () => {
     plugins();
     policies.again();
   });
@@ -114,28 +119,28 @@ export function mutate(attributes: Attributes): Promise<void> | undefined {
  * charged last.
  * @throws ApiError.
  */
-export function validate(attributes: Attributes, effect: AdmissionEffect): void | Promise<void> {
-  const ask = (plugin: AdmissionPlugin): void => {
-    const added = plugin === validatingPolicies ? plugin.validate?.(attributes) : ratcheted(plugin, attributes);
+export function runValidatingAdmission(attributes: AdmissionAttributes, effect: AdmissionEffect): void | Promise<void> {
+  const runPlugin = (plugin: AdmissionPlugin): void => {
+    const added = plugin === validatingPoliciesPlugin ? plugin.validate?.(attributes) : ratcheted(plugin, attributes);
     if (added === undefined) return;
     effect.conditions.push(...added.conditions);
     effect.operations.push(...added.operations);
   };
-  for (const plugin of PLUGINS) ask(plugin);
-  return after(callValidating(attributes), () => ask(resourceQuota));
+  for (const plugin of PLUGINS) runPlugin(plugin);
+  return thenMaybeAsync(callValidatingWebhooks(attributes), () => runPlugin(resourceQuotaPlugin));
 }
 
 /**
  * Runs a built-in plugin with validation ratcheting: its 422 errors are treated like the kind's own rules, so an
  * already stored value is excused. @throws ApiError.
  */
-function ratcheted(plugin: AdmissionPlugin, attributes: Attributes): AdmissionEffect | undefined {
+function ratcheted(plugin: AdmissionPlugin, attributes: AdmissionAttributes): AdmissionEffect | undefined {
   try {
     return plugin.validate?.(attributes);
   } catch (error) {
     const found = causesIn(error);
     if (found.length === 0) throw error;
-    const causes = refusingCauses(attributes, found, (object, old) => {
+    const causes = causesAfterRatcheting(attributes, found, (object, old) => {
       try {
         plugin.validate?.({ ...attributes, object, old, warnings: [] });
         return [];
@@ -152,6 +157,6 @@ const causesIn = (error: unknown): readonly StatusCause[] =>
   isApiError(error, 'Invalid') ? (error.details?.causes ?? []) : [];
 
 /** Calls `next` at once when `before` is no promise, so that a write that waits for nothing stays synchronous. */
-export function after<A, T>(before: A | Promise<A>, next: (value: A) => T | Promise<T>): T | Promise<T> {
+export function thenMaybeAsync<A, T>(before: A | Promise<A>, next: (value: A) => T | Promise<T>): T | Promise<T> {
   return before instanceof Promise ? before.then(next) : next(before);
 }

@@ -6,11 +6,11 @@ import { assert } from '#src/base/fault.ts';
 import type { TransactionCondition, StoreOperation, StoreKey, StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Likeness } from '../alike.ts';
+import type { TemplateFingerprint } from '../alike.ts';
 import type { AdmissionContext, WriteContext } from '../core.ts';
 import type { SystemField } from '../metadata.ts';
 import type { NamedObject } from '../raw.ts';
-import type { Allocation } from '../services.ts';
+import type { ServiceAllocation } from '../services.ts';
 
 export type AdmissionOperation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
 
@@ -21,7 +21,7 @@ export interface BodyKind {
   kind: string;
 }
 
-export interface Attributes<Core = AdmissionContext> {
+export interface AdmissionAttributes<Core = AdmissionContext> {
   /** The parts of the registry that the function uses; `unknown` if it uses none. */
   core: Core;
   /** The caller's original request. It stays the same object when the write is replanned. */
@@ -54,8 +54,8 @@ export interface Attributes<Core = AdmissionContext> {
   asSent?: (() => NamedObject) | undefined;
 }
 
-/** A write in progress. Admission sees it as `Attributes`; the write stages add what the transaction needs. */
-export interface Draft<Core = WriteContext> extends Attributes<Core> {
+/** A write in progress. Admission sees it as `AdmissionAttributes`; the write stages add what the transaction needs. */
+export interface WriteDraft<Core = WriteContext> extends AdmissionAttributes<Core> {
   readonly key: StoreKey;
   /** The object that will be stored: `object`, except for a deletion, which shows admission no new object. */
   readonly result: NamedObject;
@@ -87,9 +87,9 @@ export interface Draft<Core = WriteContext> extends Attributes<Core> {
   readonly conditions: TransactionCondition[];
   readonly operations: StoreOperation[];
   /** The addresses and ports that a changed Service allocates and releases. */
-  allocation?: Allocation;
+  allocation?: ServiceAllocation;
   /** For a new Pod: its content as it will be stored, without the fields that differ between Pods of one template. */
-  likeness?: Likeness | undefined;
+  likeness?: TemplateFingerprint | undefined;
   /** Returns the managedFields entries, computing them on the first call. Set by `compareFields`. */
   managersOf?: () => ManagedFieldsEntry[] | undefined;
   /** Whether the update changes nothing, except possibly managedFields. */
@@ -105,9 +105,9 @@ export interface AdmissionEffect {
 export interface AdmissionPlugin {
   readonly name: string;
   /** Changes `object` in place. @throws ApiError. */
-  mutate?(attributes: Attributes): void;
+  mutate?(attributes: AdmissionAttributes): void;
   /** Validates the object in the form in which it will be stored. @throws ApiError. */
-  validate?(attributes: Attributes): AdmissionEffect | undefined;
+  validate?(attributes: AdmissionAttributes): AdmissionEffect | undefined;
 }
 
 export function isPodKind(kind: ApiKind): boolean {
@@ -115,7 +115,7 @@ export function isPodKind(kind: ApiKind): boolean {
 }
 
 /** Looks up a built-in kind, for use as a module constant. */
-export function fixedKind(group: string, version: string, resource: string): ApiKind {
+export function requireBuiltInKind(group: string, version: string, resource: string): ApiKind {
   const kind = findKindByResource({ group, version, resource } satisfies ResourceRef);
   assert(kind !== undefined, `${resource} of ${group}/${version} is no kind`);
   return kind;
@@ -129,13 +129,13 @@ const JUDGES = new Map(
     'mutatingadmissionpolicybindings',
     'validatingadmissionpolicies',
     'validatingadmissionpolicybindings',
-  ].map((resource) => [resource, fixedKind('admissionregistration.k8s.io', 'v1', resource)]),
+  ].map((resource) => [resource, requireBuiltInKind('admissionregistration.k8s.io', 'v1', resource)]),
 );
 
 /**
  * Returns a kind of admissionregistration.k8s.io. These are cached, because every write looks them up several times.
  */
-export function judgeKind(resource: string): ApiKind {
+export function admissionConfigKind(resource: string): ApiKind {
   const kind = JUDGES.get(resource);
   assert(kind !== undefined, `${resource} judge no writes`);
   return kind;
@@ -149,6 +149,6 @@ const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
  * components derive objects from stored ones, which a release with fewer rules may have accepted: the Pods of an old
  * template, or the mirror of a Pod that is already running. ratchet.ts covers all other rules.
  */
-export function isFromOutside({ identity, isChecked }: Pick<Draft, 'identity' | 'isChecked'>): boolean {
+export function isExternalWrite({ identity, isChecked }: Pick<WriteDraft, 'identity' | 'isChecked'>): boolean {
   return isChecked !== true && !OWN_WRITER.test(identity.user);
 }

@@ -3,14 +3,14 @@ import { findKindByResource } from '#src/api/kinds.ts';
 import type { PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
 import { LOCAL_PATH_DRIVER, storageClassNameOf } from '#src/api/volume-binding.ts';
-import { decodeValue } from '../bytes.ts';
-import { objectKey } from '../keys.ts';
-import { forbidden } from '../refusals.ts';
-import type { AdmissionPlugin, Attributes } from './attributes.ts';
+import { decodeStoredObject } from '../bytes.ts';
+import { objectStoreKey } from '../keys.ts';
+import { forbiddenError } from '../refusals.ts';
+import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 
 const sizeOf = ({ spec }: PersistentVolumeClaim) => parseQuantity(spec?.resources?.requests?.['storage'] ?? '0');
 
-export const claimResize: AdmissionPlugin = {
+export const claimResizePlugin: AdmissionPlugin = {
   name: 'PersistentVolumeClaimResize',
   validate(attributes) {
     const { operation, kind, subresource, object, old } = attributes;
@@ -20,7 +20,7 @@ export const claimResize: AdmissionPlugin = {
     const before = old as PersistentVolumeClaim;
     if (compareQuantity(sizeOf(claim), sizeOf(before)) <= 0) return undefined;
     const refuse = (why: string): never => {
-      throw forbidden(kind, attributes.name, why);
+      throw forbiddenError(kind, attributes.name, why);
     };
     if (before.status?.phase !== 'Bound') return refuse('only bound persistent volume claims can be expanded');
     const storageClass = classNamed(attributes, storageClassNameOf(before));
@@ -35,8 +35,8 @@ export const claimResize: AdmissionPlugin = {
   },
 };
 
-function classNamed({ view }: Attributes, name: string): StorageClass | undefined {
+function classNamed({ view }: AdmissionAttributes, name: string): StorageClass | undefined {
   const kind = findKindByResource({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
-  const stored = kind === undefined || name === '' ? undefined : view.get(objectKey(kind, undefined, name));
-  return stored === undefined ? undefined : (decodeValue(stored) as unknown as StorageClass);
+  const stored = kind === undefined || name === '' ? undefined : view.get(objectStoreKey(kind, undefined, name));
+  return stored === undefined ? undefined : (decodeStoredObject(stored) as unknown as StorageClass);
 }

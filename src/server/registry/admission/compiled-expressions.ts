@@ -11,12 +11,12 @@ import type {
   ValidatingAdmissionPolicySpec,
 } from '#src/api/objects/admission.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
-import type { ResultType } from '../programs.ts';
-import { type AdmissionPlugin, isFromOutside } from './attributes.ts';
+import type { AdmissionCelResultType } from '../programs.ts';
+import { type AdmissionPlugin, isExternalWrite } from './attributes.ts';
 
-type Found = [field: string, expression: string | undefined, result: ResultType];
+type Found = [field: string, expression: string | undefined, result: AdmissionCelResultType];
 
-export const compiles: AdmissionPlugin = {
+export const compiledExpressionsPlugin: AdmissionPlugin = {
   name: 'CompiledExpressions',
   validate(attributes) {
     const { kind, object, old, core, name, subresource } = attributes;
@@ -31,7 +31,7 @@ export const compiles: AdmissionPlugin = {
     const causes = problemsOf(object, ([, expression = '', result]) =>
       errorsOf(core.programs.compiled(expression, result)),
     );
-    if (causes.length === 0 && isFromOutside(attributes)) {
+    if (causes.length === 0 && isExternalWrite(attributes)) {
       // Earlier releases stored expressions with these errors, so only new errors are rejected.
       const before = new Set(
         (old === undefined ? [] : problemsOf(old, strictJudge(old))).map(({ message }) => message),

@@ -4,12 +4,12 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+import { requireBuiltInKind, type AdmissionPlugin } from './attributes.ts';
 
-const NODES = fixedKind('', 'v1', 'nodes');
-const VOLUMES = fixedKind('', 'v1', 'persistentvolumes');
+const NODES = requireBuiltInKind('', 'v1', 'nodes');
+const VOLUMES = requireBuiltInKind('', 'v1', 'persistentvolumes');
 
-export const cordon: AdmissionPlugin = {
+export const cordonWarningsPlugin: AdmissionPlugin = {
   name: 'CordonWarnings',
   validate({ core, view, kind, name, object, old, warnings }) {
     if (kind.group !== '' || kind.resource !== 'nodes' || old === undefined) return undefined;

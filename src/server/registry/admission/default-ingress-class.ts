@@ -1,11 +1,11 @@
 /** DefaultIngressClass: a new Ingress that names no class gets the default one; if there are several defaults, the newest. */
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+import { requireBuiltInKind, type AdmissionPlugin } from './attributes.ts';
 
-const INGRESSES = fixedKind('networking.k8s.io', 'v1', 'ingresses');
-const CLASSES = fixedKind('networking.k8s.io', 'v1', 'ingressclasses');
+const INGRESSES = requireBuiltInKind('networking.k8s.io', 'v1', 'ingresses');
+const CLASSES = requireBuiltInKind('networking.k8s.io', 'v1', 'ingressclasses');
 
-export const defaultIngressClass: AdmissionPlugin = {
+export const defaultIngressClassPlugin: AdmissionPlugin = {
   name: 'DefaultIngressClass',
   mutate({ core, view, operation, kind, object }) {
     if (operation !== 'CREATE' || kind !== INGRESSES) return;

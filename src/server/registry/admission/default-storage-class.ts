@@ -3,11 +3,11 @@ import { defaultStorageClassName, hasUnsetStorageClass } from '#src/api/default-
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { decodeValue } from '../bytes.ts';
+import { decodeStoredObject } from '../bytes.ts';
 import { objectRange } from '../keys.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
-export const defaultStorageClass: AdmissionPlugin = {
+export const defaultStorageClassPlugin: AdmissionPlugin = {
   name: 'DefaultStorageClass',
   mutate({ operation, kind, object, view }) {
     if (operation !== 'CREATE' || kind.group !== '' || kind.resource !== 'persistentvolumeclaims') return;
@@ -16,7 +16,7 @@ export const defaultStorageClass: AdmissionPlugin = {
     const classes = findKindByResource({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
     if (classes === undefined) return;
     const { items } = view.range({ ...objectRange(classes, undefined), ...WHOLE_RANGE, uncounted: true });
-    const name = defaultStorageClassName(items.map(({ value }) => decodeValue(value)));
+    const name = defaultStorageClassName(items.map(({ value }) => decodeStoredObject(value)));
     if (name !== undefined) claim.spec.storageClassName = name;
   },
 };

@@ -6,7 +6,7 @@ import { isPodKind, type AdmissionPlugin } from './attributes.ts';
 
 const UNREACHABLE_TAINTS = [NOT_READY_TAINT, UNREACHABLE_TAINT];
 
-export const defaultTolerations: AdmissionPlugin = {
+export const defaultTolerationsPlugin: AdmissionPlugin = {
   name: 'DefaultTolerationSeconds',
   mutate({ kind, subresource, object, old, core }) {
     const spec = (object as Pod | undefined)?.spec;

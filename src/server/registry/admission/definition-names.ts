@@ -14,7 +14,7 @@ import type { AdmissionPlugin } from './attributes.ts';
  * a CRD also writes a key for its group, so two CRDs that are written concurrently conflict, and the later write is
  * replanned.
  */
-export const definitionNames: AdmissionPlugin = {
+export const definitionNamesPlugin: AdmissionPlugin = {
   name: 'DefinitionNames',
   validate({ kind, object, old, view }) {
     if (!isCrdKind(kind) || object === undefined) return undefined;

@@ -27,7 +27,7 @@ const ADDRESSES_OF: Record<string, (object: unknown) => Found> = {
  * reach programs that listen only for their own machine. The cluster itself may write such addresses for its nodes and
  * Pods.
  */
-export const endpointAddresses: AdmissionPlugin = {
+export const endpointAddressesPlugin: AdmissionPlugin = {
   name: 'EndpointAddresses',
   validate({ kind, name, identity, object, old }) {
     const addressesOf = kind.custom === undefined ? ADDRESSES_OF[kind.resource] : undefined;

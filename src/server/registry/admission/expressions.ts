@@ -12,35 +12,39 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { MatchCondition } from '#src/api/objects/admission.ts';
 import { isPathAllowed } from '../authorize-path.ts';
-import { isAllowed } from '../authorize.ts';
-import type { ResultType, Programs } from '../programs.ts';
-import { groupsOf, userNameOf } from '../tokens/claims.ts';
-import type { Attributes } from './attributes.ts';
-import { namespaceOf, shownAs } from './match.ts';
-import { describeRequest } from './webhook-call.ts';
+import { isRequestAuthorized } from '../authorize.ts';
+import type { AdmissionCelResultType, CelProgramCache } from '../programs.ts';
+import { serviceAccountGroups, serviceAccountUserName } from '../tokens/claims.ts';
+import type { AdmissionAttributes } from './attributes.ts';
+import { storedNamespaceOfWrite, toMatchedVersion } from './match.ts';
+import { buildAdmissionRequest } from './webhook-call.ts';
 
-export type Bindings = Record<string, CelValue>;
+export type AdmissionCelVariables = Record<string, CelValue>;
 
-export function bindingsOf(attributes: Attributes, shown: ApiKind): Bindings {
+export function admissionCelVariablesOf(attributes: AdmissionAttributes, shown: ApiKind): AdmissionCelVariables {
   const { core, object, old, identity } = attributes;
-  const as = (one: typeof object): CelValue => celFromJson(one === undefined ? null : shownAs(attributes, shown, one));
+  const as = (one: typeof object): CelValue =>
+    celFromJson(one === undefined ? null : toMatchedVersion(attributes, shown, one));
   return {
     object: as(object),
     oldObject: as(old),
     request: celFromJson({
       uid: (object as KubeObject | undefined)?.metadata?.uid ?? '',
-      ...describeRequest({ attributes, shown }),
+      ...buildAdmissionRequest({ attributes, shown }),
     }),
-    namespaceObject: celFromJson(namespaceOf(attributes) ?? null),
+    namespaceObject: celFromJson(storedNamespaceOfWrite(attributes) ?? null),
     authorizer: authorizerValue(
       {
         decide: ({ verb, path, group = '', resource, subresource, namespace, name, user }) => {
           const { namespace: home = '', name: account = '' } = user?.serviceAccount ?? {};
-          const who = user === undefined ? identity : { user: userNameOf(home, account), groups: groupsOf(home) };
+          const who =
+            user === undefined
+              ? identity
+              : { user: serviceAccountUserName(home, account), groups: serviceAccountGroups(home) };
           if (resource === undefined)
             return { allowed: isPathAllowed({ identity: who, verb, path: path ?? '' }, core.rbac) };
           return {
-            allowed: isAllowed({
+            allowed: isRequestAuthorized({
               identity: who,
               verb,
               resource: { group, version: '*', resource },
@@ -57,7 +61,7 @@ export function bindingsOf(attributes: Attributes, shown: ApiKind): Bindings {
   };
 }
 
-function requestResourceOf({ kind, subresource, namespace, name }: Attributes) {
+function requestResourceOf({ kind, subresource, namespace, name }: AdmissionAttributes) {
   return {
     group: kind.group,
     resource: kind.resource,
@@ -68,10 +72,15 @@ function requestResourceOf({ kind, subresource, namespace, name }: Attributes) {
 }
 
 /** The cost that all expressions of one policy or webhook may have together in one write. */
-export class Budget {
+export class AdmissionCostBudget {
   #left = RUNTIME_COST_BUDGET;
 
-  run(programs: Programs, expression: string, result: ResultType, bindings: Bindings): Evaluated {
+  run(
+    programs: CelProgramCache,
+    expression: string,
+    result: AdmissionCelResultType,
+    bindings: AdmissionCelVariables,
+  ): AdmissionCelResult {
     const compiled = programs.compiled(expression, result);
     if (!compiled.ok) {
       return { ok: false, error: `compilation error: ${compiled.errors.map(({ text }) => text).join('; ')}` };
@@ -81,20 +90,20 @@ export class Budget {
     return { ok: true, value: outcome.value };
   }
 
-  outcome(compiled: Extract<CelCompileResult, { ok: true }>, bindings: Bindings): CelEvaluationResult {
+  outcome(compiled: Extract<CelCompileResult, { ok: true }>, bindings: AdmissionCelVariables): CelEvaluationResult {
     const outcome = compiled.program.evaluate(bindings, { costLimit: Math.min(this.#left, PER_CALL_COST_LIMIT) });
     this.#left = Math.max(0, this.#left - outcome.cost);
     return outcome;
   }
 }
 
-export type Evaluated = { ok: true; value: CelValue } | { ok: false; error: string };
+export type AdmissionCelResult = { ok: true; value: CelValue } | { ok: false; error: string };
 
 /**
  * The result of the matchConditions of a webhook or policy, the CEL expressions that decide whether it applies to a
  * write.
  */
-export type Matches = boolean | { error: string };
+export type MatchConditionsResult = boolean | { error: string };
 
 /**
  * Evaluates matchConditions. One false condition decides the result, even if others failed with an error (as in
@@ -102,8 +111,8 @@ export type Matches = boolean | { error: string };
  */
 export function matchesConditions(
   conditions: readonly MatchCondition[] | undefined,
-  at: { programs: Programs; budget: Budget; bindings: () => Bindings },
-): Matches {
+  at: { programs: CelProgramCache; budget: AdmissionCostBudget; bindings: () => AdmissionCelVariables },
+): MatchConditionsResult {
   if (conditions === undefined || conditions.length === 0) return true;
   const bindings = at.bindings();
   let error: string | undefined;

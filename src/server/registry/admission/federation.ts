@@ -20,7 +20,7 @@ import {
   OWNER_CLUSTER_LABEL,
 } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
-import type { AdmissionPlugin, Attributes } from './attributes.ts';
+import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 
 const GROUP = 'policy.karmada.io';
 const POLICIES = ['propagationpolicies', 'clusterpropagationpolicies'];
@@ -28,7 +28,7 @@ const POLICIES = ['propagationpolicies', 'clusterpropagationpolicies'];
 const NAMESPACED = ['propagationpolicies', 'overridepolicies'];
 const MARKS = [LOCAL_SHARE_ANNOTATION, LOCAL_STATUS_ANNOTATION];
 
-export const federation: AdmissionPlugin = {
+export const federationAdmissionPlugin: AdmissionPlugin = {
   name: 'Federation',
   mutate(attributes) {
     const { operation, kind, object, old, subresource, options } = attributes;
@@ -68,7 +68,7 @@ interface Policy extends NamedObject {
  * Requires a namespaced policy to select only objects in its own namespace. A violating policy that an earlier release
  * accepted can still be changed in its other fields.
  */
-function requireOwnNamespace({ kind, name, namespace, object, old }: Attributes): void {
+function requireOwnNamespace({ kind, name, namespace, object, old }: AdmissionAttributes): void {
   const selectors = (object as Policy | undefined)?.spec?.resourceSelectors;
   // Malformed selectors are left to schema validation.
   if (!Array.isArray(selectors)) return;
@@ -84,7 +84,7 @@ function requireOwnNamespace({ kind, name, namespace, object, old }: Attributes)
 }
 
 /** Whether a change to the part that runs here must wait because the policy suspends propagation to this cluster. */
-function isHeld(attributes: Attributes, object: NamedObject, old: NamedObject): boolean {
+function isHeld(attributes: AdmissionAttributes, object: NamedObject, old: NamedObject): boolean {
   const { core, view } = attributes;
   if (core.isFederated?.(view) !== true || Object.keys(idleSpecPatch(object)).length === 0) return false;
   if (object.metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return false;
@@ -95,7 +95,7 @@ function isHeld(attributes: Attributes, object: NamedObject, old: NamedObject): 
 }
 
 /** Returns the name by which other clusters know this one (KEP-2149). */
-function ownName({ core, view }: Attributes): string | undefined {
+function ownName({ core, view }: AdmissionAttributes): string | undefined {
   const kind = core.kinds.find({ group: 'about.k8s.io', version: 'v1beta1', resource: 'clusterproperties' });
   const property = kind && core.lookups.one(view, kind, undefined, 'id.k8s.io');
   return (property as { spec?: { value?: string } } | undefined)?.spec?.value;
@@ -114,7 +114,7 @@ function holdHere(object: NamedObject, old: NamedObject): void {
  * Restores the federation's annotations, which `kubectl replace` omits. Without them the object would run here with the
  * replicas of all clusters.
  */
-function keepMarks({ core, view }: Attributes, object: NamedObject, old: NamedObject): void {
+function keepMarks({ core, view }: AdmissionAttributes, object: NamedObject, old: NamedObject): void {
   // With an older value of this annotation, a change to a propagated copy would be accepted a second time.
   const taken = old.metadata.annotations?.[ACCEPTED_EDITS_ANNOTATION];
   if (taken !== undefined && core.isFederated?.(view) === true) annotate(object, ACCEPTED_EDITS_ANNOTATION, taken);
@@ -129,7 +129,7 @@ function keepMarks({ core, view }: Attributes, object: NamedObject, old: NamedOb
     object.metadata = { ...object.metadata, labels: { ...object.metadata.labels, [OWNER_CLUSTER_LABEL]: home } };
 }
 
-function waitsForPlacement(attributes: Attributes, object: NamedObject): boolean {
+function waitsForPlacement(attributes: AdmissionAttributes, object: NamedObject): boolean {
   const { core, view } = attributes;
   const { labels, annotations } = object.metadata;
   if (core.isFederated?.(view) !== true || Object.keys(idleSpecPatch(object)).length === 0) return false;
@@ -137,7 +137,7 @@ function waitsForPlacement(attributes: Attributes, object: NamedObject): boolean
   return policyFor(attributes, object) !== undefined;
 }
 
-function policyFor({ core, view, namespace }: Attributes, object: NamedObject): SelectingPolicy | undefined {
+function policyFor({ core, view, namespace }: AdmissionAttributes, object: NamedObject): SelectingPolicy | undefined {
   const policies = POLICIES.flatMap((resource) => {
     const kind = core.kinds.find({ group: GROUP, version: 'v1alpha1', resource });
     return kind === undefined ? [] : (core.lookups.all(view, kind) as unknown as SelectingPolicy[]);

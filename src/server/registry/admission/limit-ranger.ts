@@ -4,11 +4,16 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { LimitRange, LimitRangeItem } from '#src/api/objects/policy.ts';
 import { compareQuantity, formatQuantity, parseQuantity, type Quantity } from '#src/api/quantity.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import { isPodKind, fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
-import { podResources, quantitiesOf, resourcesOf, type Quantities } from './pod-resources.ts';
+import { forbiddenError } from '../refusals.ts';
+import { isPodKind, requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
+import {
+  totalPodQuantities,
+  parseResourceList,
+  containerResourceList,
+  type QuantitiesByResource,
+} from './pod-resources.ts';
 
-const RANGES = fixedKind('', 'v1', 'limitranges');
+const RANGES = requireBuiltInKind('', 'v1', 'limitranges');
 const ANNOTATION = 'kubernetes.io/limit-ranger';
 /** The maximum number of violations listed in one error. */
 const REASONS_MAX = 32;
@@ -17,7 +22,7 @@ type Claim = NamedObject & {
   spec?: { resources?: { requests?: Record<string, string>; limits?: Record<string, string> } };
 };
 
-export const limitRanger: AdmissionPlugin = {
+export const limitRangerPlugin: AdmissionPlugin = {
   name: 'LimitRanger',
   mutate(attributes) {
     if (!concernsPod(attributes)) return;
@@ -28,25 +33,25 @@ export const limitRanger: AdmissionPlugin = {
     if (reasons.length === 0) return undefined;
     const shown = [...new Set(reasons)].slice(0, REASONS_MAX);
     const [first = ''] = shown;
-    throw forbidden(attributes.kind, attributes.name, shown.length === 1 ? first : `[${shown.join(', ')}]`);
+    throw forbiddenError(attributes.kind, attributes.name, shown.length === 1 ? first : `[${shown.join(', ')}]`);
   },
 };
 
 /**
  * Whether the write sets a Pod's container resources, which after creation change only through the resize subresource.
  */
-function concernsPod({ kind, operation, subresource, object }: Attributes): boolean {
+function concernsPod({ kind, operation, subresource, object }: AdmissionAttributes): boolean {
   if (!isPodKind(kind) || object === undefined) return false;
   return (operation === 'CREATE' && subresource === '') || (operation === 'UPDATE' && subresource === 'resize');
 }
 
-function concernsClaim({ kind, operation, subresource, object }: Attributes): boolean {
+function concernsClaim({ kind, operation, subresource, object }: AdmissionAttributes): boolean {
   return (
     kind.resource === 'persistentvolumeclaims' && object !== undefined && operation !== 'DELETE' && subresource === ''
   );
 }
 
-function rangesOf(attributes: Attributes): readonly LimitRange[] {
+function rangesOf(attributes: AdmissionAttributes): readonly LimitRange[] {
   if (!concernsPod(attributes) && !concernsClaim(attributes)) return [];
   const { core, view, namespace = '' } = attributes;
   return core.lookups.all(view, RANGES, { namespace }) as readonly LimitRange[];
@@ -74,7 +79,7 @@ function defaultContainer(container: Container, item: LimitRangeItem, what: stri
     ['requests', item.defaultRequest],
     ['limits', item.default],
   ] as const) {
-    const own = resourcesOf(container, side) ?? {};
+    const own = containerResourceList(container, side) ?? {};
     const missing = Object.keys(defaults ?? {}).filter((name) => own[name] === undefined);
     if (missing.length === 0) continue;
     const set = Object.fromEntries(missing.map((name) => [name, defaults?.[name] ?? '0']));
@@ -86,11 +91,11 @@ function defaultContainer(container: Container, item: LimitRangeItem, what: stri
 
 interface Measured {
   type: string;
-  requests: Quantities;
-  limits: Quantities;
+  requests: QuantitiesByResource;
+  limits: QuantitiesByResource;
 }
 
-function refusals(attributes: Attributes, range: LimitRange): string[] {
+function refusals(attributes: AdmissionAttributes, range: LimitRange): string[] {
   const measured = concernsClaim(attributes)
     ? [measuredClaim(attributes.object as Claim)]
     : measuredPod(attributes.object as Pod);
@@ -102,7 +107,7 @@ function refusals(attributes: Attributes, range: LimitRange): string[] {
 
 function measuredClaim(claim: Claim): Measured {
   const { requests, limits } = claim.spec?.resources ?? {};
-  return { type: 'PersistentVolumeClaim', requests: quantitiesOf(requests), limits: quantitiesOf(limits) };
+  return { type: 'PersistentVolumeClaim', requests: parseResourceList(requests), limits: parseResourceList(limits) };
 }
 
 function measuredPod({ spec }: Pod): Measured[] {
@@ -111,10 +116,10 @@ function measuredPod({ spec }: Pod): Measured[] {
   return [
     ...containers.map((container) => ({
       type: 'Container',
-      requests: quantitiesOf(resourcesOf(container, 'requests')),
-      limits: quantitiesOf(resourcesOf(container, 'limits')),
+      requests: parseResourceList(containerResourceList(container, 'requests')),
+      limits: parseResourceList(containerResourceList(container, 'limits')),
     })),
-    { type: 'Pod', requests: podResources(spec, 'requests'), limits: podResources(spec, 'limits') },
+    { type: 'Pod', requests: totalPodQuantities(spec, 'requests'), limits: totalPodQuantities(spec, 'limits') },
   ];
 }
 

@@ -7,9 +7,9 @@ import type { RuleWithOperations } from '#src/api/objects/admission.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { isNamespaceKind } from '../namespaces.ts';
 import type { NamedObject } from '../raw.ts';
-import { fixedKind, type Attributes } from './attributes.ts';
+import { requireBuiltInKind, type AdmissionAttributes } from './attributes.ts';
 
-const NAMESPACES = fixedKind('', 'v1', 'namespaces');
+const NAMESPACES = requireBuiltInKind('', 'v1', 'namespaces');
 
 /**
  * The resources that configure admission itself. Webhooks are not called for them; otherwise nobody could remove a bad
@@ -26,7 +26,7 @@ const EXEMPT = [
 /** Subresources whose body is the object itself. */
 const WHOLE_SUBRESOURCES = ['', 'status', 'finalize', 'ephemeralcontainers', 'resize', 'approval'];
 
-export interface Matching {
+export interface AdmissionMatchCriteria {
   rules?: RuleWithOperations[];
   /** Rules that exclude writes. */
   excluded?: RuleWithOperations[];
@@ -35,16 +35,16 @@ export interface Matching {
   objectSelector?: LabelSelector;
 }
 
-export function isExempt({ kind, subresource, body }: Attributes): boolean {
+export function isExemptFromWebhooks({ kind, subresource, body }: AdmissionAttributes): boolean {
   const isConfiguration = kind.group === 'admissionregistration.k8s.io' && EXEMPT.includes(kind.resource);
   return isConfiguration || (body === undefined && !WHOLE_SUBRESOURCES.includes(subresource));
 }
 
 /** Returns the kind and version in which the webhook or policy sees the write; undefined if it does not apply. */
-export function matchedKind(matching: Matching, attributes: Attributes): ApiKind | undefined {
+export function matchedKind(matching: AdmissionMatchCriteria, attributes: AdmissionAttributes): ApiKind | undefined {
   const isUnder = (kind: ApiKind): boolean =>
-    (matching.rules ?? []).some((rule) => matchesRule(rule, kind, attributes)) &&
-    !(matching.excluded ?? []).some((rule) => matchesRule(rule, kind, attributes));
+    (matching.rules ?? []).some((rule) => matchesAdmissionRule(rule, kind, attributes)) &&
+    !(matching.excluded ?? []).some((rule) => matchesAdmissionRule(rule, kind, attributes));
   const { kind } = attributes;
   const shown = isUnder(kind)
     ? kind
@@ -56,7 +56,7 @@ export function matchedKind(matching: Matching, attributes: Attributes): ApiKind
 }
 
 /** Other versions that serve the same objects. */
-function equivalents({ core, kind }: Attributes): ApiKind[] {
+function equivalents({ core, kind }: AdmissionAttributes): ApiKind[] {
   const kinds = kind.custom === undefined ? BUILT_IN_KINDS : core.kinds.all();
   return kinds.filter((other) => other.apiVersion !== kind.apiVersion && other.storagePrefix === kind.storagePrefix);
 }
@@ -64,17 +64,17 @@ function equivalents({ core, kind }: Attributes): ApiKind[] {
 /**
  * Converts the object to the version that the webhook or policy sees. The body of a subresource has only one version.
  */
-export function shownAs(attributes: Attributes, shown: ApiKind, object: NamedObject): NamedObject {
+export function toMatchedVersion(attributes: AdmissionAttributes, shown: ApiKind, object: NamedObject): NamedObject {
   const { kind, body, asSent } = attributes;
   if (body !== undefined) return object;
-  return converted(kind, shown, object === attributes.object && asSent !== undefined ? asSent() : object);
+  return convertBetweenVersions(kind, shown, object === attributes.object && asSent !== undefined ? asSent() : object);
 }
 
 /**
  * Converts an object between versions. @throws ConversionNeeded for a custom resource whose versions a webhook
  * converts.
  */
-export function converted(from: ApiKind, to: ApiKind, object: NamedObject): NamedObject {
+export function convertBetweenVersions(from: ApiKind, to: ApiKind, object: NamedObject): NamedObject {
   if (from === to) return object;
   if (to.custom !== undefined) return to.custom.fromWritten(object) as NamedObject;
   return convertToVersion(to, convertToStored(from, object)) as NamedObject;
@@ -84,7 +84,11 @@ function has(list: readonly string[] | undefined, value: string): boolean {
   return list?.includes('*') === true || list?.includes(value) === true;
 }
 
-export function matchesRule(rule: RuleWithOperations, kind: ApiKind, { operation, subresource }: Attributes): boolean {
+export function matchesAdmissionRule(
+  rule: RuleWithOperations,
+  kind: ApiKind,
+  { operation, subresource }: AdmissionAttributes,
+): boolean {
   const scope = rule.scope ?? '*';
   if (scope === 'Namespaced' && !kind.namespaced) return false;
   if (scope === 'Cluster' && kind.namespaced) return false;
@@ -105,22 +109,22 @@ function isEverything(selector: LabelSelector | undefined): boolean {
  * Matches a namespaceSelector against the labels of the object's namespace, or of the Namespace itself when that is
  * being written. A cluster-scoped object always matches.
  */
-function selectsNamespace(selector: LabelSelector | undefined, attributes: Attributes): boolean {
+function selectsNamespace(selector: LabelSelector | undefined, attributes: AdmissionAttributes): boolean {
   if (isEverything(selector)) return true;
   const { kind, object, old } = attributes;
   if (isNamespaceKind(kind)) return labelSelectorMatcher(selector).matches((object ?? old)?.metadata.labels ?? {});
-  const namespace = namespaceOf(attributes);
+  const namespace = storedNamespaceOfWrite(attributes);
   return namespace === undefined || labelSelectorMatcher(selector).matches(namespace.metadata.labels ?? {});
 }
 
 /** Returns the stored Namespace of a write; undefined for cluster-scoped kinds. */
-export function namespaceOf({ core, view, namespace, kind }: Attributes): NamedObject | undefined {
+export function storedNamespaceOfWrite({ core, view, namespace, kind }: AdmissionAttributes): NamedObject | undefined {
   return kind.namespaced && namespace !== undefined
     ? core.lookups.one(view, NAMESPACES, undefined, namespace)
     : undefined;
 }
 
-function selectsObject(selector: LabelSelector | undefined, { object, old }: Attributes): boolean {
+function selectsObject(selector: LabelSelector | undefined, { object, old }: AdmissionAttributes): boolean {
   if (isEverything(selector)) return true;
   const matcher = labelSelectorMatcher(selector);
   // The options of exec and the like have no metadata, so that no selector matches them.

@@ -15,15 +15,20 @@ import type {
 import { JsonPatchTestFailed } from '#src/api/patch/json-patch.ts';
 import { CelMap, celFromJson, celToJson, type CelValue } from '#src/api/cel/cel.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { applyPatch, bodyType } from '../apply-patch.ts';
+import { applyPatch, subresourceBodyType } from '../apply-patch.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import type { Attributes } from './attributes.ts';
-import { bindingsOf, Budget, type Bindings, matchesConditions } from './expressions.ts';
-import { converted, shownAs } from './match.ts';
-import { boundPolicies, NO_PARAMS, variablesOf, type BoundPolicy } from './policies.ts';
-import { replaceBody, replaceContent } from './replace-object.ts';
-import type { ResultType } from '../programs.ts';
+import { forbiddenError } from '../refusals.ts';
+import type { AdmissionAttributes } from './attributes.ts';
+import {
+  admissionCelVariablesOf,
+  AdmissionCostBudget,
+  type AdmissionCelVariables,
+  matchesConditions,
+} from './expressions.ts';
+import { convertBetweenVersions, toMatchedVersion } from './match.ts';
+import { boundPolicies, NO_POLICY_PARAMS_MESSAGE, lazyPolicyVariables, type BoundPolicy } from './policies.ts';
+import { replaceObjectContent, replaceSubresourceBody } from './replace-object.ts';
+import type { AdmissionCelResultType } from '../programs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const IGNORED: ExpiringProblemKind = {
@@ -50,7 +55,7 @@ class MutationFailed extends Error {}
  * called after later plugins and webhooks: it reinvokes, in order, the policies with reinvocationPolicy IfNeeded that
  * have not seen the object in its current form. @throws ApiError 422.
  */
-export function mutateByPolicies(attributes: Attributes): { changed: boolean; again: () => void } {
+export function mutateByPolicies(attributes: AdmissionAttributes): { changed: boolean; again: () => void } {
   const { object } = attributes;
   // A deletion has no new object to change.
   const invocations = object === undefined ? [] : invocationsOf(attributes);
@@ -71,26 +76,26 @@ export function mutateByPolicies(attributes: Attributes): { changed: boolean; ag
 }
 
 /** Lists the policy invocations for a write. @throws ApiError 422 for a binding whose parameters do not exist. */
-function invocationsOf(attributes: Attributes): Invocation[] {
+function invocationsOf(attributes: AdmissionAttributes): Invocation[] {
   const all = boundPolicies<Policy, Binding>(attributes, {
     policies: 'mutatingadmissionpolicies',
     bindings: 'mutatingadmissionpolicybindings',
   });
   return all.flatMap((bound) => {
     if (bound.params !== 'missing') return bound.params.map((param) => ({ bound, param }));
-    refuse(attributes, bound, `failed to configure binding: ${NO_PARAMS}`);
+    refuse(attributes, bound, `failed to configure binding: ${NO_POLICY_PARAMS_MESSAGE}`);
     return [];
   });
 }
 
-function invoke(attributes: Attributes, { bound, param }: Invocation): void {
+function invoke(attributes: AdmissionAttributes, { bound, param }: Invocation): void {
   const { policy, shown } = bound;
   const spec = policy.spec ?? {};
   const { programs } = attributes.core;
   const matches = matchesConditions(spec.matchConditions, {
     programs,
-    budget: new Budget(),
-    bindings: () => ({ ...bindingsOf(attributes, shown), params: celFromJson(param ?? null) }),
+    budget: new AdmissionCostBudget(),
+    bindings: () => ({ ...admissionCelVariablesOf(attributes, shown), params: celFromJson(param ?? null) }),
   });
   if (matches === false) return;
   if (matches !== true) {
@@ -114,36 +119,43 @@ interface At {
 }
 
 /** Applies one mutation. Each expression sees the changes made by the expressions before it. */
-function change(attributes: Attributes, mutation: Mutation, at: At): void {
+function change(attributes: AdmissionAttributes, mutation: Mutation, at: At): void {
   const { kind, object, body, subresource } = attributes;
   if (object === undefined) return;
-  const current = shownAs(attributes, at.shown, object);
+  const current = toMatchedVersion(attributes, at.shown, object);
   const made =
     mutation.patchType === 'JSONPatch'
       ? patched(attributes, current, patchesOf(attributes, mutation.jsonPatch?.expression ?? '', at))
       : merged(attributes, current, configurationOf(attributes, mutation.applyConfiguration?.expression ?? '', at));
   if (made === undefined) return;
   if (body !== undefined) {
-    replaceBody(object, made);
+    replaceSubresourceBody(object, made);
     return;
   }
-  const result = converted(at.shown, kind, made);
+  const result = convertBetweenVersions(at.shown, kind, made);
   if (subresource === '') applyDefaults(kind, result);
-  replaceContent(object, result);
+  replaceObjectContent(object, result);
 }
 
-function evaluated(attributes: Attributes, { spec, shown, param }: At, wanted: [string, ResultType]): CelValue {
+function evaluated(
+  attributes: AdmissionAttributes,
+  { spec, shown, param }: At,
+  wanted: [string, AdmissionCelResultType],
+): CelValue {
   const { programs } = attributes.core;
   const [expression, result] = wanted;
-  const budget = new Budget();
-  const bindings: Bindings = { ...bindingsOf(attributes, shown), params: celFromJson(param ?? null) };
-  bindings['variables'] = variablesOf(attributes, spec.variables, { bindings, budget, result: 'part' });
+  const budget = new AdmissionCostBudget();
+  const bindings: AdmissionCelVariables = {
+    ...admissionCelVariablesOf(attributes, shown),
+    params: celFromJson(param ?? null),
+  };
+  bindings['variables'] = lazyPolicyVariables(attributes, spec.variables, { bindings, budget, result: 'part' });
   const outcome = budget.run(programs, expression, result, bindings);
   if (!outcome.ok) throw new MutationFailed(`expression '${expression}' resulted in error: ${outcome.error}`);
   return outcome.value;
 }
 
-function configurationOf(attributes: Attributes, expression: string, at: At): Record<string, unknown> {
+function configurationOf(attributes: AdmissionAttributes, expression: string, at: At): Record<string, unknown> {
   const value = evaluated(attributes, at, [expression, 'Object']);
   if (!(value instanceof CelMap) || value.typeName === 'map') {
     throw new MutationFailed('unsupported return type from ApplyConfiguration expression: it must be an Object');
@@ -152,7 +164,7 @@ function configurationOf(attributes: Attributes, expression: string, at: At): Re
   return jsonOf(value) as Record<string, unknown>;
 }
 
-function patchesOf(attributes: Attributes, expression: string, at: At): unknown[] {
+function patchesOf(attributes: AdmissionAttributes, expression: string, at: At): unknown[] {
   const value = evaluated(attributes, at, [expression, 'patches']);
   if (!Array.isArray(value)) {
     throw new MutationFailed('type mismatch: JSONPatchType.expression should evaluate to array');
@@ -194,7 +206,11 @@ function checkTypeNames(value: CelValue | undefined, path: readonly string[]): v
   }
 }
 
-function merged(attributes: Attributes, current: NamedObject, configuration: Record<string, unknown>): NamedObject {
+function merged(
+  attributes: AdmissionAttributes,
+  current: NamedObject,
+  configuration: Record<string, unknown>,
+): NamedObject {
   try {
     return mergeConfiguration(typeOf(attributes), current, configuration) as NamedObject;
   } catch (error) {
@@ -203,7 +219,7 @@ function merged(attributes: Attributes, current: NamedObject, configuration: Rec
 }
 
 /** Applies a JSON patch. Returns undefined if a `test` operation failed, in which case the object stays unchanged. */
-function patched(attributes: Attributes, current: NamedObject, body: unknown[]): NamedObject | undefined {
+function patched(attributes: AdmissionAttributes, current: NamedObject, body: unknown[]): NamedObject | undefined {
   try {
     return applyPatch(typeOf(attributes), current, { type: 'json', body, fieldValidation: 'Strict' }).object;
   } catch (error) {
@@ -212,12 +228,12 @@ function patched(attributes: Attributes, current: NamedObject, body: unknown[]):
   }
 }
 
-function typeOf({ kind, body, subresource }: Attributes) {
-  return body === undefined ? kind : bodyType(kind, subresource);
+function typeOf({ kind, body, subresource }: AdmissionAttributes) {
+  return body === undefined ? kind : subresourceBodyType(kind, subresource);
 }
 
 /** Handles a failure as the policy's failurePolicy says. @throws ApiError 422. */
-function refuse(attributes: Attributes, { policy, binding }: Bound, why: string): void {
+function refuse(attributes: AdmissionAttributes, { policy, binding }: Bound, why: string): void {
   const name = policy.metadata.name ?? '';
   const by = binding.metadata.name ?? '';
   const message = `policy '${name}' with binding '${by}' denied request: ${why}`;
@@ -225,6 +241,6 @@ function refuse(attributes: Attributes, { policy, binding }: Bound, why: string)
     attributes.core.log.warn('a policy failed and is ignored, as its failurePolicy says', { error: message }, IGNORED);
     return;
   }
-  const { details } = forbidden(attributes.kind, attributes.name, message);
+  const { details } = forbiddenError(attributes.kind, attributes.name, message);
   throw new ApiError(422, 'Invalid', message, { details: { ...details, causes: [{ reason: '', message }] } });
 }

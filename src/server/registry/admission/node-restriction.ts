@@ -22,30 +22,30 @@ import { isRecord } from '#src/base/is-record.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import { limitedNodeOf, nodeNameOf } from '../authorize.ts';
-import type { Uses } from '../core.ts';
-import { namedIn, USED_BY_PODS } from '../node-relations.ts';
+import { nodeNameOfIdentity, restrictedNodeOf } from '../authorize.ts';
+import type { RegistryCoreSubset } from '../core.ts';
+import { findReferencedObjects, RESOURCES_USED_BY_PODS } from '../node-relations.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden, notFound } from '../refusals.ts';
-import { lookUp, otherUid } from '../tokens/bound-objects.ts';
+import { forbiddenError, notFoundError } from '../refusals.ts';
+import { lookUpCoreObject, uidMismatchMessage } from '../tokens/bound-objects.ts';
 import { API_AUDIENCES } from '../tokens/tokens.ts';
-import { isPodKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
+import { isPodKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 
 /**
  * Returns what the node may not do, as the end of a sentence that starts with the node's name; undefined if the write
  * is allowed.
  */
-type Check = (node: string, write: Attributes) => string | undefined;
+type Check = (node: string, write: AdmissionAttributes) => string | undefined;
 
 /** The writes that were already checked. Plugins run again after a webhook, whose changes are not the node's. */
-const checked = new WeakSet<Attributes>();
+const checked = new WeakSet<AdmissionAttributes>();
 
-export const nodeRestriction: AdmissionPlugin = {
+export const nodeRestrictionPlugin: AdmissionPlugin = {
   name: 'NodeRestriction',
   mutate(write) {
     const { identity, kind } = write;
     if (
-      nodeNameOf(identity) === undefined ||
+      nodeNameOfIdentity(identity) === undefined ||
       write.body !== undefined ||
       write.operation === 'CONNECT' ||
       checked.has(write)
@@ -53,9 +53,9 @@ export const nodeRestriction: AdmissionPlugin = {
       return;
     checked.add(write);
     if (isPodKind(kind)) keepMetadata(write);
-    const node = limitedNodeOf(identity);
+    const node = restrictedNodeOf(identity);
     const why = node === undefined ? undefined : CHECKS[`${kind.group}/${kind.resource}`]?.(node, write);
-    if (why !== undefined) throw forbidden(kind, write.name, `node "${node}" ${why}`);
+    if (why !== undefined) throw forbiddenError(kind, write.name, `node "${node}" ${why}`);
   },
 };
 
@@ -99,12 +99,12 @@ const POD_FIELDS = fields(
 const CLAIM_FIELDS = fields(...inStatus('capacity', 'conditions', 'allocatedResources', 'allocatedResourceStatuses'));
 const VOLUME_FIELDS = fields(`metadata.annotations.${LOCAL_PATH_USED_MARKER}`, 'metadata.finalizers');
 
-function otherName(node: string, { kind, object, name }: Attributes): string | undefined {
+function otherName(node: string, { kind, object, name }: AdmissionAttributes): string | undefined {
   const written = object?.metadata.name ?? name;
   return written === node ? undefined : `is not allowed to write ${kind.resource} "${written}"`;
 }
 
-function checkNode(node: string, write: Attributes): string | undefined {
+function checkNode(node: string, write: AdmissionAttributes): string | undefined {
   const { core, view } = write;
   const object = write.object as Node | undefined;
   const old = write.old as Node | undefined;
@@ -135,7 +135,7 @@ function checkNode(node: string, write: Attributes): string | undefined {
  * Checks a Pod write. For updates and deletes, `requireOwnBoundPod` has already checked that the Pod is bound to this
  * node.
  */
-function checkPod(node: string, write: Attributes): string | undefined {
+function checkPod(node: string, write: AdmissionAttributes): string | undefined {
   if (write.operation !== 'CREATE') return otherFields(write, POD_FIELDS);
   const pod = write.object as Pod;
   if (pod.metadata.annotations?.[MIRROR_POD_ANNOTATION] === undefined)
@@ -145,7 +145,7 @@ function checkPod(node: string, write: Attributes): string | undefined {
     apiVersion === 'v1' && kind === 'Node' && name === node;
   if (pod.metadata.ownerReferences?.every(isOwn) === false)
     return 'can only create pods with an owner reference set to itself';
-  const used = USED_BY_PODS.find((resource) => namedIn(pod, resource).length > 0);
+  const used = RESOURCES_USED_BY_PODS.find((resource) => findReferencedObjects(pod, resource).length > 0);
   if (used !== undefined) return `can not create pods that reference ${used}`;
   return (pod.spec.resourceClaims ?? []).length === 0 ? undefined : 'can not create pods that reference resourceclaims';
 }
@@ -154,7 +154,7 @@ function checkPod(node: string, write: Attributes): string | undefined {
  * Keeps the stored metadata in a status update. A kubelet replaces the status without a resourceVersion and sends the
  * metadata that it saw last, so labels and finalizers changed since then must be preserved.
  */
-function keepMetadata({ subresource, options, object, old }: Attributes): void {
+function keepMetadata({ subresource, options, object, old }: AdmissionAttributes): void {
   if (subresource !== 'status' || options['kind'] !== 'UpdateOptions' || object === undefined || old === undefined)
     return;
   for (const part of ['labels', 'annotations', 'finalizers', 'ownerReferences'] as const) {
@@ -164,7 +164,7 @@ function keepMetadata({ subresource, options, object, old }: Attributes): void {
   }
 }
 
-function checkVolume(node: string, write: Attributes): string | undefined {
+function checkVolume(node: string, write: AdmissionAttributes): string | undefined {
   const { object, old } = write;
   if (object === undefined || old === undefined) return undefined;
   const isHeld = (old as PersistentVolume).spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node;
@@ -181,7 +181,7 @@ function checkVolume(node: string, write: Attributes): string | undefined {
 
 const KUBELET_SIGNERS = ['kubernetes.io/kube-apiserver-client-kubelet', 'kubernetes.io/kubelet-serving'];
 
-function checkSigningRequest(node: string, { operation, object }: Attributes): string | undefined {
+function checkSigningRequest(node: string, { operation, object }: AdmissionAttributes): string | undefined {
   const { signerName = '', request = '' } = (object as CertificateSigningRequest | undefined)?.spec ?? {};
   if (operation !== 'CREATE' || !KUBELET_SIGNERS.includes(signerName)) return undefined;
   // A request that cannot be parsed is left to validation, which rejects it.
@@ -190,7 +190,7 @@ function checkSigningRequest(node: string, { operation, object }: Attributes): s
   return names === undefined || names.commonName === own ? undefined : `can only create a node CSR with CN=${own}`;
 }
 
-function otherFields({ object, old }: Attributes, allowed: ReadonlySet<string>): string | undefined {
+function otherFields({ object, old }: AdmissionAttributes, allowed: ReadonlySet<string>): string | undefined {
   const field = object === undefined || old === undefined ? undefined : firstChange(old, object, allowed, '');
   return field === undefined ? undefined : `is not allowed to modify ${field}`;
 }
@@ -221,11 +221,11 @@ function firstChange(before: unknown, after: unknown, allowed: ReadonlySet<strin
 
 /** A node may change or delete only Pods that are bound to it. @throws ApiError 403. */
 export function requireOwnBoundPod(kind: ApiKind, identity: Identity, object: NamedObject): void {
-  const node = nodeNameOf(identity);
+  const node = nodeNameOfIdentity(identity);
   if (node === undefined || !isPodKind(kind)) return;
   const bound = (object as Pod).spec?.nodeName;
   if (bound === node) return;
-  throw forbidden(
+  throw forbiddenError(
     kind,
     object.metadata.name ?? '',
     `node "${node}" can only change pods bound to it, this one is bound to "${bound ?? ''}"`,
@@ -236,25 +236,25 @@ export function requireOwnBoundPod(kind: ApiKind, identity: Identity, object: Na
  * A node may request tokens only for Pods that are bound to it, and only for audiences that those Pods name. @throws
  * ApiError 403.
  */
-export function requireOwnToken(
-  core: Uses<'decoded'>,
+export function requireNodeMayRequestToken(
+  core: RegistryCoreSubset<'decoded'>,
   view: StoreView,
   asked: { kind: ResourceRef; namespace: string; name: string; identity: Identity; request: TokenRequestObject },
 ): void {
-  const node = nodeNameOf(asked.identity);
+  const node = nodeNameOfIdentity(asked.identity);
   if (node === undefined) return;
   const { spec } = asked.request;
   const ref = spec?.boundObjectRef;
   const refuse = (why: string): never => {
-    throw forbidden(asked.kind, asked.name, why);
+    throw forbiddenError(asked.kind, asked.name, why);
   };
   if (ref?.apiVersion !== 'v1' || ref.kind !== 'Pod' || (ref.name ?? '') === '')
     return refuse('node requested token not bound to a pod');
   const { name = '', uid = '' } = ref;
   if (uid === '') return refuse('node requested token with a pod binding without a uid');
-  const pod = lookUp(core, view, 'pods', asked.namespace, name) as Pod | undefined;
-  if (pod === undefined) throw notFound({ group: '', version: 'v1', resource: 'pods' }, name);
-  if (pod.metadata.uid !== uid) return refuse(otherUid(uid));
+  const pod = lookUpCoreObject(core, view, 'pods', asked.namespace, name) as Pod | undefined;
+  if (pod === undefined) throw notFoundError({ group: '', version: 'v1', resource: 'pods' }, name);
+  if (pod.metadata.uid !== uid) return refuse(uidMismatchMessage(uid));
   if (pod.spec?.nodeName !== node) return refuse('node requested token bound to a pod scheduled on a different node');
   const named = audiencesOf(pod);
   const stranger = spec?.audiences?.find((one) => !named.includes(one));

@@ -18,12 +18,12 @@ import {
   describeSettingsPrecedence,
 } from '#src/client/cluster-settings.ts';
 import type { SettingsChecks } from '../config.ts';
-import { fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
+import { requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 
-const CONFIG_MAPS = fixedKind('', 'v1', 'configmaps');
+const CONFIG_MAPS = requireBuiltInKind('', 'v1', 'configmaps');
 const ALL = Object.keys(SETTINGS_SECTIONS) as SettingsSection[];
 
-export const ownSettings: AdmissionPlugin = {
+export const clusterSettingsPlugin: AdmissionPlugin = {
   name: 'OwnSettings',
   validate(attributes) {
     const { kind, namespace, name } = attributes;
@@ -37,7 +37,10 @@ export const ownSettings: AdmissionPlugin = {
   },
 };
 
-function validateObject({ core, view, name, object, old, warnings }: Attributes, causes: ValidationCauses): void {
+function validateObject(
+  { core, view, name, object, old, warnings }: AdmissionAttributes,
+  causes: ValidationCauses,
+): void {
   if (object === undefined) return;
   const own = object as ClusterSettings;
   const before = (old as ClusterSettings | undefined)?.spec;
@@ -58,7 +61,7 @@ function validateObject({ core, view, name, object, old, warnings }: Attributes,
   }
 }
 
-function validateMap({ core, view, name, object, old, warnings }: Attributes, causes: ValidationCauses): void {
+function validateMap({ core, view, name, object, old, warnings }: AdmissionAttributes, causes: ValidationCauses): void {
   const checks = core.settingsChecks?.[name];
   if (checks === undefined || object === undefined) return;
   const map = object as ConfigMap;

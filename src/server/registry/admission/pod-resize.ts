@@ -6,15 +6,15 @@ import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { compareQuantity, parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
-import { decodeValue } from '../bytes.ts';
-import { objectKey } from '../keys.ts';
-import { forbidden } from '../refusals.ts';
-import { type AdmissionPlugin, type Attributes, isPodKind } from './attributes.ts';
-import { podResources } from './pod-resources.ts';
+import { decodeStoredObject } from '../bytes.ts';
+import { objectStoreKey } from '../keys.ts';
+import { forbiddenError } from '../refusals.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, isPodKind } from './attributes.ts';
+import { totalPodQuantities } from './pod-resources.ts';
 
 const NONE = parseQuantity('0');
 
-export const podResize: AdmissionPlugin = {
+export const podResizePlugin: AdmissionPlugin = {
   name: 'PodResizeValidator',
   validate(attributes) {
     const { operation, kind, subresource, name, object, old } = attributes;
@@ -23,16 +23,16 @@ export const podResize: AdmissionPlugin = {
     const nodeName = spec?.nodeName ?? '';
     if (spec === undefined || nodeName === '' || deepEqual(spec, (old as Pod).spec)) return undefined;
     const node = nodeNamed(attributes, nodeName);
-    if (node === undefined) throw forbidden(kind, name, `node ${JSON.stringify(nodeName)} not found`);
+    if (node === undefined) throw forbiddenError(kind, name, `node ${JSON.stringify(nodeName)} not found`);
     const lacking = lackingOn(node, spec);
     if (lacking.length === 0) return undefined;
     const why = `node didn't have enough allocatable resources: ${lacking.join('; ')}`;
-    throw forbidden(kind, name, why, [{ reason: 'NodeCapacity', message: why }]);
+    throw forbiddenError(kind, name, why, [{ reason: 'NodeCapacity', message: why }]);
   },
 };
 
 function lackingOn({ status }: Node, spec: PodSpec): string[] {
-  const requests = podResources(spec, 'requests');
+  const requests = totalPodQuantities(spec, 'requests');
   return (['cpu', 'memory'] as const).flatMap((name) => {
     const requested = requests.get(name) ?? NONE;
     const allocatable = parseQuantity((status?.allocatable ?? status?.capacity)?.[name] ?? '0');
@@ -42,8 +42,8 @@ function lackingOn({ status }: Node, spec: PodSpec): string[] {
   });
 }
 
-function nodeNamed({ view }: Attributes, name: string): Node | undefined {
+function nodeNamed({ view }: AdmissionAttributes, name: string): Node | undefined {
   const kind = findKindByResource({ group: '', version: 'v1', resource: 'nodes' });
-  const stored = kind === undefined ? undefined : view.get(objectKey(kind, undefined, name));
-  return stored === undefined ? undefined : (decodeValue(stored) as unknown as Node);
+  const stored = kind === undefined ? undefined : view.get(objectStoreKey(kind, undefined, name));
+  return stored === undefined ? undefined : (decodeStoredObject(stored) as unknown as Node);
 }

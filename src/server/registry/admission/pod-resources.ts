@@ -6,55 +6,56 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import { addQuantity, compareQuantity, parseQuantity, type Quantity } from '#src/api/quantity.ts';
 
-export type Quantities = Map<string, Quantity>;
+export type QuantitiesByResource = Map<string, Quantity>;
 type Side = 'requests' | 'limits';
 
 /** Resources that `spec.resources` may name for the whole Pod. */
 const POD_LEVEL = /^(cpu|memory|hugepages-.+)$/;
 
-export function quantitiesOf(list: Record<string, string> | undefined): Quantities {
+export function parseResourceList(list: Record<string, string> | undefined): QuantitiesByResource {
   return new Map(Object.entries(list ?? {}).map(([name, text]) => [name, parseQuantity(text)]));
 }
 
-export function podResources(spec: PodSpec, side: Side): Quantities {
-  const total: Quantities = new Map();
-  const sidecars: Quantities = new Map();
-  const peak: Quantities = new Map();
-  for (const container of spec.containers ?? []) add(total, quantitiesOf(resourcesOf(container, side)));
+export function totalPodQuantities(spec: PodSpec, side: Side): QuantitiesByResource {
+  const total: QuantitiesByResource = new Map();
+  const sidecars: QuantitiesByResource = new Map();
+  const peak: QuantitiesByResource = new Map();
+  for (const container of spec.containers ?? [])
+    addQuantitiesInto(total, parseResourceList(containerResourceList(container, side)));
   for (const container of spec.initContainers ?? []) {
-    const own = quantitiesOf(resourcesOf(container, side));
+    const own = parseResourceList(containerResourceList(container, side));
     if (container.restartPolicy === 'Always') {
       // A sidecar keeps running alongside every container that starts after it.
-      add(sidecars, own);
+      addQuantitiesInto(sidecars, own);
       raise(peak, sidecars);
       continue;
     }
-    add(own, sidecars);
+    addQuantitiesInto(own, sidecars);
     raise(peak, own);
   }
-  add(total, sidecars);
+  addQuantitiesInto(total, sidecars);
   raise(total, peak);
-  const whole = quantitiesOf((spec as { resources?: Record<Side, Record<string, string>> }).resources?.[side]);
+  const whole = parseResourceList((spec as { resources?: Record<Side, Record<string, string>> }).resources?.[side]);
   for (const [name, quantity] of whole) if (POD_LEVEL.test(name)) total.set(name, quantity);
-  for (const [name, quantity] of quantitiesOf(spec.overhead)) {
+  for (const [name, quantity] of parseResourceList(spec.overhead)) {
     // Overhead is added to a limit only if the Pod has a limit for that resource.
-    if (side === 'requests' || total.has(name)) add(total, new Map([[name, quantity]]));
+    if (side === 'requests' || total.has(name)) addQuantitiesInto(total, new Map([[name, quantity]]));
   }
   return total;
 }
 
-export function resourcesOf(container: Container, side: Side): Record<string, string> | undefined {
+export function containerResourceList(container: Container, side: Side): Record<string, string> | undefined {
   return container.resources?.[side] as Record<string, string> | undefined;
 }
 
-export function add(into: Quantities, more: Quantities): void {
+export function addQuantitiesInto(into: QuantitiesByResource, more: QuantitiesByResource): void {
   for (const [name, quantity] of more) {
     const known = into.get(name);
     into.set(name, known === undefined ? quantity : addQuantity(known, quantity));
   }
 }
 
-function raise(into: Quantities, other: Quantities): void {
+function raise(into: QuantitiesByResource, other: QuantitiesByResource): void {
   for (const [name, quantity] of other) {
     const known = into.get(name);
     if (known === undefined || compareQuantity(known, quantity) < 0) into.set(name, quantity);

@@ -7,11 +7,16 @@ import type { PodSecurityPolicyLevel } from '#src/api/pod-security.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { NamedObject } from '../raw.ts';
-import { type Attributes, fixedKind } from './attributes.ts';
-import { checkLabels, isStricter, policiesOf, textOf } from './pod-security-policy.ts';
-import { violationsIn } from './pod-security-verdict.ts';
+import { type AdmissionAttributes, requireBuiltInKind } from './attributes.ts';
+import {
+  formatPodSecurityPolicy,
+  isStricterPodSecurity,
+  podSecurityPoliciesFor,
+  validatePodSecurityLabels,
+} from './pod-security-policy.ts';
+import { podSecurityViolationsIn } from './pod-security-verdict.ts';
 
-const PODS = fixedKind('', 'v1', 'pods');
+const PODS = requireBuiltInKind('', 'v1', 'pods');
 /** The maximum number of Pods in a namespace that are checked for the warnings. */
 const PODS_MAX = 3000;
 
@@ -19,11 +24,11 @@ const PODS_MAX = 3000;
  * Validates a Namespace's PodSecurity labels, and adds the warnings. @throws ApiError 422 for a new label that is
  * invalid.
  */
-export function judgeNamespace(attributes: Attributes, namespace: NamedObject): void {
+export function validateNamespacePodSecurity(attributes: AdmissionAttributes, namespace: NamedObject): void {
   const { core, kind, old, name, warnings } = attributes;
   const causesOf = (labels: Record<string, string> = {}): ValidationCauses => {
     const causes = new ValidationCauses();
-    checkLabels(causes, labels);
+    validatePodSecurityLabels(causes, labels);
     return causes;
   };
   const { list } = causesOf(namespace.metadata.labels);
@@ -31,14 +36,14 @@ export function judgeNamespace(attributes: Attributes, namespace: NamedObject): 
   if (list.length > 0 && JSON.stringify(list) !== JSON.stringify(before)) throw invalidObjectError(kind, name, list);
   if (old === undefined) return;
   const settings = core.config.podSecurity;
-  const { enforce } = policiesOf(namespace.metadata.labels ?? {}, settings);
-  const { enforce: previous } = policiesOf(old.metadata.labels ?? {}, settings);
-  const isRelaxed = enforce.version === previous.version && !isStricter(enforce, previous);
+  const { enforce } = podSecurityPoliciesFor(namespace.metadata.labels ?? {}, settings);
+  const { enforce: previous } = podSecurityPoliciesFor(old.metadata.labels ?? {}, settings);
+  const isRelaxed = enforce.version === previous.version && !isStricterPodSecurity(enforce, previous);
   if (enforce.level === 'privileged' || isRelaxed || settings.exemptions.namespaces.includes(name)) return;
   warnings.push(...warningsFor(attributes, enforce));
 }
 
-function warningsFor({ core, view, name }: Attributes, enforce: PodSecurityPolicyLevel): string[] {
+function warningsFor({ core, view, name }: AdmissionAttributes, enforce: PodSecurityPolicyLevel): string[] {
   const found = core.lookups.all(view, PODS, { namespace: name, most: PODS_MAX + 1 }) as readonly Pod[];
   const pods = found.slice(0, PODS_MAX);
   const { runtimeClasses } = core.config.podSecurity.exemptions;
@@ -46,7 +51,7 @@ function warningsFor({ core, view, name }: Attributes, enforce: PodSecurityPolic
   const wrong = new Map<string, string[]>();
   for (const pod of pods) {
     if (runtimeClasses.includes(pod.spec?.runtimeClassName ?? '')) continue;
-    const reasons = violationsIn(enforce, pod).map(({ reason }) => reason);
+    const reasons = podSecurityViolationsIn(enforce, pod).map(({ reason }) => reason);
     if (reasons.length === 0) continue;
     const text = reasons.join(', ');
     wrong.set(text, [...(wrong.get(text) ?? []), pod.metadata.name ?? '']);
@@ -56,6 +61,6 @@ function warningsFor({ core, view, name }: Attributes, enforce: PodSecurityPolic
     return `${first}${more}: ${reasons}`;
   });
   const cut = `new PodSecurity enforce level only checked against the first ${PODS_MAX} existing pods`;
-  const head = `existing pods in namespace "${name}" violate the new PodSecurity enforce level "${textOf(enforce)}"`;
+  const head = `existing pods in namespace "${name}" violate the new PodSecurity enforce level "${formatPodSecurityPolicy(enforce)}"`;
   return [...(found.length > PODS_MAX ? [cut] : []), ...(lines.length === 0 ? [] : [head]), ...lines.toSorted()];
 }

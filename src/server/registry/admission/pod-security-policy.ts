@@ -12,7 +12,7 @@ import {
 import type { ValidationCauses } from '#src/api/validation/causes.ts';
 
 const LABEL_PREFIX = 'pod-security.kubernetes.io/';
-export const LEVELS: readonly PodSecurityLevel[] = ['privileged', 'baseline', 'restricted'];
+export const POD_SECURITY_LEVELS: readonly PodSecurityLevel[] = ['privileged', 'baseline', 'restricted'];
 const VERSION = /^(latest|v1\.(0|[1-9]\d{0,3}))$/;
 
 const PRIVILEGED: PodSecurityPolicyLevel = { level: 'privileged', version: 'latest' };
@@ -21,11 +21,12 @@ export const POD_SECURITY_DEFAULTS: PodSecuritySettings = {
   exemptions: { usernames: [], runtimeClasses: [], namespaces: [] },
 };
 
-export const isLevel = (text: unknown): text is PodSecurityLevel => LEVELS.includes(text as PodSecurityLevel);
-export const isVersion = (text: unknown): text is string => typeof text === 'string' && VERSION.test(text);
-export const textOf = ({ level, version }: PodSecurityPolicyLevel): string => `${level}:${version}`;
-export const isStricter = (one: PodSecurityPolicyLevel, other: PodSecurityPolicyLevel): boolean =>
-  LEVELS.indexOf(one.level) > LEVELS.indexOf(other.level);
+export const isPodSecurityLevel = (text: unknown): text is PodSecurityLevel =>
+  POD_SECURITY_LEVELS.includes(text as PodSecurityLevel);
+export const isPodSecurityVersion = (text: unknown): text is string => typeof text === 'string' && VERSION.test(text);
+export const formatPodSecurityPolicy = ({ level, version }: PodSecurityPolicyLevel): string => `${level}:${version}`;
+export const isStricterPodSecurity = (one: PodSecurityPolicyLevel, other: PodSecurityPolicyLevel): boolean =>
+  POD_SECURITY_LEVELS.indexOf(one.level) > POD_SECURITY_LEVELS.indexOf(other.level);
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -33,7 +34,7 @@ type Labels = Readonly<Record<string, string>>;
  * Returns the policy for each mode. An invalid label counts as the strictest level for `enforce`, and as no restriction
  * for the modes that only report.
  */
-export function policiesOf(
+export function podSecurityPoliciesFor(
   labels: Labels,
   { defaults }: PodSecuritySettings,
 ): Record<PodSecurityMode, PodSecurityPolicyLevel> {
@@ -42,27 +43,27 @@ export function policiesOf(
     const version = labels[`${LABEL_PREFIX}${mode}-version`];
     const unreadable = mode === 'enforce' ? 'restricted' : 'privileged';
     return {
-      level: level === undefined ? defaults[mode].level : isLevel(level) ? level : unreadable,
-      version: version === undefined ? defaults[mode].version : isVersion(version) ? version : 'latest',
+      level: level === undefined ? defaults[mode].level : isPodSecurityLevel(level) ? level : unreadable,
+      version: version === undefined ? defaults[mode].version : isPodSecurityVersion(version) ? version : 'latest',
     };
   };
   const enforce = read('enforce');
   const audit = read('audit');
   const warn = read('warn');
   // A namespace labelled with `enforce` alone also warns about templates whose Pods would be refused.
-  const isAlone = labels[`${LABEL_PREFIX}warn`] === undefined && isLevel(labels[`${LABEL_PREFIX}enforce`]);
-  if (!isAlone || !isStricter(enforce, warn)) return { enforce, audit, warn };
+  const isAlone = labels[`${LABEL_PREFIX}warn`] === undefined && isPodSecurityLevel(labels[`${LABEL_PREFIX}enforce`]);
+  if (!isAlone || !isStricterPodSecurity(enforce, warn)) return { enforce, audit, warn };
   const version = labels[`${LABEL_PREFIX}warn-version`] === undefined ? enforce.version : warn.version;
   return { enforce, audit, warn: { level: enforce.level, version } };
 }
 
-export function checkLabels(causes: ValidationCauses, labels: Labels): void {
+export function validatePodSecurityLabels(causes: ValidationCauses, labels: Labels): void {
   for (const mode of POD_SECURITY_MODES) {
     const names = [LABEL_PREFIX + mode, `${LABEL_PREFIX}${mode}-version`] as const;
     const [level, version] = names.map((name) => labels[name]);
-    if (level !== undefined && !isLevel(level))
-      causes.invalid(`metadata.labels[${names[0]}]`, level, `must be one of ${LEVELS.join(', ')}`);
-    if (version !== undefined && !isVersion(version))
+    if (level !== undefined && !isPodSecurityLevel(level))
+      causes.invalid(`metadata.labels[${names[0]}]`, level, `must be one of ${POD_SECURITY_LEVELS.join(', ')}`);
+    if (version !== undefined && !isPodSecurityVersion(version))
       causes.invalid(`metadata.labels[${names[1]}]`, version, 'must be "latest" or "v1.x"');
   }
 }

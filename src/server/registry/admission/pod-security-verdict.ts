@@ -5,18 +5,18 @@ import {
   type PodSecurityViolation,
   podSecurityViolations,
 } from '#src/api/pod-security.ts';
-import { textOf } from './pod-security-policy.ts';
+import { formatPodSecurityPolicy } from './pod-security-policy.ts';
 
-export function violationsIn({ level, version }: PodSecurityPolicyLevel, pod: Pod): PodSecurityViolation[] {
+export function podSecurityViolationsIn({ level, version }: PodSecurityPolicyLevel, pod: Pod): PodSecurityViolation[] {
   if (level === 'privileged') return [];
   const minor = version === 'latest' ? Number.POSITIVE_INFINITY : Number(version.slice('v1.'.length));
   return podSecurityViolations(level, minor, pod);
 }
 
 /** Describes the violations; undefined if the Pod complies. */
-export function violationText(policy: PodSecurityPolicyLevel, pod: Pod): string | undefined {
-  const found = violationsIn(policy, pod);
+export function formatPodSecurityViolations(policy: PodSecurityPolicyLevel, pod: Pod): string | undefined {
+  const found = podSecurityViolationsIn(policy, pod);
   if (found.length === 0) return undefined;
   const reasons = found.map(({ reason, detail }) => (detail === '' ? reason : `${reason} (${detail})`)).join(', ');
-  return `PodSecurity "${textOf(policy)}": ${reasons}`;
+  return `PodSecurity "${formatPodSecurityPolicy(policy)}": ${reasons}`;
 }

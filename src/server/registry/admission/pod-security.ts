@@ -13,17 +13,17 @@ import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { PodSecurityLevel, PodSecurityMode, PodSecurityPolicyLevel } from '#src/api/pod-security.ts';
-import { nodeNameOf } from '../authorize.ts';
-import { objectKey, objectRange } from '../keys.ts';
+import { nodeNameOfIdentity } from '../authorize.ts';
+import { objectRange, objectStoreKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import { type AdmissionPlugin, type Attributes, fixedKind, isPodKind } from './attributes.ts';
-import { judgeNamespace } from './pod-security-namespaces.ts';
-import { policiesOf, textOf } from './pod-security-policy.ts';
-import { violationText } from './pod-security-verdict.ts';
+import { forbiddenError } from '../refusals.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, isPodKind, requireBuiltInKind } from './attributes.ts';
+import { validateNamespacePodSecurity } from './pod-security-namespaces.ts';
+import { formatPodSecurityPolicy, podSecurityPoliciesFor } from './pod-security-policy.ts';
+import { formatPodSecurityViolations } from './pod-security-verdict.ts';
 
-const NAMESPACES = fixedKind('', 'v1', 'namespaces');
-const NODES = fixedKind('', 'v1', 'nodes');
+const NAMESPACES = requireBuiltInKind('', 'v1', 'namespaces');
+const NODES = requireBuiltInKind('', 'v1', 'nodes');
 const PREFIX = 'pod-security.kubernetes.io/';
 /** The subresources whose writes add no new containers. */
 const EXEMPT_SUBRESOURCES = [
@@ -47,7 +47,7 @@ const TEMPLATE_PATHS: Record<string, string[]> = {
 };
 const WORKLOADS = ['replicationcontrollers', 'replicasets', 'deployments', 'statefulsets', 'daemonsets', 'jobs'];
 
-export const podSecurity: AdmissionPlugin = {
+export const podSecurityPlugin: AdmissionPlugin = {
   name: 'PodSecurity',
   mutate(attributes) {
     const { operation, kind, object, old } = attributes;
@@ -61,7 +61,7 @@ export const podSecurity: AdmissionPlugin = {
     const { operation, subresource, object } = attributes;
     if (operation === 'DELETE' || object === undefined) return undefined;
     if (attributes.kind === NAMESPACES) {
-      if (subresource === '') judgeNamespace(attributes, object);
+      if (subresource === '') validateNamespacePodSecurity(attributes, object);
       return undefined;
     }
     if (isPodKind(attributes.kind) && !EXEMPT_SUBRESOURCES.includes(subresource)) validatePod(attributes, object);
@@ -70,18 +70,18 @@ export const podSecurity: AdmissionPlugin = {
   },
 };
 
-function validatePod(attributes: Attributes, object: NamedObject): void {
+function validatePod(attributes: AdmissionAttributes, object: NamedObject): void {
   const pod = object as NamedObject & Pod;
   const old = attributes.old as Pod | undefined;
   // An admitted Pod is not rejected later, even if the policy has become stricter; it is checked again only if its
   // containers change.
   if (old !== undefined && deepEqual(containersOf(old), containersOf(pod))) return;
   if (isExempt(attributes, pod)) return;
-  const policies = policiesOf(labelsOf(attributes), attributes.core.config.podSecurity);
-  attributes.annotations[`${PREFIX}enforce-policy`] = textOf(policies.enforce);
-  const enforced = violationText(policies.enforce, pod);
+  const policies = podSecurityPoliciesFor(labelsOf(attributes), attributes.core.config.podSecurity);
+  attributes.annotations[`${PREFIX}enforce-policy`] = formatPodSecurityPolicy(policies.enforce);
+  const enforced = formatPodSecurityViolations(policies.enforce, pod);
   if (enforced !== undefined) {
-    throw forbidden(attributes.kind, attributes.name, `violates ${enforced}`);
+    throw forbiddenError(attributes.kind, attributes.name, `violates ${enforced}`);
   }
   if (old === undefined) requireIsolatingNode(attributes, pod);
   warnAndAudit(attributes, policies, pod);
@@ -91,9 +91,9 @@ function validatePod(attributes: Attributes, object: NamedObject): void {
  * Returns the level enforced for a new Pod; undefined if none is. A mirror Pod is exempt, since it only reflects what
  * its node already runs.
  */
-function enforcedLevel(attributes: Attributes, pod: Pod): PodSecurityLevel | undefined {
-  const { level } = policiesOf(labelsOf(attributes), attributes.core.config.podSecurity).enforce;
-  const isMirror = nodeNameOf(attributes.identity) !== undefined;
+function enforcedLevel(attributes: AdmissionAttributes, pod: Pod): PodSecurityLevel | undefined {
+  const { level } = podSecurityPoliciesFor(labelsOf(attributes), attributes.core.config.podSecurity).enforce;
+  const isMirror = nodeNameOfIdentity(attributes.identity) !== undefined;
   return level === 'privileged' || isMirror || isExempt(attributes, pod) ? undefined : level;
 }
 
@@ -101,32 +101,32 @@ function enforcedLevel(attributes: Attributes, pod: Pod): PodSecurityLevel | und
  * Rejects a Pod that no node in the cluster could isolate, so that its creator learns why immediately. @throws ApiError
  * 403.
  */
-function requireIsolatingNode({ core, view, kind, name }: Attributes, pod: Pod): void {
+function requireIsolatingNode({ core, view, kind, name }: AdmissionAttributes, pod: Pod): void {
   const level = enforcedPodSecurityLevel(pod);
   if (level === undefined) return;
   const nodeName = pod.spec?.nodeName ?? '';
-  const key = objectKey(NODES, undefined, nodeName);
+  const key = objectStoreKey(NODES, undefined, nodeName);
   const range = nodeName === '' ? objectRange(NODES, undefined) : { from: key, to: `${key}\0` };
   const haveNoContainers = (limit: number): boolean => {
     const { items } = view.range({ ...range, limit, bytesMax: Infinity, uncounted: true });
     return items.length > 0 && items.every(({ value }) => usesProcessRuntime(core.decoded.peek(NODES, value) as Node));
   };
   // The first node is checked on its own before all of them, because in most clusters that settles the question.
-  if (haveNoContainers(1) && haveNoContainers(0)) throw forbidden(kind, name, processRuntimeRejection(level));
+  if (haveNoContainers(1) && haveNoContainers(0)) throw forbiddenError(kind, name, processRuntimeRejection(level));
 }
 
 /** Returns the mutable parts of a Pod that matter for PodSecurity. Scheduling gates and tolerations do not. */
 const containersOf = ({ spec }: Pod): unknown[] =>
   [spec?.initContainers, spec?.containers, spec?.ephemeralContainers].map((containers) => containers ?? []);
 
-function validateTemplate(attributes: Attributes, object: NamedObject): void {
+function validateTemplate(attributes: AdmissionAttributes, object: NamedObject): void {
   const template = templateOf(attributes.kind, object);
   if (template?.spec === undefined || isExempt(attributes, template)) return;
-  warnAndAudit(attributes, policiesOf(labelsOf(attributes), attributes.core.config.podSecurity), template);
+  warnAndAudit(attributes, podSecurityPoliciesFor(labelsOf(attributes), attributes.core.config.podSecurity), template);
 }
 
 /** Whether the settings exempt the write's namespace, user or runtime class. */
-function isExempt({ core, namespace = '', identity, annotations }: Attributes, { spec }: Pod): boolean {
+function isExempt({ core, namespace = '', identity, annotations }: AdmissionAttributes, { spec }: Pod): boolean {
   const { namespaces, usernames, runtimeClasses } = core.config.podSecurity.exemptions;
   const reason = namespaces.includes(namespace)
     ? 'namespace'
@@ -140,19 +140,19 @@ function isExempt({ core, namespace = '', identity, annotations }: Attributes, {
 }
 
 function warnAndAudit(
-  attributes: Attributes,
+  attributes: AdmissionAttributes,
   policies: Record<PodSecurityMode, PodSecurityPolicyLevel>,
   pod: Pod,
 ): void {
-  const warned = violationText(policies.warn, pod);
+  const warned = formatPodSecurityViolations(policies.warn, pod);
   if (warned !== undefined) attributes.warnings.push(`would violate ${warned}`);
-  const audited = violationText(policies.audit, pod);
+  const audited = formatPodSecurityViolations(policies.audit, pod);
   if (audited !== undefined) {
     attributes.annotations[`${PREFIX}audit-violations`] = `would violate ${audited}`;
   }
 }
 
-function labelsOf({ core, view, namespace }: Attributes): Record<string, string> {
+function labelsOf({ core, view, namespace }: AdmissionAttributes): Record<string, string> {
   return core.lookups.one(view, NAMESPACES, undefined, namespace ?? '')?.metadata.labels ?? {};
 }
 

@@ -3,13 +3,13 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from '../core.ts';
-import { isPodKind, fixedKind, type AdmissionPlugin } from './attributes.ts';
+import { isPodKind, requireBuiltInKind, type AdmissionPlugin } from './attributes.ts';
 
-const NODES = fixedKind('', 'v1', 'nodes');
+const NODES = requireBuiltInKind('', 'v1', 'nodes');
 const KEYS = [REGION_LABEL, ZONE_LABEL] as const;
 
 /** This plugin covers Pods that are created with a node name; other Pods get the labels with their binding. */
-export const podTopology: AdmissionPlugin = {
+export const podTopologyPlugin: AdmissionPlugin = {
   name: 'PodTopologyLabels',
   mutate({ core, view, operation, kind, subresource, object }) {
     if (operation !== 'CREATE' || subresource !== '' || !isPodKind(kind)) return;

@@ -13,15 +13,15 @@ import type {
 } from '#src/api/objects/admission.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { objectKey, objectRange } from '../keys.ts';
-import { objectOf, type NamedObject } from '../raw.ts';
+import { objectRange, objectStoreKey } from '../keys.ts';
+import { decodeObjectAsKind, type NamedObject } from '../raw.ts';
 import { mayHaveLabels } from '../skim-metadata.ts';
-import { judgeKind, type Attributes } from './attributes.ts';
-import type { Bindings, Budget } from './expressions.ts';
-import { isExempt, matchedKind, type Matching } from './match.ts';
-import type { ResultType } from '../programs.ts';
+import { admissionConfigKind, type AdmissionAttributes } from './attributes.ts';
+import type { AdmissionCelVariables, AdmissionCostBudget } from './expressions.ts';
+import { type AdmissionMatchCriteria, isExemptFromWebhooks, matchedKind } from './match.ts';
+import type { AdmissionCelResultType } from '../programs.ts';
 
-export const NO_PARAMS = 'no params found for policy binding with `Deny` parameterNotFoundAction';
+export const NO_POLICY_PARAMS_MESSAGE = 'no params found for policy binding with `Deny` parameterNotFoundAction';
 
 interface AnyPolicy extends NamedObject {
   spec?: { matchConstraints?: MatchResources; paramKind?: ParamKind };
@@ -43,10 +43,10 @@ export interface BoundPolicy<P, B> {
 
 /** Returns the policies and bindings that apply to a write, ordered by policy and then by binding. */
 export function boundPolicies<P extends AnyPolicy, B extends AnyBinding>(
-  attributes: Attributes,
+  attributes: AdmissionAttributes,
   resources: { policies: string; bindings: string },
 ): BoundPolicy<P, B>[] {
-  if (isExempt(attributes)) return [];
+  if (isExemptFromWebhooks(attributes)) return [];
   const policies = stored<P>(attributes, resources.policies);
   if (policies.length === 0) return [];
   const bindings = stored<B>(attributes, resources.bindings);
@@ -66,18 +66,18 @@ export function boundPolicies<P extends AnyPolicy, B extends AnyBinding>(
   });
 }
 
-function stored<T>({ core, view }: Attributes, resource: string): readonly T[] {
-  return core.lookups.all(view, judgeKind(resource)) as readonly T[];
+function stored<T>({ core, view }: AdmissionAttributes, resource: string): readonly T[] {
+  return core.lookups.all(view, admissionConfigKind(resource)) as readonly T[];
 }
 
-function matchingOf(resources: MatchResources | undefined, name: string): Matching {
+function matchingOf(resources: MatchResources | undefined, name: string): AdmissionMatchCriteria {
   const named = (rules: NamedRuleWithOperations[] | undefined): NamedRuleWithOperations[] =>
     (rules ?? []).filter(({ resourceNames = [] }) => resourceNames.length === 0 || resourceNames.includes(name));
   return { ...resources, rules: named(resources?.resourceRules), excluded: named(resources?.excludeResourceRules) };
 }
 
 /** Whether a binding applies to the write. A binding without its own rules uses those of its policy. */
-function concernsBinding(attributes: Attributes, { spec }: AnyBinding): boolean {
+function concernsBinding(attributes: AdmissionAttributes, { spec }: AnyBinding): boolean {
   const resources = spec?.matchResources;
   if (resources === undefined) return true;
   const everything = [{ operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: ['*', '*/*'] }];
@@ -87,7 +87,7 @@ function concernsBinding(attributes: Attributes, { spec }: AnyBinding): boolean 
 
 /** Returns the parameter objects of a binding. A policy without parameters is evaluated once, with `undefined`. */
 function paramsOf(
-  attributes: Attributes,
+  attributes: AdmissionAttributes,
   paramKind: ParamKind | undefined,
   ref: ParamRef | undefined,
 ): (NamedObject | undefined)[] | 'missing' {
@@ -98,23 +98,27 @@ function paramsOf(
   const namespace = kind.namespaced ? (ref.namespace ?? attributes.namespace) : undefined;
   if (kind.namespaced && namespace === undefined) return 'missing';
   if (ref.name !== undefined) {
-    const value = view.get(objectKey(kind, namespace, ref.name));
-    return value === undefined ? 'missing' : [objectOf(kind, value)];
+    const value = view.get(objectStoreKey(kind, namespace, ref.name));
+    return value === undefined ? 'missing' : [decodeObjectAsKind(kind, value)];
   }
   const matcher = labelSelectorMatcher(ref.selector);
   const found = view
     .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE, uncounted: true })
     .items.filter(({ value }) => mayHaveLabels(value, (labels) => matcher.matches(labels)))
-    .map(({ value }) => objectOf(kind, value))
+    .map(({ value }) => decodeObjectAsKind(kind, value))
     .filter(({ metadata }) => matcher.matches(metadata.labels ?? {}));
   return found.length === 0 ? 'missing' : found;
 }
 
 /** Returns a policy's variables. Each is evaluated on first use, and may use those declared before it. */
-export function variablesOf(
-  { core }: Attributes,
+export function lazyPolicyVariables(
+  { core }: AdmissionAttributes,
   variables: readonly Variable[] = [],
-  { bindings, budget, result }: { bindings: Bindings; budget: Budget; result: ResultType },
+  {
+    bindings,
+    budget,
+    result,
+  }: { bindings: AdmissionCelVariables; budget: AdmissionCostBudget; result: AdmissionCelResultType },
 ): CelValue {
   const values: CelValue = createLazyCelMap(
     variables.map(({ name }) => name),

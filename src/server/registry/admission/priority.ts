@@ -1,10 +1,10 @@
 /** Priority: turns priorityClassName into a number and a preemption policy; at most one class is the default. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import { isPodKind, fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
+import { forbiddenError } from '../refusals.ts';
+import { isPodKind, requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 
-const CLASSES = fixedKind('scheduling.k8s.io', 'v1', 'priorityclasses');
+const CLASSES = requireBuiltInKind('scheduling.k8s.io', 'v1', 'priorityclasses');
 type PriorityClass = NamedObject & { value?: number; globalDefault?: boolean; preemptionPolicy?: string };
 
 /** The two classes that every cluster has; others are stored objects. */
@@ -13,7 +13,7 @@ const SYSTEM_CLASSES: Record<string, number> = {
   'system-node-critical': 2_000_001_000,
 };
 
-export const priority: AdmissionPlugin = {
+export const priorityPlugin: AdmissionPlugin = {
   name: 'Priority',
   mutate(attributes) {
     const { kind, operation } = attributes;
@@ -25,11 +25,11 @@ export const priority: AdmissionPlugin = {
   },
 };
 
-function classesOf({ core, view }: Attributes): readonly PriorityClass[] {
+function classesOf({ core, view }: AdmissionAttributes): readonly PriorityClass[] {
   return core.lookups.all(view, CLASSES) as readonly PriorityClass[];
 }
 
-function setPriority(attributes: Attributes): void {
+function setPriority(attributes: AdmissionAttributes): void {
   const { kind, object } = attributes;
   const pod = object as NamedObject & Pod;
   const { spec } = pod;
@@ -37,17 +37,17 @@ function setPriority(attributes: Attributes): void {
   const name = pod.metadata.name ?? '';
   const found = classOf(attributes, spec.priorityClassName ?? '');
   if (found === undefined) {
-    throw forbidden(kind, name, `no PriorityClass with name ${spec.priorityClassName ?? ''} was found`);
+    throw forbiddenError(kind, name, `no PriorityClass with name ${spec.priorityClassName ?? ''} was found`);
   }
   if (found.name !== '') spec.priorityClassName = found.name;
   if (spec.priority !== undefined && spec.priority !== found.value) {
     const why = `the integer value of priority (${spec.priority}) must not be provided in pod spec; priority admission controller computed ${found.value} from the given PriorityClass name`;
-    throw forbidden(kind, name, why);
+    throw forbiddenError(kind, name, why);
   }
   spec.priority = found.value;
   if (spec.preemptionPolicy !== undefined && spec.preemptionPolicy !== found.preemptionPolicy) {
     const why = `the string value of PreemptionPolicy (${spec.preemptionPolicy}) must not be provided in pod spec; priority admission controller computed ${found.preemptionPolicy} from the given PriorityClass name`;
-    throw forbidden(kind, name, why);
+    throw forbiddenError(kind, name, why);
   }
   spec.preemptionPolicy = found.preemptionPolicy;
 }
@@ -59,7 +59,7 @@ interface Found {
 }
 
 /** Resolves a PriorityClass by name. A Pod that names no class gets the lowest global default, or else zero. */
-function classOf(attributes: Attributes, name: string): Found | undefined {
+function classOf(attributes: AdmissionAttributes, name: string): Found | undefined {
   const classes = classesOf(attributes);
   const found =
     name === ''
@@ -73,11 +73,11 @@ function classOf(attributes: Attributes, name: string): Found | undefined {
 }
 
 /** Rejects a second global default class. @throws ApiError 403. */
-function requireOneDefault(attributes: Attributes): void {
+function requireOneDefault(attributes: AdmissionAttributes): void {
   const { kind, object, name } = attributes;
   if ((object as PriorityClass | undefined)?.globalDefault !== true) return;
   const other = classesOf(attributes).find((one) => one.globalDefault === true && one.metadata.name !== name);
   if (other === undefined) return;
   const why = `PriorityClass ${other.metadata.name ?? ''} is already marked as default. Only one default can exist`;
-  throw forbidden(kind, name, why);
+  throw forbiddenError(kind, name, why);
 }

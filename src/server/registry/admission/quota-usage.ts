@@ -18,10 +18,10 @@ import {
 import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
 import { isPodKind } from './attributes.ts';
-import { podResources } from './pod-resources.ts';
+import { totalPodQuantities } from './pod-resources.ts';
 
 /** The units used, keyed by resource name. */
-export type Usage = Map<string, number>;
+export type QuotaUsage = Map<string, number>;
 
 /** The kinds that quotas may also count by their plain names, without the `count/` prefix. */
 const BARE_NAMES = [
@@ -45,13 +45,13 @@ function isCpu(resource: string): boolean {
   return resource === 'cpu' || resource.endsWith('.cpu');
 }
 
-export function unitsOf(resource: string, quantity: Quantity): number {
+export function toQuotaUnits(resource: string, quantity: Quantity): number {
   const units = isCpu(resource) ? quantityMilliValue(quantity) : quantityWholeValue(quantity);
   return Math.max(0, Math.min(units, Number.MAX_SAFE_INTEGER));
 }
 
 /** Formats units as a quantity in the style of the quota's value `like`: `500m`, `1Gi`. */
-export function textOf(resource: string, units: number, like: string): string {
+export function formatQuotaUnits(resource: string, units: number, like: string): string {
   const { format } = parseQuantity(like);
   const nano = BigInt(units) * (isCpu(resource) ? 1_000_000n : 1_000_000_000n);
   const text = formatQuantity({ nano, format });
@@ -62,13 +62,13 @@ export function textOf(resource: string, units: number, like: string): string {
   return other.length < text.length - 1 ? other : text;
 }
 
-export function countName({ group, resource }: Pick<ApiKind, 'group' | 'resource'>): string {
+export function quotaCountResourceName({ group, resource }: Pick<ApiKind, 'group' | 'resource'>): string {
   return `count/${resource}${group === '' ? '' : `.${group}`}`;
 }
 
 /** Returns an object's quota usage at the wall-clock time `nowMs`. */
-export function usageOf(kind: ApiKind, object: NamedObject, nowMs: number): Usage {
-  const usage: Usage = new Map([[countName(kind), 1]]);
+export function quotaUsageOf(kind: ApiKind, object: NamedObject, nowMs: number): QuotaUsage {
+  const usage: QuotaUsage = new Map([[quotaCountResourceName(kind), 1]]);
   if (kind.group !== '') return usage;
   if (BARE_NAMES.includes(kind.resource)) usage.set(kind.resource, 1);
   if (isPodKind(kind)) addPod(usage, object as NamedObject & Pod, nowMs);
@@ -77,25 +77,28 @@ export function usageOf(kind: ApiKind, object: NamedObject, nowMs: number): Usag
   return usage;
 }
 
-export function isOverdue({ metadata: { deletionTimestamp } }: Pick<NamedObject, 'metadata'>, nowMs: number): boolean {
+export function isDeletionOverdue(
+  { metadata: { deletionTimestamp } }: Pick<NamedObject, 'metadata'>,
+  nowMs: number,
+): boolean {
   return deletionTimestamp !== undefined && nowMs - Date.parse(deletionTimestamp) >= OVERDUE_MS;
 }
 
-function addPod(usage: Usage, pod: Pod, nowMs: number): void {
+function addPod(usage: QuotaUsage, pod: Pod, nowMs: number): void {
   // A finished Pod counts only as a stored object.
   if (isPodTerminal(pod) || pod.spec === undefined) return;
-  if (isOverdue(pod, nowMs)) return;
+  if (isDeletionOverdue(pod, nowMs)) return;
   usage.set('pods', 1);
-  for (const [name, quantity] of podResources(pod.spec, 'requests')) {
-    usage.set(`requests.${name}`, unitsOf(name, quantity));
-    if (PLAIN_REQUESTS.test(name)) usage.set(name, unitsOf(name, quantity));
+  for (const [name, quantity] of totalPodQuantities(pod.spec, 'requests')) {
+    usage.set(`requests.${name}`, toQuotaUnits(name, quantity));
+    if (PLAIN_REQUESTS.test(name)) usage.set(name, toQuotaUnits(name, quantity));
   }
-  for (const [name, quantity] of podResources(pod.spec, 'limits')) {
-    if (LIMITS.test(name)) usage.set(`limits.${name}`, unitsOf(name, quantity));
+  for (const [name, quantity] of totalPodQuantities(pod.spec, 'limits')) {
+    if (LIMITS.test(name)) usage.set(`limits.${name}`, toQuotaUnits(name, quantity));
   }
 }
 
-function addService(usage: Usage, { spec }: Service): void {
+function addService(usage: QuotaUsage, { spec }: Service): void {
   const ports = spec?.ports ?? [];
   const allocates = (spec as { allocateLoadBalancerNodePorts?: boolean } | undefined)?.allocateLoadBalancerNodePorts;
   if (spec?.type === 'NodePort') usage.set('services.nodeports', ports.length);
@@ -107,9 +110,9 @@ function addService(usage: Usage, { spec }: Service): void {
 
 type Claim = NamedObject & PersistentVolumeClaim;
 
-function addClaim(usage: Usage, { spec, metadata }: Claim): void {
+function addClaim(usage: QuotaUsage, { spec, metadata }: Claim): void {
   const asked = spec?.resources?.requests?.['storage'];
-  const units = asked === undefined ? 0 : unitsOf('requests.storage', parseQuantity(asked));
+  const units = asked === undefined ? 0 : toQuotaUnits('requests.storage', parseQuantity(asked));
   usage.set('requests.storage', units);
   const className = metadata.annotations?.[BETA_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
   if (className === '') return;
@@ -121,7 +124,7 @@ function addClaim(usage: Usage, { spec, metadata }: Claim): void {
  * Whether a quota's scopes match an object. Most scopes apply to Pods and one to claims; a quota with a scope applies
  * to no other kind.
  */
-export function concerns(quota: ResourceQuota, kind: ApiKind, object: NamedObject): boolean {
+export function quotaAppliesTo(quota: ResourceQuota, kind: ApiKind, object: NamedObject): boolean {
   const scopes: ScopedResourceSelectorRequirement[] = [
     ...(quota.spec?.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
     ...(quota.spec?.scopeSelector?.matchExpressions ?? []),
@@ -169,7 +172,7 @@ function hasClass(
 }
 
 function isBestEffort(spec: PodSpec): boolean {
-  const named = [...podResources(spec, 'requests'), ...podResources(spec, 'limits')];
+  const named = [...totalPodQuantities(spec, 'requests'), ...totalPodQuantities(spec, 'limits')];
   return !named.some(([name, quantity]) => (name === 'cpu' || name === 'memory') && quantity.nano > 0n);
 }
 

@@ -1,10 +1,10 @@
 /** Nobody can grant permissions that they do not have: roles and bindings are compared with the permissions of the writer. */
 import { deepEqual } from '#src/api/object.ts';
 import type { ClusterRole, PolicyRule, RoleRef } from '#src/api/objects/access.ts';
-import { isAllowed } from '../authorize.ts';
-import { covers } from '../rbac.ts';
-import { forbidden, notFound } from '../refusals.ts';
-import type { AdmissionPlugin, Attributes } from './attributes.ts';
+import { isRequestAuthorized } from '../authorize.ts';
+import { rulesCoverRule } from '../rbac.ts';
+import { forbiddenError, notFoundError } from '../refusals.ts';
+import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 import type { NamedObject } from '../raw.ts';
 
 const GROUP = 'rbac.authorization.k8s.io';
@@ -13,7 +13,7 @@ const BINDINGS = ['rolebindings', 'clusterrolebindings'];
 /** The maximum number of missing rules listed in one error. */
 const SHOWN_MAX = 32;
 
-export const rbacEscalation: AdmissionPlugin = {
+export const rbacEscalationPlugin: AdmissionPlugin = {
   name: 'RBACEscalation',
   validate(attributes) {
     const { kind, object, old, subresource } = attributes;
@@ -34,13 +34,18 @@ function grantOf(object: NamedObject): object {
   return { ...object, metadata: { labels, annotations } };
 }
 
-function may({ core, identity, kind, namespace }: Attributes, verb: string, name: string, resource: string): boolean {
+function may(
+  { core, identity, kind, namespace }: AdmissionAttributes,
+  verb: string,
+  name: string,
+  resource: string,
+): boolean {
   const asked = { group: GROUP, version: 'v1', resource };
   const where = kind.namespaced ? namespace : undefined;
-  return isAllowed({ identity, verb, resource: asked, namespace: where, name, rbac: core.rbac });
+  return isRequestAuthorized({ identity, verb, resource: asked, namespace: where, name, rbac: core.rbac });
 }
 
-function validateRole(attributes: Attributes): void {
+function validateRole(attributes: AdmissionAttributes): void {
   const { kind, object, old, name } = attributes;
   const role = object as ClusterRole;
   const before = old as ClusterRole | undefined;
@@ -54,25 +59,25 @@ function validateRole(attributes: Attributes): void {
   requireHeld(attributes, isAggregated ? all : (role.rules ?? []));
 }
 
-function validateBinding(attributes: Attributes): void {
+function validateBinding(attributes: AdmissionAttributes): void {
   const { core, object, namespace } = attributes;
   const { roleRef } = object as unknown as { roleRef: RoleRef };
   const resource = roleRef.kind === 'Role' ? 'roles' : 'clusterroles';
   if (may(attributes, 'bind', roleRef.name, resource)) return;
   const rules = core.rbac.rulesOfRole(roleRef, namespace);
-  if (rules === undefined) throw notFound({ group: GROUP, version: 'v1', resource }, roleRef.name);
+  if (rules === undefined) throw notFoundError({ group: GROUP, version: 'v1', resource }, roleRef.name);
   requireHeld(attributes, rules);
 }
 
 /** Requires the writer to hold the given rules. @throws ApiError 403, which lists the missing permissions. */
-function requireHeld(attributes: Attributes, wanted: readonly PolicyRule[]): void {
+function requireHeld(attributes: AdmissionAttributes, wanted: readonly PolicyRule[]): void {
   const { core, identity, kind, name, namespace } = attributes;
   const held = core.rbac.rulesOf(identity, kind.namespaced ? namespace : undefined);
-  const missing = wanted.filter((rule) => !covers(held, rule));
+  const missing = wanted.filter((rule) => !rulesCoverRule(held, rule));
   if (missing.length === 0) return;
   const who = `user ${JSON.stringify(identity.user)} (groups=[${identity.groups.map((one) => JSON.stringify(one)).join(' ')}])`;
   const listed = missing.slice(0, SHOWN_MAX).map(textOf).join('\n');
-  throw forbidden(kind, name, `${who} is attempting to grant RBAC permissions not currently held:\n${listed}`);
+  throw forbiddenError(kind, name, `${who} is attempting to grant RBAC permissions not currently held:\n${listed}`);
 }
 
 function textOf({ apiGroups, resources, resourceNames, nonResourceURLs, verbs }: PolicyRule): string {

@@ -2,7 +2,7 @@
 import type { NamedObject } from '../raw.ts';
 
 /** Replaces the body of a subresource, but not its kind. */
-export function replaceBody(object: NamedObject, by: NamedObject): void {
+export function replaceSubresourceBody(object: NamedObject, by: NamedObject): void {
   const { kind, apiVersion } = object;
   const into = object as unknown as Record<string, unknown>;
   for (const key of Object.keys(into)) delete into[key];
@@ -10,7 +10,7 @@ export function replaceBody(object: NamedObject, by: NamedObject): void {
 }
 
 /** Replaces the content of the object in place, since the plan holds the same object. Fields that the system sets are kept. */
-export function replaceContent(object: NamedObject, by: NamedObject): void {
+export function replaceObjectContent(object: NamedObject, by: NamedObject): void {
   const { name, namespace, uid, creationTimestamp, generation, resourceVersion, managedFields } = object.metadata;
   const own = { name, namespace, uid, creationTimestamp, generation, resourceVersion, managedFields };
   const into = object as unknown as Record<string, unknown>;

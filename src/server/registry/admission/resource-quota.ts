@@ -13,17 +13,23 @@ import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from '../core.ts';
 import { QUOTA_RECOUNT, quotaCounterKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import { isPodKind, fixedKind, type AdmissionEffect, type AdmissionPlugin, type Attributes } from './attributes.ts';
-import { resourcesOf } from './pod-resources.ts';
-import { concerns, isOverdue, textOf, unitsOf, usageOf } from './quota-usage.ts';
+import { forbiddenError } from '../refusals.ts';
+import {
+  isPodKind,
+  requireBuiltInKind,
+  type AdmissionEffect,
+  type AdmissionPlugin,
+  type AdmissionAttributes,
+} from './attributes.ts';
+import { containerResourceList } from './pod-resources.ts';
+import { formatQuotaUnits, isDeletionOverdue, quotaAppliesTo, quotaUsageOf, toQuotaUnits } from './quota-usage.ts';
 
-const QUOTAS = fixedKind('', 'v1', 'resourcequotas');
+const QUOTAS = requireBuiltInKind('', 'v1', 'resourcequotas');
 /** Events and reviews do not count, as in Kubernetes. */
 const UNCOUNTED = ['events', 'localsubjectaccessreviews', 'bindings'];
 const COMPUTE = /^(?:(requests|limits)\.)?(cpu|memory)$/;
 
-export const resourceQuota: AdmissionPlugin = {
+export const resourceQuotaPlugin: AdmissionPlugin = {
   name: 'ResourceQuota',
   validate(attributes) {
     const { core, view, kind, namespace, object, old } = attributes;
@@ -47,12 +53,12 @@ export function releaseQuota(at: State, kind: ApiKind, object: NamedObject, nowM
   if (namespace === undefined) return [];
   if (kind.group === '' && kind.resource === 'resourcequotas') return forget(view, object);
   // It is unknown whether the last count included this Pod.
-  const isDoubtful = isPodKind(kind) && isOverdue(object, nowMs);
+  const isDoubtful = isPodKind(kind) && isDeletionOverdue(object, nowMs);
   return quotasOf(at, kind, namespace)
-    .filter((quota) => concerns(quota, kind, object))
+    .filter((quota) => quotaAppliesTo(quota, kind, object))
     .flatMap((quota) => [
       ...Object.keys(quota.spec?.hard ?? {}).flatMap((resource) =>
-        lower(view, quota, resource, usageOf(kind, object, nowMs).get(resource) ?? 0),
+        lower(view, quota, resource, quotaUsageOf(kind, object, nowMs).get(resource) ?? 0),
       ),
       ...(isDoubtful ? [askForRecount(quota)] : []),
     ]);
@@ -97,15 +103,15 @@ interface Charge {
  * been counted yet.
  */
 function chargesOf(
-  attributes: Attributes,
+  attributes: AdmissionAttributes,
   quota: ResourceQuota,
   object: NamedObject,
   old: NamedObject | undefined,
 ): StoreOperation[] {
   const { kind, view, name } = attributes;
   const nowMs = attributes.core.clock.wallMs();
-  const after = concerns(quota, kind, object) ? usageOf(kind, object, nowMs) : undefined;
-  const before = old !== undefined && concerns(quota, kind, old) ? usageOf(kind, old, nowMs) : undefined;
+  const after = quotaAppliesTo(quota, kind, object) ? quotaUsageOf(kind, object, nowMs) : undefined;
+  const before = old !== undefined && quotaAppliesTo(quota, kind, old) ? quotaUsageOf(kind, old, nowMs) : undefined;
   if (after === undefined && before === undefined) return [];
   const hard = Object.entries(quota.spec?.hard ?? {});
   if (after !== undefined && old === undefined && isPodKind(kind)) requireNamed(attributes, quota, object as Pod);
@@ -122,30 +128,37 @@ function chargesOf(
   const quotaName = quota.metadata.name ?? '';
   if (unknown.length > 0) {
     const resources = unknown.map(({ resource }) => resource).toSorted();
-    throw forbidden(kind, name, `status unknown for quota: ${quotaName}, resources: ${resources.join(',')}`);
+    throw forbiddenError(kind, name, `status unknown for quota: ${quotaName}, resources: ${resources.join(',')}`);
   }
   requireWithinQuota(attributes, quotaName, raised);
   return charges.flatMap(({ resource, delta, hard: limit }): StoreOperation[] =>
     delta < 0
       ? lower(view, quota, resource, -delta)
-      : [{ type: 'addBounded', key: counterOf(quota, resource), delta, max: unitsOf(resource, parseQuantity(limit)) }],
+      : [
+          {
+            type: 'addBounded',
+            key: counterOf(quota, resource),
+            delta,
+            max: toQuotaUnits(resource, parseQuantity(limit)),
+          },
+        ],
   );
 }
 
-function requireWithinQuota({ kind, name }: Attributes, quota: string, raised: readonly Charge[]): void {
+function requireWithinQuota({ kind, name }: AdmissionAttributes, quota: string, raised: readonly Charge[]): void {
   const exceeded = raised
-    .filter(({ resource, used, delta, hard }) => used + delta > unitsOf(resource, parseQuantity(hard)))
+    .filter(({ resource, used, delta, hard }) => used + delta > toQuotaUnits(resource, parseQuantity(hard)))
     .toSorted((a, b) => (a.resource < b.resource ? -1 : 1));
   if (exceeded.length === 0) return;
   const list = (units: (charge: Charge) => number): string =>
-    exceeded.map((one) => `${one.resource}=${textOf(one.resource, units(one), one.hard)}`).join(',');
+    exceeded.map((one) => `${one.resource}=${formatQuotaUnits(one.resource, units(one), one.hard)}`).join(',');
   const limited = exceeded.map(({ resource, hard }) => `${resource}=${hard}`).join(',');
   const why = `requested: ${list((one) => one.delta)}, used: ${list((one) => one.used)}, limited: ${limited}`;
-  throw forbidden(kind, name, `exceeded quota: ${quota}, ${why}`);
+  throw forbiddenError(kind, name, `exceeded quota: ${quota}, ${why}`);
 }
 
 /** With a quota for CPU or memory, every container must name that resource. @throws ApiError 403. */
-function requireNamed({ kind, name }: Attributes, quota: ResourceQuota, { spec }: Pod): void {
+function requireNamed({ kind, name }: AdmissionAttributes, quota: ResourceQuota, { spec }: Pod): void {
   const containers: Container[] = [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])];
   const whole = (spec as { resources?: Record<string, Record<string, string>> } | undefined)?.resources;
   const missing = Object.keys(quota.spec?.hard ?? {})
@@ -156,9 +169,9 @@ function requireNamed({ kind, name }: Attributes, quota: ResourceQuota, { spec }
       const side = match[1] === 'limits' ? 'limits' : 'requests';
       const unit = match[2] ?? '';
       if (whole?.[side]?.[unit] !== undefined) return [];
-      const silent = containers.filter((one) => resourcesOf(one, side)?.[unit] === undefined);
+      const silent = containers.filter((one) => containerResourceList(one, side)?.[unit] === undefined);
       return silent.length === 0 ? [] : [`${resource} for: ${silent.map((one) => one.name).join(',')}`];
     });
   if (missing.length === 0) return;
-  throw forbidden(kind, name, `failed quota: ${quota.metadata.name ?? ''}: must specify ${missing.join('; ')}`);
+  throw forbiddenError(kind, name, `failed quota: ${quota.metadata.name ?? ''}: must specify ${missing.join('; ')}`);
 }

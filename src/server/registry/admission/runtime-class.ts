@@ -3,13 +3,13 @@ import { findKindByResource } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeClass } from '#src/api/objects/policy.ts';
-import { decodeValue } from '../bytes.ts';
-import { objectKey } from '../keys.ts';
+import { decodeStoredObject } from '../bytes.ts';
+import { objectStoreKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import { isPodKind, type AdmissionPlugin, type Attributes, isFromOutside } from './attributes.ts';
+import { forbiddenError } from '../refusals.ts';
+import { isPodKind, type AdmissionPlugin, type AdmissionAttributes, isExternalWrite } from './attributes.ts';
 
-export const runtimeClass: AdmissionPlugin = {
+export const runtimeClassPlugin: AdmissionPlugin = {
   name: 'RuntimeClass',
   mutate(attributes) {
     const { kind, operation, object } = attributes;
@@ -20,22 +20,22 @@ export const runtimeClass: AdmissionPlugin = {
     const { kind, operation, object, name } = attributes;
     if (operation !== 'CREATE' || !isPodKind(kind)) return undefined;
     const { overhead, runtimeClassName } = (object as Pod).spec ?? {};
-    if (overhead !== undefined && !runtimeClassName && isFromOutside(attributes))
-      throw forbidden(kind, name, 'pod rejected: spec.overhead is set without a RuntimeClass that defines it');
+    if (overhead !== undefined && !runtimeClassName && isExternalWrite(attributes))
+      throw forbiddenError(kind, name, 'pod rejected: spec.overhead is set without a RuntimeClass that defines it');
     return undefined;
   },
 };
 
-function takeClass({ view, kind, object }: Attributes, className: string): void {
+function takeClass({ view, kind, object }: AdmissionAttributes, className: string): void {
   const pod = object as NamedObject & Pod;
   const { spec } = pod;
   const refuse = (why: string): never => {
-    throw forbidden(kind, pod.metadata.name ?? '', `pod rejected: ${why}`);
+    throw forbiddenError(kind, pod.metadata.name ?? '', `pod rejected: ${why}`);
   };
   const classes = findKindByResource({ group: 'node.k8s.io', version: 'v1', resource: 'runtimeclasses' });
-  const value = classes && view.get(objectKey(classes, undefined, className));
+  const value = classes && view.get(objectStoreKey(classes, undefined, className));
   if (value === undefined || spec === undefined) return refuse(`RuntimeClass "${className}" not found`);
-  const { overhead, scheduling } = decodeValue(value) as RuntimeClass;
+  const { overhead, scheduling } = decodeStoredObject(value) as RuntimeClass;
   if (overhead?.podFixed) {
     if (spec.overhead && !deepEqual(spec.overhead, overhead.podFixed))
       refuse("Pod's Overhead doesn't match RuntimeClass's defined Overhead");

@@ -6,17 +6,17 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
+import { forbiddenError } from '../refusals.ts';
 import { POD_TOKEN_SECONDS } from '../tokens/tokens.ts';
-import { isPodKind, fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
+import { isPodKind, requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 
-const ACCOUNTS = fixedKind('', 'v1', 'serviceaccounts');
+const ACCOUNTS = requireBuiltInKind('', 'v1', 'serviceaccounts');
 const DEFAULT = 'default';
 /** The prefix of the token volume's name, which is followed by five random characters. */
 const ACCESS_VOLUME = 'kube-api-access-';
 const ACCESS_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
-export const serviceAccount: AdmissionPlugin = {
+export const serviceAccountPlugin: AdmissionPlugin = {
   name: 'ServiceAccount',
   mutate(attributes) {
     const pod = attributes.object as (NamedObject & Pod) | undefined;
@@ -42,7 +42,7 @@ export const serviceAccount: AdmissionPlugin = {
 };
 
 /** Mounts the token volume in every container that has no other mount at that path. */
-function mountToken({ core }: Attributes, spec: NonNullable<Pod['spec']>): void {
+function mountToken({ core }: AdmissionAttributes, spec: NonNullable<Pod['spec']>): void {
   const { volumes = [] } = spec;
   const known = volumes.find(({ name }) => name.startsWith(ACCESS_VOLUME))?.name;
   const name = known ?? generateObjectName(ACCESS_VOLUME, core.random.bytes(GENERATED_SUFFIX_LENGTH));
@@ -80,23 +80,26 @@ function accessVolume(name: string): Volume {
  * Returns the Pod's ServiceAccount. `default` may be missing, since it is created shortly after its namespace. @throws
  * ApiError 403 for any other account that does not exist.
  */
-function accountOf({ core, view, kind, namespace, name: pod }: Attributes, name: string): ServiceAccount | undefined {
+function accountOf(
+  { core, view, kind, namespace, name: pod }: AdmissionAttributes,
+  name: string,
+): ServiceAccount | undefined {
   const account = core.lookups.one(view, ACCOUNTS, namespace, name);
   if (account !== undefined) return account as ServiceAccount;
   if (name === DEFAULT) return undefined;
   const why = `error looking up service account ${namespace ?? ''}/${name}: serviceaccount "${name}" not found`;
-  throw forbidden(kind, pod, why);
+  throw forbiddenError(kind, pod, why);
 }
 
 /** Rejects a mirror Pod that refers to API objects. @throws ApiError 403. */
-function requirePlainMirror({ kind, name }: Attributes, pod: Pod): void {
+function requirePlainMirror({ kind, name }: AdmissionAttributes, pod: Pod): void {
   const { spec } = pod;
   if ((spec?.serviceAccountName ?? '') !== '' || (spec?.serviceAccount ?? '') !== '')
-    throw forbidden(kind, name, 'a mirror pod may not reference service accounts');
+    throw forbiddenError(kind, name, 'a mirror pod may not reference service accounts');
   for (const volume of spec?.volumes ?? []) {
-    if (volume.secret !== undefined) throw forbidden(kind, name, 'a mirror pod may not reference secrets');
+    if (volume.secret !== undefined) throw forbiddenError(kind, name, 'a mirror pod may not reference secrets');
     if (volume.projected?.sources?.some((source) => source.serviceAccountToken !== undefined) === true) {
-      throw forbidden(kind, name, 'a mirror pod may not use ServiceAccountToken volume projections');
+      throw forbiddenError(kind, name, 'a mirror pod may not use ServiceAccountToken volume projections');
     }
   }
 }

@@ -2,9 +2,9 @@
 import { deepEqual } from '#src/api/object.ts';
 import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
-import { isAllowed, UNLIMITED_USERS } from '../authorize.ts';
-import { forbidden } from '../refusals.ts';
-import type { AdmissionPlugin, Attributes } from './attributes.ts';
+import { isRequestAuthorized, UNLIMITED_USERS } from '../authorize.ts';
+import { forbiddenError } from '../refusals.ts';
+import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
 
 const SIGNERS = { group: 'certificates.k8s.io', version: 'v1', resource: 'signers' };
 const CLIENT = 'kubernetes.io/kube-apiserver-client';
@@ -13,7 +13,7 @@ const CLIENT = 'kubernetes.io/kube-apiserver-client';
  * Checks who may approve, deny and sign the requests of a signer, and refuses subjects that no request may have
  * (CertificateApproval, CertificateSigning and CertificateSubjectRestriction of kube-apiserver).
  */
-export const signingRequests: AdmissionPlugin = {
+export const signingRequestsPlugin: AdmissionPlugin = {
   name: 'CertificateSigningRequests',
   validate(attributes) {
     const { kind, object, old, subresource } = attributes;
@@ -30,28 +30,29 @@ export const signingRequests: AdmissionPlugin = {
 };
 
 function requireLeave(
-  { core, identity, kind, name }: Attributes,
+  { core, identity, kind, name }: AdmissionAttributes,
   request: CertificateSigningRequest | undefined,
   verb: 'approve' | 'sign',
 ): void {
   const signerName = request?.spec.signerName ?? '';
   const domain = signerName.slice(0, signerName.indexOf('/'));
   const isLeft = [signerName, `${domain}/*`].some((signer) =>
-    isAllowed({ identity, verb, resource: SIGNERS, name: signer, rbac: core.rbac }),
+    isRequestAuthorized({ identity, verb, resource: SIGNERS, name: signer, rbac: core.rbac }),
   );
-  if (!isLeft) throw forbidden(kind, name, `user not permitted to ${verb} requests with signerName "${signerName}"`);
+  if (!isLeft)
+    throw forbiddenError(kind, name, `user not permitted to ${verb} requests with signerName "${signerName}"`);
 }
 
 /**
  * Rejects forbidden subjects in a client certificate request. Otherwise a user who may approve client certificates
  * could become an administrator.
  */
-function restrictSubject({ kind, name }: Attributes, { spec }: CertificateSigningRequest): void {
+function restrictSubject({ kind, name }: AdmissionAttributes, { spec }: CertificateSigningRequest): void {
   if (spec.signerName !== CLIENT) return;
   const names = readSigningRequest(new TextDecoder().decode(Uint8Array.fromBase64(spec.request ?? '')));
   if (names === undefined) return;
   if (names.organizations.includes('system:masters'))
-    throw forbidden(kind, name, `use of ${CLIENT} signer with system:masters group is not allowed`);
+    throw forbiddenError(kind, name, `use of ${CLIENT} signer with system:masters group is not allowed`);
   if (UNLIMITED_USERS.includes(names.commonName))
-    throw forbidden(kind, name, `use of ${CLIENT} signer with user ${names.commonName} is not allowed`);
+    throw forbiddenError(kind, name, `use of ${CLIENT} signer with user ${names.commonName} is not allowed`);
 }

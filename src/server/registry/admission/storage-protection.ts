@@ -9,15 +9,15 @@ import {
   PV_PROTECTION_FINALIZER,
   PVC_PROTECTION_FINALIZER,
 } from '#src/api/volume-binding.ts';
-import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+import { requireBuiltInKind, type AdmissionPlugin } from './attributes.ts';
 
 const FINALIZERS = new Map<ApiKind, string>([
-  [fixedKind('', 'v1', 'persistentvolumeclaims'), PVC_PROTECTION_FINALIZER],
-  [fixedKind('', 'v1', 'persistentvolumes'), PV_PROTECTION_FINALIZER],
-  [fixedKind('storage.k8s.io', 'v1', 'volumeattributesclasses'), ATTRIBUTES_CLASS_FINALIZER],
+  [requireBuiltInKind('', 'v1', 'persistentvolumeclaims'), PVC_PROTECTION_FINALIZER],
+  [requireBuiltInKind('', 'v1', 'persistentvolumes'), PV_PROTECTION_FINALIZER],
+  [requireBuiltInKind('storage.k8s.io', 'v1', 'volumeattributesclasses'), ATTRIBUTES_CLASS_FINALIZER],
 ]);
 
-export const storageProtection: AdmissionPlugin = {
+export const storageProtectionPlugin: AdmissionPlugin = {
   name: 'StorageObjectInUseProtection',
   mutate({ operation, kind, object }) {
     const finalizer = FINALIZERS.get(kind);

@@ -2,11 +2,11 @@
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NOT_READY_TAINT } from '#src/api/well-known.ts';
-import { fixedKind, type AdmissionPlugin } from './attributes.ts';
+import { requireBuiltInKind, type AdmissionPlugin } from './attributes.ts';
 
-const NODES = fixedKind('', 'v1', 'nodes');
+const NODES = requireBuiltInKind('', 'v1', 'nodes');
 
-export const taintNodes: AdmissionPlugin = {
+export const taintNodesPlugin: AdmissionPlugin = {
   name: 'TaintNodesByCondition',
   mutate({ operation, kind, object }) {
     if (operation !== 'CREATE' || kind !== NODES) return;

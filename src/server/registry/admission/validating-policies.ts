@@ -8,10 +8,15 @@ import type {
   ValidatingAdmissionPolicySpec,
 } from '#src/api/objects/admission.ts';
 import type { NamedObject } from '../raw.ts';
-import { forbidden } from '../refusals.ts';
-import type { AdmissionPlugin, Attributes } from './attributes.ts';
-import { bindingsOf, Budget, type Bindings, matchesConditions } from './expressions.ts';
-import { boundPolicies, NO_PARAMS, variablesOf } from './policies.ts';
+import { forbiddenError } from '../refusals.ts';
+import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
+import {
+  admissionCelVariablesOf,
+  AdmissionCostBudget,
+  type AdmissionCelVariables,
+  matchesConditions,
+} from './expressions.ts';
+import { boundPolicies, lazyPolicyVariables, NO_POLICY_PARAMS_MESSAGE } from './policies.ts';
 
 const MESSAGE_CHARACTERS_MAX = 5 * 1024;
 const CODES: Record<string, number> = { Forbidden: 403, Unauthorized: 401, RequestEntityTooLarge: 413, Invalid: 422 };
@@ -27,23 +32,23 @@ interface Failure {
   index: number;
 }
 
-export const validatingPolicies: AdmissionPlugin = {
+export const validatingPoliciesPlugin: AdmissionPlugin = {
   name: 'ValidatingAdmissionPolicy',
   validate(attributes) {
-    judgeByPolicies(attributes);
+    runValidatingPolicies(attributes);
     return undefined;
   },
 };
 
 /** Evaluates the validating policies for a write. @throws ApiError if a binding denies it. */
-export function judgeByPolicies(attributes: Attributes): void {
+export function runValidatingPolicies(attributes: AdmissionAttributes): void {
   const all = boundPolicies<Policy, Binding>(attributes, {
     policies: 'validatingadmissionpolicies',
     bindings: 'validatingadmissionpolicybindings',
   });
   for (const { policy, binding, shown, params } of all) {
     if (params === 'missing') {
-      act(attributes, policy, binding, [{ message: NO_PARAMS, reason: 'Invalid', index: -1 }]);
+      act(attributes, policy, binding, [{ message: NO_POLICY_PARAMS_MESSAGE, reason: 'Invalid', index: -1 }]);
       continue;
     }
     const name = policy.metadata.name ?? '';
@@ -53,18 +58,21 @@ export function judgeByPolicies(attributes: Attributes): void {
 }
 
 function evaluate(
-  attributes: Attributes,
+  attributes: AdmissionAttributes,
   spec: ValidatingAdmissionPolicySpec,
   at: { shown: ApiKind; param: NamedObject | undefined; name: string },
 ): Failure[] {
   const { programs } = attributes.core;
-  const budget = new Budget();
-  const bindings: Bindings = { ...bindingsOf(attributes, at.shown), params: celFromJson(at.param ?? null) };
+  const budget = new AdmissionCostBudget();
+  const bindings: AdmissionCelVariables = {
+    ...admissionCelVariablesOf(attributes, at.shown),
+    params: celFromJson(at.param ?? null),
+  };
   const isIgnored = spec.failurePolicy === 'Ignore';
   const matches = matchesConditions(spec.matchConditions, { programs, budget, bindings: () => bindings });
   if (matches === false) return [];
   if (matches !== true) return isIgnored ? [] : [{ message: matches.error, reason: 'Invalid', index: -1 }];
-  bindings['variables'] = variablesOf(attributes, spec.variables, { bindings, budget, result: 'dyn' });
+  bindings['variables'] = lazyPolicyVariables(attributes, spec.variables, { bindings, budget, result: 'dyn' });
   const failures = (spec.validations ?? []).flatMap((validation, index): Failure[] => {
     const { expression, message, messageExpression, reason = 'Invalid' } = validation;
     const evaluated = budget.run(programs, expression, 'bool', bindings);
@@ -90,9 +98,9 @@ function usableMessage(value: CelValue): string | undefined {
 }
 
 function annotate(
-  attributes: Attributes,
+  attributes: AdmissionAttributes,
   { auditAnnotations = [] }: ValidatingAdmissionPolicySpec,
-  { bindings, budget, name }: { bindings: Bindings; budget: Budget; name: string },
+  { bindings, budget, name }: { bindings: AdmissionCelVariables; budget: AdmissionCostBudget; name: string },
 ): void {
   for (const { key, valueExpression } of auditAnnotations) {
     const evaluated = budget.run(attributes.core.programs, valueExpression, 'dyn', bindings);
@@ -111,7 +119,7 @@ function addValue(annotations: Record<string, string>, key: string, value: strin
 }
 
 /** Refuses, warns or audits, as the validationActions of the binding say. @throws ApiError. */
-function act(attributes: Attributes, policy: Policy, binding: Binding, failures: readonly Failure[]): void {
+function act(attributes: AdmissionAttributes, policy: Policy, binding: Binding, failures: readonly Failure[]): void {
   const [first] = failures;
   if (first === undefined) return;
   const name = policy.metadata.name ?? '';
@@ -134,7 +142,7 @@ function act(attributes: Attributes, policy: Policy, binding: Binding, failures:
   }
   if (!actions.includes('Deny')) return;
   const why = `ValidatingAdmissionPolicy '${name}' with binding '${by}' denied request: ${first.message}`;
-  const { message, details } = forbidden(attributes.kind, attributes.name, why);
+  const { message, details } = forbiddenError(attributes.kind, attributes.name, why);
   throw new ApiError(CODES[first.reason] ?? 422, first.reason as StatusReason, message, {
     details: { ...details, causes: [{ reason: '', message: why }] },
   });

@@ -7,13 +7,13 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { userInfoOf } from '#src/client/client.ts';
 import type { NamedObject } from '../raw.ts';
 import { postToWebhook } from '../webhook-client.ts';
-import type { Attributes, BodyKind } from './attributes.ts';
-import { shownAs } from './match.ts';
+import type { AdmissionAttributes, BodyKind } from './attributes.ts';
+import { toMatchedVersion } from './match.ts';
 
-export const TIMEOUT_SECONDS_DEFAULT = 10;
-export const TIMEOUT_SECONDS_MAX = 30;
+export const WEBHOOK_TIMEOUT_SECONDS_DEFAULT = 10;
+export const WEBHOOK_TIMEOUT_SECONDS_MAX = 30;
 
-export interface ReviewResponse {
+export interface AdmissionReviewResponse {
   uid?: string;
   allowed?: boolean;
   status?: { message?: string; reason?: string; code?: number; details?: StatusDetails };
@@ -24,8 +24,8 @@ export interface ReviewResponse {
   warnings?: string[];
 }
 
-export interface Call {
-  attributes: Attributes;
+export interface AdmissionWebhookCall {
+  attributes: AdmissionAttributes;
   /** The kind and version in which the webhook sees the object. */
   shown: ApiKind;
   clientConfig: WebhookClientConfig;
@@ -36,18 +36,18 @@ export interface Call {
 interface Asked {
   clientConfig: WebhookClientConfig;
   question: string;
-  answer: Promise<ReviewResponse>;
+  answer: Promise<AdmissionReviewResponse>;
 }
 
 /** The webhook calls already made for each request that is being planned. */
-const asked = new WeakMap<Attributes['request'], Asked[]>();
+const asked = new WeakMap<AdmissionAttributes['request'], Asked[]>();
 
 /**
  * Calls a webhook, or reuses its earlier response. A write is replanned when it was rejected based on unconfirmed
  * state, or lost a race; if the webhook would then see the same review again, its first response is used. Throws plain
  * errors, whose message continues the text `failed calling webhook`.
  */
-export async function askWebhook(call: Call): Promise<ReviewResponse> {
+export async function callAdmissionWebhook(call: AdmissionWebhookCall): Promise<AdmissionReviewResponse> {
   const { attributes, clientConfig } = call;
   const review = requestOf(call);
   const question = JSON.stringify(review);
@@ -59,10 +59,16 @@ export async function askWebhook(call: Call): Promise<ReviewResponse> {
   return await answer;
 }
 
-async function callWebhook(call: Call, request: Record<string, unknown>): Promise<ReviewResponse> {
+async function callWebhook(
+  call: AdmissionWebhookCall,
+  request: Record<string, unknown>,
+): Promise<AdmissionReviewResponse> {
   const { attributes, clientConfig } = call;
   const uid = attributes.core.random.uuid();
-  const seconds = Math.min(Math.max(call.timeoutSeconds ?? TIMEOUT_SECONDS_DEFAULT, 1), TIMEOUT_SECONDS_MAX);
+  const seconds = Math.min(
+    Math.max(call.timeoutSeconds ?? WEBHOOK_TIMEOUT_SECONDS_DEFAULT, 1),
+    WEBHOOK_TIMEOUT_SECONDS_MAX,
+  );
   const apiVersion = `admission.k8s.io/${call.version}`;
   const review = { kind: 'AdmissionReview', apiVersion, request: { uid, ...request } };
   const options = { timeoutMs: seconds * 1000, query: `timeout=${seconds}s` };
@@ -72,15 +78,18 @@ async function callWebhook(call: Call, request: Record<string, unknown>): Promis
   return responseOf(answer, uid, call.version);
 }
 
-function requestOf({ attributes, shown }: Call): Record<string, unknown> {
+function requestOf({ attributes, shown }: AdmissionWebhookCall): Record<string, unknown> {
   const { object, old } = attributes;
   const as = (one: NamedObject | undefined): NamedObject | null =>
-    one === undefined ? null : shownAs(attributes, shown, one);
-  return { ...describeRequest({ attributes, shown }), object: as(object), oldObject: as(old) };
+    one === undefined ? null : toMatchedVersion(attributes, shown, one);
+  return { ...buildAdmissionRequest({ attributes, shown }), object: as(object), oldObject: as(old) };
 }
 
 /** Builds the request of an AdmissionReview, without its uid and the objects. */
-export function describeRequest({ attributes, shown }: Pick<Call, 'attributes' | 'shown'>): Record<string, unknown> {
+export function buildAdmissionRequest({
+  attributes,
+  shown,
+}: Pick<AdmissionWebhookCall, 'attributes' | 'shown'>): Record<string, unknown> {
   const { kind, subresource, identity, operation, body, options } = attributes;
   const gvk = (one: BodyKind) => ({ group: one.group, version: one.version, kind: one.kind });
   const gvr = (one: ApiKind) => ({ group: one.group, version: one.version, resource: one.resource });
@@ -102,8 +111,8 @@ export function describeRequest({ attributes, shown }: Pick<Call, 'attributes' |
 }
 
 /** Parses the webhook's response. A v1beta1 response need not repeat the uid or name the type of its patch. */
-function responseOf(body: Uint8Array, uid: string, version: ReviewVersion): ReviewResponse {
-  let review: { kind?: string; apiVersion?: string; response?: ReviewResponse } | null;
+function responseOf(body: Uint8Array, uid: string, version: ReviewVersion): AdmissionReviewResponse {
+  let review: { kind?: string; apiVersion?: string; response?: AdmissionReviewResponse } | null;
   try {
     review = JSON.parse(new TextDecoder().decode(body)) as typeof review;
   } catch (error) {

@@ -5,7 +5,7 @@
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { FinalRefusal } from '../final-refusal.ts';
+import { StateIndependentRejection } from '../final-refusal.ts';
 
 const REMEDY =
   "Repair its server, or find it with 'kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations' and delete it.";
@@ -20,7 +20,7 @@ const REFUSED: ExpiringProblemKind = { ...IGNORED, effect: 'Writes that this web
 /**
  * The error for a write whose webhook has failed. It has already been reported, and is not a failure of the API server.
  */
-export class WebhookRefusal extends FinalRefusal {
+export class WebhookCallError extends StateIndependentRejection {
   constructor(message: string) {
     super(500, 'InternalError', `Internal error occurred: ${message}`);
   }

@@ -14,19 +14,19 @@ import type {
 import { reviewVersionOf } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { applyPatch, bodyType, type PatchedType } from '../apply-patch.ts';
+import { applyPatch, type PatchedType, subresourceBodyType } from '../apply-patch.ts';
 import { withConversions } from '../conversion.ts';
-import { RefusalOfObject } from '../core.ts';
-import { FinalRefusal } from '../final-refusal.ts';
-import { objectKey } from '../keys.ts';
+import { ObjectVersionRejection } from '../core.ts';
+import { StateIndependentRejection } from '../final-refusal.ts';
+import { objectStoreKey } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
 import { badRequest } from '../refusals.ts';
-import { judgeKind, type Attributes } from './attributes.ts';
-import { converted, isExempt, matchedKind, shownAs } from './match.ts';
-import { bindingsOf, Budget, matchesConditions } from './expressions.ts';
-import { replaceBody, replaceContent } from './replace-object.ts';
-import { askWebhook, type ReviewResponse } from './webhook-call.ts';
-import { WebhookRefusal } from './webhook-failures.ts';
+import { admissionConfigKind, type AdmissionAttributes } from './attributes.ts';
+import { convertBetweenVersions, isExemptFromWebhooks, matchedKind, toMatchedVersion } from './match.ts';
+import { admissionCelVariablesOf, AdmissionCostBudget, matchesConditions } from './expressions.ts';
+import { replaceObjectContent, replaceSubresourceBody } from './replace-object.ts';
+import { type AdmissionReviewResponse, callAdmissionWebhook } from './webhook-call.ts';
+import { WebhookCallError } from './webhook-failures.ts';
 
 /** The maximum number of validating webhooks that one write calls concurrently. */
 const PARALLEL_CALLS_MAX = 16;
@@ -39,10 +39,10 @@ interface Concerned<T extends Webhook> {
   shown: ApiKind;
 }
 
-function concernedOf<T extends Webhook>(attributes: Attributes, resource: string): Concerned<T>[] {
-  if (isExempt(attributes)) return [];
+function concernedOf<T extends Webhook>(attributes: AdmissionAttributes, resource: string): Concerned<T>[] {
+  if (isExemptFromWebhooks(attributes)) return [];
   const { core, view } = attributes;
-  const configurations = core.lookups.all(view, judgeKind(resource)) as readonly (
+  const configurations = core.lookups.all(view, admissionConfigKind(resource)) as readonly (
     | MutatingWebhookConfiguration
     | ValidatingWebhookConfiguration
   )[];
@@ -58,7 +58,11 @@ function concernedOf<T extends Webhook>(attributes: Attributes, resource: string
  * Calls the mutating webhooks; returns undefined if none applies. `again` runs the mutating plugins once more if a
  * webhook has changed the object, or if a policy did so earlier (`changed`).
  */
-export function callMutating(attributes: Attributes, changed: boolean, again: () => void): Promise<void> | undefined {
+export function callMutatingWebhooks(
+  attributes: AdmissionAttributes,
+  changed: boolean,
+  again: () => void,
+): Promise<void> | undefined {
   const concerned = concernedOf<MutatingWebhook>(attributes, 'mutatingwebhookconfigurations');
   if (concerned.length > 0) return runMutating(attributes, concerned, { changed, again });
   if (changed) again();
@@ -66,7 +70,7 @@ export function callMutating(attributes: Attributes, changed: boolean, again: ()
 }
 
 async function runMutating(
-  attributes: Attributes,
+  attributes: AdmissionAttributes,
   concerned: Concerned<MutatingWebhook>[],
   before: { changed: boolean; again: () => void },
 ): Promise<void> {
@@ -85,8 +89,8 @@ async function runMutating(
   }
 }
 
-async function mutateOnce(attributes: Attributes, one: Concerned<MutatingWebhook>): Promise<boolean> {
-  const response = await ask(attributes, one, true);
+async function mutateOnce(attributes: AdmissionAttributes, one: Concerned<MutatingWebhook>): Promise<boolean> {
+  const response = await invokeWebhook(attributes, one, true);
   if (response === undefined) return false;
   const { object, kind } = attributes;
   if ((response.patch ?? '') === '' || object === undefined) return false;
@@ -101,20 +105,20 @@ async function mutateOnce(attributes: Attributes, one: Concerned<MutatingWebhook
     const type =
       attributes.operation === 'CONNECT'
         ? { typeName: `io.k8s.api.core.v1.${attributes.body.kind}` }
-        : bodyType(kind, attributes.subresource);
-    replaceBody(object, patchedObject(one, type, { object, patch }));
+        : subresourceBodyType(kind, attributes.subresource);
+    replaceSubresourceBody(object, patchedObject(one, type, { object, patch }));
     return JSON.stringify(object) !== before;
   }
-  const patched = patchedObject(one, one.shown, { object: shownAs(attributes, one.shown, object), patch });
-  const result = await withConversions(attributes.core, async () => converted(one.shown, kind, patched));
+  const patched = patchedObject(one, one.shown, { object: toMatchedVersion(attributes, one.shown, object), patch });
+  const result = await withConversions(attributes.core, async () => convertBetweenVersions(one.shown, kind, patched));
   if (kind.namespaced && (result.metadata.namespace || attributes.namespace) !== attributes.namespace)
-    throw new FinalRefusal(
+    throw new StateIndependentRejection(
       400,
       'BadRequest',
       `admission webhook ${JSON.stringify(one.webhook.name)} changed metadata.namespace`,
     );
   applyDefaults(kind, result);
-  replaceContent(object, result);
+  replaceObjectContent(object, result);
   return JSON.stringify(object) !== before;
 }
 
@@ -129,7 +133,7 @@ function patchedObject(
     return applyPatch(type, object, { type: 'json', body }).object;
   } catch (error) {
     const message = `admission webhook ${JSON.stringify(webhook.name)} sent a patch that cannot be applied: ${errorMessageOf(error)}`;
-    throw new FinalRefusal(500, 'InternalError', `Internal error occurred: ${message}`);
+    throw new StateIndependentRejection(500, 'InternalError', `Internal error occurred: ${message}`);
   }
 }
 
@@ -137,15 +141,18 @@ function patchedObject(
  * Calls the validating webhooks; returns undefined if none applies. If several reject the write, the first in
  * configuration order is reported.
  */
-export function callValidating(attributes: Attributes): Promise<void> | undefined {
+export function callValidatingWebhooks(attributes: AdmissionAttributes): Promise<void> | undefined {
   const concerned = concernedOf<ValidatingWebhook>(attributes, 'validatingwebhookconfigurations');
   return concerned.length === 0 ? undefined : runValidating(attributes, concerned);
 }
 
-async function runValidating(attributes: Attributes, concerned: Concerned<ValidatingWebhook>[]): Promise<void> {
+async function runValidating(
+  attributes: AdmissionAttributes,
+  concerned: Concerned<ValidatingWebhook>[],
+): Promise<void> {
   for (let at = 0; at < concerned.length; at += PARALLEL_CALLS_MAX) {
     const lot = concerned.slice(at, at + PARALLEL_CALLS_MAX);
-    const outcomes = await Promise.allSettled(lot.map(async (one) => await ask(attributes, one, false)));
+    const outcomes = await Promise.allSettled(lot.map(async (one) => await invokeWebhook(attributes, one, false)));
     const refused = outcomes.find((outcome) => outcome.status === 'rejected');
     if (refused !== undefined) throw refused.reason;
   }
@@ -155,16 +162,16 @@ async function runValidating(attributes: Attributes, concerned: Concerned<Valida
  * Calls one webhook, and returns its response if it allows the write; undefined if it was not called or its failure is
  * ignored. @throws ApiError.
  */
-async function ask(
-  attributes: Attributes,
+async function invokeWebhook(
+  attributes: AdmissionAttributes,
   { webhook, shown }: Concerned<Webhook>,
   isMutating: boolean,
-): Promise<ReviewResponse | undefined> {
+): Promise<AdmissionReviewResponse | undefined> {
   await convertFor(attributes, shown);
   const matches = matchesConditions(webhook.matchConditions, {
     programs: attributes.core.programs,
-    budget: new Budget(),
-    bindings: () => bindingsOf(attributes, shown),
+    budget: new AdmissionCostBudget(),
+    bindings: () => admissionCelVariablesOf(attributes, shown),
   });
   if (matches === false) return undefined;
   if (matches !== true) {
@@ -174,11 +181,11 @@ async function ask(
   if (attributes.dryRun && webhook.sideEffects !== 'None' && webhook.sideEffects !== 'NoneOnDryRun') {
     throw badRequest(`admission webhook ${JSON.stringify(webhook.name)} does not support dry run`);
   }
-  let response: ReviewResponse;
+  let response: AdmissionReviewResponse;
   try {
     const { clientConfig, timeoutSeconds } = webhook;
     const version = reviewVersionOf(webhook.admissionReviewVersions);
-    response = await askWebhook({ attributes, shown, clientConfig, timeoutSeconds, version });
+    response = await callAdmissionWebhook({ attributes, shown, clientConfig, timeoutSeconds, version });
     if (version !== 'v1beta1') checkPatchFields(response, isMutating);
   } catch (error) {
     failed(attributes, webhook, errorMessageOf(error));
@@ -193,7 +200,7 @@ async function ask(
   throw denied(attributes, webhook.name, response);
 }
 
-function checkPatchFields({ patch, patchType }: ReviewResponse, isMutating: boolean): void {
+function checkPatchFields({ patch, patchType }: AdmissionReviewResponse, isMutating: boolean): void {
   const head = 'received invalid webhook response:';
   if (!isMutating && (patch || patchType))
     throw new Error(`${head} validating webhook may not return response.${patch ? 'patch' : 'patchType'}`);
@@ -201,15 +208,15 @@ function checkPatchFields({ patch, patchType }: ReviewResponse, isMutating: bool
 }
 
 /** Converts the objects into the version in which the webhook sees them. @throws ApiError 500 whatever the failurePolicy. */
-async function convertFor(attributes: Attributes, shown: ApiKind): Promise<void> {
+async function convertFor(attributes: AdmissionAttributes, shown: ApiKind): Promise<void> {
   const { core, kind, object, old } = attributes;
   if (shown.custom?.conversion === undefined || shown === kind) return;
   await withConversions(core, async () => {
-    for (const one of [object, old]) if (one !== undefined) shownAs(attributes, shown, one);
+    for (const one of [object, old]) if (one !== undefined) toMatchedVersion(attributes, shown, one);
   });
 }
 
-function denied(attributes: Attributes, name: string, { status }: ReviewResponse): ApiError {
+function denied(attributes: AdmissionAttributes, name: string, { status }: AdmissionReviewResponse): ApiError {
   const said = status?.message ?? status?.reason ?? '';
   const head = `admission webhook ${JSON.stringify(name)} denied the request`;
   const message = said === '' ? `${head} without explanation` : `${head}: ${said}`;
@@ -219,12 +226,12 @@ function denied(attributes: Attributes, name: string, { status }: ReviewResponse
   const extra =
     typeof status?.details === 'object' && status.details !== null ? { details: detailsOf(status.details) } : {};
   const { operation, kind, namespace, view } = attributes;
-  const key = objectKey(kind, namespace, attributes.name);
+  const key = objectStoreKey(kind, namespace, attributes.name);
   const revision = view.get(key)?.modRevision;
   // The refusal of a new object does not depend on the state of the store.
   return operation === 'CREATE' || revision === undefined
-    ? new FinalRefusal(code, reason, message, extra)
-    : new RefusalOfObject({ key, revision }, code, reason, message, extra);
+    ? new StateIndependentRejection(code, reason, message, extra)
+    : new ObjectVersionRejection({ key, revision }, code, reason, message, extra);
 }
 
 /** Copies only the string fields of the details, whatever the webhook has sent. */
@@ -240,8 +247,8 @@ function detailsOf({ causes, ...rest }: StatusDetails): StatusDetails {
 }
 
 /** Handles a failed call as the failurePolicy says. @throws ApiError 500 unless failures are ignored. */
-function failed({ core }: Attributes, webhook: Webhook, why: string): void {
+function failed({ core }: AdmissionAttributes, webhook: Webhook, why: string): void {
   const isIgnored = webhook.failurePolicy === 'Ignore';
   core.webhookFailures.failed(webhook.name, { why, isIgnored });
-  if (!isIgnored) throw new WebhookRefusal(`failed calling webhook ${JSON.stringify(webhook.name)}: ${why}`);
+  if (!isIgnored) throw new WebhookCallError(`failed calling webhook ${JSON.stringify(webhook.name)}: ${why}`);
 }

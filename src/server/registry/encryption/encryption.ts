@@ -21,17 +21,25 @@ import type {
   TransactionResult,
 } from '#src/base/store/command.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
-import { createKeeper, type KeeperOptions, type SealingKeeper } from './keeper.ts';
-import { type ClusterKeys, FIRST_RESOURCES, Keyring, prefixesIn, prefixOf, SEALING_KEY, SETTINGS } from './keyring.ts';
-import { OpenedView, Opener } from './opened-view.ts';
-import { createOrders, type SealingOrders } from './orders.ts';
-import { sealHalves } from './sealed-value.ts';
+import { createEncryptionKeeper, type EncryptionKeeper, type EncryptionKeeperOptions } from './keeper.ts';
+import {
+  ACTIVE_DATA_KEY_PREFIX,
+  type ClusterKeys,
+  DEFAULT_ENCRYPTED_RESOURCES,
+  encryptedKeyPrefixes,
+  ENCRYPTION_SETTINGS_KEY,
+  Keyring,
+  resourceKeyPrefixOf,
+} from './keyring.ts';
+import { DecryptingStoreView, ValueDecrypter } from './opened-view.ts';
+import { createEncryptionAdmin, type EncryptionAdmin } from './orders.ts';
+import { encryptValueHalves } from './sealed-value.ts';
 
 /** How long Secrets of a new cluster wait for the first key. */
 const FIRST_KEY_MS = 10_000;
 
-export interface SealingOptions extends Pick<
-  KeeperOptions,
+export interface EncryptionAtRestOptions extends Pick<
+  EncryptionKeeperOptions,
   'isNew' | 'commandVersion' | 'appliedIndex' | 'forgetHistory'
 > {
   crypto: Crypto;
@@ -45,12 +53,12 @@ export interface SealingOptions extends Pick<
   reader: StoreReader;
 }
 
-export interface Sealing {
+export interface EncryptionAtRest {
   /** The proposer and reader for the registry, which deal only in plaintext values. */
   proposer: Proposer;
   reader: StoreReader;
-  keeper: SealingKeeper;
-  orders: SealingOrders;
+  keeper: EncryptionKeeper;
+  orders: EncryptionAdmin;
   /** Whether the objects of this resource are to be encrypted. */
   isWanted: (group: string, resource: string) => boolean;
   /**
@@ -59,16 +67,16 @@ export interface Sealing {
   cleanIndex(): number;
 }
 
-export function createSealing(options: SealingOptions): Sealing {
+export function createEncryptionAtRest(options: EncryptionAtRestOptions): EncryptionAtRest {
   const { crypto, reader, proposer, clock, isNew } = options;
   const log = options.log.scope('sealing');
   const keyring = new Keyring(crypto, options.clusterKeys);
-  const opener = new Opener({ crypto, keyring, log });
+  const opener = new ValueDecrypter({ crypto, keyring, log });
   const view = (): StoreView => reader.local();
   const opened = new WeakMap<StoreView, StoreView>();
   const open = (stored: StoreView): StoreView => {
     let known = opened.get(stored);
-    if (known === undefined) opened.set(stored, (known = new OpenedView(stored, opener)));
+    if (known === undefined) opened.set(stored, (known = new DecryptingStoreView(stored, opener)));
     return known;
   };
   const shared = { ...options, log, keyring, opener, view };
@@ -79,8 +87,8 @@ export function createSealing(options: SealingOptions): Sealing {
       local: () => open(reader.local()),
       ageMs: () => reader.ageMs(),
     },
-    keeper: createKeeper(shared),
-    orders: createOrders(shared),
+    keeper: createEncryptionKeeper(shared),
+    orders: createEncryptionAdmin(shared),
     isWanted: (group, resource) =>
       keyring.settings(view())?.resources[group === '' ? resource : `${group}/${resource}`] === true,
     cleanIndex: () => keyring.settings(view())?.cleanIndex ?? 0,
@@ -88,7 +96,7 @@ export function createSealing(options: SealingOptions): Sealing {
 }
 
 const CHECK_MS = 20;
-const FIRST_PREFIXES = Object.keys(FIRST_RESOURCES).map(prefixOf);
+const FIRST_PREFIXES = Object.keys(DEFAULT_ENCRYPTED_RESOURCES).map(resourceKeyPrefixOf);
 
 interface SealingProposerOptions {
   proposer: Proposer;
@@ -125,7 +133,7 @@ function sealingProposer(options: SealingProposerOptions): Proposer {
     // This method is not async, so that other writes do not pay for an extra promise.
     propose(transactions, how) {
       const settings = keyring.settings(view());
-      const prefixes = settings === undefined ? FIRST_PREFIXES : prefixesIn(settings);
+      const prefixes = settings === undefined ? FIRST_PREFIXES : encryptedKeyPrefixes(settings);
       if (!transactions.some(({ operations }) => operations.some((one) => isIn(prefixes, one))))
         return proposer.propose(transactions, how);
       return whenReady(transactions, how);
@@ -142,15 +150,18 @@ function sealedOf(
 ): Transaction[] {
   const view = viewOf();
   const settings = keyring.settings(view);
-  const resources = settings?.resources ?? FIRST_RESOURCES;
-  const prefixes = Object.entries(resources).flatMap(([name, isWanted]) => (isWanted ? [prefixOf(name)] : []));
+  const resources = settings?.resources ?? DEFAULT_ENCRYPTED_RESOURCES;
+  const prefixes = Object.entries(resources).flatMap(([name, isWanted]) =>
+    isWanted ? [resourceKeyPrefixOf(name)] : [],
+  );
   const by = settings === undefined || settings.isOff === true ? undefined : keyring.sealing(view);
-  const still: TransactionCondition = by === undefined ? unchanged(view) : { type: 'exists', key: SEALING_KEY + by.id };
+  const still: TransactionCondition =
+    by === undefined ? unchanged(view) : { type: 'exists', key: ACTIVE_DATA_KEY_PREFIX + by.id };
   return transactions.map((transaction) => {
     if (!transaction.operations.some((one) => isIn(prefixes, one))) return transaction;
     const operations = transaction.operations.map((one) =>
       by !== undefined && one.type === 'put' && isIn(prefixes, one)
-        ? { ...one, ...sealHalves(crypto, by, one.key, one) }
+        ? { ...one, ...encryptValueHalves(crypto, by, one.key, one) }
         : one,
     );
     // The new condition goes last, because callers identify their own conditions by index.
@@ -159,8 +170,8 @@ function sealedOf(
 }
 
 function unchanged(view: StoreView): TransactionCondition {
-  const value = view.get(SETTINGS);
+  const value = view.get(ENCRYPTION_SETTINGS_KEY);
   return value === undefined
-    ? { type: 'absent', key: SETTINGS }
-    : { type: 'modRevision', key: SETTINGS, revision: value.modRevision };
+    ? { type: 'absent', key: ENCRYPTION_SETTINGS_KEY }
+    : { type: 'modRevision', key: ENCRYPTION_SETTINGS_KEY, revision: value.modRevision };
 }

@@ -23,22 +23,28 @@ import {
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import {
-  FIRST_RESOURCES,
+  ACTIVE_DATA_KEY_PREFIX,
+  clusterKeyUnchanged,
+  DEFAULT_ENCRYPTED_RESOURCES,
+  ENCRYPTION_SETTINGS_KEY,
+  type EncryptionSettings,
   type Keyring,
-  keysIn,
-  OLD_KEYS,
-  prefixOf,
-  putRecord,
-  sameClusterKey,
-  SEALING_KEY,
-  type SealingSettings,
-  SETTINGS,
+  listDataKeys,
+  OLD_DATA_KEYS_PREFIX,
+  putEncryptionRecord,
+  resourceKeyPrefixOf,
 } from './keyring.ts';
-import type { Opener } from './opened-view.ts';
-import { halvesOf, isSealed, keyIdOf, sealHalves, type SealKey } from './sealed-value.ts';
+import type { ValueDecrypter } from './opened-view.ts';
+import {
+  type DataEncryptionKey,
+  dataKeyIdOf,
+  encryptValueHalves,
+  isEncryptedValue,
+  splitValueHalves,
+} from './sealed-value.ts';
 
 /** The command version at which all members can read encrypted values. */
-export const VERSION = 3;
+export const ENCRYPTION_COMMAND_VERSION = 3;
 /** The pause between two batches, so that other writes proceed. */
 const REST_MS = 20;
 const LOT_OBJECTS = 64;
@@ -60,14 +66,14 @@ const PASS_INTERVAL_MS = 600_000;
 const STALE_PASS_INTERVAL_MS = 2000;
 const DEADLINE_MS = 10_000;
 /** A key is rotated automatically after this time. */
-export const KEY_LIFE_MS = 365 * 86_400_000;
+export const ENCRYPTION_KEY_LIFETIME_MS = 365 * 86_400_000;
 
-export interface KeeperOptions {
+export interface EncryptionKeeperOptions {
   /** The raw proposer, not the registry's, because the keeper reads and writes values as they are stored. */
   proposer: Proposer;
   view: () => StoreView;
   keyring: Keyring;
-  opener: Opener;
+  opener: ValueDecrypter;
   crypto: Crypto;
   random: Random;
   clock: Clock;
@@ -80,12 +86,12 @@ export interface KeeperOptions {
   forgetHistory: (revision: number) => void;
 }
 
-export interface SealingKeeper {
+export interface EncryptionKeeper {
   start(term: number): void;
   stop(): void;
 }
 
-export function createKeeper(options: KeeperOptions): SealingKeeper {
+export function createEncryptionKeeper(options: EncryptionKeeperOptions): EncryptionKeeper {
   const { clock, log } = options;
   let leading: number | undefined;
   let office: Leadership | undefined;
@@ -118,7 +124,7 @@ export function createKeeper(options: KeeperOptions): SealingKeeper {
 }
 
 interface Settled {
-  settings: SealingSettings;
+  settings: EncryptionSettings;
   key: string | undefined;
   /** The revision since which every value has been in the required form. */
   revision: number;
@@ -131,12 +137,12 @@ interface Settled {
 
 /** The work of one leader in one term. */
 class Leadership {
-  readonly #of: KeeperOptions;
+  readonly #of: EncryptionKeeperOptions;
   readonly #leads: () => boolean;
   /** The settings and the revision at which every value was last found in the required form. */
   #settled: Settled | undefined;
 
-  constructor(of: KeeperOptions, leads: () => boolean) {
+  constructor(of: EncryptionKeeperOptions, leads: () => boolean) {
     this.#of = of;
     this.#leads = leads;
   }
@@ -146,14 +152,18 @@ class Leadership {
     const { keyring, view: viewOf, commandVersion, isNew, clock } = this.#of;
     const view = viewOf();
     const settings = keyring.settings(view);
-    if (commandVersion() < VERSION) return isNew && settings === undefined ? FIRST_CHECK_MS : CHECK_MS;
+    if (commandVersion() < ENCRYPTION_COMMAND_VERSION)
+      return isNew && settings === undefined ? FIRST_CHECK_MS : CHECK_MS;
     if (settings === undefined) {
       await this.#begin();
       return 0;
     }
-    const [active] = keysIn(view, SEALING_KEY);
-    if (settings.isOff !== true && (active === undefined || clock.wallMs() - active.record.madeMs > KEY_LIFE_MS)) {
-      await this.#of.proposer.propose([rotation(this.#of)], { deadlineMs: DEADLINE_MS });
+    const [active] = listDataKeys(view, ACTIVE_DATA_KEY_PREFIX);
+    if (
+      settings.isOff !== true &&
+      (active === undefined || clock.wallMs() - active.record.madeMs > ENCRYPTION_KEY_LIFETIME_MS)
+    ) {
+      await this.#of.proposer.propose([dataKeyRotationTransaction(this.#of)], { deadlineMs: DEADLINE_MS });
       return 0;
     }
     const settled = this.#settled;
@@ -171,25 +181,31 @@ class Leadership {
     const { proposer, keyring, random, clock, isNew, log, view: viewOf } = this.#of;
     const view = viewOf();
     const { id, record } = keyring.make(view, random, clock.wallMs());
-    const settings: SealingSettings = { resources: FIRST_RESOURCES, ...(isNew ? {} : { isStale: true }) };
-    const conditions: TransactionCondition[] = [{ type: 'absent', key: SETTINGS }, sameClusterKey(view)];
+    const settings: EncryptionSettings = {
+      resources: DEFAULT_ENCRYPTED_RESOURCES,
+      ...(isNew ? {} : { isStale: true }),
+    };
+    const conditions: TransactionCondition[] = [
+      { type: 'absent', key: ENCRYPTION_SETTINGS_KEY },
+      clusterKeyUnchanged(view),
+    ];
     const operations = [
-      putRecord(ENCRYPTION_MARKER_KEY, {}),
-      putRecord(SEALING_KEY + id, record),
-      putRecord(SETTINGS, settings),
+      putEncryptionRecord(ENCRYPTION_MARKER_KEY, {}),
+      putEncryptionRecord(ACTIVE_DATA_KEY_PREFIX + id, record),
+      putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, settings),
     ];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS });
     log.info('Secrets are stored encrypted from now on', { key: id });
   }
 
   /** Rewrites all values that are not in the required form. */
-  async #pass(settings: SealingSettings, active: string | undefined): Promise<void> {
+  async #pass(settings: EncryptionSettings, active: string | undefined): Promise<void> {
     const { view, clock, log } = this.#of;
     const seenRevision = view().revision;
     let written = 0;
     let unreadable = 0;
     for (const [resource, isWanted] of Object.entries(settings.resources)) {
-      const prefix = prefixOf(resource);
+      const prefix = resourceKeyPrefixOf(resource);
       const wanted = isWanted ? active : undefined;
       for (let from: StoreKey | undefined = prefix; from !== undefined && this.#leads();) {
         const { lot, next, ...found } = this.#lotFrom(from, `${prefix}~`, wanted);
@@ -228,7 +244,7 @@ class Leadership {
     let unreadable = 0;
     const { items, more } = view.range({ from, to, limit: 4 * LOT_OBJECTS, bytesMax: 4 * LOT_BYTES, uncounted: true });
     for (const { key, value } of items) {
-      const isRight = isSealed(value) ? keyIdOf(value) === wanted : wanted === undefined;
+      const isRight = isEncryptedValue(value) ? dataKeyIdOf(value) === wanted : wanted === undefined;
       if (isRight) continue;
       const put = this.#rewritten(view, key, value, by);
       if (put === undefined) {
@@ -244,19 +260,24 @@ class Leadership {
   }
 
   /** Returns the operation that rewrites a value; undefined if the value cannot be decrypted, which is reported. */
-  #rewritten(view: StoreView, key: StoreKey, value: StoredValue, by: SealKey | undefined): StoreOperation | undefined {
+  #rewritten(
+    view: StoreView,
+    key: StoreKey,
+    value: StoredValue,
+    by: DataEncryptionKey | undefined,
+  ): StoreOperation | undefined {
     const { crypto, opener } = this.#of;
     const opened = opener.open(view, key, value);
     if (typeof opened === 'string') return undefined;
-    const halves = halvesOf(opened);
-    return { type: 'put', key, ...(by === undefined ? halves : sealHalves(crypto, by, key, halves)) };
+    const halves = splitValueHalves(opened);
+    return { type: 'put', key, ...(by === undefined ? halves : encryptValueHalves(crypto, by, key, halves)) };
   }
 
   /** Runs the cleanup, once every value has been in the required form since the given revision. */
-  async #finish(settings: SealingSettings, { revision: settledRevision, unreadable }: Settled): Promise<number> {
+  async #finish(settings: EncryptionSettings, { revision: settledRevision, unreadable }: Settled): Promise<number> {
     const { view: viewOf, proposer, appliedIndex, forgetHistory, log } = this.#of;
     const view = viewOf();
-    const old = keysIn(view, OLD_KEYS);
+    const old = listDataKeys(view, OLD_DATA_KEYS_PREFIX);
     // The marker stays while any value is still encrypted, even an unreadable one, because an older release must never
     // encounter such a value.
     const isOpen = settings.isOff === true && unreadable === 0 && view.get(ENCRYPTION_MARKER_KEY) !== undefined;
@@ -270,11 +291,14 @@ class Leadership {
       return FIRST_CHECK_MS * 5;
     }
     const { isStale: _done, isHurried: _over, ...rest } = settings;
-    const conditions: TransactionCondition[] = [unchanged(view)];
+    const conditions: TransactionCondition[] = [encryptionSettingsUnchanged(view)];
     const operations: StoreOperation[] = [
-      ...old.map(({ id }): StoreOperation => ({ type: 'delete', key: OLD_KEYS + id })),
+      ...old.map(({ id }): StoreOperation => ({ type: 'delete', key: OLD_DATA_KEYS_PREFIX + id })),
       ...(isOpen ? [{ type: 'delete' as const, key: ENCRYPTION_MARKER_KEY }] : []),
-      putRecord(SETTINGS, { ...rest, ...(settings.isOff === true ? {} : { cleanIndex: appliedIndex() }) }),
+      putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, {
+        ...rest,
+        ...(settings.isOff === true ? {} : { cleanIndex: appliedIndex() }),
+      }),
     ];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS });
     log.info('the history has no older form of encrypted objects any more', { keysDropped: old.length });
@@ -283,44 +307,48 @@ class Leadership {
 
   async #touch(): Promise<void> {
     const key = '/kontiki/sealing/touched';
-    await this.#of.proposer.propose([{ conditions: [], operations: [putRecord(key, {})] }], {
+    await this.#of.proposer.propose([{ conditions: [], operations: [putEncryptionRecord(key, {})] }], {
       deadlineMs: DEADLINE_MS,
     });
   }
 }
 
-export function unchanged(view: StoreView): TransactionCondition {
-  return { type: 'modRevision', key: SETTINGS, revision: view.get(SETTINGS)?.modRevision ?? 0 };
+export function encryptionSettingsUnchanged(view: StoreView): TransactionCondition {
+  return {
+    type: 'modRevision',
+    key: ENCRYPTION_SETTINGS_KEY,
+    revision: view.get(ENCRYPTION_SETTINGS_KEY)?.modRevision ?? 0,
+  };
 }
 
 /** Returns the transaction that creates a new key for new values. The previous key is then used only for decryption. */
-export function rotation(
-  { view: viewOf, keyring, random, clock }: Pick<KeeperOptions, 'view' | 'keyring' | 'random' | 'clock'>,
-  changes: Partial<SealingSettings> = {},
+export function dataKeyRotationTransaction(
+  { view: viewOf, keyring, random, clock }: Pick<EncryptionKeeperOptions, 'view' | 'keyring' | 'random' | 'clock'>,
+  changes: Partial<EncryptionSettings> = {},
 ): Transaction {
   const view = viewOf();
   const { id, record } = keyring.make(view, random, clock.wallMs());
-  const before = keysIn(view, SEALING_KEY);
+  const before = listDataKeys(view, ACTIVE_DATA_KEY_PREFIX);
   const settings = keyring.settings(view);
   return {
     conditions: [
-      unchanged(view),
-      sameClusterKey(view),
-      ...before.map((one): TransactionCondition => ({ type: 'exists', key: SEALING_KEY + one.id })),
+      encryptionSettingsUnchanged(view),
+      clusterKeyUnchanged(view),
+      ...before.map((one): TransactionCondition => ({ type: 'exists', key: ACTIVE_DATA_KEY_PREFIX + one.id })),
     ],
     operations: [
-      putRecord(ENCRYPTION_MARKER_KEY, {}),
-      putRecord(SEALING_KEY + id, record),
-      ...retired(view),
-      putRecord(SETTINGS, { ...settings, isStale: true, ...changes }),
+      putEncryptionRecord(ENCRYPTION_MARKER_KEY, {}),
+      putEncryptionRecord(ACTIVE_DATA_KEY_PREFIX + id, record),
+      ...retireActiveDataKeys(view),
+      putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, { ...settings, isStale: true, ...changes }),
     ],
   };
 }
 
 /** Returns the operations that turn the active keys into decrypt-only keys. */
-export function retired(view: StoreView): StoreOperation[] {
-  return keysIn(view, SEALING_KEY).flatMap(({ id, record }): StoreOperation[] => [
-    { type: 'delete', key: SEALING_KEY + id },
-    putRecord(OLD_KEYS + id, record),
+export function retireActiveDataKeys(view: StoreView): StoreOperation[] {
+  return listDataKeys(view, ACTIVE_DATA_KEY_PREFIX).flatMap(({ id, record }): StoreOperation[] => [
+    { type: 'delete', key: ACTIVE_DATA_KEY_PREFIX + id },
+    putEncryptionRecord(OLD_DATA_KEYS_PREFIX + id, record),
   ]);
 }

@@ -23,19 +23,19 @@ import {
   type TransactionCondition,
 } from '#src/base/store/command.ts';
 import { FIRST_KEY, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { KEY_ID_LENGTH, type SealKey } from './sealed-value.ts';
+import { DATA_KEY_ID_LENGTH, type DataEncryptionKey } from './sealed-value.ts';
 
-export const SETTINGS = '/kontiki/sealing/settings';
-export const SEALING_KEY = '/kontiki/sealing/key/';
-export const OLD_KEYS = '/kontiki/sealing/old/';
+export const ENCRYPTION_SETTINGS_KEY = '/kontiki/sealing/settings';
+export const ACTIVE_DATA_KEY_PREFIX = '/kontiki/sealing/key/';
+export const OLD_DATA_KEYS_PREFIX = '/kontiki/sealing/old/';
 const KEY_BYTES = 32;
 
 /** A resource name in the form that these settings use: `secrets`, `example.com/widgets`. */
-export type ResourceName = string;
+export type EncryptedResourceName = string;
 
-export interface SealingSettings {
+export interface EncryptionSettings {
   /** For each resource: true if it is encrypted, false if it has been switched back to plaintext. */
-  resources: Record<ResourceName, boolean>;
+  resources: Record<EncryptedResourceName, boolean>;
   /** Whether the operator has turned encryption off. */
   isOff?: boolean;
   /** Whether values in plaintext, or under older keys, may still be in the history, logs and snapshots. */
@@ -49,47 +49,50 @@ export interface SealingSettings {
   cleanIndex?: number;
 }
 
-export const FIRST_RESOURCES: SealingSettings['resources'] = { secrets: true };
+export const DEFAULT_ENCRYPTED_RESOURCES: EncryptionSettings['resources'] = { secrets: true };
 
-export interface KeyRecord {
+export interface DataKeyRecord {
   /** The key, encrypted with the cluster key, in hex. */
   secret: string;
   madeMs: number;
 }
 
 /** Returns the store key prefix of all objects of a resource. */
-export const prefixOf = (resource: ResourceName): StoreKey =>
+export const resourceKeyPrefixOf = (resource: EncryptedResourceName): StoreKey =>
   `/registry/${resource.includes('/') ? '' : 'core/'}${resource}/`;
 
-const prefixes = new WeakMap<SealingSettings, StoreKey[]>();
+const prefixes = new WeakMap<EncryptionSettings, StoreKey[]>();
 
 /**
  * Returns the key prefixes under which values may be encrypted. The result is computed once per version of the
  * settings.
  */
-export function prefixesIn(settings: SealingSettings): readonly StoreKey[] {
+export function encryptedKeyPrefixes(settings: EncryptionSettings): readonly StoreKey[] {
   let known = prefixes.get(settings);
-  if (known === undefined) prefixes.set(settings, (known = Object.keys(settings.resources).map(prefixOf)));
+  if (known === undefined) prefixes.set(settings, (known = Object.keys(settings.resources).map(resourceKeyPrefixOf)));
   return known;
 }
 
-export function putRecord(key: StoreKey, record: object): StoreOperation {
+export function putEncryptionRecord(key: StoreKey, record: object): StoreOperation {
   const text = JSON.stringify(record).slice(0, -1);
   const encoder = new TextEncoder();
   const head = encoder.encode(`${text}${text === '{' ? '' : ','}"revision":`);
   return { type: 'put', key, head, tail: encoder.encode('}') };
 }
 
-export function recordOf<T>(value: StoredValue): T {
+export function decodeEncryptionRecord<T>(value: StoredValue): T {
   return JSON.parse(new TextDecoder().decode(value.bytes)) as T;
 }
 
-export function keysIn(view: StoreView, prefix: StoreKey): { id: string; record: KeyRecord }[] {
+export function listDataKeys(view: StoreView, prefix: StoreKey): { id: string; record: DataKeyRecord }[] {
   const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE, uncounted: true });
-  return items.map(({ key, value }) => ({ id: key.slice(prefix.length), record: recordOf<KeyRecord>(value) }));
+  return items.map(({ key, value }) => ({
+    id: key.slice(prefix.length),
+    record: decodeEncryptionRecord<DataKeyRecord>(value),
+  }));
 }
 
-export const contextOf = (id: string): string => `kontiki key v1 ${id}`;
+export const dataKeyContextOf = (id: string): string => `kontiki key v1 ${id}`;
 
 /** Returns the cluster keys, 32 bytes each, for a given state. The first one encrypts, and all of them decrypt. */
 export type ClusterKeys = (view: StoreView) => readonly Uint8Array[];
@@ -98,7 +101,7 @@ export type ClusterKeys = (view: StoreView) => readonly Uint8Array[];
  * Returns a condition that holds until the cluster key is rotated. A data key that was encrypted with the old cluster
  * key must not be written after that.
  */
-export function sameClusterKey(view: StoreView): TransactionCondition {
+export function clusterKeyUnchanged(view: StoreView): TransactionCondition {
   const value = view.get(CLUSTER_KEY_RECORD);
   return value === undefined
     ? { type: 'absent', key: CLUSTER_KEY_RECORD }
@@ -112,8 +115,8 @@ export class Keyring {
    * A cache of decrypted keys. Old keys stay in it, because events queued in a slow watch may need them longer than the
    * store does.
    */
-  readonly #known = new BoundedCache<string, SealKey>({ bytesMax: MIB });
-  #settings: { value: StoredValue; settings: SealingSettings } | undefined;
+  readonly #known = new BoundedCache<string, DataEncryptionKey>({ bytesMax: MIB });
+  #settings: { value: StoredValue; settings: EncryptionSettings } | undefined;
 
   constructor(crypto: Crypto, clusterKeys: ClusterKeys) {
     this.#crypto = crypto;
@@ -121,27 +124,33 @@ export class Keyring {
   }
 
   /** Returns the encryption settings; undefined in a cluster that has never encrypted anything. */
-  settings(view: StoreView): SealingSettings | undefined {
-    const value = view.get(SETTINGS);
+  settings(view: StoreView): EncryptionSettings | undefined {
+    const value = view.get(ENCRYPTION_SETTINGS_KEY);
     if (value === undefined) return undefined;
-    if (this.#settings?.value !== value) this.#settings = { value, settings: recordOf<SealingSettings>(value) };
+    if (this.#settings?.value !== value)
+      this.#settings = { value, settings: decodeEncryptionRecord<EncryptionSettings>(value) };
     return this.#settings.settings;
   }
 
   /** Returns the key for new values. Faults: SEAL_BROKEN if this node has the cluster key of another cluster. */
-  sealing(view: StoreView): SealKey | undefined {
-    const [first] = view.range({ from: SEALING_KEY, to: `${SEALING_KEY}~`, ...FIRST_KEY, uncounted: true }).items;
-    return first && this.find(view, first.key.slice(SEALING_KEY.length));
+  sealing(view: StoreView): DataEncryptionKey | undefined {
+    const [first] = view.range({
+      from: ACTIVE_DATA_KEY_PREFIX,
+      to: `${ACTIVE_DATA_KEY_PREFIX}~`,
+      ...FIRST_KEY,
+      uncounted: true,
+    }).items;
+    return first && this.find(view, first.key.slice(ACTIVE_DATA_KEY_PREFIX.length));
   }
 
   /** Returns the data key with the given id. Faults: SEAL_BROKEN. */
-  find(view: StoreView, id: string): SealKey | undefined {
+  find(view: StoreView, id: string): DataEncryptionKey | undefined {
     const known = this.#known.get(id);
     if (known !== undefined) return known;
-    const value = view.get(SEALING_KEY + id) ?? view.get(OLD_KEYS + id);
+    const value = view.get(ACTIVE_DATA_KEY_PREFIX + id) ?? view.get(OLD_DATA_KEYS_PREFIX + id);
     if (value === undefined) return undefined;
-    const sealed = Buffer.from(recordOf<KeyRecord>(value).secret, 'hex');
-    const key = { id, secret: this.#open(view, sealed, contextOf(id)) };
+    const sealed = Buffer.from(decodeEncryptionRecord<DataKeyRecord>(value).secret, 'hex');
+    const key = { id, secret: this.#open(view, sealed, dataKeyContextOf(id)) };
     this.#known.set(id, key);
     return key;
   }
@@ -158,10 +167,10 @@ export class Keyring {
     throw first;
   }
 
-  make(view: StoreView, random: Random, nowMs: number): { id: string; record: KeyRecord } {
-    const id = toHex(random.bytes(KEY_ID_LENGTH / 2));
+  make(view: StoreView, random: Random, nowMs: number): { id: string; record: DataKeyRecord } {
+    const id = toHex(random.bytes(DATA_KEY_ID_LENGTH / 2));
     const [clusterKey = new Uint8Array()] = this.#clusterKeys(view);
-    const sealed = this.#crypto.sealNow(clusterKey, random.bytes(KEY_BYTES), contextOf(id));
+    const sealed = this.#crypto.sealNow(clusterKey, random.bytes(KEY_BYTES), dataKeyContextOf(id));
     return { id, record: { secret: toHex(sealed), madeMs: Math.round(nowMs) } };
   }
 

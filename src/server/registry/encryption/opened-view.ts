@@ -14,8 +14,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { EncryptedValueOutline, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import { skimOutline } from '../skim-fields.ts';
-import { type Keyring, prefixesIn } from './keyring.ts';
-import { isSealed, keyIdOf, openValue, type SealKey } from './sealed-value.ts';
+import { encryptedKeyPrefixes, type Keyring } from './keyring.ts';
+import { type DataEncryptionKey, dataKeyIdOf, decryptStoredValue, isEncryptedValue } from './sealed-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 
@@ -34,7 +34,7 @@ const OPENED_BYTES_MAX = 16 * MIB;
  * Returns the display name for a store key: `/registry/core/secrets/default/db` becomes `secrets/default/db`, and other
  * groups look like `widgets.example.com/default/w`.
  */
-export function nameOfKey(key: StoreKey): string {
+export function displayNameOfStoreKey(key: StoreKey): string {
   const [, , group = '', resource = '', ...place] = key.split('/');
   return [group === 'core' ? resource : `${resource}.${group}`, ...place].join('/');
 }
@@ -63,7 +63,7 @@ class OutlinedValue implements StoredValue {
   }
 }
 
-export class Opener {
+export class ValueDecrypter {
   readonly #crypto: Crypto;
   readonly #keyring: Keyring;
   readonly #log: Log;
@@ -83,15 +83,15 @@ export class Opener {
   mayConcern(view: StoreView, { from, to }: { from: StoreKey; to: StoreKey }): boolean {
     const settings = this.#keyring.settings(view);
     if (settings === undefined) return false;
-    return prefixesIn(settings).some((prefix) => from < `${prefix}~` && to > prefix);
+    return encryptedKeyPrefixes(settings).some((prefix) => from < `${prefix}~` && to > prefix);
   }
 
   /** Returns the plaintext value, or the reason why it cannot be decrypted. */
   open(view: StoreView, key: StoreKey, value: StoredValue): StoredValue | string {
-    if (!isSealed(value)) return value;
+    if (!isEncryptedValue(value)) return value;
     const known = this.#outlined.get(value);
     if (known !== undefined) return known;
-    const id = keyIdOf(value);
+    const id = dataKeyIdOf(value);
     try {
       const by = this.#keyring.find(view, id);
       if (by === undefined) return this.#report(key, value, `its key ${id} is not there`);
@@ -104,10 +104,10 @@ export class Opener {
   }
 
   /** Decrypts a value, using the cache. Faults: SEAL_BROKEN. */
-  #decrypted(by: SealKey, key: StoreKey, value: StoredValue): StoredValue {
+  #decrypted(by: DataEncryptionKey, key: StoreKey, value: StoredValue): StoredValue {
     const known = this.#opened.get(value);
     if (known !== undefined) return known;
-    const opened = openValue(this.#crypto, by, key, value);
+    const opened = decryptStoredValue(this.#crypto, by, key, value);
     this.#opened.set(value, opened);
     return opened;
   }
@@ -116,17 +116,17 @@ export class Opener {
     const which = `${key}@${modRevision}`;
     if (!this.#reported.get(which)) {
       this.#reported.set(which, true);
-      this.#log.error('an encrypted object cannot be read', { object: nameOfKey(key), why }, UNREADABLE);
+      this.#log.error('an encrypted object cannot be read', { object: displayNameOfStoreKey(key), why }, UNREADABLE);
     }
     return why;
   }
 }
 
-export class OpenedView implements StoreView {
+export class DecryptingStoreView implements StoreView {
   readonly #view: StoreView;
-  readonly #opener: Opener;
+  readonly #opener: ValueDecrypter;
 
-  constructor(view: StoreView, opener: Opener) {
+  constructor(view: StoreView, opener: ValueDecrypter) {
     this.#view = view;
     this.#opener = opener;
   }
@@ -160,7 +160,7 @@ export class OpenedView implements StoreView {
   range(options: RangeOptions): RangeResult {
     const found = this.#view.range(options);
     if (!this.#opener.mayConcern(this.#view, options)) return found;
-    const first = found.items.findIndex(({ value }) => isSealed(value));
+    const first = found.items.findIndex(({ value }) => isEncryptedValue(value));
     if (first === -1) return found;
     const items = found.items.slice(0, first);
     for (const { key, value } of found.items.slice(first)) {
@@ -189,16 +189,20 @@ export class OpenedView implements StoreView {
   }
 
   #readable(key: StoreKey, value: StoredValue | undefined): StoredValue | undefined {
-    if (value === undefined || !isSealed(value)) return value;
+    if (value === undefined || !isEncryptedValue(value)) return value;
     const opened = this.#opener.open(this.#view, key, value);
     if (typeof opened !== 'string') return opened;
     const remedy = `'kontiki secrets status' lists all that cannot be read, and how to remove them`;
-    throw new ApiError(500, 'InternalError', `${nameOfKey(key)} is encrypted and cannot be read: ${opened}; ${remedy}`);
+    throw new ApiError(
+      500,
+      'InternalError',
+      `${displayNameOfStoreKey(key)} is encrypted and cannot be read: ${opened}; ${remedy}`,
+    );
   }
 
   #readableEvent(event: StoreEvent): StoreEvent | undefined {
     const { key, previous } = event;
-    if (!isSealed(event.value) && (previous === undefined || !isSealed(previous))) return event;
+    if (!isEncryptedValue(event.value) && (previous === undefined || !isEncryptedValue(previous))) return event;
     const value = this.#opener.open(this.#view, key, event.value);
     if (typeof value === 'string') return undefined;
     const before = previous && this.#opener.open(this.#view, key, previous);

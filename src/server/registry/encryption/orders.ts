@@ -6,26 +6,32 @@ import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { rotation, retired, unchanged, VERSION, type KeeperOptions } from './keeper.ts';
 import {
-  keysIn,
-  OLD_KEYS,
-  prefixOf,
-  putRecord,
-  type ResourceName,
-  SEALING_KEY,
-  type SealingSettings,
-  SETTINGS,
+  dataKeyRotationTransaction,
+  retireActiveDataKeys,
+  encryptionSettingsUnchanged,
+  ENCRYPTION_COMMAND_VERSION,
+  type EncryptionKeeperOptions,
+} from './keeper.ts';
+import {
+  ACTIVE_DATA_KEY_PREFIX,
+  type EncryptedResourceName,
+  ENCRYPTION_SETTINGS_KEY,
+  type EncryptionSettings,
+  listDataKeys,
+  OLD_DATA_KEYS_PREFIX,
+  putEncryptionRecord,
+  resourceKeyPrefixOf,
 } from './keyring.ts';
-import { nameOfKey } from './opened-view.ts';
-import { isSealed, keyIdOf } from './sealed-value.ts';
+import { displayNameOfStoreKey } from './opened-view.ts';
+import { dataKeyIdOf, isEncryptedValue } from './sealed-value.ts';
 
 const DEADLINE_MS = 10_000;
 const SCAN_OBJECTS = 256;
 /** The maximum number of object names in a report; otherwise there could be as many as there are objects. */
 const NAMES_MAX = 100;
 
-export type SealingState =
+export type EncryptionState =
   /** Some members run a release that cannot read encrypted values. */
   | 'waiting for upgrade'
   | 'rewriting'
@@ -34,13 +40,13 @@ export type SealingState =
   | 'done'
   | 'off';
 
-export interface SealingReport {
-  state: SealingState;
+export interface EncryptionReport {
+  state: EncryptionState;
   /** The key for new values; absent if there is none. */
   key?: { id: string; madeMs: number };
   oldKeys: { id: string; madeMs: number }[];
   resources: {
-    resource: ResourceName;
+    resource: EncryptedResourceName;
     isEncrypted: boolean;
     /** The number of objects in the required form; `other` counts the rest. */
     right: number;
@@ -50,19 +56,19 @@ export interface SealingReport {
   unreadable: string[];
 }
 
-export type SealingOrder =
+export type EncryptionCommand =
   | { action: 'rotate' | 'purge' | 'on' | 'off' }
-  | { action: 'include' | 'exclude'; resource: ResourceName }
+  | { action: 'include' | 'exclude'; resource: EncryptedResourceName }
   /** Deletes an object that cannot be read. */
   | { action: 'remove'; object: string };
 
-export interface SealingOrders {
-  report(): Promise<SealingReport>;
+export interface EncryptionAdmin {
+  report(): Promise<EncryptionReport>;
   /** Submits a command, and resolves when it is in the store. Faults: SEALING_REFUSED, and those of a write. */
-  give(order: SealingOrder): Promise<string>;
+  give(order: EncryptionCommand): Promise<string>;
 }
 
-export function createOrders(of: KeeperOptions & { reader: StoreReader }): SealingOrders {
+export function createEncryptionAdmin(of: EncryptionKeeperOptions & { reader: StoreReader }): EncryptionAdmin {
   const { reader, proposer, keyring, commandVersion } = of;
   const viewNow = (): Promise<StoreView> => reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
@@ -81,29 +87,31 @@ export function createOrders(of: KeeperOptions & { reader: StoreReader }): Seali
         throw refused(
           "nothing is encrypted yet: not all members run a program that can read it ('kontiki cluster-version' shows them)",
         );
-      if (commandVersion() < VERSION)
+      if (commandVersion() < ENCRYPTION_COMMAND_VERSION)
         throw refused(
-          `the command version of the cluster is ${commandVersion()}, and members with an older program could not read what is encrypted; 'kontiki cluster-version ${VERSION}' comes first`,
+          `the command version of the cluster is ${commandVersion()}, and members with an older program could not read what is encrypted; 'kontiki cluster-version ${ENCRYPTION_COMMAND_VERSION}' comes first`,
         );
       if (order.action === 'remove') return await remove(order.object, view, settings);
       const { operations, said } = changeFor(order, settings, { ...of, view: () => view });
-      await write({ conditions: [unchanged(view)], operations });
+      await write({ conditions: [encryptionSettingsUnchanged(view)], operations });
       return said;
     },
   };
 
-  async function remove(name: string, view: StoreView, settings: SealingSettings): Promise<string> {
+  async function remove(name: string, view: StoreView, settings: EncryptionSettings): Promise<string> {
     const { unreadable } = await scan(of, view);
-    const key = unreadable.find((one) => nameOfKey(one) === name);
+    const key = unreadable.find((one) => displayNameOfStoreKey(one) === name);
     if (key === undefined)
       throw refused(`'${name.slice(0, 300)}' is no object that cannot be read; 'kontiki secrets status' lists them`);
     const revision = view.get(key)?.modRevision ?? 0;
     await write({
-      conditions: [{ type: 'modRevision', key, revision }, unchanged(view)],
+      conditions: [{ type: 'modRevision', key, revision }, encryptionSettingsUnchanged(view)],
       // With encryption off, this may have been the last encrypted value, so the leader is made to check again.
       operations: [
         { type: 'delete', key },
-        ...(settings.isOff === true ? [putRecord(SETTINGS, { ...settings, isHurried: true })] : []),
+        ...(settings.isOff === true
+          ? [putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, { ...settings, isHurried: true })]
+          : []),
       ],
     });
     return `${name} is deleted; create it again with the content that it should have`;
@@ -113,19 +121,20 @@ export function createOrders(of: KeeperOptions & { reader: StoreReader }): Seali
 const refused = (message: string): Fault => new Fault('SEALING_REFUSED', message, 'never');
 
 function changeFor(
-  order: Exclude<SealingOrder, { action: 'remove' }>,
-  settings: SealingSettings,
-  of: KeeperOptions,
+  order: Exclude<EncryptionCommand, { action: 'remove' }>,
+  settings: EncryptionSettings,
+  of: EncryptionKeeperOptions,
 ): { operations: StoreOperation[]; said: string } {
   const view = of.view();
   const isOff = settings.isOff === true;
-  const put = (changes: Partial<SealingSettings>): StoreOperation => putRecord(SETTINGS, { ...settings, ...changes });
+  const put = (changes: Partial<EncryptionSettings>): StoreOperation =>
+    putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, { ...settings, ...changes });
   const status = "'kontiki secrets status' shows how far it is";
   switch (order.action) {
     case 'rotate':
       if (isOff) throw refused("nothing is encrypted; 'kontiki secrets on' makes a new key");
       return {
-        operations: rotation(of).operations,
+        operations: dataKeyRotationTransaction(of).operations,
         said: `there is a new key, and all objects are being rewritten; ${status}`,
       };
     case 'purge':
@@ -136,13 +145,13 @@ function changeFor(
     case 'on':
       if (!isOff) throw refused('encryption is on already');
       return {
-        operations: rotation(of, { isOff: false }).operations,
+        operations: dataKeyRotationTransaction(of, { isOff: false }).operations,
         said: `Secrets are encrypted from now on, and existing ones are being rewritten; ${status}`,
       };
     case 'off':
       if (isOff) throw refused('encryption is off already');
       return {
-        operations: [...retired(view), put({ isOff: true, isHurried: true })],
+        operations: [...retireActiveDataKeys(view), put({ isOff: true, isHurried: true })],
         said: `all objects are being rewritten unencrypted; ${status}`,
       };
     case 'include':
@@ -161,22 +170,22 @@ function changeFor(
 }
 
 interface Seen {
-  resources: SealingReport['resources'];
+  resources: EncryptionReport['resources'];
   unreadable: string[];
 }
 
-async function scan({ keyring, opener, clock }: KeeperOptions, view: StoreView): Promise<Seen> {
+async function scan({ keyring, opener, clock }: EncryptionKeeperOptions, view: StoreView): Promise<Seen> {
   const settings = keyring.settings(view);
-  const active = settings?.isOff === true ? undefined : keysIn(view, SEALING_KEY)[0]?.id;
+  const active = settings?.isOff === true ? undefined : listDataKeys(view, ACTIVE_DATA_KEY_PREFIX)[0]?.id;
   const slices = new TimeSlicer(clock, SCAN_OBJECTS);
   const seen: Seen = { resources: [], unreadable: [] };
   for (const [resource, isWanted] of Object.entries(settings?.resources ?? {})) {
-    const prefix = prefixOf(resource);
+    const prefix = resourceKeyPrefixOf(resource);
     const row = { resource, isEncrypted: isWanted && active !== undefined, right: 0, other: 0 };
     for (const { key, value } of view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE, uncounted: true })
       .items) {
       const wanted = isWanted ? active : undefined;
-      const isRight = isSealed(value) ? keyIdOf(value) === wanted : wanted === undefined;
+      const isRight = isEncryptedValue(value) ? dataKeyIdOf(value) === wanted : wanted === undefined;
       if (typeof opener.open(view, key, value) === 'string') seen.unreadable.push(key);
       else if (isRight) row.right += 1;
       else row.other += 1;
@@ -187,13 +196,13 @@ async function scan({ keyring, opener, clock }: KeeperOptions, view: StoreView):
   return seen;
 }
 
-async function reportOf(of: KeeperOptions, view: StoreView): Promise<SealingReport> {
+async function reportOf(of: EncryptionKeeperOptions, view: StoreView): Promise<EncryptionReport> {
   const settings = of.keyring.settings(view);
   if (settings === undefined) return { state: 'waiting for upgrade', oldKeys: [], resources: [], unreadable: [] };
   const { resources, unreadable } = await scan(of, view);
-  const summaryOf = ({ id, record: { madeMs } }: ReturnType<typeof keysIn>[number]) => ({ id, madeMs });
-  const [key] = keysIn(view, SEALING_KEY).map(summaryOf);
-  const oldKeys = keysIn(view, OLD_KEYS).map(summaryOf);
+  const summaryOf = ({ id, record: { madeMs } }: ReturnType<typeof listDataKeys>[number]) => ({ id, madeMs });
+  const [key] = listDataKeys(view, ACTIVE_DATA_KEY_PREFIX).map(summaryOf);
+  const oldKeys = listDataKeys(view, OLD_DATA_KEYS_PREFIX).map(summaryOf);
   const isRewriting = resources.some(({ other }) => other > 0);
   const isWaiting = settings.isStale === true || oldKeys.length > 0;
   return {
@@ -201,6 +210,6 @@ async function reportOf(of: KeeperOptions, view: StoreView): Promise<SealingRepo
     ...(key === undefined ? {} : { key }),
     oldKeys,
     resources,
-    unreadable: unreadable.slice(0, NAMES_MAX).map(nameOfKey),
+    unreadable: unreadable.slice(0, NAMES_MAX).map(displayNameOfStoreKey),
   };
 }

@@ -12,48 +12,56 @@ import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 
 /** The first byte of an encrypted value. Plaintext values are JSON and start with a brace. */
 const SEALED = 1;
-export const KEY_ID_LENGTH = 8;
-const HEAD_BYTES = 1 + KEY_ID_LENGTH;
+export const DATA_KEY_ID_LENGTH = 8;
+const HEAD_BYTES = 1 + DATA_KEY_ID_LENGTH;
 const LENGTH_BYTES = 4;
 
-export interface SealKey {
+export interface DataEncryptionKey {
   id: string;
   secret: Uint8Array;
 }
 
 /** The bytes of a value before and after its revision. */
-export interface Halves {
+export interface ValueHalves {
   head: Uint8Array;
   tail: Uint8Array;
 }
 
-export const isSealed = ({ bytes }: Pick<StoredValue, 'bytes'>): boolean => bytes[0] === SEALED;
+export const isEncryptedValue = ({ bytes }: Pick<StoredValue, 'bytes'>): boolean => bytes[0] === SEALED;
 
-export function keyIdOf({ bytes }: Pick<StoredValue, 'bytes'>): string {
+export function dataKeyIdOf({ bytes }: Pick<StoredValue, 'bytes'>): string {
   return String.fromCharCode(...bytes.subarray(1, HEAD_BYTES));
 }
 
 const valueContextOf = (id: string, key: StoreKey): string => `kontiki value v1 ${id} ${key}`;
 
-export function sealHalves(
+export function encryptValueHalves(
   crypto: Pick<Crypto, 'sealNow'>,
-  by: SealKey,
+  by: DataEncryptionKey,
   key: StoreKey,
-  { head, tail }: Halves,
-): Halves {
-  assert(by.id.length === KEY_ID_LENGTH, `the id of a key has ${by.id.length} characters instead of ${KEY_ID_LENGTH}`);
+  { head, tail }: ValueHalves,
+): ValueHalves {
+  assert(
+    by.id.length === DATA_KEY_ID_LENGTH,
+    `the id of a key has ${by.id.length} characters instead of ${DATA_KEY_ID_LENGTH}`,
+  );
   const plain = new Uint8Array(LENGTH_BYTES + head.length + tail.length);
   new DataView(plain.buffer).setUint32(0, head.length);
   plain.set(head, LENGTH_BYTES);
   plain.set(tail, LENGTH_BYTES + head.length);
   const named = new Uint8Array(HEAD_BYTES);
   named[0] = SEALED;
-  for (let at = 0; at < KEY_ID_LENGTH; at += 1) named[at + 1] = by.id.charCodeAt(at);
+  for (let at = 0; at < DATA_KEY_ID_LENGTH; at += 1) named[at + 1] = by.id.charCodeAt(at);
   return { head: named, tail: crypto.sealNow(by.secret, plain, valueContextOf(by.id, key)) };
 }
 
 /** Decrypts a value into its two halves. Faults: SEAL_BROKEN. */
-export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: StoreKey, value: StoredValue): Halves {
+export function decryptValueHalves(
+  crypto: Pick<Crypto, 'openNow'>,
+  by: DataEncryptionKey,
+  key: StoreKey,
+  value: StoredValue,
+): ValueHalves {
   const sealed = value.bytes.subarray(value.revisionAt + value.revisionLength);
   const plain = crypto.openNow(by.secret, sealed, valueContextOf(by.id, key));
   const headEnd = LENGTH_BYTES + new DataView(plain.buffer, plain.byteOffset).getUint32(0);
@@ -61,13 +69,13 @@ export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: St
 }
 
 /** Returns the value as it would be stored in plaintext. Faults: SEAL_BROKEN. */
-export function openValue(
+export function decryptStoredValue(
   crypto: Pick<Crypto, 'openNow'>,
-  by: SealKey,
+  by: DataEncryptionKey,
   key: StoreKey,
   value: StoredValue,
 ): StoredValue {
-  const { head, tail } = openHalves(crypto, by, key, value);
+  const { head, tail } = decryptValueHalves(crypto, by, key, value);
   const { revisionAt, revisionLength, modRevision, createRevision } = value;
   const bytes = new Uint8Array(head.length + revisionLength + tail.length);
   bytes.set(head, 0);
@@ -77,6 +85,6 @@ export function openValue(
 }
 
 /** Splits a plaintext value around its revision. */
-export function halvesOf({ bytes, revisionAt, revisionLength }: StoredValue): Halves {
+export function splitValueHalves({ bytes, revisionAt, revisionLength }: StoredValue): ValueHalves {
   return { head: bytes.slice(0, revisionAt), tail: bytes.slice(revisionAt + revisionLength) };
 }

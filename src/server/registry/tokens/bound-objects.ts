@@ -1,11 +1,11 @@
 /** Looks up the objects that tokens are bound to. */
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { objectKey } from '../keys.ts';
+import { objectStoreKey } from '../keys.ts';
 import type { DecodedCache, NamedObject } from '../raw.ts';
 
 /** Looks up an object of the core API group. The result is shared and must not be modified. */
-export function lookUp(
+export function lookUpCoreObject(
   core: { decoded: DecodedCache },
   view: StoreView,
   resource: string,
@@ -13,10 +13,10 @@ export function lookUp(
   name: string,
 ): NamedObject | undefined {
   const kind = findKindByResource({ group: '', version: 'v1', resource });
-  const value = kind && view.get(objectKey(kind, kind.namespaced ? namespace : undefined, name));
+  const value = kind && view.get(objectStoreKey(kind, kind.namespaced ? namespace : undefined, name));
   return kind === undefined || value === undefined ? undefined : core.decoded.peek(kind, value);
 }
 
-export function otherUid(asked: string): string {
+export function uidMismatchMessage(asked: string): string {
   return `the UID in the bound object reference (${asked}) does not match the UID in record. The object might have been deleted and then recreated`;
 }

@@ -20,11 +20,11 @@ const NO_KEYS: ExpiringProblemKind = {
  * The minimum interval between requests to the issuer. Anybody can trigger a fetch by sending a token with an invented
  * key id.
  */
-export const FETCH_PAUSE_MS = 10_000;
+export const ISSUER_FETCH_INTERVAL_MS = 10_000;
 /**
  * The age at which keys are fetched again, so that a key that the issuer has withdrawn stops being accepted here too.
  */
-export const KEYS_FRESH_MS = 3_600_000;
+export const ISSUER_KEYS_TTL_MS = 3_600_000;
 const KEYS_MAX = 100;
 const DOCUMENT_BYTES_MAX = 1024 * 1024;
 const FETCH_TIMEOUT_MS = 5_000;
@@ -85,7 +85,7 @@ export function createIssuerKeys(options: {
   /** Fetches the keys again. Never rejects, because the cached keys remain valid while the issuer is unreachable. */
   function refresh(): Promise<void> {
     if (fetching !== undefined) return fetching;
-    if (clock.monotonicMs() - triedMs < FETCH_PAUSE_MS) return Promise.resolve();
+    if (clock.monotonicMs() - triedMs < ISSUER_FETCH_INTERVAL_MS) return Promise.resolve();
     triedMs = clock.monotonicMs();
     fetching = fetchKeys()
       .catch((error: unknown) => {
@@ -108,7 +108,7 @@ export function createIssuerKeys(options: {
     async find(keyId) {
       const known = fitting(keyId);
       if (known.length === 0) await refresh();
-      else if (clock.monotonicMs() - fetchedMs > KEYS_FRESH_MS) void refresh();
+      else if (clock.monotonicMs() - fetchedMs > ISSUER_KEYS_TTL_MS) void refresh();
       else return known;
       return fitting(keyId);
     },

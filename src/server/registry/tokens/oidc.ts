@@ -9,8 +9,8 @@ import type { Identity } from '#src/client/client.ts';
 import type { OidcSettings } from '../config.ts';
 import type { IssuerKeys } from './issuer-keys.ts';
 import { decodeJwt } from './jwt.ts';
-import { INVALID_TOKEN, refusedToken } from './token-judge.ts';
-import { API_AUDIENCES, type TokenJudge } from './tokens.ts';
+import { INVALID_TOKEN, invalidTokenResult } from './token-judge.ts';
+import { API_AUDIENCES, type TokenAuthenticator } from './tokens.ts';
 
 type Claims = Record<string, unknown>;
 
@@ -20,10 +20,10 @@ const GROUPS_MAX = 1000;
 /** The prefix of the cluster's own user and group names, which an external issuer may not assign. */
 const RESERVED = 'system:';
 
-export function createOidcJudge(
+export function createOidcAuthenticator(
   settings: OidcSettings,
   { keys, webKeys, clock }: { keys: IssuerKeys; webKeys: WebKeys; clock: Clock },
-): TokenJudge {
+): TokenAuthenticator {
   return async (token, asked) => {
     const jwt = decodeJwt(token, settings.signingAlgorithms);
     if (jwt === undefined || jwt.claims['iss'] !== settings.issuerUrl) return { ok: false, why: INVALID_TOKEN };
@@ -34,14 +34,14 @@ export function createOidcJudge(
     };
     const isSigned =
       (await isSignedByAny(await keys.find(jwt.keyId))) || (await isSignedByAny(await keys.findAgain(jwt.keyId)));
-    if (!isSigned) return refusedToken('oidc: no known key of the issuer has signed the token');
+    if (!isSigned) return invalidTokenResult('oidc: no known key of the issuer has signed the token');
     const wrong = problemOf(settings, jwt.claims, clock.wallMs());
-    if (wrong !== undefined) return refusedToken(`oidc: ${wrong}`);
+    if (wrong !== undefined) return invalidTokenResult(`oidc: ${wrong}`);
     const identity = identityIn(settings, jwt.claims);
-    if (typeof identity === 'string') return refusedToken(`oidc: ${identity}`);
+    if (typeof identity === 'string') return invalidTokenResult(`oidc: ${identity}`);
     const audiences = API_AUDIENCES.filter((one) => asked.length === 0 || asked.includes(one));
     return audiences.length === 0
-      ? refusedToken('oidc: the token is for the API only')
+      ? invalidTokenResult('oidc: the token is for the API only')
       : { ok: true, identity, audiences };
   };
 }

@@ -8,7 +8,7 @@ import type { Identity } from '#src/client/client.ts';
 import { decodeJwt, encodeJwt, type Jwt } from './jwt.ts';
 import type { TokenKeys } from './tokens.ts';
 
-export type PersonUse = 'login' | 'session';
+export type DashboardTokenUse = 'login' | 'session';
 
 /**
  * The issuer of dashboard tokens. It differs from the ServiceAccount issuer, so that external systems that trust that
@@ -18,7 +18,7 @@ const PERSON_ISSUER = 'https://kontiki/people';
 
 interface PersonClaims {
   iss: string;
-  aud: PersonUse;
+  aud: DashboardTokenUse;
   sub: string;
   groups: string[];
   /** The expiry time, in seconds since 1970. */
@@ -32,7 +32,7 @@ interface PersonClaims {
   via?: string;
 }
 
-export interface Person {
+export interface DashboardUser {
   identity: Identity;
   expiresMs: number;
   id: string;
@@ -41,7 +41,7 @@ export interface Person {
   issuedMs: number;
 }
 
-export async function issuePersonToken(
+export async function issueDashboardToken(
   { keys, clock, random }: { keys: TokenKeys; clock: Clock; random: Random },
   {
     identity,
@@ -51,7 +51,7 @@ export async function issuePersonToken(
     via,
   }: {
     identity: Identity;
-    use: PersonUse;
+    use: DashboardTokenUse;
     lifeMs: number;
     untilMs?: number | undefined;
     via?: string | undefined;
@@ -79,23 +79,27 @@ export async function issuePersonToken(
  * Verifies a dashboard token. Returns 'other' for any other kind of token, and undefined for one that is invalid,
  * expired or meant for another use.
  */
-export async function readPersonToken(
+export async function readDashboardToken(
   { keys, clock }: { keys: TokenKeys; clock: Clock },
-  { token, use }: { token: string; use: PersonUse },
-): Promise<Person | 'other' | undefined> {
+  { token, use }: { token: string; use: DashboardTokenUse },
+): Promise<DashboardUser | 'other' | undefined> {
   const jwt = decodeJwt(token);
-  if (jwt === undefined || !isPersonToken(jwt)) return 'other';
-  const person = await verifiedPerson(keys, jwt, use);
+  if (jwt === undefined || !isDashboardToken(jwt)) return 'other';
+  const person = await verifyDashboardJwt(keys, jwt, use);
   return person === undefined || clock.wallMs() >= person.expiresMs ? undefined : person;
 }
 
-export const isPersonToken = ({ claims }: Jwt): boolean => claims['iss'] === PERSON_ISSUER;
+export const isDashboardToken = ({ claims }: Jwt): boolean => claims['iss'] === PERSON_ISSUER;
 
 /**
  * Verifies the signature of a dashboard token. Returns undefined if the token is invalid or meant for another use. The
  * caller checks the expiry.
  */
-export async function verifiedPerson(keys: TokenKeys, jwt: Jwt, use: PersonUse): Promise<Person | undefined> {
+export async function verifyDashboardJwt(
+  keys: TokenKeys,
+  jwt: Jwt,
+  use: DashboardTokenUse,
+): Promise<DashboardUser | undefined> {
   const person = personIn(jwt, use);
   return person !== undefined && (await keys.verify(jwt.signed, jwt.signature)) ? person : undefined;
 }
@@ -111,13 +115,13 @@ const ENCODED = BEGINNING.subarray(0, BEGINNING.length - (BEGINNING.length % 3))
  * Reads the user from a session token without verifying it, for a request that is authenticated separately. Returns
  * undefined for any other kind of token.
  */
-export function sessionIn(token: string): Person | undefined {
+export function peekSessionUser(token: string): DashboardUser | undefined {
   if (!token.startsWith(ENCODED, token.indexOf('.') + 1)) return undefined;
   const jwt = decodeJwt(token);
-  return jwt && isPersonToken(jwt) ? personIn(jwt, 'session') : undefined;
+  return jwt && isDashboardToken(jwt) ? personIn(jwt, 'session') : undefined;
 }
 
-function personIn(jwt: Jwt, use: PersonUse): Person | undefined {
+function personIn(jwt: Jwt, use: DashboardTokenUse): DashboardUser | undefined {
   const { aud, sub, groups, exp, jti, iat = 0, until = Infinity, via } = jwt.claims as Partial<PersonClaims>;
   if (aud !== use || typeof sub !== 'string' || typeof exp !== 'number' || typeof jti !== 'string') return undefined;
   if (!Array.isArray(groups) || !groups.every((group) => typeof group === 'string')) return undefined;

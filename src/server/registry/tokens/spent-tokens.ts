@@ -6,7 +6,7 @@
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 import { utf8 } from '../bytes.ts';
-import type { Person } from './person.ts';
+import type { DashboardUser } from './person.ts';
 
 const SPENT = '/kontiki/spent-tokens/';
 /**
@@ -18,7 +18,7 @@ const SIGNED_OUT = '/kontiki/signed-out/';
  * The maximum number of revocation records. The earliest to expire are dropped first, so that nobody can fill the store
  * by signing in and out.
  */
-export const SPENT_MAX = 10_000;
+export const REVOKED_TOKENS_MAX = 10_000;
 /** The maximum number of expired records that are removed when a new record is written. */
 const REMOVED_MAX = 100;
 /** The deadline for writing a revocation. It is short because a user is waiting in a browser. */
@@ -26,17 +26,17 @@ const DEADLINE_MS = 5_000;
 /** The width to which expiry times in seconds are padded, so that keys sort by expiry time. */
 const DIGITS = 12;
 
-export interface Place {
+export interface TokenRevocationContext {
   proposer: Proposer;
   view: StoreView;
   nowMs: number;
 }
 
 const timeKey = (ms: number): string => `${SPENT}${String(Math.floor(ms / 1000)).padStart(DIGITS, '0')}`;
-const keyOf = ({ id, expiresMs }: Pick<Person, 'id' | 'expiresMs'>): string => `${timeKey(expiresMs)}/${id}`;
+const keyOf = ({ id, expiresMs }: Pick<DashboardUser, 'id' | 'expiresMs'>): string => `${timeKey(expiresMs)}/${id}`;
 
 /** Whether the token was revoked before its expiry, individually or together with all tokens of its user. */
-export function isSpent(view: StoreView, person: Person): boolean {
+export function isTokenRevoked(view: StoreView, person: DashboardUser): boolean {
   if (view.get(keyOf(person)) !== undefined) return true;
   const record = view.get(SIGNED_OUT + person.identity.user);
   if (record === undefined) return false;
@@ -45,18 +45,21 @@ export function isSpent(view: StoreView, person: Person): boolean {
 }
 
 /** Revokes all tokens that have been issued to a user so far. Throws the faults of `Proposer.propose`. */
-export async function spendAll({ proposer, nowMs }: Place, user: string): Promise<void> {
+export async function revokeAllUserTokens({ proposer, nowMs }: TokenRevocationContext, user: string): Promise<void> {
   const head = utf8(`{"atMs":${nowMs},"revision":`);
   const put: StoreOperation = { type: 'put', key: SIGNED_OUT + user, head, tail: utf8('}') };
   await proposer.propose([{ conditions: [], operations: [put] }], { deadlineMs: DEADLINE_MS });
 }
 
 /** Revokes a token. Returns false if it was already revoked on any node. Throws the faults of `Proposer.propose`. */
-export async function spend({ proposer, view, nowMs }: Place, person: Person): Promise<boolean> {
-  if (isSpent(view, person)) return false;
+export async function revokeDashboardToken(
+  { proposer, view, nowMs }: TokenRevocationContext,
+  person: DashboardUser,
+): Promise<boolean> {
+  if (isTokenRevoked(view, person)) return false;
   const key = keyOf(person);
   const over: StoreOperation = { type: 'deleteRange', from: SPENT, to: timeKey(nowMs), limit: REMOVED_MAX };
-  const excess = view.range({ from: SPENT, to: `${SPENT}~`, ...FIRST_KEY }).count + 1 - SPENT_MAX;
+  const excess = view.range({ from: SPENT, to: `${SPENT}~`, ...FIRST_KEY }).count + 1 - REVOKED_TOKENS_MAX;
   const forgotten: StoreOperation[] =
     excess > 0 ? [{ type: 'deleteRange', from: SPENT, to: `${SPENT}~`, limit: excess }] : [];
   const put: StoreOperation = { type: 'put', key, head: utf8('{"revision":'), tail: utf8('}') };

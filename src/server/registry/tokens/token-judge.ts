@@ -4,13 +4,20 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { type RegistryCore, viewOf } from '../core.ts';
-import { lookUp } from './bound-objects.ts';
-import { type Claims, claimsIn, identityOf } from './claims.ts';
+import { awaitFreshView, type RegistryCore } from '../core.ts';
+import { lookUpCoreObject } from './bound-objects.ts';
+import { identityFromClaims, parseServiceAccountClaims, type ServiceAccountClaims } from './claims.ts';
 import { decodeJwt, type Jwt, TOKEN_CHARACTERS_MAX } from './jwt.ts';
-import { isPersonToken, type Person, verifiedPerson } from './person.ts';
-import { isSpent } from './spent-tokens.ts';
-import { acceptedKeys, API_AUDIENCES, ISSUER, type Judgement, type TokenJudge, type TokenKeys } from './tokens.ts';
+import { type DashboardUser, isDashboardToken, verifyDashboardJwt } from './person.ts';
+import { isTokenRevoked } from './spent-tokens.ts';
+import {
+  acceptedTokenKeys,
+  API_AUDIENCES,
+  SERVICE_ACCOUNT_ISSUER,
+  type TokenAuthenticator,
+  type TokenAuthResult,
+  type TokenKeys,
+} from './tokens.ts';
 
 /** The maximum number of verified tokens in the cache. */
 export const VERIFIED_TOKENS_MAX = 8192;
@@ -19,12 +26,12 @@ const TOKEN_IDLE_MS = 10 * 60_000;
 const LEEWAY_MS = 60_000;
 
 const INVALID = 'invalid bearer token';
-const refused = (why: string): Judgement => ({ ok: false, why: `[${INVALID}, ${why}]` });
+const refused = (why: string): TokenAuthResult => ({ ok: false, why: `[${INVALID}, ${why}]` });
 
 /** The owner of a token whose signature is valid. */
-type Verified = { person: Person } | { claims: Claims };
+type Verified = { person: DashboardUser } | { claims: ServiceAccountClaims };
 
-export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudge {
+export function createTokenAuthenticator(core: RegistryCore, keys: TokenKeys): TokenAuthenticator {
   /** Verified tokens by their full text. */
   const verified = new BoundedCache<string, { owner: Verified; keyId: string | undefined }>({
     bytesMax: 32 * MIB,
@@ -33,19 +40,19 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
   });
   /** When a key is no longer accepted, its tokens become invalid, including those already in the cache. */
   const isAccepted = (keyId: string | undefined): boolean =>
-    keyId === undefined || acceptedKeys(keys).some((one) => one.keyId === keyId);
+    keyId === undefined || acceptedTokenKeys(keys).some((one) => one.keyId === keyId);
 
   /**
    * Verifies the signature. Returns undefined if the token is from another issuer, is incomplete or has an invalid
    * signature.
    */
   async function verify(jwt: Jwt): Promise<Verified | undefined> {
-    if (isPersonToken(jwt)) {
-      const person = await verifiedPerson(keys, jwt, 'session');
+    if (isDashboardToken(jwt)) {
+      const person = await verifyDashboardJwt(keys, jwt, 'session');
       return person && { person };
     }
-    const claims = claimsIn(jwt.claims);
-    if (claims === undefined || claims.iss !== ISSUER) return undefined;
+    const claims = parseServiceAccountClaims(jwt.claims);
+    if (claims === undefined || claims.iss !== SERVICE_ACCOUNT_ISSUER) return undefined;
     return (await keys.verify(jwt.signed, jwt.signature)) ? { claims } : undefined;
   }
 
@@ -67,7 +74,7 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
     if (owner === undefined) return { ok: false, why: INVALID };
     if ('person' in owner) {
       const { person } = owner;
-      const isOver = core.clock.wallMs() >= person.expiresMs || isSpent(core.reader.local(), person);
+      const isOver = core.clock.wallMs() >= person.expiresMs || isTokenRevoked(core.reader.local(), person);
       if (isOver) verified.delete(token);
       return isOver ? refused('the session is over') : authenticatePerson(person, asked, keys);
     }
@@ -88,14 +95,14 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
     // rejection.
     const problem =
       problemOfObjects(core, core.reader.local(), claims, nowMs) &&
-      problemOfObjects(core, await viewOf(core, { type: 'linearizable' }), claims, nowMs);
+      problemOfObjects(core, await awaitFreshView(core, { type: 'linearizable' }), claims, nowMs);
     if (problem !== undefined) return refused(problem);
-    return { ok: true, identity: identityOf(claims), audiences };
+    return { ok: true, identity: identityFromClaims(claims), audiences };
   };
 }
 
 /** Authenticates a dashboard user, whose token is valid only for the API audience. */
-function authenticatePerson(person: Person, asked: readonly string[], keys: TokenKeys): Judgement {
+function authenticatePerson(person: DashboardUser, asked: readonly string[], keys: TokenKeys): TokenAuthResult {
   if (person.via !== undefined && keys.isWithdrawn?.(person.via) === true)
     return refused('the kubeconfig with which the session began was withdrawn');
   const audiences = API_AUDIENCES.filter((one) => asked.length === 0 || asked.includes(one));
@@ -104,7 +111,7 @@ function authenticatePerson(person: Person, asked: readonly string[], keys: Toke
     : { ok: true, identity: person.identity, audiences };
 }
 
-function problemOfDates({ exp, nbf }: Claims, nowMs: number): string | undefined {
+function problemOfDates({ exp, nbf }: ServiceAccountClaims, nowMs: number): string | undefined {
   if (nowMs - LEEWAY_MS > exp * 1000) return 'service account token has expired';
   if (nowMs + LEEWAY_MS < nbf * 1000)
     return `service account token is not valid yet: it was made by a clock that is ${Math.round(nbf - nowMs / 1000)} s ahead of this node's`;
@@ -115,10 +122,15 @@ function problemOfDates({ exp, nbf }: Claims, nowMs: number): string | undefined
  * Checks that the ServiceAccount and the bound object still exist with the uids in the token. Returns the reason if
  * they do not.
  */
-function problemOfObjects(core: RegistryCore, view: StoreView, claims: Claims, nowMs: number): string | undefined {
+function problemOfObjects(
+  core: RegistryCore,
+  view: StoreView,
+  claims: ServiceAccountClaims,
+  nowMs: number,
+): string | undefined {
   const { namespace, serviceaccount, pod, node, secret } = claims['kubernetes.io'];
   const is = (resource: string, { name, uid }: { name: string; uid?: string }): boolean => {
-    const found = lookUp(core, view, resource, namespace, name);
+    const found = lookUpCoreObject(core, view, resource, namespace, name);
     if (found === undefined || found.metadata.uid !== uid) return false;
     const { deletionTimestamp } = found.metadata;
     return deletionTimestamp === undefined || Date.parse(deletionTimestamp) + LEEWAY_MS >= nowMs;
@@ -135,13 +147,13 @@ function problemOfObjects(core: RegistryCore, view: StoreView, claims: Claims, n
 
 /** The error for a text that is not one of this authenticator's tokens. */
 export const INVALID_TOKEN = INVALID;
-export const refusedToken = (why: string): Judgement => ({ ok: false, why: `[${INVALID_TOKEN}, ${why}]` });
+export const invalidTokenResult = (why: string): TokenAuthResult => ({ ok: false, why: `[${INVALID_TOKEN}, ${why}]` });
 
 /**
  * Chains token authenticators: the one for the cluster's own tokens, and those for external users. They are tried in
  * order. A token that one of them recognizes and rejects is not passed to the others.
  */
-export function firstJudgement(judges: readonly TokenJudge[]): TokenJudge {
+export function chainTokenAuthenticators(judges: readonly TokenAuthenticator[]): TokenAuthenticator {
   return async (token, audiences) => {
     for (const judge of judges) {
       const found = await judge(token, audiences);

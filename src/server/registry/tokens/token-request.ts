@@ -6,16 +6,16 @@ import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
-import { requireOwnToken } from '../admission/node-restriction.ts';
+import { requireNodeMayRequestToken } from '../admission/node-restriction.ts';
 import { admitBody, type AdmittedBody } from '../body-admission.ts';
-import { judged, type RegistryCore } from '../core.ts';
-import type { Asked } from '../plan.ts';
+import { type RegistryCore, withConfirmedRejection } from '../core.ts';
+import type { RegistryWriteRequest } from '../plan.ts';
 import type { NamedObject } from '../raw.ts';
-import { badRequest, conflict, methodNotAllowed, notFound } from '../refusals.ts';
-import { lookUp, otherUid } from './bound-objects.ts';
-import { type Binding, type Claims, userNameOf } from './claims.ts';
+import { badRequest, conflictError, methodNotAllowed, notFoundError } from '../refusals.ts';
+import { lookUpCoreObject, uidMismatchMessage } from './bound-objects.ts';
+import { type ServiceAccountClaims, serviceAccountUserName, type TokenBinding } from './claims.ts';
 import { encodeJwt } from './jwt.ts';
-import { API_AUDIENCES, ISSUER, POD_TOKEN_SECONDS } from './tokens.ts';
+import { API_AUDIENCES, POD_TOKEN_SECONDS, SERVICE_ACCOUNT_ISSUER } from './tokens.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 
 export type { TokenRequestObject } from '#src/api/token-request.ts';
@@ -32,7 +32,7 @@ const EXTENDED_SECONDS = 365 * 24 * 3600;
 
 const ISSUED = 'authentication.kubernetes.io/issued-credential-id';
 
-interface AskedToken extends Asked {
+interface AskedToken extends RegistryWriteRequest {
   readonly namespace: string;
   readonly request: TokenRequestObject;
 }
@@ -40,7 +40,7 @@ interface AskedToken extends Asked {
 /** The stored objects that the token names. */
 interface Found {
   account: NamedObject;
-  binding: Binding;
+  binding: TokenBinding;
 }
 
 /** Issues a token and returns the TokenRequest with the token in `status`. @throws ApiError 400, 403, 404, 409, 422. */
@@ -51,12 +51,12 @@ export async function requestToken(
   const { tokens } = core;
   if (tokens === undefined) throw methodNotAllowed('this server has no key to sign tokens with');
   const warnings: string[] = [];
-  const { wanted, found } = await judged(core, async (view) => {
+  const { wanted, found } = await withConfirmedRejection(core, async (view) => {
     const request = prepared(asked);
     const body: AdmittedBody = { operation: 'CREATE', body: TYPE, object: request, optionsKind: 'CreateOptions' };
     await admitBody(core, view, { asked, body, warnings });
     validate(request);
-    requireOwnToken(core, view, { ...asked, request });
+    requireNodeMayRequestToken(core, view, { ...asked, request });
     const account = objectIn(core, view, 'serviceaccounts', asked.namespace, asked.name);
     return { wanted: request, found: { account, binding: bindingOf(core, view, asked, request) } };
   });
@@ -133,8 +133,8 @@ function objectIn(
   namespace: string | undefined,
   name: string,
 ): NamedObject {
-  const found = lookUp(core, view, resource, namespace, name);
-  if (found === undefined) throw notFound({ group: '', version: 'v1', resource }, name);
+  const found = lookUpCoreObject(core, view, resource, namespace, name);
+  if (found === undefined) throw notFoundError({ group: '', version: 'v1', resource }, name);
   return found;
 }
 
@@ -144,7 +144,7 @@ function bindingOf(
   view: StoreView,
   { namespace, name }: AskedToken,
   { spec }: TokenRequestObject,
-): Binding {
+): TokenBinding {
   const ref = spec?.boundObjectRef;
   if (ref === undefined) return {};
   const { kind = '', apiVersion = '', name: boundName = '' } = ref;
@@ -166,7 +166,7 @@ function bindingOf(
   }
   requireSameUid(ref, kind, uid);
   if (nodeName === '') return { pod: known };
-  const node = lookUp(core, view, 'nodes', undefined, nodeName)?.metadata.uid;
+  const node = lookUpCoreObject(core, view, 'nodes', undefined, nodeName)?.metadata.uid;
   return { pod: known, node: { name: nodeName, ...(node === undefined ? {} : { uid: node }) } };
 }
 
@@ -182,7 +182,7 @@ function requireSameUid(
   uid: string,
 ): void {
   if (asked === '' || asked === uid) return;
-  throw conflict({ group: '', version: 'v1', resource: kind }, name, otherUid(asked));
+  throw conflictError({ group: '', version: 'v1', resource: kind }, name, uidMismatchMessage(asked));
 }
 
 function claimsOf(
@@ -190,7 +190,7 @@ function claimsOf(
   { spec }: TokenRequestObject,
   { account, binding }: Found,
   { nowSeconds, id }: { nowSeconds: number; id: string },
-): Claims {
+): ServiceAccountClaims {
   const audiences = spec?.audiences ?? [];
   const seconds = spec?.expirationSeconds ?? 0;
   const isForApi = audiences.every((one) => API_AUDIENCES.includes(one));
@@ -200,7 +200,7 @@ function claimsOf(
     aud: audiences,
     exp: nowSeconds + (isExtended ? EXTENDED_SECONDS : seconds),
     iat: nowSeconds,
-    iss: ISSUER,
+    iss: SERVICE_ACCOUNT_ISSUER,
     jti: id,
     'kubernetes.io': {
       namespace,
@@ -211,6 +211,6 @@ function claimsOf(
       ...(isExtended ? { warnafter: nowSeconds + seconds } : {}),
     },
     nbf: nowSeconds,
-    sub: userNameOf(namespace, name),
+    sub: serviceAccountUserName(namespace, name),
   };
 }

@@ -24,21 +24,22 @@ interface PublicKey {
   y: string;
 }
 
-export const acceptedKeys = ({ publicKey, publicKeys = [publicKey] }: TokenKeys): readonly PublicKey[] => publicKeys;
+export const acceptedTokenKeys = ({ publicKey, publicKeys = [publicKey] }: TokenKeys): readonly PublicKey[] =>
+  publicKeys;
 
-export type Judgement = { ok: true; identity: Identity; audiences: string[] } | { ok: false; why: string };
+export type TokenAuthResult = { ok: true; identity: Identity; audiences: string[] } | { ok: false; why: string };
 
 /**
  * Authenticates a token, which must have one of `audiences`. If none is given, the API server's audience is required.
  */
-export type TokenJudge = (token: string, audiences: readonly string[]) => Promise<Judgement>;
+export type TokenAuthenticator = (token: string, audiences: readonly string[]) => Promise<TokenAuthResult>;
 
 /**
  * The token issuer, the same as in kubeadm clusters. It is also the API server's only audience, as in default
  * Kubernetes.
  */
-export const ISSUER = 'https://kubernetes.default.svc.cluster.local';
-export const API_AUDIENCES: readonly string[] = [ISSUER];
+export const SERVICE_ACCOUNT_ISSUER = 'https://kubernetes.default.svc.cluster.local';
+export const API_AUDIENCES: readonly string[] = [SERVICE_ACCOUNT_ISSUER];
 
 /** The lifetime that admission requests for Pod tokens. Such tokens are recognized by this exact value. */
 export const POD_TOKEN_SECONDS = 3607;
@@ -46,7 +47,9 @@ export const POD_TOKEN_SECONDS = 3607;
 /** Returns the key set served at /openid/v1/jwks (RFC 7517). */
 export function jsonWebKeys(keys: TokenKeys): object {
   const own = { crv: 'P-256', alg: 'ES256' };
-  return { keys: acceptedKeys(keys).map(({ keyId, x, y }) => ({ use: 'sig', kty: 'EC', kid: keyId, ...own, x, y })) };
+  return {
+    keys: acceptedTokenKeys(keys).map(({ keyId, x, y }) => ({ use: 'sig', kty: 'EC', kid: keyId, ...own, x, y })),
+  };
 }
 
 /**
@@ -55,7 +58,7 @@ export function jsonWebKeys(keys: TokenKeys): object {
  */
 export function openIdConfiguration(serverAddress: string): object {
   return {
-    issuer: ISSUER,
+    issuer: SERVICE_ACCOUNT_ISSUER,
     jwks_uri: `https://${serverAddress}/openid/v1/jwks`,
     response_types_supported: ['id_token'],
     subject_types_supported: ['public'],

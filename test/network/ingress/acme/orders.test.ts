@@ -7,7 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { acmeRetryDelayMs } from '#src/network/ingress/acme/orders.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { OBJECTS } from '#test/scripts/settings-kind.ts';
 import { CONFIG_MAPS, INGRESSES, ingressLab, LIFE_MS, SECRETS } from '#test/support/ingress-lab.ts';
 
@@ -82,7 +82,7 @@ test('no certificate authority is contacted unless one is configured and an Ingr
 
 test('the ACME directory in the cluster settings takes precedence over the one in the ConfigMap', async (t) => {
   const c = await led();
-  for (const one of OBJECTS) await c.run(applyFirstObjects(c.admin, [one]));
+  for (const one of OBJECTS) await c.run(createMissingObjects(c.admin, [one]));
   await c.create(CONFIG_MAPS, settings());
   const certificates = { directory: 'https://other.example/directory', agreeToTerms: true };
   await c.run(c.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', { type: 'merge', body: { spec: { certificates } } }));

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { definitions, FILE, fileText } from '#test/scripts/gateway-api/definitions.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
@@ -22,7 +22,7 @@ const PLURALS: Record<string, string> = {
 let known: Promise<ApiFixture> | undefined;
 async function cluster(): Promise<ApiFixture> {
   const f = await apiFixture();
-  await f.run(applyFirstObjects(f.admin, definitions()));
+  await f.run(createMissingObjects(f.admin, definitions()));
   return f;
 }
 

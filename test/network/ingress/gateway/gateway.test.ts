@@ -12,7 +12,7 @@ import { createIngressController } from '#src/network/ingress/ingress.ts';
 import type { MessageToProxy } from '#src/network/ingress/messages.ts';
 import type { RoutingTable } from '#src/network/ingress/route.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { definitions } from '#test/scripts/gateway-api/definitions.ts';
@@ -89,7 +89,7 @@ async function lab(pool: string[] = []) {
     ingress.start();
   };
   const give = async (): Promise<void> => {
-    await run(applyFirstObjects(admin, definitions(), { isChecked: true }));
+    await run(createMissingObjects(admin, definitions(), { isChecked: true }));
     const metadata = { name: 'kontiki' };
     const own = {
       apiVersion: `${GROUP}/v1`,
@@ -97,7 +97,7 @@ async function lab(pool: string[] = []) {
       metadata,
       spec: { controllerName: 'kontiki/gateway' },
     };
-    await run(applyFirstObjects(admin, [own as KubeObject]));
+    await run(createMissingObjects(admin, [own as KubeObject]));
     await plane.pass(1000);
   };
   const create = (kind: string, name: string, spec: object): Promise<KubeObject> => {

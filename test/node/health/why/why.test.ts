@@ -9,7 +9,7 @@ import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { DEPLOYMENTS, EVENTS, PODS, SECRETS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
-import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { explainWhyWaiting, type ActorReport, type SchedulingExplanation } from '#src/node/health/why/why.ts';
 import { definitions as federationKinds } from '#test/scripts/federation/definitions.ts';
 import { definitions } from '#test/scripts/gateway-api/definitions.ts';
@@ -368,7 +368,7 @@ const ingressTo = (name: string, ingressClassName?: string): KubeObject & { spec
 test('why traces an HTTPRoute to its missing or invalid Gateway, and then to a missing Pod', async (t) => {
   const c = await lab();
   const group = 'gateway.networking.k8s.io';
-  await c.run(applyFirstObjects(c.admin, definitions(), { isChecked: true }));
+  await c.run(createMissingObjects(c.admin, definitions(), { isChecked: true }));
   const create = (kind: string, object: object, resource = `${kind.toLowerCase()}s`) =>
     c.run(
       c.admin.create({ group, version: 'v1', resource }, {
@@ -486,7 +486,7 @@ test('why reports that a Pod waits for a scheduler that does not exist', async (
 
 test('why follows a propagated object into the cluster that is blocking it', async (t) => {
   const c = await lab();
-  await c.run(applyFirstObjects(c.admin, federationKinds()));
+  await c.run(createMissingObjects(c.admin, federationKinds()));
   const metadata = { ...web.metadata, annotations: { [LOCAL_SHARE_ANNOTATION]: '{"spec":{"replicas":1}}' } };
   await c.run(c.admin.create(DEPLOYMENTS, { ...web, metadata }));
   const bindings = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };

@@ -3,12 +3,12 @@ import { parseExactJson } from '#src/base/exact-integers.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { AUDIT_BODY_BYTES_MAX } from '#src/server/apiserver/audit/audit.ts';
 import { AUDIT_BUFFER_BYTES_MAX, AUDIT_FLUSH_MS, createAuditLog } from '#src/server/apiserver/audit/log-file.ts';
-import { decide, parseAuditPolicy, type AuditLevel } from '#src/server/apiserver/audit/policy.ts';
+import { evaluateAuditPolicy, parseAuditPolicy, type AuditLevel } from '#src/server/apiserver/audit/policy.ts';
 import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
@@ -45,8 +45,8 @@ const decisions: [line: string, user: string, group: string, level: AuditLevel][
 for (const [line, user, group, level] of decisions) {
   test(`the audit policy gives ${line} by ${user} ${group} the level ${level}`, (t) => {
     const [method = '', url = ''] = line.split(' ');
-    const info = requestInfoOf({ method, url }, parseTarget(url));
-    t.is(decide(parseAuditPolicy(POLICY), { user, groups: [group] }, info).level, level);
+    const info = requestInfoOf({ method, url }, parseRequestTarget(url));
+    t.is(evaluateAuditPolicy(parseAuditPolicy(POLICY), { user, groups: [group] }, info).level, level);
   });
 }
 

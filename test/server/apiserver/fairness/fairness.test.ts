@@ -3,22 +3,22 @@ import fc from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { classify, inOrder } from '#src/server/apiserver/fairness/classify.ts';
-import { type FlowConfiguration, SUGGESTED } from '#src/server/apiserver/fairness/configuration.ts';
+import { classifyRequestFlow, sortFlowSchemas } from '#src/server/apiserver/fairness/classify.ts';
+import { type FlowConfiguration, SUGGESTED_FLOW_CONFIGURATION } from '#src/server/apiserver/fairness/configuration.ts';
 import {
-  createFairness,
-  EXEMPT_MAX,
+  createPriorityAndFairness,
+  EXEMPT_REQUESTS_MAX,
   QUEUE_WAIT_MS_MAX,
-  type Fairness,
-  type Seat,
+  type PriorityAndFairness,
+  type FairnessSeat,
 } from '#src/server/apiserver/fairness/fairness.ts';
-import { configurationOf, withSuggested } from '#src/server/apiserver/fairness/objects.ts';
-import { hand } from '#src/server/apiserver/fairness/queue-set.ts';
-import { OBJECTS_PER_SEAT, WIDTH_MAX, widthOf } from '#src/server/apiserver/fairness/width.ts';
+import { toFlowConfiguration, withSuggestedFlowObjects } from '#src/server/apiserver/fairness/objects.ts';
+import { shuffleShardQueues } from '#src/server/apiserver/fairness/queue-set.ts';
+import { estimateRequestWidth, OBJECTS_PER_SEAT, REQUEST_WIDTH_MAX } from '#src/server/apiserver/fairness/width.ts';
 import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import type { Identity } from '#src/client/client.ts';
 import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
@@ -27,7 +27,7 @@ import { runFor } from '#test/support/virtual.ts';
 
 function info(line: string): RequestInfo {
   const [method = '', url = ''] = line.split(' ');
-  return requestInfoOf({ method, url }, parseTarget(url));
+  return requestInfoOf({ method, url }, parseRequestTarget(url));
 }
 
 function person(user: string, ...groups: string[]): Identity {
@@ -38,14 +38,14 @@ interface Lab {
   world: SimWorld;
   clock: NodeClock;
   metrics: Metrics;
-  fairness: Fairness;
+  fairness: PriorityAndFairness;
 }
 
 function lab(seats: number): Lab {
   const world = createSimWorld();
   const clock = world.clock();
   const metrics = createMetrics();
-  return { world, clock, metrics, fairness: createFairness({ clock, metrics, seats }) };
+  return { world, clock, metrics, fairness: createPriorityAndFairness({ clock, metrics, seats }) };
 }
 
 /** Builds an object as a watch would deliver it. */
@@ -101,21 +101,25 @@ const classified: [string, Identity, string, string][] = [
 
 for (const [who, identity, line, schema] of classified) {
   test(`the suggested FlowSchemas classify ${who} as ${schema}`, (t) => {
-    t.is(classify(inOrder(SUGGESTED.flowSchemas), identity, info(line))?.schema.name ?? 'none', schema);
+    t.is(
+      classifyRequestFlow(sortFlowSchemas(SUGGESTED_FLOW_CONFIGURATION.flowSchemas), identity, info(line))?.schema
+        .name ?? 'none',
+      schema,
+    );
   });
 }
 
 test('shuffle sharding gives each flow a stable set of distinct queues, and flows rarely share all of them', (t) => {
-  const hands = Array.from({ length: 200 }, (_, i) => hand(`global-default\nuser-${i}`, 128, 6));
+  const hands = Array.from({ length: 200 }, (_, i) => shuffleShardQueues(`global-default\nuser-${i}`, 128, 6));
   for (const cards of hands) {
     t.is(new Set(cards).size, 6);
     t.true(cards.every((card) => card >= 0 && card < 128));
   }
-  t.deepEqual(hand('global-default\nuser-7', 128, 6), hands[7]);
+  t.deepEqual(shuffleShardQueues('global-default\nuser-7', 128, 6), hands[7]);
   const flood = new Set(hands[0]);
   t.true(hands.slice(1).every((cards) => cards.some((card) => !flood.has(card))));
   t.deepEqual(
-    hand('x', 4, 4).toSorted((a, b) => a - b),
+    shuffleShardQueues('x', 4, 4).toSorted((a, b) => a - b),
     [0, 1, 2, 3],
     'a whole deck can be dealt',
   );
@@ -126,7 +130,7 @@ function client(at: Lab, user: string, width: number): { served: number; refused
   const count = { served: 0, refused: 0, waits: [] as number[] };
   const one = async (): Promise<void> => {
     const sinceMs = at.clock.monotonicMs();
-    let seat: Seat;
+    let seat: FairnessSeat;
     try {
       seat = await at.fairness.admit(person(user), LIST);
     } catch (error) {
@@ -174,7 +178,7 @@ test('with a single queue instead of fair queuing, a flood starves the other use
         },
       },
     ],
-    flowSchemas: SUGGESTED.flowSchemas
+    flowSchemas: SUGGESTED_FLOW_CONFIGURATION.flowSchemas
       .filter(({ name }) => name === 'global-default')
       .map((schema) => ({ ...schema, priorityLevel: 'all' })),
   };
@@ -188,8 +192,8 @@ test('with a single queue instead of fair queuing, a flood starves the other use
 
 test('a priority level keeps its unlendable seats and lends idle ones, within the total number of seats', async (t) => {
   const at = lab(60);
-  const seats = async (user: string, count: number, ...groups: string[]): Promise<Seat[]> => {
-    const got: Seat[] = [];
+  const seats = async (user: string, count: number, ...groups: string[]): Promise<FairnessSeat[]> => {
+    const got: FairnessSeat[] = [];
     for (let i = 0; i < count; i += 1) {
       void at.fairness.admit(person(user, ...groups), LIST).then(
         (seat) => got.push(seat),
@@ -217,7 +221,7 @@ test('a priority level keeps its unlendable seats and lends idle ones, within th
 
 test('a queued request times out with 429, catch-all rejects at once when full, and administrators have their own limit', async (t) => {
   const at = lab(10);
-  const held: Promise<Seat>[] = [];
+  const held: Promise<FairnessSeat>[] = [];
   for (let i = 0; i < 40; i += 1) held.push(at.fairness.admit(person('eve'), LIST));
   const outcomes = Promise.allSettled(held);
   await runFor(at.world, QUEUE_WAIT_MS_MAX + 1);
@@ -228,7 +232,7 @@ test('a queued request times out with 429, catch-all rejects at once when full, 
 
   await t.throwsAsync(at.fairness.admit({ user: 'nobody', groups: [] }, LIST), { message: /too many requests/ });
   const admin = person('root', 'system:masters');
-  for (let i = 0; i < EXEMPT_MAX; i += 1) await at.fairness.admit(admin, LIST);
+  for (let i = 0; i < EXEMPT_REQUESTS_MAX; i += 1) await at.fairness.admit(admin, LIST);
   await t.throwsAsync(at.fairness.admit(admin, LIST), { message: /too many requests/ });
   const probe = await at.fairness.admit(
     { user: 'system:anonymous', groups: ['system:unauthenticated'] },
@@ -284,8 +288,8 @@ test('FlowSchema and PriorityLevelConfiguration objects determine classification
   });
   const lost = made('FlowSchema', 'lost', { priorityLevelConfiguration: { name: 'nowhere' }, matchingPrecedence: 1 });
   const at = lab(15);
-  at.fairness.configure(configurationOf([schema, lost], [level]));
-  const seats: Seat[] = [];
+  at.fairness.configure(toFlowConfiguration([schema, lost], [level]));
+  const seats: FairnessSeat[] = [];
   const refusals: unknown[] = [];
   for (let i = 0; i < 30; i += 1) {
     at.fairness.admit(person('robot'), LIST).then(
@@ -300,7 +304,7 @@ test('FlowSchema and PriorityLevelConfiguration objects determine classification
   const ci = await at.fairness.admit(person('system:serviceaccount:other:x', 'system:serviceaccounts'), LIST);
   t.is(ci.schema, 'catch-all', 'nobody else is a robot');
 
-  at.fairness.configure(withSuggested(configurationOf([schema], [level])));
+  at.fairness.configure(withSuggestedFlowObjects(toFlowConfiguration([schema], [level])));
   const again = await at.fairness.admit(person('system:serviceaccount:other:x', 'system:serviceaccounts'), LIST);
   t.is(again.schema, 'service-accounts', 'one object more does not take away the others');
   const names = at.fairness.levels().map(({ name }) => name);
@@ -323,7 +327,7 @@ test('a stored FlowSchema with missing or malformed fields matches nothing and f
   for (const given of rules) {
     const at = lab(15);
     const spec = { priorityLevelConfiguration: { name: 'exempt' }, matchingPrecedence: 1, rules: given };
-    at.fairness.configure(configurationOf([made('FlowSchema', 'torn', spec)], []));
+    at.fairness.configure(toFlowConfiguration([made('FlowSchema', 'torn', spec)], []));
     for (const request of requests) {
       const seat = await at.fairness.admit(person('robot'), request);
       t.is(seat.schema, 'catch-all', JSON.stringify(given));
@@ -360,7 +364,7 @@ test("administrators' requests are admitted whatever a stored FlowSchema or prio
   const judged = fc.asyncProperty(schema, level, async (schemaSpec, levelSpec) => {
     const at = lab(15);
     at.fairness.configure(
-      configurationOf(
+      toFlowConfiguration(
         [made('FlowSchema', 's', schemaSpec)],
         [made('PriorityLevelConfiguration', 'l', levelSpec), made('PriorityLevelConfiguration', 'm', levelSpec)],
       ),
@@ -380,26 +384,26 @@ for (const [line, stored, want] of [
   ['GET /api/v1/pods', 0, 1],
   ['GET /api/v1/pods', 100, 1],
   ['GET /api/v1/pods', 101, 2],
-  ['GET /api/v1/pods', 100_000, WIDTH_MAX],
+  ['GET /api/v1/pods', 100_000, REQUEST_WIDTH_MAX],
   ['GET /api/v1/pods', undefined, 1],
   ['GET /api/v1/pods?limit=500', 100_000, 5],
   ['GET /api/v1/pods?limit=500', 250, 3],
-  ['GET /api/v1/pods?limit=500&labelSelector=a%3Db', 100_000, WIDTH_MAX],
+  ['GET /api/v1/pods?limit=500&labelSelector=a%3Db', 100_000, REQUEST_WIDTH_MAX],
   ['GET /api/v1/pods?fieldSelector=spec.nodeName%3Dn1', 300, 3],
   ['GET /api/v1/namespaces/a/pods?fieldSelector=metadata.name%3Dx', 100_000, 1],
-  ['GET /api/v1/namespaces/a/pods?fieldSelector=metadata.name!%3Dx', 100_000, WIDTH_MAX],
+  ['GET /api/v1/namespaces/a/pods?fieldSelector=metadata.name!%3Dx', 100_000, REQUEST_WIDTH_MAX],
   ['GET /api/v1/namespaces/a/pods/x', 100_000, 1],
   ['POST /api/v1/namespaces/a/pods', 100_000, 1],
   ['GET /version', 100_000, 1],
   ['GET /api/v1/pods?watch=true&resourceVersion=7', 100_000, 1],
-  ['GET /api/v1/pods?watch=true', 100_000, WIDTH_MAX],
+  ['GET /api/v1/pods?watch=true', 100_000, REQUEST_WIDTH_MAX],
   ['GET /api/v1/pods?watch=true&resourceVersion=7&sendInitialEvents=true', 250, 3],
   ['GET /api/v1/pods?watch=true&sendInitialEvents=false', 100_000, 1],
 ] as const) {
   test(`the request ${line} with ${stored ?? 'an unknown number of'} stored objects takes ${want} seats`, (t) => {
-    const { query } = parseTarget(line.split(' ')[1] ?? '');
+    const { query } = parseRequestTarget(line.split(' ')[1] ?? '');
     t.is(
-      widthOf(info(line), query, () => stored),
+      estimateRequestWidth(info(line), query, () => stored),
       want,
     );
     t.is(OBJECTS_PER_SEAT, 100);
@@ -421,11 +425,11 @@ test('fair queuing gives a user with wide requests the same amount of work as ot
       });
   };
   // Without lending, the level has 49 seats, of which one request may take 8.
-  const [level] = SUGGESTED.priorityLevels.filter(({ name }) => name === 'global-default');
+  const [level] = SUGGESTED_FLOW_CONFIGURATION.priorityLevels.filter(({ name }) => name === 'global-default');
   const limited = { ...level?.limited, nominalConcurrencyShares: 20, lendablePercent: 0, borrowingLimitPercent: 0 };
   at.fairness.configure({
-    ...SUGGESTED,
-    priorityLevels: SUGGESTED.priorityLevels.map((one) =>
+    ...SUGGESTED_FLOW_CONFIGURATION,
+    priorityLevels: SUGGESTED_FLOW_CONFIGURATION.priorityLevels.map((one) =>
       one === level
         ? { ...one, limited }
         : { ...one, ...(one.limited && { limited: { ...one.limited, lendablePercent: 0 } }) },
@@ -443,7 +447,7 @@ test("a wide request takes at most 15 % of its priority level's seats, and relea
   const at = lab(600);
   const level = () => at.fairness.levels().find(({ name }) => name === 'global-default');
   t.is(level()?.nominalSeats, 49);
-  const seat = await at.fairness.admit(person('eve'), LIST, () => WIDTH_MAX);
+  const seat = await at.fairness.admit(person('eve'), LIST, () => REQUEST_WIDTH_MAX);
   t.is(level()?.executing, 8);
   const more = await at.fairness.admit(person('eve'), LIST);
   t.is(level()?.executing, 9);
@@ -452,7 +456,7 @@ test("a wide request takes at most 15 % of its priority level's seats, and relea
   t.is(level()?.executing, 1);
   more.release();
   t.is(level()?.executing, 0);
-  const admin = await at.fairness.admit(person('root', 'system:masters'), LIST, () => WIDTH_MAX);
+  const admin = await at.fairness.admit(person('root', 'system:masters'), LIST, () => REQUEST_WIDTH_MAX);
   t.is(
     at.fairness.levels().find(({ name }) => name === 'exempt')?.executing,
     1,
@@ -469,8 +473,8 @@ test('a priority level reclaims the seats that it lent to a flood as they become
     uid: name,
     limited: { nominalConcurrencyShares: 3_000, lendablePercent, queuing },
   });
-  const [schema] = SUGGESTED.flowSchemas.filter(({ name }) => name === 'service-accounts');
-  const [everybody] = SUGGESTED.flowSchemas.filter(({ name }) => name === 'global-default');
+  const [schema] = SUGGESTED_FLOW_CONFIGURATION.flowSchemas.filter(({ name }) => name === 'service-accounts');
+  const [everybody] = SUGGESTED_FLOW_CONFIGURATION.flowSchemas.filter(({ name }) => name === 'global-default');
   if (schema === undefined || everybody === undefined) return t.fail('the suggested schemas are others');
   at.fairness.configure({
     priorityLevels: [level('lender', 100), level('borrower', 0)],
@@ -482,7 +486,7 @@ test('a priority level reclaims the seats that it lent to a flood as they become
   const flood = client(at, 'mallory', 500);
   await runFor(at.world, 1_000);
   t.is(at.fairness.levels().find(({ name }) => name === 'borrower')?.executing, 60);
-  const seats: Seat[] = [];
+  const seats: FairnessSeat[] = [];
   for (let i = 0; i < 4; i += 1) {
     void at.fairness
       .admit(person('system:serviceaccount:a:b', 'system:serviceaccounts'), LIST, () => 5)
@@ -500,7 +504,7 @@ test('a LIST takes seats in proportion to the stored objects: three for 250 obje
   for (let i = 0; i < 250; i += 1) {
     const name = `m-${i}`;
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace: 'a' } } as KubeObject;
-    const key = objectKey(kind, 'a', name);
+    const key = objectStoreKey(kind, 'a', name);
     f.replica.apply([{ conditions: [], operations: [{ type: 'put', key, ...splitAroundRevision(object) }] }]);
   }
   const eve = { commonName: 'eve', organizations: [] };

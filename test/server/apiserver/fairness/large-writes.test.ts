@@ -6,10 +6,10 @@ import test from 'ava';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import {
-  LargeWrites,
-  SERVED_BYTES_MAX,
-  SERVED_BYTES_PER_USER_MAX,
-  WAITING_BYTES_PER_USER_MAX,
+  LARGE_WRITE_TOTAL_BYTES_MAX,
+  LARGE_WRITE_USER_BYTES_MAX,
+  LargeWriteLimiter,
+  QUEUED_WRITE_USER_BYTES_MAX,
 } from '#src/server/apiserver/fairness/large-writes.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
@@ -19,8 +19,10 @@ const MAPS = '/api/v1/namespaces/default/configmaps';
 
 test('large writes are admitted round-robin between users when the byte budget is exhausted', async (t) => {
   const world = createSimWorld();
-  const writes = new LargeWrites(world.clock());
-  const holders = Array.from({ length: SERVED_BYTES_MAX / MIB }, (_, at) => writes.admit(`holder-${at}`, MIB));
+  const writes = new LargeWriteLimiter(world.clock());
+  const holders = Array.from({ length: LARGE_WRITE_TOTAL_BYTES_MAX / MIB }, (_, at) =>
+    writes.admit(`holder-${at}`, MIB),
+  );
   const started: string[] = [];
   for (const user of ['a', 'a', 'a', 'b', 'b']) void writes.admit(user, MIB / 4).then(() => started.push(user));
   await runFor(world, 1);
@@ -32,16 +34,16 @@ test('large writes are admitted round-robin between users when the byte budget i
 
 test('a large write that waits too long or finds the queue full is rejected, and holds none of the byte budget', async (t) => {
   const world = createSimWorld();
-  const writes = new LargeWrites(world.clock());
-  const release = await writes.admit('a', SERVED_BYTES_PER_USER_MAX);
+  const writes = new LargeWriteLimiter(world.clock());
+  const release = await writes.admit('a', LARGE_WRITE_USER_BYTES_MAX);
   const waiting = Promise.allSettled(
-    Array.from({ length: WAITING_BYTES_PER_USER_MAX / MIB }, () => writes.admit('a', MIB)),
+    Array.from({ length: QUEUED_WRITE_USER_BYTES_MAX / MIB }, () => writes.admit('a', MIB)),
   );
   await t.throwsAsync(writes.admit('a', MIB), { code: 'API_TooManyRequests' });
   await runFor(world, QUEUE_WAIT_MS_MAX);
   t.true((await waiting).every(({ status }) => status === 'rejected'));
   release();
-  await t.notThrowsAsync(writes.admit('a', SERVED_BYTES_PER_USER_MAX));
+  await t.notThrowsAsync(writes.admit('a', LARGE_WRITE_USER_BYTES_MAX));
 });
 
 test("a user's hanging large writes block only that user's large writes, including patches of a large object", async (t) => {
@@ -52,7 +54,7 @@ test("a user's hanging large writes block only that user's large writes, includi
   };
   t.is((await f.ask(create('large', 100_000))).status, 201);
   const hanging = { method: 'POST', url: MAPS, bodyless: true, headers: { 'content-length': String(MIB) } };
-  for (let at = 0; at < SERVED_BYTES_PER_USER_MAX / MIB; at += 1) f.open(hanging);
+  for (let at = 0; at < LARGE_WRITE_USER_BYTES_MAX / MIB; at += 1) f.open(hanging);
   const headers = { 'content-type': 'application/merge-patch+json' };
   const patch = f.open({ method: 'PATCH', url: `${MAPS}/large`, headers, body: { data: { b: '' } } });
 

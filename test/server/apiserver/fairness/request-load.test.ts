@@ -1,17 +1,17 @@
 /** Tests of which user is reported as the main source of an API server's load. */
 import test from 'ava';
-import { LOAD_WINDOW_MS, RequestLoad } from '#src/server/apiserver/fairness/request-load.ts';
+import { REQUEST_LOAD_WINDOW_MS, RequestLoadTracker } from '#src/server/apiserver/fairness/request-load.ts';
 import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
-import { parseTarget } from '#src/server/apiserver/request-path.ts';
+import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 
 const MAPS = '/api/v1/namespaces/shop/configmaps';
 
 function counted() {
   const time = { nowMs: 0 };
-  const load = new RequestLoad({ monotonicMs: () => time.nowMs });
+  const load = new RequestLoadTracker({ monotonicMs: () => time.nowMs });
   const note = (user: string, method: string, url: string): void =>
-    load.note(user, requestInfoOf({ method, url }, parseTarget(url)), 0);
+    load.note(user, requestInfoOf({ method, url }, parseRequestTarget(url)), 0);
   return { time, load, note };
 }
 
@@ -25,9 +25,9 @@ test('a client in a hot loop is reported with its account, its object and a comm
     'the largest API load comes from user system:serviceaccount:shop:operator (patch configmaps/state in namespace shop); ' +
     "its Pods: 'kubectl get pods -n shop --field-selector spec.serviceAccountName=operator'";
   t.is(load.culprit(), text);
-  time.nowMs += LOAD_WINDOW_MS;
+  time.nowMs += REQUEST_LOAD_WINDOW_MS;
   t.is(load.culprit(), text);
-  time.nowMs += LOAD_WINDOW_MS;
+  time.nowMs += REQUEST_LOAD_WINDOW_MS;
   t.is(load.culprit(), undefined);
 });
 

@@ -1,7 +1,7 @@
 /** Tests of the kubelet's own HTTP server: its authorization, and its choice of port. */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { accessTo } from '#src/server/apiserver/kubelet/access.ts';
+import { kubeletPermissionsFor } from '#src/server/apiserver/kubelet/access.ts';
 import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import type { Http, HttpServeOptions } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -62,7 +62,7 @@ for (const [path, ...subresources] of [
   ['/%6detrics', 'proxy'],
 ] as const)
   test(`the kubelet path ${path} needs permission for one of nodes/${subresources.join(', nodes/')}`, (t) => {
-    t.deepEqual(accessTo('GET', path), { verb: 'get', subresources: [...subresources] });
+    t.deepEqual(kubeletPermissionsFor('GET', path), { verb: 'get', subresources: [...subresources] });
   });
 
 test("a user with get on nodes/metrics can read only the kubelet's metrics, and anonymous requests are rejected", async (t) => {

@@ -8,7 +8,7 @@ import { connectOptionsOf } from '#src/server/apiserver/connect-options.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { objectKey } from '#src/server/registry/keys.ts';
+import { objectStoreKey } from '#src/server/registry/keys.ts';
 import { ADMIN, apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { core, DEPLOYMENTS, NAMESPACES, object, pod, PODS, type Loose } from './support.ts';
 
@@ -287,7 +287,7 @@ test('a webhook that denies an update or deletion is called once, and again only
   // Make this node's state stale. The webhook must then be called again with the current object.
   h.f.replica.lag();
   const kind = findKindByResource(CONFIGMAPS)!;
-  const key = objectKey(kind, 'default', 'a');
+  const key = objectStoreKey(kind, 'default', 'a');
   const newer = { ...configMap('a', { newer: 'yes' }), metadata: { name: 'a', namespace: 'default', uid: 'u' } };
   h.f.replica.apply([{ conditions: [], operations: [{ type: 'put', key, ...splitAroundRevision(newer as never) }] }]);
   h.reviews.length = 0;
@@ -499,7 +499,7 @@ test('a dry run is flagged in the review, and is rejected if a webhook has side 
     ...registered('ValidatingWebhookConfiguration', 'old', webhooks),
     metadata: { ...metadata, name: 'old' },
   };
-  const put = { type: 'put' as const, key: objectKey(kind, undefined, 'old'), ...splitAroundRevision(old) };
+  const put = { type: 'put' as const, key: objectStoreKey(kind, undefined, 'old'), ...splitAroundRevision(old) };
   h.f.replica.apply([{ conditions: [], operations: [put] }]);
   t.deepEqual(await refusal(h.f.admin.create(CONFIGMAPS, configMap('a'), { dryRun: true })), {
     code: 400,

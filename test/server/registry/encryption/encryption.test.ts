@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { putRecord, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
+import { ENCRYPTION_SETTINGS_KEY, putEncryptionRecord } from '#src/server/registry/encryption/keyring.ts';
 import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
 import { MARKER, PLACE, sealedFixture, secretKey, secretOf } from './fixture.ts';
 
@@ -275,7 +275,9 @@ test("an encryption command that races with another operator's change fails with
   const { begin, sealing, replica, run } = sealedFixture();
   await begin();
   replica.interfere(async () => {
-    replica.apply([{ conditions: [], operations: [putRecord(SETTINGS, { resources: { secrets: true } })] }]);
+    replica.apply([
+      { conditions: [], operations: [putEncryptionRecord(ENCRYPTION_SETTINGS_KEY, { resources: { secrets: true } })] },
+    ]);
   });
   await t.throwsAsync(run(sealing.orders.give({ action: 'rotate' })), { code: 'SEALING_BUSY' });
 });

@@ -5,9 +5,13 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
+import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
-import { createSealing, type Sealing, type SealingOptions } from '#src/server/registry/encryption/encryption.ts';
+import {
+  createEncryptionAtRest,
+  type EncryptionAtRest,
+  type EncryptionAtRestOptions,
+} from '#src/server/registry/encryption/encryption.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -27,7 +31,7 @@ export const secretOf = (name: string, text = MARKER): KubeObject =>
     data: { password: btoa(text) },
   }) as KubeObject;
 
-export function sealedFixture(options: Partial<SealingOptions> & { replica?: MemoryReplica } = {}) {
+export function sealedFixture(options: Partial<EncryptionAtRestOptions> & { replica?: MemoryReplica } = {}) {
   const world = createSimWorld();
   const clock = world.clock();
   const lines: string[] = [];
@@ -35,8 +39,8 @@ export function sealedFixture(options: Partial<SealingOptions> & { replica?: Mem
   const { replica = memoryReplica(), ...rest } = options;
   const random = createSimRandom(createPrng(7));
   let commandVersion = 3;
-  const make = (changes: Partial<SealingOptions> = {}): Sealing =>
-    createSealing({
+  const make = (changes: Partial<EncryptionAtRestOptions> = {}): EncryptionAtRest =>
+    createEncryptionAtRest({
       random,
       clock,
       log,
@@ -52,7 +56,7 @@ export function sealedFixture(options: Partial<SealingOptions> & { replica?: Mem
       ...changes,
     });
   const sealing = make();
-  const registryOf = ({ proposer, reader }: Pick<Sealing, 'proposer' | 'reader'>) =>
+  const registryOf = ({ proposer, reader }: Pick<EncryptionAtRest, 'proposer' | 'reader'>) =>
     createRegistry({ clock, random, log, proposer, reader, config: { serviceCidr: '10.96.0.0/16' } });
   const admin = registryOf(sealing).clientFor(ADMIN);
   const run = <T>(promise: Promise<T>): Promise<T> => settle(world, promise);
@@ -74,7 +78,7 @@ export function sealedFixture(options: Partial<SealingOptions> & { replica?: Mem
     begin: async () => {
       sealing.keeper.start(1);
       await runFor(world, 100);
-      await run(applyFirstObjects(admin, firstNamespaces()));
+      await run(createMissingObjects(admin, defaultNamespaceObjects()));
     },
     create: (name = PLACE.name, text = MARKER) => run(admin.create(SECRETS, secretOf(name, text))),
     report: () => run(sealing.orders.report()),

@@ -3,9 +3,13 @@ import { constants, createPublicKey, generateKeyPairSync, sign, type KeyObject }
 import test, { type ExecutionContext } from 'ava';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { createIssuerKeys, FETCH_PAUSE_MS, KEYS_FRESH_MS } from '#src/server/registry/tokens/issuer-keys.ts';
-import { createOidcJudge } from '#src/server/registry/tokens/oidc.ts';
-import type { Judgement } from '#src/server/registry/tokens/tokens.ts';
+import {
+  createIssuerKeys,
+  ISSUER_FETCH_INTERVAL_MS,
+  ISSUER_KEYS_TTL_MS,
+} from '#src/server/registry/tokens/issuer-keys.ts';
+import { createOidcAuthenticator } from '#src/server/registry/tokens/oidc.ts';
+import type { TokenAuthResult } from '#src/server/registry/tokens/tokens.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { loopback, type Loopback } from '#test/support/loopback.ts';
 import { runFor } from '#test/support/virtual.ts';
@@ -53,7 +57,7 @@ async function bench(t: ExecutionContext, more: Partial<OidcSettings> = {}) {
     ...more,
   };
   const keys = createIssuerKeys({ ...settings, http: issuer.http, clock, log: createSimLog(clock) });
-  const judge = createOidcJudge(settings, { keys, webKeys: createWebKeys(), clock });
+  const judge = createOidcAuthenticator(settings, { keys, webKeys: createWebKeys(), clock });
   const claims = (own: object = {}): object => ({
     iss: issuer.url,
     aud: 'kontiki',
@@ -64,7 +68,7 @@ async function bench(t: ExecutionContext, more: Partial<OidcSettings> = {}) {
   return { world, issuer, published, claims, judge: async (token: string) => await judge(token, []) };
 }
 
-const userOf = (found: Judgement): string => (found.ok ? found.identity.user : found.why);
+const userOf = (found: TokenAuthResult): string => (found.ok ? found.identity.user : found.why);
 
 test("an OIDC token's user and groups come from its claims, with the configured prefixes", async (t) => {
   const named = { usernamePrefix: 'corp:', groupsClaim: 'roles', groupsPrefix: 'corp:' };
@@ -144,12 +148,12 @@ test('cached OIDC keys work while the issuer is down, and unknown keys trigger o
   b.published.keys = [TWO.jwk];
   for (let i = 0; i < 20; i += 1) t.false((await b.judge(signed(TWO, b.claims()))).ok);
   t.is(b.published.fetches, 1);
-  await runFor(b.world, FETCH_PAUSE_MS + 1);
+  await runFor(b.world, ISSUER_FETCH_INTERVAL_MS + 1);
   t.true((await b.judge(signed(TWO, b.claims()))).ok);
   t.is(b.published.fetches, 2);
   t.false((await b.judge(signed(ONE, b.claims()))).ok, 'the issuer has withdrawn it');
   await b.issuer.stop();
-  await runFor(b.world, KEYS_FRESH_MS + 1);
+  await runFor(b.world, ISSUER_KEYS_TTL_MS + 1);
   for (let i = 0; i < 3; i += 1) t.true((await b.judge(signed(TWO, b.claims()))).ok);
 });
 
@@ -161,7 +165,7 @@ test('an OIDC issuer can rotate a key that has no key id', async (t) => {
   t.true((await b.judge(token(ONE))).ok);
   b.published.keys = [nameless(TWO)];
   t.false((await b.judge(token(TWO))).ok);
-  await runFor(b.world, FETCH_PAUSE_MS + 1);
+  await runFor(b.world, ISSUER_FETCH_INTERVAL_MS + 1);
   t.true((await b.judge(token(TWO))).ok);
   t.is(b.published.fetches, 2);
 });
