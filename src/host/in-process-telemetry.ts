@@ -7,7 +7,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import type { ToTelemetry } from '#src/telemetry/messages.ts';
+import type { MessageToTelemetry } from '#src/telemetry/messages.ts';
 import { assert, errorMessageOf } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
@@ -46,7 +46,7 @@ export function createInProcessTelemetry(directory: string): InProcessTelemetry 
         const take = (message: object): void =>
           owner.run(
             fail,
-            () => void telemetry.take(message as ToTelemetry).catch((error) => fail(errorMessageOf(error))),
+            () => void telemetry.take(message as MessageToTelemetry).catch((error) => fail(errorMessageOf(error))),
           );
         function fail(why: string): void {
           if (isOver) return;

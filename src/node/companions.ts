@@ -8,12 +8,12 @@ import { createIngressController, type IngressController } from '#src/network/in
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { defaultProxyWorkerCount } from '#src/network/ingress/runner.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
-import { refuseOthers, serveAgents } from '#src/telemetry/between-nodes.ts';
-import { followCluster } from '#src/telemetry/cluster/follow.ts';
+import { rejectPeerTelemetry, serveAgentTelemetry } from '#src/telemetry/between-nodes.ts';
+import { followClusterForTelemetry } from '#src/telemetry/cluster/follow.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
-import { createPodAnswers } from '#src/telemetry/pods.ts';
-import { logSettingsWith } from '#src/telemetry/settings.ts';
-import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/telemetry.ts';
+import { createPodTelemetryHandlers } from '#src/telemetry/pods.ts';
+import { readLogSettingsWithSecrets } from '#src/telemetry/settings.ts';
+import { createTelemetry, type Telemetry, type TelemetryClusterFeed } from '#src/telemetry/telemetry.ts';
 import { apiAddressOf } from './config.ts';
 import type { ServerContext } from './shared-parts.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
@@ -57,19 +57,19 @@ export function createServerTelemetry(
   const { options, own, replica, records, peers, cache, clientOf, metrics, addresses, sealing } = ground;
   const { ports, config } = options;
   if (ports.companions === undefined || config.telemetry === undefined) {
-    refuseOthers(peers);
+    rejectPeerTelemetry(peers);
     return undefined;
   }
   const client = clientOf('system:telemetry');
   const settingsClient = createRepeatedReadClient(client);
   const common = { clock: ports.clock, log: ports.log, nodeName: config.name };
-  const pods = createPodAnswers({
+  const pods = createPodTelemetryHandlers({
     cache,
     client,
     clock: ports.clock,
     runtime: ports.runtime,
     nodeName: config.name,
-    settings: (secrets) => logSettingsWith(settingsClient, () => secrets),
+    settings: (secrets) => readLogSettingsWithSecrets(settingsClient, () => secrets),
   });
   let recorder: ObjectHistoryRecorder | undefined;
   const { maxObjectsMb } = config.telemetry;
@@ -81,7 +81,7 @@ export function createServerTelemetry(
     pods: { ...pods, questions: { ...pods.questions, 'objects.record': () => recorder?.record() } },
     version: versionInfo(options.host.commit).gitVersion,
     follow(given) {
-      const follower = followCluster({
+      const follower = followClusterForTelemetry({
         ...common,
         ...given,
         cache,
@@ -90,7 +90,7 @@ export function createServerTelemetry(
         onLeadership: (handle) => replica.members.onLeadership(handle),
         readSettings: (text) => parseYamlBody(new TextEncoder().encode(text)).value,
       });
-      serveAgents(peers, (member, question) => follower.answerAgent(nodeNameOfMember(member), question));
+      serveAgentTelemetry(peers, (member, question) => follower.answerAgent(nodeNameOfMember(member), question));
       if (maxObjectsMb === 0) return follower;
       recorder = createHistoryRecorder({
         ...common,
@@ -114,7 +114,7 @@ export function createServerTelemetry(
   });
 }
 
-const together = (follower: Follower, recorder: ObjectHistoryRecorder): Follower => ({
+const together = (follower: TelemetryClusterFeed, recorder: ObjectHistoryRecorder): TelemetryClusterFeed => ({
   start() {
     follower.start();
     recorder.start();

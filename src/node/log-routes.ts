@@ -18,14 +18,14 @@ import {
   lineEntries,
   type LogEntry,
   mergeLogs,
-  type NodeAnswer,
+  mergeTraceSpans,
+  type NodeLogResponse,
   restartEntry,
-  withSpans,
 } from '#src/telemetry/log-entries.ts';
-import { type LogQuery, logQueryOf } from '#src/telemetry/log-query.ts';
-import type { Cursor, LogAnswer, LogFilter } from '#src/telemetry/log-questions.ts';
+import { type LogQuery, parseLogQuery } from '#src/telemetry/log-query.ts';
+import type { LogCursor, LogFilter, LogResponse } from '#src/telemetry/log-questions.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import type { FoundSpan, TraceQuestion } from '#src/telemetry/traces/span.ts';
+import type { StoredTraceSpan, TraceSearchRequest } from '#src/telemetry/traces/span.ts';
 import { createNamespaceHistoryFilter, UNFILTERED_HISTORY, type NamespaceHistoryFilter } from './own-history.ts';
 
 const PATH = '/telemetry/v1/logs';
@@ -105,13 +105,13 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
    * see others.
    */
   async function spansOf(
-    question: TraceQuestion,
+    question: TraceSearchRequest,
     pod: string | undefined,
     how: Parameters<Telemetry['askAll']>[2],
-  ): Promise<FoundSpan[]> {
+  ): Promise<StoredTraceSpan[]> {
     const { answers } = await telemetry.askAll('traces.find', question, how);
     return answers
-      .flatMap(({ answer }) => answer as FoundSpan[])
+      .flatMap(({ answer }) => answer as StoredTraceSpan[])
       .filter((span) => pod === undefined || span.pod === pod)
       .toSorted((a, b) => a.beganUs - b.beganUs);
   }
@@ -140,7 +140,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
       const entries =
         trace === undefined
           ? merged.entries
-          : withSpans(
+          : mergeTraceSpans(
               merged.entries,
               spans.filter((span) => own.has(span)),
             );
@@ -166,7 +166,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
 
   async function answer({ method, query: given, identity, response }: RouteCall): Promise<void> {
     if (method !== 'GET') throw new ApiError(405, 'MethodNotAllowed', `${PATH} is only read (GET)`);
-    const query = logQueryOf(given, clock.wallMs());
+    const query = parseLogQuery(given, clock.wallMs());
     if (query.follow ? followers >= FOLLOWERS_MAX : searches >= SEARCHES_MAX)
       throw new ApiError(429, 'TooManyRequests', 'too many log searches at the moment; try again');
     const count = (step: number): void => {
@@ -188,8 +188,8 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
 const ownAnswers = (
   own: NamespaceHistoryFilter,
   answers: readonly { node: string; answer: unknown }[],
-): Promise<NodeAnswer[]> =>
-  Promise.all(answers.map(async ({ node, answer }) => ({ node, answer: await own.lines(answer as LogAnswer) })));
+): Promise<NodeLogResponse[]> =>
+  Promise.all(answers.map(async ({ node, answer }) => ({ node, answer: await own.lines(answer as LogResponse) })));
 
 function kindOfPods(): ApiKind {
   const kind = findKindByResource(PODS);
@@ -210,10 +210,10 @@ async function followLogs(options: {
   filter: LogFilter;
   own: NamespaceHistoryFilter;
   nodes: readonly string[] | undefined;
-  begin: { found: readonly NodeAnswer[]; entries: readonly LogEntry[]; away: readonly Away[] };
+  begin: { found: readonly NodeLogResponse[]; entries: readonly LogEntry[]; away: readonly Away[] };
 }): Promise<void> {
   const { telemetry, clock, response, filter, own, nodes, begin } = options;
-  const cursors: Record<string, Cursor> = {};
+  const cursors: Record<string, LogCursor> = {};
   const missing = new Set<string>();
 
   async function write(rows: readonly object[]): Promise<void> {
@@ -244,7 +244,7 @@ async function followLogs(options: {
     });
     await write(rows.toSorted((a, b) => a.atUs - b.atUs).map(({ atUs: _, ...row }) => row));
     await reportAway(away);
-    const hasMore = answers.some(({ answer }) => (answer as LogAnswer).isCut);
+    const hasMore = answers.some(({ answer }) => (answer as LogResponse).isCut);
     if (!hasMore) await pause(clock, LOOK_MS);
   }
 }

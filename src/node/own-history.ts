@@ -6,14 +6,14 @@ import { isApiError } from '#src/api/api-error.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { LogAnswer, LoggedRun } from '#src/telemetry/log-questions.ts';
-import type { FoundSpan } from '#src/telemetry/traces/span.ts';
+import type { LoggedContainerRun, LogResponse } from '#src/telemetry/log-questions.ts';
+import type { StoredTraceSpan } from '#src/telemetry/traces/span.ts';
 
 export interface NamespaceHistoryFilter {
   /** The time before which no data belongs to any of the current namespaces. */
   readonly sinceUs: number;
-  lines(answer: LogAnswer): Promise<LogAnswer>;
-  has(span: FoundSpan): boolean;
+  lines(answer: LogResponse): Promise<LogResponse>;
+  has(span: StoredTraceSpan): boolean;
 }
 
 /** The filter that hides nothing, for a user with cluster-wide permission. */
@@ -37,7 +37,7 @@ export function createNamespaceHistoryFilter(
     return life?.revision === registry.lifeOf(namespace).revision ? life : undefined;
   };
 
-  async function isPresent({ namespace, pod, podUid }: LoggedRun): Promise<boolean> {
+  async function isPresent({ namespace, pod, podUid }: LoggedContainerRun): Promise<boolean> {
     try {
       return (await client.get(PODS, pod, { namespace, resourceVersion: '0' })).metadata?.uid === podUid;
     } catch (error) {
@@ -47,7 +47,7 @@ export function createNamespaceHistoryFilter(
   }
 
   /** Within the second in which the namespace was created, only the Pod's uid shows which namespace a line belongs to. */
-  async function beginningOf(run: LoggedRun, firstUs: number): Promise<number> {
+  async function beginningOf(run: LoggedContainerRun, firstUs: number): Promise<number> {
     const sinceUs = (lifeOf(run.namespace)?.ownSinceMs ?? Infinity) * 1000;
     return firstUs < sinceUs && sinceUs < Infinity && (await isPresent(run)) ? 0 : sinceUs;
   }

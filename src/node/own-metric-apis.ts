@@ -5,7 +5,7 @@
 import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/computed.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { CUSTOM_METRICS, EXTERNAL_METRICS, type MetricApis } from '#src/telemetry/metric-apis.ts';
+import { CUSTOM_METRICS_GROUP, EXTERNAL_METRICS_GROUP, type MetricApis } from '#src/telemetry/metric-apis.ts';
 
 export interface BuiltInMetricApis extends ComputedApis {
   /**
@@ -16,13 +16,13 @@ export interface BuiltInMetricApis extends ComputedApis {
 
 const GROUPS: readonly ComputedGroup[] = [
   {
-    name: CUSTOM_METRICS,
+    name: CUSTOM_METRICS_GROUP,
     versions: ['v1beta2', 'v1beta1'],
     // The resource for namespaces/NAME/metrics/METRIC; the metrics of other objects are below their own resources.
     resource: { name: 'metrics', kind: 'MetricValueList' },
   },
   {
-    name: EXTERNAL_METRICS,
+    name: EXTERNAL_METRICS_GROUP,
     versions: ['v1beta1'],
     // The resource name that KEDA's adapter uses to represent all metrics.
     resource: { name: 'externalmetrics', kind: 'ExternalMetricValueList' },

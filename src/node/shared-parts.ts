@@ -42,7 +42,7 @@ import { createRegistry, type Registry, type RegistryPorts } from '#src/server/r
 import { createEncryptionAtRest, type EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
-import { checkSettings } from '#src/telemetry/settings-object.ts';
+import { validateMetricsSettings } from '#src/telemetry/settings-object.ts';
 import { recordsIn } from '#src/volumes/records/records.ts';
 import { type AccessGuard, createAccessGuard } from './access-guard.ts';
 import type { NodeIdentity } from './bootstrap.ts';
@@ -217,7 +217,7 @@ const readYaml = (text: string): unknown => parseYamlBody(new TextEncoder().enco
  * release may have stored them.
  */
 export const SETTINGS_CHECKS: SettingsChecks = {
-  telemetry: { 'telemetry.yaml': (text) => checkSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
+  telemetry: { 'telemetry.yaml': (text) => validateMetricsSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
   backups: { 'backups.yaml': (text) => checkBackupSettings(readYaml(text)) },
   [SETTINGS_SECTIONS.certificates.name](data) {
     const settings = parseAcmeSettings(data);

@@ -11,7 +11,7 @@ const METHOD = 'telemetry.ask';
 /** The method for requests from agents to servers. It is the only telemetry method that servers serve to agents. */
 const OF_AGENTS = 'telemetry.cluster';
 /** The maximum size of a response. */
-export const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+export const TELEMETRY_RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 /** The longest timeout that another node may set on a request. */
 const TIMEOUT_MS_MAX = 10 * 60_000;
 /** The kinds of responses, encoded in the first byte. */
@@ -20,16 +20,21 @@ const KINDS = { bytes: 1, json: 2, fault: 3 } as const;
 const ASKED = { question: isText(100), timeoutMs: isNonNegativeInteger };
 const FAULT = { code: isText(100), message: isText(10_000), retry: oneOfCheck('never', 'later', 'elsewhere') };
 
-export type Ask = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<unknown>;
+export type TelemetryRequester = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<unknown>;
 
 /** Serves the telemetry requests of other nodes. */
-export const serveOthers = (peers: Peers, ask: Ask): void => serve(peers, METHOD, (_from, ...asked) => ask(...asked));
+export const servePeerTelemetry = (peers: Peers, ask: TelemetryRequester): void =>
+  serve(peers, METHOD, (_from, ...asked) => ask(...asked));
 
 /** Serves agents' requests about the cluster. `from` is the node name of the agent's link. */
-export const serveAgents = (peers: Peers, answer: (from: string, question: string) => Promise<unknown>): void =>
+export const serveAgentTelemetry = (peers: Peers, answer: (from: string, question: string) => Promise<unknown>): void =>
   serve(peers, OF_AGENTS, answer);
 
-function serve(peers: Peers, method: string, ask: (from: string, ...asked: Parameters<Ask>) => Promise<unknown>): void {
+function serve(
+  peers: Peers,
+  method: string,
+  ask: (from: string, ...asked: Parameters<TelemetryRequester>) => Promise<unknown>,
+): void {
   peers.onStream(method, (from, header, stream) => {
     const wrong = findInvalidField(header, ASKED);
     if (wrong !== undefined) throw new Fault('TELEMETRY_QUESTION', `a question without a proper '${wrong}'`, 'never');
@@ -47,29 +52,29 @@ function serve(peers: Peers, method: string, ask: (from: string, ...asked: Param
 }
 
 /** The fault code that a node without telemetry responds with. */
-export const KEEPS_NONE = 'TELEMETRY_NONE';
+export const NO_TELEMETRY_CODE = 'TELEMETRY_NONE';
 
 /**
  * Rejects telemetry requests on a node without telemetry, so that the requesting node knows that no data is missing.
  */
-export function refuseOthers(peers: Peers): void {
+export function rejectPeerTelemetry(peers: Peers): void {
   for (const method of [METHOD, OF_AGENTS])
-    peers.onStream(method, () => Promise.reject(new Fault(KEEPS_NONE, 'this node keeps no telemetry', 'never')));
+    peers.onStream(method, () => Promise.reject(new Fault(NO_TELEMETRY_CODE, 'this node keeps no telemetry', 'never')));
 }
 
 /**
  * Sends a telemetry request to another node. Faults: those of the other node's telemetry; WIRE_UNREACHABLE,
  * WIRE_REFUSED, WIRE_LOST; TELEMETRY_TIMEOUT.
  */
-export const askOther = (ground: Asking, node: string, asked: Asked): Promise<unknown> =>
-  askBy(METHOD, ground, node, asked);
+export const requestPeerTelemetry = (ground: Asking, node: string, asked: Asked): Promise<unknown> =>
+  sendRequest(METHOD, ground, node, asked);
 
 /**
- * Sends an agent's request about the cluster to a server. Faults: those of `askOther`, and any that the server responds
+ * Sends an agent's request about the cluster to a server. Faults: those of `requestPeerTelemetry`, and any that the server responds
  * with.
  */
-export const askServer = (ground: Asking, server: string, asked: Asked): Promise<unknown> =>
-  askBy(OF_AGENTS, ground, server, asked);
+export const requestServerTelemetry = (ground: Asking, server: string, asked: Asked): Promise<unknown> =>
+  sendRequest(OF_AGENTS, ground, server, asked);
 
 interface Asking {
   peers: Pick<Peers, 'openStream'>;
@@ -82,7 +87,7 @@ interface Asked {
   timeoutMs: number;
 }
 
-async function askBy(method: string, { peers, clock }: Asking, node: string, asked: Asked): Promise<unknown> {
+async function sendRequest(method: string, { peers, clock }: Asking, node: string, asked: Asked): Promise<unknown> {
   let stream: ByteStream | undefined;
   let isLate = false;
   const timer = clock.after(asked.timeoutMs, () => {
@@ -94,7 +99,7 @@ async function askBy(method: string, { peers, clock }: Asking, node: string, ask
     return unpacked(await allOf(stream));
   } catch (error) {
     if (isFault(error, 'WIRE_REFUSED') && error.message.includes(`no such stream method '${method}'`))
-      throw new Fault(KEEPS_NONE, 'it runs an older release, and keeps no telemetry', 'never', error);
+      throw new Fault(NO_TELEMETRY_CODE, 'it runs an older release, and keeps no telemetry', 'never', error);
     // The message is reworded because users think in terms of nodes, not links.
     if (isFault(error, 'WIRE_UNREACHABLE') && !isLate)
       throw new Fault(error.code, `it cannot be reached (${errorMessageOf(error.cause ?? error)})`, error.retry, error);
@@ -110,9 +115,9 @@ async function allOf(stream: ByteStream): Promise<Uint8Array> {
   let length = 0;
   for (let chunk = await stream.read(); chunk; chunk = await stream.read()) {
     length += chunk.length;
-    if (length > ANSWER_BYTES_MAX) {
+    if (length > TELEMETRY_RESPONSE_BYTES_MAX) {
       stream.cancel('the answer is too long');
-      throw new Fault('TELEMETRY_TOO_MUCH', `an answer of more than ${ANSWER_BYTES_MAX >> 20} MB`, 'never');
+      throw new Fault('TELEMETRY_TOO_MUCH', `an answer of more than ${TELEMETRY_RESPONSE_BYTES_MAX >> 20} MB`, 'never');
     }
     chunks.push(chunk);
   }

@@ -4,7 +4,7 @@ const UNITS = { y: 365 * 86_400_000, w: 7 * 86_400_000, d: 86_400_000, h: 3_600_
 const FORM = /^(?:(\d+)y)?(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?$/;
 
 /** Parses a duration into milliseconds. Returns undefined if the text is not a duration. */
-export function durationMsOf(text: string): number | undefined {
+export function parsePrometheusDuration(text: string): number | undefined {
   if (text === '0') return 0;
   const found = text === '' ? null : FORM.exec(text);
   if (found === null) return undefined;
@@ -12,7 +12,7 @@ export function durationMsOf(text: string): number | undefined {
 }
 
 /** Writes a duration in its shortest form: `1h30m`. */
-export function durationText(ms: number): string {
+export function formatPrometheusDuration(ms: number): string {
   let rest = Math.round(ms);
   let text = '';
   for (const [name, unit] of Object.entries(UNITS)) {

@@ -3,8 +3,8 @@
  * period. Pure.
  */
 import type { Event } from '#src/api/objects/event.ts';
-import type { FoundSpan } from '#src/telemetry/traces/span.ts';
-import type { LogAnswer, LogFilter, LoggedRun } from './log-questions.ts';
+import type { StoredTraceSpan } from '#src/telemetry/traces/span.ts';
+import type { LogFilter, LoggedContainerRun, LogResponse } from './log-questions.ts';
 
 interface Entry {
   /** The time in RFC 3339, with microseconds. */
@@ -13,7 +13,7 @@ interface Entry {
   pod: string;
 }
 
-export interface LineEntry extends Entry {
+export interface LogLineEntry extends Entry {
   kind: 'line';
   node: string;
   container: string;
@@ -51,15 +51,15 @@ export interface SpanEntry extends Entry {
   attributes: Record<string, unknown>;
 }
 
-export type LogEntry = LineEntry | RestartEntry | EventEntry | SpanEntry;
+export type LogEntry = LogLineEntry | RestartEntry | EventEntry | SpanEntry;
 
-export interface NodeAnswer {
+export interface NodeLogResponse {
   node: string;
-  answer: LogAnswer;
+  answer: LogResponse;
 }
 
 /** Joins spans with the lines that were found by the id of the trace; restarts and Events are left out. */
-export function withSpans(entries: readonly LogEntry[], spans: readonly FoundSpan[]): LogEntry[] {
+export function mergeTraceSpans(entries: readonly LogEntry[], spans: readonly StoredTraceSpan[]): LogEntry[] {
   const parents = new Map(spans.map(({ spanId, parentId }) => [spanId, parentId]));
   const depthOf = (id: string): number => {
     let depth = 0;
@@ -72,7 +72,7 @@ export function withSpans(entries: readonly LogEntry[], spans: readonly FoundSpa
     const { namespace, pod, service, name, isError, spanId, parentId, attributes } = span;
     return {
       kind: 'span',
-      time: timeOf(span.beganUs),
+      time: formatMicrosecondTime(span.beganUs),
       namespace,
       pod,
       service,
@@ -89,16 +89,18 @@ export function withSpans(entries: readonly LogEntry[], spans: readonly FoundSpa
   return [...shown, ...lines].toSorted((a, b) => (a.time < b.time ? -1 : Number(a.time > b.time)));
 }
 
-export const timeOf = (atUs: number): string =>
+export const formatMicrosecondTime = (atUs: number): string =>
   `${new Date(Math.floor(atUs / 1000)).toISOString().slice(0, -1)}${String(atUs % 1000).padStart(3, '0')}Z`;
 
-export function lineEntries({ node, answer }: NodeAnswer): (LineEntry & { atUs: number })[] {
+export function lineEntries({ node, answer }: NodeLogResponse): (LogLineEntry & { atUs: number })[] {
   return answer.lines.flatMap(({ run, atUs, isError, text }) => {
     const at = answer.runs[run];
     if (at === undefined) return [];
     const { namespace, pod, container } = at;
     const stream = isError ? ('stderr' as const) : ('stdout' as const);
-    return [{ kind: 'line' as const, atUs, time: timeOf(atUs), node, namespace, pod, container, stream, text }];
+    return [
+      { kind: 'line' as const, atUs, time: formatMicrosecondTime(atUs), node, namespace, pod, container, stream, text },
+    ];
   });
 }
 
@@ -107,7 +109,7 @@ export function lineEntries({ node, answer }: NodeAnswer): (LineEntry & { atUs: 
  * these lines.
  */
 export function mergeLogs(
-  answers: readonly NodeAnswer[],
+  answers: readonly NodeLogResponse[],
   events: readonly Event[],
   filter: LogFilter & { linesMax: number },
 ): { entries: LogEntry[]; isCut: boolean } {
@@ -136,10 +138,23 @@ export function mergeLogs(
 
 const podKey = ({ namespace, pod }: { namespace: string; pod: string }): string => `${namespace}/${pod}`;
 
-export function restartEntry(run: LoggedRun & { node: string }, atUs: number): RestartEntry & { atUs: number } {
+export function restartEntry(
+  run: LoggedContainerRun & { node: string },
+  atUs: number,
+): RestartEntry & { atUs: number } {
   const { node, namespace, pod, container, attempt, why } = run;
   const text = `${container} restarted${why === undefined ? '' : `; ${why}`}`;
-  return { kind: 'restart', atUs, time: timeOf(atUs), node, namespace, pod, container, restarts: attempt, text };
+  return {
+    kind: 'restart',
+    atUs,
+    time: formatMicrosecondTime(atUs),
+    node,
+    namespace,
+    pod,
+    container,
+    restarts: attempt,
+    text,
+  };
 }
 
 /** Converts an Event into a log entry. Returns undefined if the Event is not about a Pod. */
@@ -152,5 +167,5 @@ export function eventEntry(event: Event): (EventEntry & { atUs: number }) | unde
   const count = event.series?.count ?? event.count ?? 1;
   const text = count > 1 ? `${message} (${count} times)` : message;
   const namespace = about.namespace ?? event.metadata.namespace ?? '';
-  return { kind: 'event', atUs, time: timeOf(atUs), namespace, pod: about.name, type, reason, text };
+  return { kind: 'event', atUs, time: formatMicrosecondTime(atUs), namespace, pod: about.name, type, reason, text };
 }

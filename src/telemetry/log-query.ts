@@ -6,10 +6,10 @@ import { ApiError } from '#src/api/api-error.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { LogFilter } from './log-questions.ts';
-import { patternOf } from './pattern.ts';
+import { compileLogPattern } from './pattern.ts';
 
-export const LINES_DEFAULT = 1000;
-export const LINES_MAX = 100_000;
+export const LOG_QUERY_LINES_DEFAULT = 1000;
+export const LOG_QUERY_LINES_MAX = 100_000;
 
 export interface LogQuery extends Omit<LogFilter, 'namespaces'> {
   /** The namespace to search. If absent, all namespaces that the user may see are searched. */
@@ -24,7 +24,7 @@ const NAMES = ['namespace', 'node', 'pod', 'container', 'labelSelector', 'search
 const OTHERS = ['since', 'until', 'limit', 'follow'];
 
 /** Reads all parameters. Faults: ApiError 400. */
-export function logQueryOf(query: URLSearchParams, nowMs: number): LogQuery {
+export function parseLogQuery(query: URLSearchParams, nowMs: number): LogQuery {
   for (const name of query.keys())
     if (![...NAMES, ...OTHERS].includes(name))
       throw wrong(`there is no parameter '${name}'; known are ${[...NAMES, ...OTHERS].join(', ')}`);
@@ -33,15 +33,15 @@ export function logQueryOf(query: URLSearchParams, nowMs: number): LogQuery {
     const text = query.get(name);
     if (text) texts[name] = text;
   }
-  const limit = query.get('limit') ?? String(LINES_DEFAULT);
-  if (!/^\d+$/.test(limit) || Number(limit) < 1 || Number(limit) > LINES_MAX)
-    throw wrong(`limit is '${limit}'; it must be a whole number from 1 to ${LINES_MAX}`);
+  const limit = query.get('limit') ?? String(LOG_QUERY_LINES_DEFAULT);
+  if (!/^\d+$/.test(limit) || Number(limit) < 1 || Number(limit) > LOG_QUERY_LINES_MAX)
+    throw wrong(`limit is '${limit}'; it must be a whole number from 1 to ${LOG_QUERY_LINES_MAX}`);
   const follow = query.get('follow') ?? 'false';
   if (follow !== 'true' && follow !== 'false') throw wrong(`follow is '${follow}'; it must be true or false`);
   const since = query.get('since');
   const until = query.get('until');
-  const sinceUs = since === null ? 0 : momentOf('since', since, nowMs);
-  const untilUs = until === null ? Number.MAX_SAFE_INTEGER : momentOf('until', until, nowMs);
+  const sinceUs = since === null ? 0 : parseTimeParameterUs('since', since, nowMs);
+  const untilUs = until === null ? Number.MAX_SAFE_INTEGER : parseTimeParameterUs('until', until, nowMs);
   if (sinceUs > untilUs) throw wrong(`since is '${since}', which is after until, '${until}'`);
   const { search, regexp, labelSelector, trace } = texts;
   if (trace !== undefined && !/^[0-9a-f]{32}$/i.test(trace))
@@ -50,7 +50,7 @@ export function logQueryOf(query: URLSearchParams, nowMs: number): LogQuery {
     throw wrong('trace is a search of its own: leave out search, regexp and follow');
   if (search !== undefined && regexp !== undefined)
     throw wrong('look for a text (search) or for a regexp, not for both');
-  checked(() => regexp !== undefined && patternOf(regexp));
+  checked(() => regexp !== undefined && compileLogPattern(regexp));
   parseLabelSelector(labelSelector);
   if (follow === 'true' && until !== null) throw wrong('follow has no end: leave out until');
   return { ...texts, sinceUs, untilUs, linesMax: Number(limit), follow: follow === 'true' };
@@ -59,7 +59,7 @@ export function logQueryOf(query: URLSearchParams, nowMs: number): LogQuery {
 const UNITS_MS: Record<string, number> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** Reads a time in microseconds: a duration before now, such as `2h` or `1h30m`, or a time in RFC 3339. Faults: ApiError 400. */
-export function momentOf(name: string, text: string, nowMs: number): number {
+export function parseTimeParameterUs(name: string, text: string, nowMs: number): number {
   if (/^(\d+[smhd])+$/.test(text)) {
     const parts = text.match(/\d+[smhd]/g) ?? [];
     const agoMs = parts.reduce((sum, part) => sum + Number(part.slice(0, -1)) * (UNITS_MS[part.slice(-1)] ?? 0), 0);

@@ -21,24 +21,24 @@ export interface LogFilter {
 }
 
 /** The body of a `logs.search` request. */
-export interface SearchQuestion extends LogFilter {
+export interface LogSearchRequest extends LogFilter {
   /** The maximum number of lines in the response. The newest lines are kept. */
   linesMax: number;
 }
 
 /** The body of a `logs.follow` request. */
-export interface FollowQuestion extends LogFilter {
+export interface LogFollowRequest extends LogFilter {
   /**
    * The cursor from each node's last response, keyed by node. A container run that is missing from a cursor is read
    * from its first line. A node without a cursor starts with the lines that arrive next.
    */
-  cursors: Record<string, Cursor>;
+  cursors: Record<string, LogCursor>;
 }
 
 /** The number of the next line to read, keyed by the node-local id of the container run. */
-export type Cursor = Record<string, number>;
+export type LogCursor = Record<string, number>;
 
-export interface LoggedRun {
+export interface LoggedContainerRun {
   namespace: string;
   pod: string;
   podUid: string;
@@ -49,17 +49,17 @@ export interface LoggedRun {
   why?: string;
 }
 
-export interface LogAnswer {
-  runs: LoggedRun[];
+export interface LogResponse {
+  runs: LoggedContainerRun[];
   /** The lines in the order of time. `run` is an index into `runs`. */
   lines: { run: number; atUs: number; isError?: true; text: string }[];
   /** True if there are more lines than were requested. */
   isCut: boolean;
-  cursor: Cursor;
+  cursor: LogCursor;
 }
 
 /** Returns a predicate for the container runs that match the filter. Faults: ApiError for an invalid selector. */
-export function runFilter({
+export function createContainerRunFilter({
   namespaces,
   pod,
   container,

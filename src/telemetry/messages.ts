@@ -1,10 +1,10 @@
 /** The messages between a node and its telemetry process, over the socket between them. */
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
-import type { Spoken } from './rpc-channel.ts';
+import type { TelemetryRpcMessage } from './rpc-channel.ts';
 import type { TelemetrySettings } from './settings.ts';
 
-export type ToTelemetry =
+export type MessageToTelemetry =
   /** `begin` is the first message. */
   | {
       type: 'begin';
@@ -13,10 +13,10 @@ export type ToTelemetry =
       version: string;
       settings: TelemetrySettings;
     }
-  | Spoken
+  | TelemetryRpcMessage
   | { type: 'end' };
 
-export type FromTelemetry =
+export type MessageFromTelemetry =
   | { type: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; message: string; fields?: LogFields }
   | ProblemMessage
-  | Spoken;
+  | TelemetryRpcMessage;

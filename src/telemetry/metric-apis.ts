@@ -13,14 +13,14 @@ import { formatLabels } from '#src/api/selectors.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import { seriesQuery, sumQuery, type SumQuestion } from './metric-questions.ts';
+import { buildMetricSeriesQuery, buildMetricSumQuery, type MetricSumRequest } from './metric-questions.ts';
 import type { Telemetry } from './telemetry.ts';
 
-export const CUSTOM_METRICS = 'custom.metrics.k8s.io';
-export const EXTERNAL_METRICS = 'external.metrics.k8s.io';
+export const CUSTOM_METRICS_GROUP = 'custom.metrics.k8s.io';
+export const EXTERNAL_METRICS_GROUP = 'external.metrics.k8s.io';
 
 /** The parts of a metrics request path, as the API server parses them. */
-export interface MetricPlace {
+export interface MetricRequestPath {
   group: string;
   version: string;
   namespace: string | undefined;
@@ -31,7 +31,7 @@ export interface MetricPlace {
 
 export interface MetricApis {
   /** Returns the list of metric values. @throws ApiError 400, 404, 503. */
-  read(place: MetricPlace, query: URLSearchParams): Promise<object>;
+  read(place: MetricRequestPath, query: URLSearchParams): Promise<object>;
 }
 
 interface Options {
@@ -60,8 +60,8 @@ const LABELS: Readonly<Record<string, string>> = { 'jobs.batch': 'job_name' };
 export function createMetricApis({ telemetry, client, clock }: Options): MetricApis {
   const ask = historyOf(telemetry);
   /** Returns the value of each object, keyed by object name. */
-  async function sums(question: SumQuestion & { by: string }, place: Parameters<AskHistory>[1]) {
-    const samples = await ask(sumQuery(question), place);
+  async function sums(question: MetricSumRequest & { by: string }, place: Parameters<AskHistory>[1]) {
+    const samples = await ask(buildMetricSumQuery(question), place);
     return new Map(samples.map(({ metric, value }) => [metric[question.by] ?? '', Number(value[1])]));
   }
 
@@ -80,7 +80,7 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
   }
 
   /** The sum over the Pods of a Service; undefined if none has the metric. */
-  async function ofService(name: string, namespace: string, question: SumQuestion): Promise<number | undefined> {
+  async function ofService(name: string, namespace: string, question: MetricSumRequest): Promise<number | undefined> {
     const { spec } = await client.get<Service>(SERVICES, name, { namespace });
     const selector = formatLabels(spec?.selector);
     if (selector === '') return undefined;
@@ -92,7 +92,7 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
     return found.length === 0 ? undefined : found.reduce((sum, value) => sum + value, 0);
   }
 
-  async function custom(place: MetricPlace, query: URLSearchParams): Promise<object[]> {
+  async function custom(place: MetricRequestPath, query: URLSearchParams): Promise<object[]> {
     const { kind, namespace, name, metric } = objectOf(place, client.kinds());
     const selector = query.get('metricLabelSelector') ?? undefined;
     const chosen = query.get('labelSelector') ?? '';
@@ -127,9 +127,9 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
     }));
   }
 
-  async function external({ namespace, resource }: MetricPlace, query: URLSearchParams): Promise<object[]> {
+  async function external({ namespace, resource }: MetricRequestPath, query: URLSearchParams): Promise<object[]> {
     if (namespace === undefined) throw notFound(`${resource} outside of a namespace`);
-    const asked = seriesQuery(resource, query.get('labelSelector') ?? undefined);
+    const asked = buildMetricSeriesQuery(resource, query.get('labelSelector') ?? undefined);
     const samples = await ask(asked, { namespace, needsAll: true });
     if (samples.length === 0) throw notFound(`${resource} for provided labels`);
     const timestamp = formatTime(clock.wallMs());
@@ -143,7 +143,7 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
 
   return {
     async read(place, query) {
-      const isCustom = place.group === CUSTOM_METRICS;
+      const isCustom = place.group === CUSTOM_METRICS_GROUP;
       const items = await (isCustom ? custom(place, query) : external(place, query));
       const kind = isCustom ? 'MetricValueList' : 'ExternalMetricValueList';
       return { kind, apiVersion: `${place.group}/${place.version}`, metadata: {}, items };
@@ -185,7 +185,7 @@ function historyOf(telemetry: Options['telemetry']): AskHistory {
 
 /** Resolves the object and the metric that a path names. @throws ApiError 404 if it names none. */
 function objectOf(
-  { resource, namespace, name, subresource }: MetricPlace,
+  { resource, namespace, name, subresource }: MetricRequestPath,
   kinds: readonly ApiKind[],
 ): { kind: ApiKind; namespace: string | undefined; name: string; metric: string } {
   // namespaces/NAME/metrics/METRIC is about the Namespace itself.

@@ -16,7 +16,7 @@ const PER_SECOND = '_per_second';
  * A request for one sum per value of the label `by`, or for a single overall sum. `selector` is a label selector for
  * series.
  */
-export interface SumQuestion {
+export interface MetricSumRequest {
   metric: string;
   selector: string | undefined;
   by?: string;
@@ -25,7 +25,7 @@ export interface SumQuestion {
 }
 
 /** Builds the PromQL query for a sum. @throws ApiError 400 for an invalid selector. */
-export function sumQuery({ metric, selector, by, only }: SumQuestion): string {
+export function buildMetricSumQuery({ metric, selector, by, only }: MetricSumRequest): string {
   const matchers = matchersOf(selector);
   if (only !== undefined) matchers.push(`${quoted(only.label)}=${quoted(only.value)}`);
   // The kubelet also reports entire Pods, without a container name; summing both would count twice.
@@ -40,7 +40,7 @@ export function sumQuery({ metric, selector, by, only }: SumQuestion): string {
  * Builds the PromQL query for individual series, using the first interpretation of the name that finds any. @throws
  * ApiError 400 for an invalid selector.
  */
-export function seriesQuery(metric: string, selector: string | undefined): string {
+export function buildMetricSeriesQuery(metric: string, selector: string | undefined): string {
   const matchers = matchersOf(selector);
   return readings(metric)
     .map((reading) => reading(matchers))

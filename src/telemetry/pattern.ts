@@ -7,7 +7,7 @@ import { Fault } from '#src/base/fault.ts';
 const CHARS_MAX = 1000;
 
 /** Compiles an expression. Run it only with a time limit (logs/store/line-match.ts). Faults: LOGS_PATTERN. */
-export function patternOf(text: string): RegExp {
+export function compileLogPattern(text: string): RegExp {
   const ignoresCase = text.startsWith('(?i)');
   const source = ignoresCase ? text.slice(4) : text;
   if (source.length > CHARS_MAX)

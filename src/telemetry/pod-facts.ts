@@ -1,13 +1,13 @@
 /** The responses that a node gives its telemetry process about Pods, their output and the log settings. */
 
 /** The identity of a Pod, as it appears in the name of its log directory. */
-export interface PodName {
+export interface PodLogIdentity {
   uid: string;
   namespace: string;
   name: string;
 }
 
-export interface PodFacts extends PodName {
+export interface TelemetryPodInfo extends PodLogIdentity {
   labels: Record<string, string>;
   /** The value of the annotation LEAVE_OUT_ANNOTATION. */
   leaveOut?: string;
@@ -29,7 +29,7 @@ export const LEAVE_OUT_ANNOTATION = 'kontiki/leave-out-logs';
  * The response to `logs.output`: a container's timestamped lines as the engine returns them. True marks a line from
  * stderr.
  */
-export interface AskedOutput {
+export interface ContainerOutputResponse {
   rows: [boolean, string][];
   /** True when there are more lines. */
   isCut: boolean;

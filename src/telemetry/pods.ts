@@ -10,8 +10,13 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import { type Client, found } from '#src/client/client.ts';
-import { type AskedOutput, LEAVE_OUT_ANNOTATION, type PodFacts, type PodName } from './pod-facts.ts';
-import type { SettingsAnswer } from './settings.ts';
+import {
+  type ContainerOutputResponse,
+  LEAVE_OUT_ANNOTATION,
+  type PodLogIdentity,
+  type TelemetryPodInfo,
+} from './pod-facts.ts';
+import type { LogSettingsResponse } from './settings.ts';
 
 /** How long deleted Pods are remembered. Their last output may be read after they have been removed from the API. */
 const DELETED_MS = 2 * 60_000;
@@ -21,14 +26,14 @@ const PART_CHARS_MAX = 16 * 1024;
 /** The maximum size of one container's output in a response. */
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
-export interface PodAnswers {
+export interface PodTelemetryHandlers {
   start(): void;
   stop(): void;
   /** The handlers for requests from the node's telemetry process, keyed by request name. */
   questions: Readonly<Record<string, (body: unknown) => unknown>>;
 }
 
-export function createPodAnswers({
+export function createPodTelemetryHandlers({
   cache,
   client,
   clock,
@@ -40,16 +45,16 @@ export function createPodAnswers({
   client: Pick<Client, 'get'>;
   clock: Clock;
   /** Reads the settings of logs, with these Secrets. */
-  settings: (secrets: readonly string[]) => Promise<SettingsAnswer>;
+  settings: (secrets: readonly string[]) => Promise<LogSettingsResponse>;
   runtime: Pick<Runtime, 'logs'>;
   nodeName: string;
-}): PodAnswers {
+}): PodTelemetryHandlers {
   const pods = cache.podsOf(nodeName);
   const deleted = new BoundedCache<string, Pod>({ bytesMax: 16 * MIB, idle: { clock, ms: DELETED_MS } });
   let remove: (() => void) | undefined;
 
   /** Finds a Pod, falling back to its name, because a static Pod has a different uid than its mirror Pod in the API. */
-  const find = ({ uid, namespace, name }: PodName): Pod | undefined =>
+  const find = ({ uid, namespace, name }: PodLogIdentity): Pod | undefined =>
     deleted.get(uid) ?? pods.get(namespace, name) ?? undefined;
 
   return {
@@ -66,7 +71,7 @@ export function createPodAnswers({
     questions: {
       async 'logs.pods'(body) {
         await pods.caughtUp();
-        return (body as PodName[]).flatMap((name) => {
+        return (body as PodLogIdentity[]).flatMap((name) => {
           const pod = find(name);
           return pod === undefined ? [] : [factsOf(pod, name)];
         });
@@ -95,10 +100,10 @@ export function createPodAnswers({
 async function outputOf(
   runtime: Pick<Runtime, 'logs'>,
   { id, since }: { id: string; since?: string },
-): Promise<AskedOutput> {
+): Promise<ContainerOutputResponse> {
   const sinceMs = since === undefined ? {} : { sinceMs: Date.parse(since) };
   const output = await runtime.logs(id, { follow: false, timestamps: true, limitBytes: OUTPUT_BYTES_MAX, ...sinceMs });
-  const rows: AskedOutput['rows'] = [];
+  const rows: ContainerOutputResponse['rows'] = [];
   const rests = { stdout: '', stderr: '' };
   const decoders = { stdout: new TextDecoder(), stderr: new TextDecoder() };
   let bytes = 0;
@@ -116,7 +121,7 @@ async function outputOf(
   return { rows, isCut };
 }
 
-function factsOf({ metadata, status }: Pod, name: PodName): PodFacts {
+function factsOf({ metadata, status }: Pod, name: PodLogIdentity): TelemetryPodInfo {
   const leaveOut = metadata.annotations?.[LEAVE_OUT_ANNOTATION];
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   return {

@@ -13,7 +13,7 @@ type Step = (labels: Labels) => Labels | undefined;
 export type Relabel = (labels: Labels) => Labels | undefined;
 
 /** Compiles the rules. @throws RegexpProblem for an invalid pattern */
-export function relabeler(rules: readonly Relabeling[]): Relabel {
+export function compileRelabelings(rules: readonly Relabeling[]): Relabel {
   const steps = rules.map((rule) => stepOf(rule));
   return (labels) => {
     let now: Labels | undefined = labels;

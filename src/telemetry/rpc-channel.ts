@@ -7,41 +7,41 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 /** The maximum number of requests that may await a response at once. */
-export const ASKED_MAX = 1000;
+export const PENDING_TELEMETRY_RPCS_MAX = 1000;
 
-export type Spoken =
+export type TelemetryRpcMessage =
   | { type: 'ask'; id: number; question: string; body: unknown }
   | { type: 'answer'; id: number; answer: unknown }
   | { type: 'fault'; id: number; code: string; message: string; retry: Fault['retry'] };
 
 /** Handles one request. A Fault that it throws is passed to the requesting side. */
-export type Handler = (body: unknown) => unknown;
-export type Questions = Readonly<Record<string, Handler>>;
+export type TelemetryRpcHandler = (body: unknown) => unknown;
+export type TelemetryRpcHandlers = Readonly<Record<string, TelemetryRpcHandler>>;
 
-export interface Dialogue {
+export interface TelemetryRpcChannel {
   /**
    * Sends a request and waits for the response. Faults: TELEMETRY_TIMEOUT, TELEMETRY_BUSY, TELEMETRY_QUESTION (the
    * other side has no such handler), TELEMETRY_LOST, and those of the handler.
    */
   ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
-  take(message: Spoken): void;
+  take(message: TelemetryRpcMessage): void;
   /** Fails all pending requests. Call it when the other side has disconnected. */
   lost(why: string): void;
 }
 
 /** Finds the handler for a request name. Faults: TELEMETRY_QUESTION. */
-export function answerOf(questions: Questions, question: string): Handler {
+export function findTelemetryRpcHandler(questions: TelemetryRpcHandlers, question: string): TelemetryRpcHandler {
   const handler = Object.hasOwn(questions, question) ? questions[question] : undefined;
   if (handler !== undefined) return handler;
   throw new Fault('TELEMETRY_QUESTION', `the telemetry of this node does not know '${question}'`, 'elsewhere');
 }
 
-export function createDialogue(options: {
+export function createTelemetryRpcChannel(options: {
   clock: Clock;
-  send: (message: Spoken) => void;
+  send: (message: TelemetryRpcMessage) => void;
   /** Returns the request handlers of this side. */
-  questions: () => Questions;
-}): Dialogue {
+  questions: () => TelemetryRpcHandlers;
+}): TelemetryRpcChannel {
   const { clock, send, questions } = options;
   const pending = new PendingCalls({
     clock,
@@ -49,9 +49,9 @@ export function createDialogue(options: {
       new Fault('TELEMETRY_TIMEOUT', `telemetry did not answer '${method}' within ${timeoutMs / 1000} s`, 'later'),
   });
 
-  async function answer({ id, question, body }: Extract<Spoken, { type: 'ask' }>): Promise<void> {
+  async function answer({ id, question, body }: Extract<TelemetryRpcMessage, { type: 'ask' }>): Promise<void> {
     try {
-      send({ type: 'answer', id, answer: await answerOf(questions(), question)(body) });
+      send({ type: 'answer', id, answer: await findTelemetryRpcHandler(questions(), question)(body) });
     } catch (error) {
       const { code, retry } = isFault(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' as const };
       send({ type: 'fault', id, code, message: errorMessageOf(error), retry });
@@ -60,9 +60,13 @@ export function createDialogue(options: {
 
   return {
     ask(question, body, { timeoutMs }) {
-      if (pending.size >= ASKED_MAX)
+      if (pending.size >= PENDING_TELEMETRY_RPCS_MAX)
         return Promise.reject(
-          new Fault('TELEMETRY_BUSY', `${ASKED_MAX} questions to telemetry wait for an answer`, 'later'),
+          new Fault(
+            'TELEMETRY_BUSY',
+            `${PENDING_TELEMETRY_RPCS_MAX} questions to telemetry wait for an answer`,
+            'later',
+          ),
         );
       return pending.call((id) => send({ type: 'ask', id, question, body }), { method: question, timeoutMs });
     },

@@ -5,8 +5,8 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
-import { createDialogue, type Questions } from './rpc-channel.ts';
-import type { FromTelemetry, ToTelemetry } from './messages.ts';
+import { createTelemetryRpcChannel, type TelemetryRpcHandlers } from './rpc-channel.ts';
+import type { MessageFromTelemetry, MessageToTelemetry } from './messages.ts';
 import type { TelemetrySettings } from './settings.ts';
 
 const COMMAND = 'telemetry';
@@ -27,7 +27,7 @@ interface Runner {
   ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
 }
 
-export function createRunner(options: {
+export function createTelemetryRunner(options: {
   companions: HelperProcesses;
   clock: Clock;
   log: Log;
@@ -37,18 +37,18 @@ export function createRunner(options: {
   version: string;
   settings: TelemetrySettings;
   /** Returns the handlers for requests from the telemetry process. */
-  questions: () => Questions;
+  questions: () => TelemetryRpcHandlers;
   /** Called when a new telemetry process has started, with no state yet. */
   started: () => void;
 }): Runner {
   const { companions, clock, log, role, nodeName, version, settings, started } = options;
-  const dialogue = createDialogue({
+  const dialogue = createTelemetryRpcChannel({
     clock,
     questions: options.questions,
-    send: (message: ToTelemetry) => companion.send(message),
+    send: (message: MessageToTelemetry) => companion.send(message),
   });
 
-  function take(message: Exclude<FromTelemetry, ProblemMessage>): void {
+  function take(message: Exclude<MessageFromTelemetry, ProblemMessage>): void {
     if (message.type === 'log') log[message.level](message.message, message.fields);
     else dialogue.take(message);
   }
@@ -64,9 +64,9 @@ export function createRunner(options: {
     retryMsMax: RETRY_MS_MAX,
     first() {
       started();
-      return [{ type: 'begin', ...(role && { role }), nodeName, version, settings } satisfies ToTelemetry];
+      return [{ type: 'begin', ...(role && { role }), nodeName, version, settings } satisfies MessageToTelemetry];
     },
-    message: (message) => take(message as Exclude<FromTelemetry, ProblemMessage>),
+    message: (message) => take(message as Exclude<MessageFromTelemetry, ProblemMessage>),
     ended: (why) => dialogue.lost(`the telemetry of this node ended: ${why}`),
     problem: {
       part: 'telemetry',

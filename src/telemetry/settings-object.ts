@@ -17,17 +17,18 @@ import {
 } from '#src/base/shape.ts';
 
 /** A literal value, or a reference to a key of a Secret in the same namespace. */
-export type Hidden = string | { secret: string; key: string };
+export type StringOrSecretRef = string | { secret: string; key: string };
 
 /** Returns the text of a setting whose Secret references have been resolved. */
-export const textOf = (value: Hidden | undefined): string => (typeof value === 'string' ? value : '');
-export const headersOf = (headers: Record<string, Hidden> = {}): Record<string, string> =>
-  Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, textOf(value)]));
+export const resolvedSettingText = (value: StringOrSecretRef | undefined): string =>
+  typeof value === 'string' ? value : '';
+export const resolvedSettingHeaders = (headers: Record<string, StringOrSecretRef> = {}): Record<string, string> =>
+  Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, resolvedSettingText(value)]));
 
 /** The settings for verifying a server's certificate. */
 export interface ServerTrust {
   /** The only CA certificates to trust for this server, as PEM. If absent, the host's CAs are trusted. */
-  ca?: Hidden;
+  ca?: StringOrSecretRef;
   /** The host of the configured URL, since a Service is contacted at its address. Not set by users. */
   serverName?: string;
 }
@@ -37,44 +38,44 @@ interface Common extends ServerTrust {
   match?: Record<string, string>;
 }
 
-export interface Webhook extends Common {
+export interface WebhookReceiverSettings extends Common {
   webhook: string;
-  headers?: Record<string, Hidden>;
+  headers?: Record<string, StringOrSecretRef>;
 }
 
-export interface Alertmanager extends Common {
+export interface AlertmanagerReceiverSettings extends Common {
   alertmanager: string;
-  headers?: Record<string, Hidden>;
+  headers?: Record<string, StringOrSecretRef>;
 }
 
-export interface Mail extends Common {
+export interface MailReceiverSettings extends Common {
   mail: string[];
   from: string;
   /** The mail server: `smtp://host:587`, or `smtps://` for TLS from the start. */
   server: string;
   user?: string;
-  password?: Hidden;
+  password?: StringOrSecretRef;
 }
 
-export type Receiver = Webhook | Alertmanager | Mail;
+export type AlertReceiverSettings = WebhookReceiverSettings | AlertmanagerReceiverSettings | MailReceiverSettings;
 
-export interface RemoteWrite extends ServerTrust {
+export interface RemoteWriteSettings extends ServerTrust {
   url: string;
-  headers?: Record<string, Hidden>;
+  headers?: Record<string, StringOrSecretRef>;
   /** An RE2 expression for the names of metrics that are sent; without it, all are. */
   keep?: string;
 }
 
-export interface TelemetryObject {
+export interface MetricsAndAlertSettings {
   /** Labels such as `cluster` that are added to alerts and to remote-written series. */
   externalLabels?: Record<string, string>;
   /** The external URL of the Prometheus pages, which alert templates may link to. */
   externalUrl?: string;
   /** If false, the built-in rules are disabled. */
   ownRules?: boolean;
-  alerts?: Receiver[];
-  rules?: GivenGroup[];
-  remoteWrite?: RemoteWrite[];
+  alerts?: AlertReceiverSettings[];
+  rules?: RuleGroupSpec[];
+  remoteWrite?: RemoteWriteSettings[];
 }
 
 const TEXT = isText(4096);
@@ -89,7 +90,7 @@ const isAuthority: ValueCheck = (value) =>
 const OR_SECRET = 'or {secret: NAME, key: KEY}';
 /** Field checks that the log settings also use. */
 export const URL_FIELD: SettingsFields[string] = [isUrl, 'a URL that begins with http:// or https://'];
-export const PASSWORD: SettingsFields[string] = [optionalCheck(HIDDEN), `a text, ${OR_SECRET}`, 'hidden'];
+export const PASSWORD_SETTING_FIELD: SettingsFields[string] = [optionalCheck(HIDDEN), `a text, ${OR_SECRET}`, 'hidden'];
 const TOP: SettingsFields = {
   externalLabels: [optionalCheck(LABELS), 'a mapping of names to texts'],
   externalUrl: [optionalCheck(isUrl), URL_FIELD[1]],
@@ -98,34 +99,34 @@ const TOP: SettingsFields = {
   rules: [optionalCheck(isListOf(matchesShape({}), 500)), 'a list of at most 500 groups of rules'],
   remoteWrite: [optionalCheck(isListOf(() => true, 10)), 'a list of at most 10 stores'],
 };
-export const SERVER: SettingsFields = {
+export const SERVER_SETTING_FIELDS: SettingsFields = {
   headers: [optionalCheck(isMapOf(HIDDEN, 50)), `a mapping of names to texts, ${OR_SECRET}`, 'hidden'],
   ca: [optionalCheck(isAuthority), `a certificate in PEM, ${OR_SECRET}`],
 };
 const MATCH: SettingsFields = { match: [optionalCheck(LABELS), 'a mapping of names to texts'] };
 const RECEIVERS: Record<string, SettingsFields> = {
-  webhook: { webhook: URL_FIELD, ...SERVER, ...MATCH },
-  alertmanager: { alertmanager: URL_FIELD, ...SERVER, ...MATCH },
+  webhook: { webhook: URL_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
+  alertmanager: { alertmanager: URL_FIELD, ...SERVER_SETTING_FIELDS, ...MATCH },
   mail: {
     mail: [isListOf(TEXT, 50), 'a list of addresses'],
     from: [TEXT, 'an address'],
     server: [isServer, 'smtp://HOST:PORT, or smtps://HOST:PORT'],
     user: [optionalCheck(TEXT), 'a text'],
-    password: PASSWORD,
-    ca: SERVER['ca']!,
+    password: PASSWORD_SETTING_FIELD,
+    ca: SERVER_SETTING_FIELDS['ca']!,
     ...MATCH,
   },
 };
 const REMOTE: SettingsFields = {
   url: URL_FIELD,
   keep: [optionalCheck(TEXT), 'a regular expression for names of metrics'],
-  ...SERVER,
+  ...SERVER_SETTING_FIELDS,
 };
 
 /** Validates the settings. @throws Error that names the field, its value and what is expected. */
-export function checkSettings(value: unknown): TelemetryObject {
+export function validateMetricsSettings(value: unknown): MetricsAndAlertSettings {
   requireFields('', value, TOP);
-  const settings = value as TelemetryObject;
+  const settings = value as MetricsAndAlertSettings;
   for (const [i, item] of (settings.alerts ?? []).entries()) {
     const fields = Object.entries(RECEIVERS).find(([kind]) => matchesShape({})(item) && kind in item)?.[1];
     if (fields === undefined) throw invalidFieldError(`alerts[${i}]`, item, 'with webhook, alertmanager or mail');
@@ -151,22 +152,23 @@ function withName<T extends ServerTrust>(one: T, url: string): T {
 }
 
 /** The names of the Secrets that settings of metrics and alerts mention. */
-export const secretsIn = ({ alerts, remoteWrite }: TelemetryObject): string[] => secretNamesIn([alerts, remoteWrite]);
+export const metricsSettingsSecretNames = ({ alerts, remoteWrite }: MetricsAndAlertSettings): string[] =>
+  secretNamesIn([alerts, remoteWrite]);
 
 /** Returns the Secret names of all `{ secret: NAME, key: KEY }` references inside a value. */
 export function secretNamesIn(value: unknown): string[] {
   const found = new Set<string>();
-  const look = (one: unknown): void => {
+  const visit = (one: unknown): void => {
     if (typeof one !== 'object' || one === null) return;
     if (matchesShape({ secret: TEXT, key: TEXT })(one)) found.add((one as { secret: string }).secret);
-    else for (const inner of Object.values(one)) look(inner);
+    else for (const inner of Object.values(one)) visit(inner);
   };
-  look(value);
+  visit(value);
   return [...found];
 }
 
 /** Returns the settings with the values of Secrets filled in. @throws Error that names a missing one. */
-export function revealed<T>(value: T, secrets: (name: string, key: string) => string | undefined): T {
+export function resolveSecretRefs<T>(value: T, secrets: (name: string, key: string) => string | undefined): T {
   if (typeof value !== 'object' || value === null) return value;
   if (matchesShape({ secret: TEXT, key: TEXT })(value)) {
     const { secret, key } = value as unknown as { secret: string; key: string };
@@ -175,11 +177,13 @@ export function revealed<T>(value: T, secrets: (name: string, key: string) => st
       throw new Error(`there is no Secret '${secret}' with the key '${key}' in ${SETTINGS_NAMESPACE}`);
     return found as T;
   }
-  if (Array.isArray(value)) return value.map((one) => revealed(one as unknown, secrets)) as T;
-  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, revealed(one as unknown, secrets)])) as T;
+  if (Array.isArray(value)) return value.map((one) => resolveSecretRefs(one as unknown, secrets)) as T;
+  return Object.fromEntries(
+    Object.entries(value).map(([name, one]) => [name, resolveSecretRefs(one as unknown, secrets)]),
+  ) as T;
 }
 
-export interface GivenRule {
+export interface PrometheusRuleSpec {
   record?: string;
   alert?: string;
   expr?: string | number;
@@ -189,11 +193,11 @@ export interface GivenRule {
   annotations?: Record<string, string>;
 }
 
-export interface GivenGroup {
+export interface RuleGroupSpec {
   name?: string;
   interval?: string;
   limit?: number;
   query_offset?: string;
   labels?: Record<string, string>;
-  rules?: GivenRule[];
+  rules?: PrometheusRuleSpec[];
 }

@@ -13,11 +13,11 @@ export interface TelemetrySettings {
   maxObjectsMb?: number;
 }
 
-export const OBJECTS_MB_DEFAULT = 64;
+export const OBJECT_HISTORY_MB_DEFAULT = 64;
 export const TELEMETRY_DEFAULTS: TelemetrySettings = {
   maxSizeMb: 512,
   maxAgeHours: 24,
-  maxObjectsMb: OBJECTS_MB_DEFAULT,
+  maxObjectsMb: OBJECT_HISTORY_MB_DEFAULT,
 };
 
 /**
@@ -25,10 +25,10 @@ export const TELEMETRY_DEFAULTS: TelemetrySettings = {
  * The parameter `secretsIn` returns the names of the Secrets that the text needs. Faults: ApiError if an object is
  * temporarily unreadable.
  */
-export async function logSettingsWith(
+export async function readLogSettingsWithSecrets(
   client: Client,
   secretsIn: (text: string) => readonly string[],
-): Promise<SettingsAnswer> {
+): Promise<LogSettingsResponse> {
   const text = (await readClusterSettingsSection(client, 'logs'))?.text ?? '';
   const secrets = await Promise.all(
     secretsIn(text).map(async (name) => {
@@ -43,7 +43,7 @@ export async function logSettingsWith(
 const bytesOf = (base64: string): Uint8Array => Uint8Array.fromBase64(base64);
 
 /** The response to `logs.settings`: the text of the settings, and the values of the requested Secrets. */
-export interface SettingsAnswer {
+export interface LogSettingsResponse {
   text: string;
   secrets: Record<string, Record<string, string>>;
 }

@@ -13,13 +13,18 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { type Ask, askOther, KEEPS_NONE, serveOthers } from './between-nodes.ts';
-import type { Questions } from './rpc-channel.ts';
-import type { PodAnswers } from './pods.ts';
-import { createRunner } from './runner.ts';
+import {
+  NO_TELEMETRY_CODE,
+  requestPeerTelemetry,
+  servePeerTelemetry,
+  type TelemetryRequester,
+} from './between-nodes.ts';
+import type { TelemetryRpcHandlers } from './rpc-channel.ts';
+import type { PodTelemetryHandlers } from './pods.ts';
+import { createTelemetryRunner } from './runner.ts';
 import type { TelemetrySettings } from './settings.ts';
 
-export interface Answers {
+export interface NodeTelemetryResponses {
   answers: { node: string; answer: unknown }[];
   /** The nodes that did not respond, with the reasons. */
   away: {
@@ -40,13 +45,13 @@ export interface Telemetry {
    * bytes.
    * Faults: those of the handler; TELEMETRY_TIMEOUT, TELEMETRY_LOST, TELEMETRY_BUSY.
    */
-  ask: Ask;
+  ask: TelemetryRequester;
   /** Sends the same request to this node and all others, or only to `nodes`. Never rejects. */
   askAll(
     question: string,
     body: unknown,
     options: { timeoutMs: number; nodes?: readonly string[] | undefined },
-  ): Promise<Answers>;
+  ): Promise<NodeTelemetryResponses>;
 }
 
 export interface TelemetryOptions {
@@ -63,18 +68,18 @@ export interface TelemetryOptions {
   version: string;
   settings: TelemetrySettings;
   /** The handlers for requests about the Pods whose output the process reads. If absent, such requests fail. */
-  pods?: PodAnswers;
+  pods?: PodTelemetryHandlers;
   /** The node's own metrics (NodeFigures in own/own.ts); `known` lists what it has sent before. */
   figures?: (known: unknown) => Promise<unknown>;
   /**
    * Creates the component that keeps the telemetry process informed about the cluster. Without it, the process has no
    * scrape targets.
    */
-  follow?: (own: { ask: Ask; log: Log }) => Follower;
+  follow?: (own: { ask: TelemetryRequester; log: Log }) => TelemetryClusterFeed;
 }
 
 /** Keeps the telemetry process informed about the cluster. */
-export interface Follower {
+export interface TelemetryClusterFeed {
   start(): void;
   stop(): void;
   /** Called when the telemetry process has restarted and lost its state. */
@@ -84,19 +89,27 @@ export interface Follower {
 export function createTelemetry(options: TelemetryOptions): Telemetry {
   const { clock, nodeName, peers, pods } = options;
   const log = options.log.scope('telemetry');
-  const runner = createRunner({ ...options, log, questions: () => questions, started: () => follower?.again() });
+  const runner = createTelemetryRunner({
+    ...options,
+    log,
+    questions: () => questions,
+    started: () => follower?.again(),
+  });
   const follower = options.follow?.({ log, ask: (question, body, how) => runner.ask(question, body, how) });
 
-  async function askThese(nodes: readonly string[], asked: Parameters<typeof askOther>[2]): Promise<Answers> {
+  async function askThese(
+    nodes: readonly string[],
+    asked: Parameters<typeof requestPeerTelemetry>[2],
+  ): Promise<NodeTelemetryResponses> {
     const { question, body, timeoutMs } = asked;
     const keeping = options.nodes();
     const { answers, away } = await fanOut(nodes, async (node) => {
       if (node === nodeName) return await runner.ask(question, body, { timeoutMs });
-      if (keeping.includes(node)) return await askOther({ peers, clock }, node, asked);
-      throw new Fault(KEEPS_NONE, 'the cluster has no node of this name', 'never');
+      if (keeping.includes(node)) return await requestPeerTelemetry({ peers, clock }, node, asked);
+      throw new Fault(NO_TELEMETRY_CODE, 'the cluster has no node of this name', 'never');
     });
     const refused = away.map(({ node, error }) => {
-      const keepsNone = isFault(error, KEEPS_NONE);
+      const keepsNone = isFault(error, NO_TELEMETRY_CODE);
       const isOlder = isFault(error, 'TELEMETRY_QUESTION');
       return { node, why: errorMessageOf(error), ...(keepsNone && { keepsNone }), ...(isOlder && { isOlder }) };
     });
@@ -106,14 +119,14 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
   const others = (): string[] => options.nodes().filter((name) => name !== nodeName);
 
   /** The handlers for requests from the telemetry process to its node. */
-  const questions: Questions = {
+  const questions: TelemetryRpcHandlers = {
     /** Sends the same request to the telemetry processes of all other nodes. */
-    others: (body) => askThese(others(), body as Parameters<typeof askOther>[2]),
+    others: (body) => askThese(others(), body as Parameters<typeof requestPeerTelemetry>[2]),
     figures: (known) => options.figures?.(known),
     ...pods?.questions,
   };
 
-  serveOthers(peers, (question, body, how) => runner.ask(question, body, how));
+  servePeerTelemetry(peers, (question, body, how) => runner.ask(question, body, how));
   return {
     start() {
       pods?.start();
@@ -131,7 +144,7 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
   };
 }
 
-export interface PartOptions {
+export interface TelemetrySubsystemOptions {
   /** The subsystem's own directory, which already exists. */
   directory: string;
   nodeName: string;
@@ -148,11 +161,11 @@ export interface PartOptions {
    */
   askPart: (question: string, body: unknown) => Promise<unknown>;
   /** Sends the same request to the telemetry processes of all other nodes. Each `answer` is bytes or a JSON value. */
-  askOthers: (question: string, body: unknown, options: { timeoutMs: number }) => Promise<Answers>;
+  askOthers: (question: string, body: unknown, options: { timeoutMs: number }) => Promise<NodeTelemetryResponses>;
 }
 
-export interface Part {
-  questions: Questions;
+export interface TelemetrySubsystem {
+  questions: TelemetryRpcHandlers;
   /** Writes the data that is not yet written. */
   close(): void | Promise<void>;
 }

@@ -8,7 +8,7 @@ import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
 import { chooseAnnouncingMachine } from '#src/network/announcements.ts';
 import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
 import { documentHashOf } from '#src/server/apiserver/paths.ts';
-import { keyOf, unnamedHash } from '#src/telemetry/series/labels.ts';
+import { hashLabelsWithoutName, seriesKeyOf } from '#src/telemetry/series/labels.ts';
 
 for (const [text, bits32, bits64] of [
   ['', 0x811c9dc5, 0xcbf29ce484222325n],
@@ -60,7 +60,7 @@ test('the hashes in the uids of built-in FlowSchemas and in the ETags of API doc
 });
 
 test("the hash of a series' labels is unchanged", (t) => {
-  t.is(unnamedHash(keyOf({ __name__: 'up', job: 'a' })), 4_377_886_051_796_266);
+  t.is(hashLabelsWithoutName(seriesKeyOf({ __name__: 'up', job: 'a' })), 4_377_886_051_796_266);
 });
 
 test("the hash of a simulation's trace is unchanged", (t) => {

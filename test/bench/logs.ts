@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClock } from '#src/drivers/clock.ts';
-import type { Line } from '#src/telemetry/logs/line.ts';
-import { createLogs } from '#src/telemetry/logs/logs.ts';
-import { openHistory } from '#src/telemetry/logs/store/history.ts';
-import { searchHistory, type Sought } from '#src/telemetry/logs/store/search.ts';
-import type { PodName } from '#src/telemetry/pod-facts.ts';
+import type { ContainerLogLine } from '#src/telemetry/logs/line.ts';
+import { createLogSubsystem } from '#src/telemetry/logs/logs.ts';
+import { openLogHistory } from '#src/telemetry/logs/store/history.ts';
+import { type LogSearchCriteria, searchLogHistory } from '#src/telemetry/logs/store/search.ts';
+import type { PodLogIdentity } from '#src/telemetry/pod-facts.ts';
 import { row } from './load.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
@@ -41,7 +41,7 @@ const cpuMs = (): number => {
 const bytesIn = (folder: string): number =>
   readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
 
-function lineAt(number: number): Line {
+function lineAt(number: number): ContainerLogLine {
   const id = ((number * 2_654_435_761) % 2 ** 32).toString(16);
   const rare = number % 100_003 === 0 ? ' upstream timeout' : '';
   const text = `INFO request id=${id} GET /api/v1/items/${number % 977} status=200 took=${number % 131}ms${rare}`;
@@ -51,7 +51,7 @@ function lineAt(number: number): Line {
 async function million(directory: string, count: number): Promise<void> {
   mkdirSync(directory);
   const limits = { bytesMax: 2 ** 33, ageMsMax: DAY_MS };
-  const history = openHistory({ directory, limits, now: () => steadyAt(Date.now()), log });
+  const history = openLogHistory({ directory, limits, now: () => steadyAt(Date.now()), log });
   const begun = cpuMs();
   for (let number = 0; number < count; number += BATCH) {
     const pod = `web-${(number / BATCH) % CONTAINERS}`;
@@ -71,7 +71,7 @@ async function million(directory: string, count: number): Promise<void> {
   row(['---', '---', '---', '---']);
   row(['write', writeMs, '-', '-']);
   const all = { isSought: () => true, sinceUs: 0, untilUs: Number.MAX_SAFE_INTEGER, linesMax: 1000 };
-  const searches: Record<string, Partial<Sought>> = {
+  const searches: Record<string, Partial<LogSearchCriteria>> = {
     'a rare text': { search: 'TIMEOUT' },
     'a text that is everywhere': { search: 'status=200' },
     'a text that is nowhere': { search: 'out of memory' },
@@ -81,7 +81,7 @@ async function million(directory: string, count: number): Promise<void> {
   for (const [name, sought] of Object.entries(searches)) {
     const cpu = cpuMs();
     const elapsed = performance.now();
-    const { lines } = await searchHistory(history, { ...all, ...sought });
+    const { lines } = await searchLogHistory(history, { ...all, ...sought });
     row([name, cpuMs() - cpu, performance.now() - elapsed, String(lines.length)]);
   }
   history.close();
@@ -102,9 +102,9 @@ async function quiet(data: string, durationMs: number): Promise<void> {
   });
   const askNode = (question: string, body: unknown): Promise<unknown> => {
     if (question === 'logs.settings') return Promise.resolve({ text: '', secrets: {} });
-    return Promise.resolve((body as PodName[]).map((pod) => ({ ...pod, labels: {}, ips: [], restarts: [] })));
+    return Promise.resolve((body as PodLogIdentity[]).map((pod) => ({ ...pod, labels: {}, ips: [], restarts: [] })));
   };
-  const part = createLogs({
+  const part = createLogSubsystem({
     directory,
     version: 'v0',
     nodeName: 'n1',

@@ -9,9 +9,9 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { createClock } from '#src/drivers/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { createRangeMemory } from '#src/telemetry/api/query-cache.ts';
-import { evaluate, QUERY_LIMITS, readExpression, type QueryTime } from '#src/telemetry/promql/promql.ts';
-import type { Sample, SeriesStore } from '#src/telemetry/series/series.ts';
+import { createRangeQueryCache } from '#src/telemetry/api/query-cache.ts';
+import { evaluatePromql, QUERY_LIMITS, readExpression, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import type { MetricSample, SeriesStore } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
@@ -23,7 +23,7 @@ export const START_MS = Date.UTC(2026, 0, 1);
  * Creates series that resemble Pod metrics: half of them rarely change, most others are counters, and a few are
  * fractions.
  */
-export function createSamples(series: number): { samples: Sample[]; scrape: () => void } {
+export function createSamples(series: number): { samples: MetricSample[]; scrape: () => void } {
   const prng = createPrng(1);
   const samples = Array.from({ length: series }, (_, at) => ({
     labels: {
@@ -188,7 +188,7 @@ async function asked(store: SeriesStore, endMs: number, queries: readonly Query[
   const limits = { ...QUERY_LIMITS, clock: createClock() };
   const costs: QueryCost[] = [];
   for (const query of queries)
-    costs.push(await costOf(() => evaluate(query.text, timeOf(query, endMs - SCRAPE_MS), store, limits), cpuMs));
+    costs.push(await costOf(() => evaluatePromql(query.text, timeOf(query, endMs - SCRAPE_MS), store, limits), cpuMs));
   return costs;
 }
 
@@ -197,7 +197,7 @@ async function refreshed(store: SeriesStore, endMs: number): Promise<number> {
   const clock = createClock();
   const { text, stepMs } = QUERIES[3];
   let nowMs = endMs - 10 * stepMs;
-  const memory = createRangeMemory({ ...clock, wallMs: () => nowMs });
+  const memory = createRangeQueryCache({ ...clock, wallMs: () => nowMs });
   const times: number[] = [];
   for (; nowMs < endMs; nowMs += stepMs) {
     const began = cpuMs();

@@ -13,9 +13,9 @@ import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { diffObjectFields, createObjectHistory } from '#src/dashboard/past/past.ts';
 import { createHistoryRecorder } from '#src/dashboard/past/recorder.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createObjects, openObjects } from '#src/telemetry/objects/objects.ts';
+import { createObjectHistorySubsystem, openObjectHistory } from '#src/telemetry/objects/objects.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
-import type { Part } from '#src/telemetry/telemetry.ts';
+import type { TelemetrySubsystem } from '#src/telemetry/telemetry.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
 const MINUTE_MS = 60_000;
@@ -24,12 +24,12 @@ const HOUR_MS = 60 * MINUTE_MS;
 /** Creates an API server with the real components between its store and the history file. */
 async function fixture(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-past-'));
-  let part: Part | undefined;
+  let part: TelemetrySubsystem | undefined;
   let record = (): Promise<void> => Promise.resolve();
   let open = (): void => undefined;
   const f = await serverFixture(({ registry, clock, log, replica: { reader } }) => {
     open = () => {
-      part = createObjects({
+      part = createObjectHistorySubsystem({
         directory,
         nodeName: 'n1',
         version: 'v1',
@@ -39,7 +39,7 @@ async function fixture(t: ExecutionContext) {
         askNode: async () => await record(),
         askPart: () => Promise.reject(new Error('no other part is asked')),
         askOthers: () => Promise.resolve({ answers: [], away: [] }),
-      }) as Part;
+      }) as TelemetrySubsystem;
     };
     open();
     const ask = async (question: string, body: unknown): Promise<unknown> =>
@@ -222,7 +222,7 @@ test('the object history file stays within its size and age limits, and reports 
   t.teardown(() => rmSync(directory, { recursive: true }));
   let nowMs = 1_000_000;
   const limits = { bytesMax: 400_000, ageMsMax: HOUR_MS, now: () => steadyAt(nowMs) };
-  const history = openObjects(join(directory, 'objects.db'), limits);
+  const history = openObjectHistory(join(directory, 'objects.db'), limits);
   t.teardown(() => history.close());
   history.begin({ sinceMs: nowMs, revision: 0 });
   const random = createSimRandom(createPrng(4));
@@ -283,7 +283,11 @@ test('an object history file of format 1 opens with all its data', (t) => {
   const path = join(directory, 'objects.db');
   writeFileSync(path, gunzipSync(readFileSync(new URL('../fixtures/objects/format-1.db.gz', import.meta.url))));
   const sinceMs = Date.UTC(2026, 11, 22, 9);
-  const history = openObjects(path, { bytesMax: 1 << 30, ageMsMax: HOUR_MS, now: () => steadyAt(sinceMs + MINUTE_MS) });
+  const history = openObjectHistory(path, {
+    bytesMax: 1 << 30,
+    ageMsMax: HOUR_MS,
+    now: () => steadyAt(sinceMs + MINUTE_MS),
+  });
   t.teardown(() => {
     history.close();
     rmSync(directory, { recursive: true });

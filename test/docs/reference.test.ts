@@ -10,7 +10,7 @@ import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
 import { NGINX_ANNOTATION_RULES } from '#src/network/ingress/annotation-rules.ts';
 import { handlingFromAnnotations, NGINX_ANNOTATION_PREFIX } from '#src/network/ingress/annotations.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
-import { OWN_RULES } from '#src/telemetry/process/metrics.ts';
+import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
 
 const root = new URL('../../', import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8');
@@ -107,7 +107,7 @@ test('ingress.md lists every annotation that the Ingress proxy reads, and no oth
 });
 
 test('metrics.md lists the built-in alerts with the correct waiting time of each', (t) => {
-  const alerts = OWN_RULES.flatMap(({ rules }) => rules ?? []).filter(({ alert }) => alert !== undefined);
+  const alerts = BUILTIN_METRIC_RULES.flatMap(({ rules }) => rules ?? []).filter(({ alert }) => alert !== undefined);
   t.deepEqual(sorted(firstColumn('metrics', 'Built-in alerts')), sorted(alerts.map(({ alert }) => alert!)));
   const rows = section('metrics', 'Built-in alerts').split('\n');
   for (const rule of alerts) {

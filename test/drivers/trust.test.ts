@@ -6,8 +6,8 @@ import test from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { HttpFetchOptions } from '#src/base/ports/http.ts';
-import { post } from '#src/telemetry/notify/post.ts';
-import { checkSettings } from '#src/telemetry/settings-object.ts';
+import { postToReceiver } from '#src/telemetry/notify/post.ts';
+import { validateMetricsSettings } from '#src/telemetry/settings-object.ts';
 
 const http = createHttp();
 const crypto = createCrypto();
@@ -85,15 +85,15 @@ test('an alert webhook behind a Service is contacted at its address, and its cer
     ['other.default.svc', pems.own, 'ERR_TLS_CERT_ALTNAME_INVALID'],
     ['hook.default.svc', pems.stranger, 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY'],
   ] as const) {
-    const { alerts = [] } = checkSettings({ alerts: [{ webhook: `https://${name}/alerts`, ca }] });
+    const { alerts = [] } = validateMetricsSettings({ alerts: [{ webhook: `https://${name}/alerts`, ca }] });
     const request = { headers: {}, body: '{}', timeoutMs: 20_000, trust: alerts[0]! };
-    const told = post(`https://127.0.0.1:${port}/alerts`, request).then(
+    const told = postToReceiver(`https://127.0.0.1:${port}/alerts`, request).then(
       ({ status }) => status,
       (error: { code: string }) => error.code,
     );
     t.is(await told, want, name);
   }
-  t.throws(() => checkSettings({ alerts: [{ webhook: 'https://a', ca: 'none' }] }), {
+  t.throws(() => validateMetricsSettings({ alerts: [{ webhook: 'https://a', ca: 'none' }] }), {
     message: /'alerts\[0\]\.ca' is/,
   });
 });

@@ -1,8 +1,8 @@
 /** A metrics history over a small list of series, queried the way a node queries its telemetry process. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { createApi, type ApiQuestion } from '#src/telemetry/api/prometheus.ts';
-import type { Series, SeriesStore } from '#src/telemetry/series/series.ts';
-import type { Answers, Telemetry } from '#src/telemetry/telemetry.ts';
+import { createPrometheusApi, type PrometheusRequest } from '#src/telemetry/api/prometheus.ts';
+import type { SeriesStore, TimeSeries } from '#src/telemetry/series/series.ts';
+import type { NodeTelemetryResponses, Telemetry } from '#src/telemetry/telemetry.ts';
 import { memorySource } from '#test/telemetry/promql-data.ts';
 
 const SAMPLE_MS = 30_000;
@@ -13,7 +13,7 @@ export function recentSeries(
   nowMs: number,
   labels: Record<string, string>,
   valueAt: (seconds: number) => number,
-): Series {
+): TimeSeries {
   const last = Math.floor(nowMs / SAMPLE_MS) * SAMPLE_MS;
   const times = Float64Array.from({ length: KEPT_MS / SAMPLE_MS }, (_, at) => last - KEPT_MS + (at + 1) * SAMPLE_MS);
   return { labels, times, values: times.map((ms) => valueAt(ms / 1000)) };
@@ -21,11 +21,11 @@ export function recentSeries(
 
 export function metricsHistory(
   clock: Clock,
-  series: () => readonly Series[],
+  series: () => readonly TimeSeries[],
   /** The nodes that do not answer. */
-  away: Answers['away'] = [],
+  away: NodeTelemetryResponses['away'] = [],
 ): Pick<Telemetry, 'ask'> {
-  const api = createApi({
+  const api = createPrometheusApi({
     clock,
     version: 'v1',
     store: { select: (...asked) => memorySource(series()).select(...asked) } as SeriesStore,
@@ -43,7 +43,7 @@ export function metricsHistory(
   });
   return {
     async ask(_question, asked) {
-      const { body, ...answer } = await api(asked as ApiQuestion);
+      const { body, ...answer } = await api(asked as PrometheusRequest);
       return { ...answer, body: new TextEncoder().encode(body) };
     },
   };

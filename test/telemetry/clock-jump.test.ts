@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { watchClockJumps } from '#src/base/stored-time.ts';
-import { openHistory } from '#src/telemetry/logs/store/history.ts';
-import { openObjects } from '#src/telemetry/objects/objects.ts';
+import { openLogHistory } from '#src/telemetry/logs/store/history.ts';
+import { openObjectHistory } from '#src/telemetry/objects/objects.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
-import { openSpans } from '#src/telemetry/traces/store.ts';
+import { openSpanStore } from '#src/telemetry/traces/store.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -54,7 +54,7 @@ for (const aheadMinutes of [1, 45, 100])
 
 test('the log history keeps its files while the clock is ahead, and starts new files after it is corrected', async (t) => {
   const { directory, move, jump, now } = machine(t);
-  const history = openHistory({ directory, limits: LIMITS, now, log: memoryLog() });
+  const history = openLogHistory({ directory, limits: LIMITS, now, log: memoryLog() });
   const filesAfterTidying = async (): Promise<string[]> => {
     await history.tidy();
     return readdirSync(directory).filter((name) => name.endsWith('.db'));
@@ -74,7 +74,7 @@ test('the log history keeps its files while the clock is ahead, and starts new f
 for (const beganAhead of [false, true])
   test(`the object history keeps its changes through a clock jump when it began ${beganAhead ? 'during' : 'before'} the jump`, (t) => {
     const { directory, clock, move, jump, now } = machine(t);
-    const history = openObjects(join(directory, 'objects.db'), { ...LIMITS, now });
+    const history = openObjectHistory(join(directory, 'objects.db'), { ...LIMITS, now });
     t.teardown(() => history.close());
     const atMs = clock.wallMs();
     history.begin({ sinceMs: atMs + (beganAhead ? AHEAD_MS : 0), revision: 0 });
@@ -90,7 +90,7 @@ for (const beganAhead of [false, true])
 
 test('traces are kept while the clock is ahead, and are deleted a day after it is corrected', (t) => {
   const { directory, move, jump, now } = machine(t);
-  const spans = openSpans(join(directory, 'spans.db'), { ...LIMITS, now });
+  const spans = openSpanStore(join(directory, 'spans.db'), { ...LIMITS, now });
   t.teardown(() => spans.close());
   spans.add([{ traceId: 't', spanId: 's' } as never], { namespace: 'shop', pod: 'web' });
   const countAfterTidying = (): number => {

@@ -9,9 +9,9 @@ import type { ExecutionContext } from 'ava';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import type { ToTelemetry } from '#src/telemetry/messages.ts';
+import type { MessageToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetry, type Telemetry, type TelemetryOptions } from '#src/telemetry/telemetry.ts';
-import type { PARTS } from '#src/telemetry/process/parts.ts';
+import type { SERVER_TELEMETRY_SUBSYSTEMS } from '#src/telemetry/process/parts.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog, type MemoryLog } from '#test/support/memory-log.ts';
@@ -24,7 +24,7 @@ export interface TelemetryLab {
   starts: () => number;
 }
 
-type Parts = typeof PARTS;
+type Parts = typeof SERVER_TELEMETRY_SUBSYSTEMS;
 
 export function telemetryLab(
   t: ExecutionContext,
@@ -58,7 +58,7 @@ export function telemetryLab(
           ended: () => undefined,
         });
         const send = (message: object): void => {
-          if (isAlive) void process.take(structuredClone(message) as ToTelemetry);
+          if (isAlive) void process.take(structuredClone(message) as MessageToTelemetry);
         };
         return { send, end: () => send({ type: 'end' }) };
       },

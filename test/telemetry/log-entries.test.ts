@@ -3,20 +3,20 @@
  */
 import test from 'ava';
 import type { Event } from '#src/api/objects/event.ts';
-import { mergeLogs, type NodeAnswer, withSpans } from '#src/telemetry/log-entries.ts';
-import { logQueryOf, momentOf } from '#src/telemetry/log-query.ts';
-import type { LoggedRun } from '#src/telemetry/log-questions.ts';
-import { parseLogSettings, revealed } from '#src/telemetry/logs/settings.ts';
+import { mergeLogs, mergeTraceSpans, type NodeLogResponse } from '#src/telemetry/log-entries.ts';
+import { parseLogQuery, parseTimeParameterUs } from '#src/telemetry/log-query.ts';
+import type { LoggedContainerRun } from '#src/telemetry/log-questions.ts';
+import { parseLogSettings, resolveLogSecret } from '#src/telemetry/logs/settings.ts';
 import { secretNamesIn } from '#src/telemetry/settings-object.ts';
 import { protobufFields, ProtobufWriter } from '#src/base/protobuf.ts';
-import { spansOfJson, spansOfProtobuf } from '#src/telemetry/traces/spans.ts';
+import { parseOtlpSpansJson, parseOtlpSpansProtobuf } from '#src/telemetry/traces/spans.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 2);
 const HOUR_MS = 3_600_000;
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 
 test('logQueryOf parses the parameters of a log search and reports invalid ones', (t) => {
-  const of = (query: string) => logQueryOf(new URLSearchParams(query), NOW_MS);
+  const of = (query: string) => parseLogQuery(new URLSearchParams(query), NOW_MS);
   t.like(of(''), { sinceUs: 0, linesMax: 1000, follow: false });
   t.like(of('since=2h&until=2026-01-01T23:30:00Z&limit=5&search=x'), {
     sinceUs: (NOW_MS - 2 * HOUR_MS) * 1000,
@@ -36,10 +36,10 @@ test('logQueryOf parses the parameters of a log search and reports invalid ones'
     ['trace=abc', /trace is 'abc'; it must be the id of a trace/],
   ];
   for (const [query, message] of wrong) t.throws(() => of(query), { message }, query);
-  t.is(momentOf('since', '1d2h', NOW_MS), (NOW_MS - 26 * HOUR_MS) * 1000);
+  t.is(parseTimeParameterUs('since', '1d2h', NOW_MS), (NOW_MS - 26 * HOUR_MS) * 1000);
 });
 
-const run = (pod: string, more: Partial<LoggedRun> = {}): LoggedRun => ({
+const run = (pod: string, more: Partial<LoggedContainerRun> = {}): LoggedContainerRun => ({
   namespace: 'shop',
   pod,
   podUid: pod,
@@ -47,7 +47,12 @@ const run = (pod: string, more: Partial<LoggedRun> = {}): LoggedRun => ({
   attempt: 0,
   ...more,
 });
-const answerOf = (node: string, runs: LoggedRun[], times: [number, number][], isCut = false): NodeAnswer => ({
+const answerOf = (
+  node: string,
+  runs: LoggedContainerRun[],
+  times: [number, number][],
+  isCut = false,
+): NodeLogResponse => ({
   node,
   answer: { runs, lines: times.map(([at, atUs]) => ({ run: at, atUs, text: `${node} ${atUs}` })), isCut, cursor: {} },
 });
@@ -104,7 +109,7 @@ test('spans are listed below their parent spans', (t) => {
     namespace: 'shop',
     pod: 'a',
   });
-  const spans = withSpans(
+  const spans = mergeTraceSpans(
     [],
     [span('a', '', 1), span('b', 'a', 2), span('c', 'b', 3), span('d', 'gone', 4), span('e', 'e', 5)],
   );
@@ -164,12 +169,16 @@ test('an OTLP trace request gives the same spans as protobuf and as JSON', (t) =
         ),
       ),
   );
-  const [span] = spansOfJson(JSON.stringify(json));
+  const [span] = parseOtlpSpansJson(JSON.stringify(json));
   t.like(span, { traceId: TRACE, service: 'shop', isError: true, beganUs: 1_700_000_000_000_001, message: 'no' });
   t.deepEqual(span?.attributes, { 'service.name': 'shop', rows: -3 });
-  t.deepEqual(spansOfProtobuf(request.done()), [span]);
-  t.throws(() => spansOfJson('{"resourceSpans":[{"scopeSpans":[{"spans":[{}]}]}]}'), { message: /no id of a trace/ });
-  t.throws(() => spansOfProtobuf(Buffer.from([0x0a, 50, 1])), { message: /field 1 claims 50 bytes, 1 are left/ });
+  t.deepEqual(parseOtlpSpansProtobuf(request.done()), [span]);
+  t.throws(() => parseOtlpSpansJson('{"resourceSpans":[{"scopeSpans":[{"spans":[{}]}]}]}'), {
+    message: /no id of a trace/,
+  });
+  t.throws(() => parseOtlpSpansProtobuf(Buffer.from([0x0a, 50, 1])), {
+    message: /field 1 claims 50 bytes, 1 are left/,
+  });
   t.deepEqual([...protobufFields(Buffer.alloc(0))], []);
 });
 
@@ -183,8 +192,8 @@ test('parseLogSettings accepts valid settings and describes errors in invalid on
     receive: { forward: { port: 24225 }, otlp: {} }`);
   t.is(settings.send?.length, 2);
   t.deepEqual(secretNamesIn(settings), ['elastic']);
-  t.is(revealed({ secret: 'elastic', key: 'auth' }, { elastic: { auth: 'x' } }), 'x');
-  t.throws(() => revealed({ secret: 'elastic', key: 'auth' }, {}), {
+  t.is(resolveLogSecret({ secret: 'elastic', key: 'auth' }, { elastic: { auth: 'x' } }), 'x');
+  t.throws(() => resolveLogSecret({ secret: 'elastic', key: 'auth' }, {}), {
     message: /no Secret 'elastic' with the key 'auth'/,
   });
   t.deepEqual(parseLogSettings(''), {});

@@ -4,10 +4,10 @@ import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import type { Line } from '#src/telemetry/logs/line.ts';
-import { openHistory, type History, type Source } from '#src/telemetry/logs/store/history.ts';
-import { linesFrom } from '#src/telemetry/logs/store/ranges.ts';
-import { searchHistory, type Sought } from '#src/telemetry/logs/store/search.ts';
+import type { ContainerLogLine } from '#src/telemetry/logs/line.ts';
+import { openLogHistory, type LogHistory, type Source } from '#src/telemetry/logs/store/history.ts';
+import { readRunLines } from '#src/telemetry/logs/store/ranges.ts';
+import { type LogSearchCriteria, searchLogHistory } from '#src/telemetry/logs/store/search.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
@@ -17,31 +17,32 @@ const BEGIN_MS = Date.UTC(2026, 0, 1);
 interface World {
   directory: string;
   nowMs: number;
-  open(): History;
+  open(): LogHistory;
 }
 
 function createWorld(limits = { bytesMax: 1 << 30, ageMsMax: 24 * HOUR_MS }): World {
   const world: World = {
     directory: mkdtempSync(join(tmpdir(), 'kontiki-logs-')),
     nowMs: Date.now(),
-    open: () => openHistory({ directory: world.directory, limits, now: () => steadyAt(world.nowMs), log: memoryLog() }),
+    open: () =>
+      openLogHistory({ directory: world.directory, limits, now: () => steadyAt(world.nowMs), log: memoryLog() }),
   };
   return world;
 }
 
-function sourceIn(history: History, pod = 'web-1', labels: Record<string, string> = { app: 'web' }): Source {
+function sourceIn(history: LogHistory, pod = 'web-1', labels: Record<string, string> = { app: 'web' }): Source {
   const run = { namespace: 'shop', pod, podUid: `uid-${pod}`, container: 'main', attempt: 0 };
   return history.sourceOf(run, { uid: run.podUid, namespace: 'shop', name: pod, labels });
 }
 
-const lines = (count: number, textOf: (at: number) => string, from = 0): Line[] =>
+const lines = (count: number, textOf: (at: number) => string, from = 0): ContainerLogLine[] =>
   Array.from({ length: count }, (_, at) => ({
     atUs: (BEGIN_MS + from + at) * 1000,
     stream: (from + at) % 2 === 0 ? 'stdout' : 'stderr',
     text: textOf(from + at),
   }));
 
-const sought = (more: Partial<Sought>): Sought => ({
+const sought = (more: Partial<LogSearchCriteria>): LogSearchCriteria => ({
   isSought: () => true,
   sinceUs: 0,
   untilUs: Number.MAX_SAFE_INTEGER,
@@ -49,8 +50,8 @@ const sought = (more: Partial<Sought>): Sought => ({
   ...more,
 });
 
-async function textsOf(history: History, more: Partial<Sought>): Promise<string[]> {
-  return (await searchHistory(history, sought(more))).lines.map(({ text }) => text);
+async function textsOf(history: LogHistory, more: Partial<LogSearchCriteria>): Promise<string[]> {
+  return (await searchLogHistory(history, sought(more))).lines.map(({ text }) => text);
 }
 
 test('log search finds a substring in any case, both in lines that are stored in a block and in those that are not yet', async (t) => {
@@ -92,10 +93,10 @@ test('log search honours its time range and line limit, and returns the newest l
     lines(2000, (at) => `b${at}`),
     '',
   );
-  const { lines: last, isCut } = await searchHistory(history, sought({ linesMax: 3 }));
+  const { lines: last, isCut } = await searchLogHistory(history, sought({ linesMax: 3 }));
   t.deepEqual([last.map(({ text }) => text), isCut], [['b1998', 'a1999', 'b1999'], true]);
   const times = { sinceUs: (BEGIN_MS + 5) * 1000, untilUs: (BEGIN_MS + 6) * 1000 };
-  const between = await searchHistory(history, sought(times));
+  const between = await searchLogHistory(history, sought(times));
   t.deepEqual([between.lines.map(({ text }) => text), between.isCut], [['a5', 'b5', 'a6', 'b6'], false]);
   const of = await textsOf(history, { ...times, isSought: ({ pod }) => pod === 'b' });
   t.deepEqual(of, ['b5', 'b6']);
@@ -135,8 +136,10 @@ test('log search rejects a regular expression that is invalid or takes too long'
     lines(1, () => `${'a'.repeat(40)}b`),
     '',
   );
-  await t.throwsAsync(searchHistory(history, sought({ regexp: '^(a+)+$' })), { message: /takes too long/ });
-  await t.throwsAsync(searchHistory(history, sought({ regexp: '(a' })), { message: /'\(a' is no regular expression/ });
+  await t.throwsAsync(searchLogHistory(history, sought({ regexp: '^(a+)+$' })), { message: /takes too long/ });
+  await t.throwsAsync(searchLogHistory(history, sought({ regexp: '(a' })), {
+    message: /'\(a' is no regular expression/,
+  });
   history.close();
 });
 
@@ -166,7 +169,7 @@ test('after a restart, the log history resumes at its stored position and line n
     'at 705',
   );
   t.deepEqual(
-    linesFrom(second, again, 698, 100).map(({ number, text }) => `${number} ${text}`),
+    readRunLines(second, again, 698, 100).map(({ number, text }) => `${number} ${text}`),
     Array.from({ length: 7 }, (_, at) => `${698 + at} line ${698 + at}`),
   );
   second.close();
@@ -186,11 +189,11 @@ test('the oldest log file is deleted by size or age, and all remaining lines are
     await history.tidy();
   }
   t.true(readdirSync(world.directory).filter((name) => name.endsWith('.db')).length > 3);
-  const kept = linesFrom(history, source, 0, 1);
+  const kept = readRunLines(history, source, 0, 1);
   t.is(kept[0]?.text, `line ${kept[0]?.number}`);
   const all = [];
   for (let next = kept[0]?.number ?? 0; next < source.next; next = (all.at(-1)?.number ?? NaN) + 1)
-    all.push(...linesFrom(history, source, next, 100));
+    all.push(...readRunLines(history, source, next, 100));
   t.deepEqual(
     all.map(({ number }) => number),
     all.map((_, at) => (kept[0]?.number ?? 0) + at),
@@ -215,11 +218,11 @@ test("a container's lines are read in order across log files in which it has no 
   }
   t.is(readdirSync(world.directory).filter((name) => name.endsWith('.db')).length, 5);
   t.deepEqual(
-    linesFrom(history, source, 1, 1).map(({ number, text }) => [number, text]),
+    readRunLines(history, source, 1, 1).map(({ number, text }) => [number, text]),
     [[1, 'in file 0']],
   );
   t.deepEqual(
-    linesFrom(history, source, 2, 9).map(({ number, text }) => [number, text]),
+    readRunLines(history, source, 2, 9).map(({ number, text }) => [number, text]),
     [
       [2, 'in file 3'],
       [3, 'in file 3'],
@@ -283,7 +286,8 @@ const SMALL = { bytesMax: 2 * 1024 * 1024, ageMsMax: 24 * HOUR_MS };
 function smallHistory(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-logs-'));
   const log = memoryLog();
-  const open = (): History => openHistory({ directory, limits: SMALL, now: () => steadyAt(Date.UTC(2030, 0, 1)), log });
+  const open = (): LogHistory =>
+    openLogHistory({ directory, limits: SMALL, now: () => steadyAt(Date.UTC(2030, 0, 1)), log });
   const history = open();
   t.teardown(() => rmSync(directory, { recursive: true }));
   const write = (namespace: string, pod: string, count: number): Source => {
@@ -313,7 +317,7 @@ test('a noisy Pod loses only its own oldest log lines, and the health problem na
   t.is((await of('shop')).length, 600 + 2 * (rounds - 1));
   t.is((await of('neighbour')).length, rounds);
   t.is((await textsOf(history, { search: 'shop-17-end' })).length, 1, 'copied blocks are in the index');
-  t.is(linesFrom(history, write('quiet', 'shop', 0), 0, 1)[0]?.number, 0);
+  t.is(readRunLines(history, write('quiet', 'shop', 0), 0, 1)[0]?.number, 0);
   const chatter = await of('chatter');
   t.notRegex(chatter[0] ?? '', /^chatter-0-/);
   t.regex(chatter.at(-1) ?? '', /^chatter-59999-/);

@@ -8,8 +8,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import { PODS, SERVICES } from '#src/api/resources.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
-import type { Series } from '#src/telemetry/series/series.ts';
-import type { Answers } from '#src/telemetry/telemetry.ts';
+import type { TimeSeries } from '#src/telemetry/series/series.ts';
+import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
 import { metricsHistory, recentSeries } from '#test/support/metrics-history.ts';
 
@@ -27,8 +27,8 @@ async function lab() {
     await run(admin.create(PODS, pod(name, app), AT));
   const service = { metadata: { name: 'web' }, spec: { selector: { app: 'web' }, ports: [{ port: 80 }] } };
   await run(admin.create(SERVICES, service as KubeObject, AT));
-  const series: Series[] = [];
-  const away: Answers['away'] = [];
+  const series: TimeSeries[] = [];
+  const away: NodeTelemetryResponses['away'] = [];
   const add = (name: string, labels: Record<string, string>, valueAt: (seconds: number) => number): void => {
     series.push(recentSeries(clock.wallMs(), { __name__: name, namespace: 'default', ...labels }, valueAt));
   };

@@ -2,13 +2,13 @@
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { compileMatchers } from '#src/telemetry/series/matchers.ts';
 import {
-  type Labels,
-  type Sample,
-  type Selection,
-  type Series,
+  type MetricSample,
+  type SeriesLabels,
+  type SeriesSelection,
+  type SeriesSource,
   type SeriesStore,
-  type Source,
-  STALE,
+  STALE_MARKER,
+  type TimeSeries,
 } from '#src/telemetry/series/series.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
@@ -58,13 +58,13 @@ const NAMESPACES = ['default', 'kube-system', 'shop'];
 const NODES = ['n1', 'n2', 'n3'];
 
 interface Made {
-  labels: Labels;
+  labels: SeriesLabels;
   shape: Shape;
   everyMs: number;
 }
 
 function* made(): Generator<Made> {
-  const one = (name: string, labels: Labels, shape: Shape, everyMs = 30_000): Made => ({
+  const one = (name: string, labels: SeriesLabels, shape: Shape, everyMs = 30_000): Made => ({
     labels: { __name__: name, ...labels },
     shape,
     everyMs,
@@ -143,7 +143,7 @@ function* made(): Generator<Made> {
 }
 
 /** Generates the series. Some start late, end early, or miss samples. */
-export function makeSeries(seed: number): Series[] {
+export function makeSeries(seed: number): TimeSeries[] {
   const root = createPrng(seed);
   return Array.from(made(), ({ labels, shape, everyMs }) => {
     const prng = root.fork(JSON.stringify(labels));
@@ -163,7 +163,7 @@ export function makeSeries(seed: number): Series[] {
   });
 }
 
-export function openMetrics(series: readonly Series[]): string {
+export function openMetrics(series: readonly TimeSeries[]): string {
   const lines: string[] = [];
   for (const { labels, times, values } of series) {
     const { __name__: name, ...others } = labels;
@@ -178,8 +178,8 @@ export function openMetrics(series: readonly Series[]): string {
 }
 
 /** Writes the series to the store as scrapes would: all samples of one moment together, with a check after each. */
-export function fillStore(store: SeriesStore, series: readonly Series[]): void {
-  const scrapes = new Map<number, Sample[]>();
+export function fillStore(store: SeriesStore, series: readonly TimeSeries[]): void {
+  const scrapes = new Map<number, MetricSample[]>();
   for (const { labels, times, values } of series)
     for (const [at, time] of times.entries()) {
       const scrape = scrapes.get(time) ?? [];
@@ -193,9 +193,9 @@ export function fillStore(store: SeriesStore, series: readonly Series[]): void {
 }
 
 /** Returns the simplest possible query source, backed by an array of series. */
-export function memorySource(series: readonly Series[], missing: string[] = []): Source {
+export function memorySource(series: readonly TimeSeries[], missing: string[] = []): SeriesSource {
   return {
-    select(matchers, fromMs, toMs): Promise<Selection> {
+    select(matchers, fromMs, toMs): Promise<SeriesSelection> {
       const fits = compileMatchers(matchers);
       const found = series
         .filter(({ labels }) => fits(labels))
@@ -211,12 +211,12 @@ export function memorySource(series: readonly Series[], missing: string[] = []):
 }
 
 /** Builds a series from text such as `1 2 _ stale 5`, with samples at a fixed interval starting at time 0. */
-export function seriesOf(labels: Labels, text: string, everyMs = 15_000): Series {
+export function seriesOf(labels: SeriesLabels, text: string, everyMs = 15_000): TimeSeries {
   const samples = text.split(/\s+/).map((word, at) => ({ word, time: at * everyMs }));
   const present = samples.filter(({ word }) => word !== '_');
   return {
     labels,
     times: Float64Array.from(present, ({ time }) => time),
-    values: Float64Array.from(present, ({ word }) => (word === 'stale' ? STALE : Number(word))),
+    values: Float64Array.from(present, ({ word }) => (word === 'stale' ? STALE_MARKER : Number(word))),
   };
 }

@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { evaluate, QUERY_LIMITS, QueryProblem, type QueryTime } from '#src/telemetry/promql/promql.ts';
-import { keyOf as seriesKey } from '#src/telemetry/series/labels.ts';
+import { evaluatePromql, QUERY_LIMITS, QueryProblem, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { seriesKeyOf } from '#src/telemetry/series/labels.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
@@ -46,7 +46,7 @@ type Outcome = { resultType: string; result: unknown } | { errorType: string };
 
 async function ours(text: string, time: QueryTime): Promise<Outcome> {
   try {
-    const { resultType, result } = await evaluate(text, time, source, limits);
+    const { resultType, result } = await evaluatePromql(text, time, source, limits);
     return { resultType, result };
   } catch (error) {
     if (!(error instanceof QueryProblem)) throw error;
@@ -77,7 +77,7 @@ type Element = { metric: Record<string, string>; value?: [number, string] };
 function comparable(outcome: Outcome, text: string): unknown {
   if (!('result' in outcome) || (outcome.resultType !== 'vector' && outcome.resultType !== 'matrix')) return outcome;
   const result = outcome.result as Element[];
-  const keyOf = ({ metric }: Element): string => seriesKey(metric);
+  const keyOf = ({ metric }: Element): string => seriesKeyOf(metric);
   const ordered = /^(sort|(topk|bottomk)\()/.test(text) ? result.map(({ value }) => value?.[1] ?? '') : [];
   return { ...outcome, result: result.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)), ordered };
 }

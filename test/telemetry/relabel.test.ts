@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import test from 'ava';
 import { md5 } from '#src/telemetry/md5.ts';
-import { relabeler } from '#src/telemetry/relabel.ts';
+import { compileRelabelings } from '#src/telemetry/relabel.ts';
 
 test("md5 matches Node's MD5 for texts of all lengths around the block size", (t) => {
   for (let length = 0; length < 200; length += 1) {
@@ -12,7 +12,7 @@ test("md5 matches Node's MD5 for texts of all lengths around the block size", (t
 
 test('hashmod assigns targets to the same shards as Prometheus', (t) => {
   const common = { separator: ';', regex: '(.*)', replacement: '$1' };
-  const relabel = relabeler([
+  const relabel = compileRelabelings([
     { ...common, action: 'HashMod', sourceLabels: ['__address__', 'b'], targetLabel: 'shard', modulus: 1000 },
   ]);
   // The numbers are those of `promtool check service-discovery`, Prometheus 2.42.

@@ -21,21 +21,26 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { evaluate, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
-import { STALE, type Labels, type Matcher, type SeriesStore } from '#src/telemetry/series/series.ts';
-import { openSeriesStore, type StoreOptions } from '#src/telemetry/series/store.ts';
+import { evaluatePromql, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
+import {
+  STALE_MARKER,
+  type SeriesLabels,
+  type SeriesLabelMatcher,
+  type SeriesStore,
+} from '#src/telemetry/series/series.ts';
+import { openSeriesStore, type SeriesStoreOptions } from '#src/telemetry/series/store.ts';
 import { memoryLog, type MemoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
 const HOUR_MS = 3_600_000;
 const START_MS = Date.UTC(2026, 0, 1);
-const X: Matcher[] = [{ name: '__name__', type: '=', value: 'x_total' }];
+const X: SeriesLabelMatcher[] = [{ name: '__name__', type: '=', value: 'x_total' }];
 
 interface Lab {
   path: string;
   log: MemoryLog;
-  open: (options?: Partial<StoreOptions>) => SeriesStore;
+  open: (options?: Partial<SeriesStoreOptions>) => SeriesStore;
 }
 
 function lab(t: ExecutionContext): Lab {
@@ -58,7 +63,7 @@ function lab(t: ExecutionContext): Lab {
   };
 }
 
-const labels = (pod: string): Labels => ({ __name__: 'x_total', pod });
+const labels = (pod: string): SeriesLabels => ({ __name__: 'x_total', pod });
 
 /**
  * Appends a scrape every 15 seconds and runs the store's `check` after each. The value is the number of the scrape,
@@ -140,7 +145,7 @@ test('the series store returns every kind of floating-point value exactly as it 
     0.1,
     1e300,
     5e-324,
-    STALE,
+    STALE_MARKER,
     NaN,
     Infinity,
     -Infinity,
@@ -324,8 +329,8 @@ test('downsampling of old samples keeps queries on counters accurate, also acros
     'resets(x_total[1h])',
     'x_total',
   ]) {
-    const exact = await evaluate(query, range, whole, limits);
-    const thinned = await evaluate(query, range, thin, limits);
+    const exact = await evaluatePromql(query, range, whole, limits);
+    const thinned = await evaluatePromql(query, range, thin, limits);
     const numbers = (answer: typeof exact): number[] =>
       answer.resultType === 'matrix'
         ? answer.result.flatMap(({ values }) => values.map(([, value]) => Number(value)))

@@ -3,18 +3,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test from 'ava';
-import type { Span } from '#src/telemetry/traces/span.ts';
-import { openSpans } from '#src/telemetry/traces/store.ts';
+import type { TraceSpan } from '#src/telemetry/traces/span.ts';
+import { openSpanStore } from '#src/telemetry/traces/store.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
 test('a batch of spans that cannot be stored does not block later batches', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));
-  const spans = openSpans(join(directory, 'spans.db'), { bytesMax: 1 << 30, now: () => steadyAt(1) });
+  const spans = openSpanStore(join(directory, 'spans.db'), { bytesMax: 1 << 30, now: () => steadyAt(1) });
   t.teardown(() => {
     spans.close();
     rmSync(directory, { recursive: true });
   });
-  const span = (id: string, attributes = {}): Span => ({
+  const span = (id: string, attributes = {}): TraceSpan => ({
     traceId: 'a'.repeat(32),
     spanId: id.repeat(16),
     parentId: '',
@@ -42,7 +42,7 @@ test('a span database in format 1 is read completely', (t) => {
   const path = join(directory, 'spans.db');
   writeFileSync(path, gunzipSync(readFileSync(new URL('../fixtures/traces/format-1.db.gz', import.meta.url))));
   const beganMs = Date.UTC(2026, 11, 21, 9);
-  const spans = openSpans(path, { bytesMax: 1 << 30, now: () => steadyAt(beganMs) });
+  const spans = openSpanStore(path, { bytesMax: 1 << 30, now: () => steadyAt(beganMs) });
   t.teardown(() => spans.close());
   const traceId = '0af7651916cd43dd8448eb211c80319c';
   const found = spans.find({ traceId });
@@ -72,14 +72,14 @@ test('a span database in format 1 is read completely', (t) => {
 test('when the span store exceeds its size limit, the oldest spans of the largest namespace are deleted', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));
   let nowMs = 1;
-  const spans = openSpans(join(directory, 'spans.db'), { bytesMax: 200_000, now: () => steadyAt(nowMs) });
+  const spans = openSpanStore(join(directory, 'spans.db'), { bytesMax: 200_000, now: () => steadyAt(nowMs) });
   t.teardown(() => {
     spans.close();
     rmSync(directory, { recursive: true });
   });
   const add = (namespace: string, traceId: string): void => {
     nowMs += 1;
-    spans.add([{ traceId, spanId: 's', name: 'x'.repeat(500) } as Span], { namespace, pod: 'web' });
+    spans.add([{ traceId, spanId: 's', name: 'x'.repeat(500) } as TraceSpan], { namespace, pod: 'web' });
   };
   add('quiet', 'quiet');
   for (let index = 0; index < 1000; index += 1) add('loud', `loud-${index}`);

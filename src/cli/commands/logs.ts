@@ -5,7 +5,7 @@
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { LogEntry } from '#src/telemetry/log-entries.ts';
-import { LINES_DEFAULT } from '#src/telemetry/log-query.ts';
+import { LOG_QUERY_LINES_DEFAULT } from '#src/telemetry/log-query.ts';
 import { openStreamWithFailover, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
@@ -29,7 +29,7 @@ export const LOGS_FLAGS = {
   limit: {
     type: 'string',
     value: 'LINES',
-    default: String(LINES_DEFAULT),
+    default: String(LOG_QUERY_LINES_DEFAULT),
     meaning: 'show at most this many of the newest lines',
   },
   follow: { type: 'boolean', short: 'f', meaning: 'follow new lines until Ctrl-C' },

@@ -6,7 +6,7 @@
 import { createClock } from '#src/drivers/clock.ts';
 import { startIdleGc } from '#src/host/spare-memory.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { ToTelemetry } from '#src/telemetry/messages.ts';
+import type { MessageToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 import { UsageError } from '../usage.ts';
 
@@ -25,7 +25,7 @@ export async function telemetryCommand(): Promise<number> {
     console.error(errorMessageOf(error));
     finished.resolve(1);
   };
-  process.on('message', (message) => void telemetry.take(message as ToTelemetry).catch(fail));
+  process.on('message', (message) => void telemetry.take(message as MessageToTelemetry).catch(fail));
   // Shut down when the node disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => void telemetry.take({ type: 'end' }).catch(fail));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);

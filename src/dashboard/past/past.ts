@@ -21,14 +21,14 @@ import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
 import { computedRawObject, decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
-import { momentOf } from '#src/telemetry/log-query.ts';
+import { parseTimeParameterUs } from '#src/telemetry/log-query.ts';
 import type {
-  Between,
-  BetweenAnswer,
-  BetweenQuestion,
-  Reach,
-  ThenAnswer,
-  Was,
+  ChangesBetweenRequest,
+  ChangesBetweenResponse,
+  ObjectChangeInPeriod,
+  ObjectHistoryRange,
+  ObjectsAtTimeResponse,
+  PreviousObjectVersion,
 } from '#src/telemetry/object-questions.ts';
 import { createListChecker, listCheckerWithWebhook } from '../listing.ts';
 import { type ChangedObject, type HistoryDiffResponse, type ChangedField } from '../answers.ts';
@@ -85,7 +85,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
   ): Promise<{ answer: unknown; fromMs: number; sinceMs: number }> {
     const reaches = async (nodes: readonly string[]): Promise<{ node: string; sinceMs: number }[]> =>
       (await askAll('objects.reach', null, { timeoutMs: REACH_MS_MAX, nodes })).answers.flatMap(({ node, answer }) =>
-        answer === null ? [] : { node, sinceMs: (answer as Reach).sinceMs },
+        answer === null ? [] : { node, sinceMs: (answer as ObjectHistoryRange).sinceMs },
       );
     const known = await reaches([nodeName]);
     if (known[0] === undefined || known[0].sinceMs > atMs)
@@ -159,9 +159,9 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
       const { answer, fromMs, sinceMs } = await queryNodeWithHistory(
         { atMs: askedMs, latestMs: untilMs },
         'objects.between',
-        (ms) => ({ fromMs: ms, ...question }) satisfies BetweenQuestion,
+        (ms) => ({ fromMs: ms, ...question }) satisfies ChangesBetweenRequest,
       );
-      const { changed, isCut } = answer as BetweenAnswer;
+      const { changed, isCut } = answer as ChangesBetweenResponse;
       const kinds = [...kindsByPrefix().values()].map((kind) => ({ kind, ...objectRange(kind, undefined) }));
       const limitOf = limitsOf(identity);
       const found = changed.map((one) => {
@@ -194,7 +194,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
           ? objectRange(kind, namespace === '' ? undefined : namespace)
           : rangeOfKey(objectStoreKey(kind, namespace, name));
       const { answer } = await queryNodeWithHistory({ atMs }, 'objects.then', () => ({ atMs, ...range }));
-      const { changed, isCut } = answer as ThenAnswer;
+      const { changed, isCut } = answer as ObjectsAtTimeResponse;
       const life = limitsOf(identity)(kind, namespace);
       const objects = objectsThen(kind, { view: view(), range, changed, life, max: name === '' ? ROWS_MAX + 1 : 1 });
       if (name === '')
@@ -214,7 +214,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
 
 /** Parses a time from a query parameter. @throws ApiError 400. */
 const timeIn = (query: URLSearchParams, name: string, nowMs: number): number =>
-  Math.floor(momentOf(name, query.get(name) ?? '', nowMs) / 1000);
+  Math.floor(parseTimeParameterUs(name, query.get(name) ?? '', nowMs) / 1000);
 
 const rangeOfKey = (key: string): { from: string; to: string } => ({ from: key, to: `${key}\0` });
 
@@ -236,7 +236,7 @@ function presentOf(kind: ApiKind, value: StoredValue | undefined): KubeObject | 
   return isSecret(kind) ? redactSecretValues(object) : object;
 }
 
-const pastOf = (kind: ApiKind, { text }: Was): KubeObject | undefined =>
+const pastOf = (kind: ApiKind, { text }: PreviousObjectVersion): KubeObject | undefined =>
   text === null
     ? undefined
     : computedRawObject(kind, parseExactJson(new TextEncoder().encode(text)) as KubeObject).object(true);
@@ -247,7 +247,7 @@ const within = (life: NamespaceIncarnation | undefined, object: KubeObject | und
 
 function changeOf(
   kind: ApiKind,
-  one: Between,
+  one: ObjectChangeInPeriod,
   { place, view, life }: { place: string; view: StoreView; life: NamespaceIncarnation | undefined },
 ): ChangedObject | 'passed' | undefined {
   const before = within(life, pastOf(kind, one.before));
@@ -294,7 +294,7 @@ function objectsThen(
   of: {
     view: StoreView;
     range: { from: string; to: string };
-    changed: ThenAnswer['changed'];
+    changed: ObjectsAtTimeResponse['changed'];
     life: NamespaceIncarnation | undefined;
     max: number;
   },

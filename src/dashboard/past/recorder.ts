@@ -15,7 +15,11 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { decodeStoredObject } from '#src/server/registry/bytes.ts';
 import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
 import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
-import type { Added, Reach, Was } from '#src/telemetry/object-questions.ts';
+import type {
+  ObjectChangesRequest,
+  ObjectHistoryRange,
+  PreviousObjectVersion,
+} from '#src/telemetry/object-questions.ts';
 
 const EVERY_MS = 5_000;
 /** How often the recorder reports that nothing has changed. An idle cluster only renews Leases. */
@@ -82,11 +86,11 @@ export function createHistoryRecorder({
   async function sentRevision(): Promise<number> {
     const { revision, compactedRevision } = view();
     if (known !== undefined && known >= compactedRevision && known <= revision) return known;
-    const reach = (await send('objects.reach', null)) as Reach | null;
+    const reach = (await send('objects.reach', null)) as ObjectHistoryRange | null;
     if (reach !== null && reach.revision >= compactedRevision && reach.revision <= revision) return reach.revision;
     if (reach !== null)
       log.info('the object history starts again: the store no longer has all changes since the last recorded one');
-    await send('objects.begin', { sinceMs: clock.wallMs(), revision } satisfies Reach);
+    await send('objects.begin', { sinceMs: clock.wallMs(), revision } satisfies ObjectHistoryRange);
     return revision;
   }
 
@@ -97,7 +101,7 @@ export function createHistoryRecorder({
     const slices = new TimeSlicer(clock, SLICE_BYTES);
     const changes = await changesIn(view(), { from, until }, slices);
     const timeOf = timesOf(moments(), clock);
-    let message: Added['changes'] = [];
+    let message: ObjectChangesRequest['changes'] = [];
     let chars = 0;
     let allChars = 0;
     for (const [key, change] of changes) {
@@ -108,12 +112,12 @@ export function createHistoryRecorder({
       [chars, allChars] = [chars + length, allChars + length];
       message.push({ revision: change.revision, atMs: timeOf(change.revision), key, was });
       if (chars < MESSAGE_CHARS_MAX) continue;
-      await send('objects.add', { changes: message } satisfies Added);
+      await send('objects.add', { changes: message } satisfies ObjectChangesRequest);
       [message, chars] = [[], 0];
     }
     if (changes.size > 0 || clock.monotonicMs() - reportedMs >= CALM_MS) {
       const through = { revision: until, atMs: clock.wallMs() };
-      await send('objects.add', { changes: message, through } satisfies Added);
+      await send('objects.add', { changes: message, through } satisfies ObjectChangesRequest);
       reportedMs = clock.monotonicMs();
     }
     known = until;
@@ -193,7 +197,7 @@ function note(changes: Map<string, Change>, event: StoreEvent): void {
 }
 
 /** Builds the history record of an object's previous version. Returns undefined if nothing of interest has changed. */
-function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | undefined {
+function wasOf(key: string, { before, after }: Change, hasRoom: boolean): PreviousObjectVersion | undefined {
   if (before === undefined) return after === undefined ? undefined : { text: null };
   if (isEncryptedValue(before) || (after !== undefined && isEncryptedValue(after)))
     return { text: null, unkept: 'encrypted' };
@@ -204,7 +208,7 @@ function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | 
 }
 
 /** For a Secret, only the names of its keys are recorded, along with which of them got a new value. */
-function secretWas(before: StoredValue, after: StoredValue | undefined): Was {
+function secretWas(before: StoredValue, after: StoredValue | undefined): PreviousObjectVersion {
   const [was, is] = [decodeStoredObject(before, true), after && decodeStoredObject(after, true)] as [
     Secret,
     Secret | undefined,

@@ -9,16 +9,21 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { askServer, KEEPS_NONE, refuseOthers, type Ask } from '#src/telemetry/between-nodes.ts';
-import { createPodAnswers } from '#src/telemetry/pods.ts';
-import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/telemetry.ts';
+import {
+  requestServerTelemetry,
+  NO_TELEMETRY_CODE,
+  rejectPeerTelemetry,
+  type TelemetryRequester,
+} from '#src/telemetry/between-nodes.ts';
+import { createPodTelemetryHandlers } from '#src/telemetry/pods.ts';
+import { createTelemetry, type Telemetry, type TelemetryClusterFeed } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { apiAddressOf } from '../config.ts';
 import { kubeletSettings } from '../kubelet-settings.ts';
 import type { PodComponentContext } from '../pod-parts.ts';
 import { versionInfo } from '../version.ts';
 import type { AgentServerSelector } from './servers.ts';
-import type { SettingsAnswer } from '#src/telemetry/settings.ts';
+import type { LogSettingsResponse } from '#src/telemetry/settings.ts';
 
 const LOOK_MS = 10_000;
 const ASK_MS_MAX = 5000;
@@ -32,7 +37,7 @@ export function createAgentTelemetry(
   const { ports, config } = options;
   const { clock, companions } = ports;
   if (companions === undefined || config.telemetry === undefined) {
-    refuseOthers(wire);
+    rejectPeerTelemetry(wire);
     return undefined;
   }
   const ask = (question: string): Promise<unknown> => askAny({ wire, clock, servers }, question);
@@ -46,13 +51,13 @@ export function createAgentTelemetry(
     nodeName: config.name,
     nodes: () => [config.name],
     version: versionInfo(options.host.commit).gitVersion,
-    pods: createPodAnswers({
+    pods: createPodTelemetryHandlers({
       cache,
       client,
       clock: ports.clock,
       runtime: ports.runtime,
       nodeName: config.name,
-      settings: async () => (await ask('logs.settings')) as SettingsAnswer,
+      settings: async () => (await ask('logs.settings')) as LogSettingsResponse,
     }),
     async figures(known) {
       const { node, kubelet: places } = known as { node: number; kubelet: KnownSeriesCounts };
@@ -71,7 +76,7 @@ export function createAgentTelemetry(
 
 /**
  * Sends a request to the agent's current server, and to the others if that one keeps no telemetry. Faults: those of
- * `askServer`.
+ * `requestServerTelemetry`.
  */
 async function askAny(
   { wire, clock, servers }: { wire: Wire; clock: Clock; servers: AgentServerSelector },
@@ -80,10 +85,14 @@ async function askAny(
   let refusal: unknown = new Fault('AGENT_NO_SERVER', 'no server answers this agent', 'later');
   for (const server of servers.answering())
     try {
-      return await askServer({ peers: wire, clock }, server, { question, body: null, timeoutMs: ASK_MS_MAX });
+      return await requestServerTelemetry({ peers: wire, clock }, server, {
+        question,
+        body: null,
+        timeoutMs: ASK_MS_MAX,
+      });
     } catch (error) {
       refusal = error;
-      if (!isFault(error, KEEPS_NONE)) break;
+      if (!isFault(error, NO_TELEMETRY_CODE)) break;
     }
   throw refusal;
 }
@@ -92,7 +101,12 @@ async function askAny(
  * Passes the telemetry configuration for this agent's Pods from a server to the telemetry process whenever it changes.
  * While no server is reachable, the configuration stays as it is.
  */
-function followServers(options: { clock: Clock; log: Log; view: () => Promise<unknown>; send: Ask }): Follower {
+function followServers(options: {
+  clock: Clock;
+  log: Log;
+  view: () => Promise<unknown>;
+  send: TelemetryRequester;
+}): TelemetryClusterFeed {
   const { clock, log, view, send } = options;
   let lastSent = '';
 

@@ -2,37 +2,41 @@
  * Presents the series of all nodes as one source. Most series are on a single node. Series that moved between nodes,
  * such as all series of the leader's node, are merged by timestamp.
  */
-import type { Answers } from '#src/telemetry/telemetry.ts';
-import { lossesBetween } from '../series/losses.ts';
+import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
+import { counterResetLosses } from '../series/losses.ts';
 import {
-  type Labels,
-  type Matcher,
-  Room,
-  type Selection,
-  type Series,
+  ScratchBuffer,
+  type SeriesLabelMatcher,
+  type SeriesLabels,
+  type SeriesSelection,
+  type SeriesSource,
   type SeriesStore,
-  type Source,
-  STALE,
+  STALE_MARKER,
+  type TimeSeries,
 } from '../series/series.ts';
-import { unpackEach, unpackJson, unpackSeries } from './pack.ts';
-import type { Selected } from './answers.ts';
-import type { Silence } from './silence.ts';
+import { unpackJson, unpackResponseBatch, unpackSeries } from './pack.ts';
+import type { SeriesSelectRequest } from './answers.ts';
+import type { PartialResultGuard } from './silence.ts';
 
-type AskOthers = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<Answers>;
+type AskOthers = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<NodeTelemetryResponses>;
 
-export interface Everywhere extends Source {
-  labelNames(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Names>;
-  labelValues(name: string, matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Names>;
-  seriesOf(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<{ found: Labels[]; missing: string[] }>;
+export interface ClusterSeriesSource extends SeriesSource {
+  labelNames(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Promise<Names>;
+  labelValues(name: string, matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Promise<Names>;
+  seriesOf(
+    matchers: readonly SeriesLabelMatcher[],
+    fromMs: number,
+    toMs: number,
+  ): Promise<{ found: SeriesLabels[]; missing: string[] }>;
   /** Returns a variant of this source for a caller that repeats the same queries. */
-  inRounds(): RoundSource;
+  inRounds(): PrefetchingSeriesSource;
 }
 
 /**
  * A source for rule evaluation. Rules select the same series in every round, so all of them are fetched from the other
  * nodes together when a round begins.
  */
-export interface RoundSource extends Source {
+export interface PrefetchingSeriesSource extends SeriesSource {
   begin(atMs: number): Promise<void>;
 }
 
@@ -45,23 +49,23 @@ interface EverywhereOptions {
   store: SeriesStore;
   askOthers: AskOthers;
   timeoutMs: number;
-  confine?: readonly Matcher[];
+  confine?: readonly SeriesLabelMatcher[];
   /** Samples older than this time are excluded. */
   sinceMs?: number | undefined;
   /**
    * Rejects selections that may be missing series. If absent, such selections are returned with the names of the nodes
    * that did not respond.
    */
-  silence?: Silence;
+  silence?: PartialResultGuard;
   /** If true, nodes that store no telemetry are not reported as missing. */
   onlySilent?: boolean;
 }
 
 /** Creates the cluster-wide source. The matchers in `confine` are added to every selector, regardless of the query. */
-export function everywhere(options: EverywhereOptions): Everywhere {
+export function createClusterSeriesSource(options: EverywhereOptions): ClusterSeriesSource {
   const { store, askOthers, timeoutMs, confine = [], sinceMs = -Infinity, silence, onlySilent = false } = options;
 
-  async function names(question: string, selected: Selected, own: Promise<string[]>): Promise<Names> {
+  async function names(question: string, selected: SeriesSelectRequest, own: Promise<string[]>): Promise<Names> {
     const [mine, { answers, away }] = await Promise.all([own, askOthers(question, selected, { timeoutMs })]);
     const all = new Set(mine);
     for (const { answer } of answers) for (const name of unpackJson(answer) as string[]) all.add(name);
@@ -113,14 +117,14 @@ export function everywhere(options: EverywhereOptions): Everywhere {
         store.seriesOf(matchers, fromMs, toMs),
         askOthers('metrics.series', { matchers, fromMs, toMs }, { timeoutMs }),
       ]);
-      const found = new Map<string, Labels>();
-      for (const labels of [...own, ...answers.flatMap(({ answer }) => unpackJson(answer) as Labels[])])
-        found.set(keyOf(labels), labels);
+      const found = new Map<string, SeriesLabels>();
+      for (const labels of [...own, ...answers.flatMap(({ answer }) => unpackJson(answer) as SeriesLabels[])])
+        found.set(labelSetKey(labels), labels);
       return { found: [...found.values()], missing: away.map(({ node }) => node) };
     },
     inRounds() {
       const rounds = new Rounds(askOthers, timeoutMs);
-      const source = everywhere({ ...options, askOthers: (...asked) => rounds.ask(...asked) });
+      const source = createClusterSeriesSource({ ...options, askOthers: (...asked) => rounds.ask(...asked) });
       return { select: (...asked) => source.select(...asked), begin: (atMs) => rounds.begin(atMs) };
     },
   };
@@ -138,8 +142,8 @@ class Rounds {
   readonly #timeoutMs: number;
   #atMs = 0;
   /** The selections of this round, keyed with times relative to the round's own time. */
-  #asked = new Map<string, Selected>();
-  #known = new Map<string, Answers>();
+  #asked = new Map<string, SeriesSelectRequest>();
+  #known = new Map<string, NodeTelemetryResponses>();
 
   constructor(askOthers: AskOthers, timeoutMs: number) {
     this.#askOthers = askOthers;
@@ -163,42 +167,42 @@ class Rounds {
     // A node of an earlier release does not support batched requests.
     if (replies === undefined || replies.away.some(({ isOlder }) => isOlder)) return;
     const { answers, away } = replies;
-    const parts = answers.map(({ node, answer }) => ({ node, each: unpackEach(answer as Uint8Array) }));
+    const parts = answers.map(({ node, answer }) => ({ node, each: unpackResponseBatch(answer as Uint8Array) }));
     for (const [at, { key }] of questions.entries()) {
       const own = parts.flatMap(({ node, each }) => (each[at] === undefined ? [] : { node, answer: each[at] }));
       if (own.length === parts.length) this.#known.set(key, { answers: own, away });
     }
   }
 
-  async ask(...[question, body, how]: Parameters<AskOthers>): Promise<Answers> {
+  async ask(...[question, body, how]: Parameters<AskOthers>): Promise<NodeTelemetryResponses> {
     if (question !== 'metrics.select') return await this.#askOthers(question, body, how);
-    const asked = moved(body as Selected, -this.#atMs);
+    const asked = moved(body as SeriesSelectRequest, -this.#atMs);
     const key = JSON.stringify(asked);
     this.#asked.set(key, asked);
     return this.#known.get(key) ?? (await this.#askOthers(question, body, how));
   }
 }
 
-const moved = ({ edges, fromMs, toMs, ...asked }: Selected, byMs: number): Selected => ({
+const moved = ({ edges, fromMs, toMs, ...asked }: SeriesSelectRequest, byMs: number): SeriesSelectRequest => ({
   ...asked,
   fromMs: fromMs + byMs,
   toMs: toMs + byMs,
   ...(edges && { edges: { ...edges, firstMs: edges.firstMs + byMs } }),
 });
 
-export function keyOf(labels: Labels): string {
+export function labelSetKey(labels: SeriesLabels): string {
   let key = '';
   for (const name of Object.keys(labels).toSorted()) key += `${name}\u0000${labels[name]}\u0000`;
   return key;
 }
 
 /** Merges the selections of several nodes. Returns undefined if series with omitted samples cannot be merged. */
-function merged(selections: readonly Selection[]): Series[] | undefined {
+function merged(selections: readonly SeriesSelection[]): TimeSeries[] | undefined {
   if (selections.length === 1) return selections[0]?.series ?? [];
-  const found = new Map<string, Series>();
+  const found = new Map<string, TimeSeries>();
   for (const { series } of selections)
     for (const one of series) {
-      const key = keyOf(one.labels);
+      const key = labelSetKey(one.labels);
       const known = found.get(key);
       const both = known === undefined ? one : (joined(known, one) ?? appended(known, one) ?? appended(one, known));
       if (both === undefined) return undefined;
@@ -208,7 +212,7 @@ function merged(selections: readonly Selection[]): Series[] | undefined {
 }
 
 /** Joins two series by time. Where both have a sample at one time, the value of `b` counts. */
-function joined(a: Series, b: Series): Series | undefined {
+function joined(a: TimeSeries, b: TimeSeries): TimeSeries | undefined {
   if (a.counts !== undefined || b.counts !== undefined) return undefined;
   const ta = a.times;
   const tb = b.times;
@@ -232,17 +236,17 @@ function joined(a: Series, b: Series): Series | undefined {
 }
 
 /** Appends `b` to `a`; either may have omitted samples. Returns undefined unless `b` begins after `a` ends. */
-function appended(a: Series, b: Series): Series | undefined {
+function appended(a: TimeSeries, b: TimeSeries): TimeSeries | undefined {
   if (!((a.times.at(-1) ?? -Infinity) < (b.times[0] ?? Infinity))) return undefined;
   const first = a.values;
   const second = b.values;
-  const lossesOf = (series: Series, values: Float64Array): Float64Array =>
-    (series.counts && series.lossesIn?.(values, new Room())) ?? lossesBetween(values);
+  const lossesOf = (series: TimeSeries, values: Float64Array): Float64Array =>
+    (series.counts && series.lossesIn?.(values, new ScratchBuffer())) ?? counterResetLosses(values);
   const losses = concatenated(lossesOf(a, first), lossesOf(b, second));
-  const before = first.findLast((value) => value !== STALE) ?? -Infinity;
-  const next = second.findIndex((value) => value !== STALE);
+  const before = first.findLast((value) => value !== STALE_MARKER) ?? -Infinity;
+  const next = second.findIndex((value) => value !== STALE_MARKER);
   if ((second[next] ?? Infinity) < before) losses[first.length + next] = before;
-  const countsOf = ({ counts, times }: Series): Float64Array => counts ?? new Float64Array(times.length).fill(1);
+  const countsOf = ({ counts, times }: TimeSeries): Float64Array => counts ?? new Float64Array(times.length).fill(1);
   return {
     labels: a.labels,
     times: concatenated(a.times, b.times),

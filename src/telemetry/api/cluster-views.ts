@@ -1,45 +1,45 @@
 /** The targets, rules and alerts of the whole cluster. Each node knows its own targets; the leader's node evaluates the rules. */
-import type { Answers } from '#src/telemetry/telemetry.ts';
-import type { Metadata } from '../scrape/exposition.ts';
+import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
 import { compileMatchers } from '../series/matchers.ts';
-import type { Labels } from '../series/series.ts';
-import { ANSWER_MS_MAX, type Data, limited } from './data.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import { METRICS_RESPONSE_MS_MAX, type PrometheusResponseData, truncateToLimit } from './data.ts';
 import { unpackJson } from './pack.ts';
-import { Params, selectorOf } from './params.ts';
-import type { AlertView, GroupView, TargetsView } from './views.ts';
+import { parseSeriesSelector, PrometheusParams } from './params.ts';
+import type { AlertView, RuleGroupView, TargetsView } from './views.ts';
 
 /** This node's own targets, rules and metadata, and the function that queries the other nodes. */
-export interface ViewSources {
-  askOthers: (question: string, body: unknown, how: { timeoutMs: number }) => Promise<Answers>;
+export interface ClusterViewSources {
+  askOthers: (question: string, body: unknown, how: { timeoutMs: number }) => Promise<NodeTelemetryResponses>;
   targets: () => TargetsView;
   /** The rule groups, if this node evaluates them. */
-  groups: () => GroupView[] | undefined;
+  groups: () => RuleGroupView[] | undefined;
   /** The metadata of this node's metrics, keyed by metric name. */
-  metadata: () => ReadonlyMap<string, Metadata>;
+  metadata: () => ReadonlyMap<string, MetricMetadata>;
   /** The metrics of this node's targets. */
   targetsMetadata: () => Promise<TargetMetadata[]>;
 }
 
-export type TargetMetadata = Metadata & { target: Labels; metric: string };
+export type TargetMetadata = MetricMetadata & { target: SeriesLabels; metric: string };
 
 export interface ClusterViews {
-  targets(params: Params, namespace: string | undefined): Promise<Data>;
-  rules(params: Params, namespace: string | undefined): Promise<Data>;
-  alerts(namespace: string | undefined): Promise<Data>;
-  metadata(params: Params): Promise<Data>;
-  targetsMetadata(params: Params, namespace: string | undefined): Promise<Data>;
-  pools(namespace: string | undefined): Promise<Data>;
+  targets(params: PrometheusParams, namespace: string | undefined): Promise<PrometheusResponseData>;
+  rules(params: PrometheusParams, namespace: string | undefined): Promise<PrometheusResponseData>;
+  alerts(namespace: string | undefined): Promise<PrometheusResponseData>;
+  metadata(params: PrometheusParams): Promise<PrometheusResponseData>;
+  targetsMetadata(params: PrometheusParams, namespace: string | undefined): Promise<PrometheusResponseData>;
+  pools(namespace: string | undefined): Promise<PrometheusResponseData>;
 }
 
-export function createClusterViews(own: ViewSources): ClusterViews {
+export function createClusterViews(own: ClusterViewSources): ClusterViews {
   /** Collects the same view from each node. */
   async function views<T>(question: string, here: T): Promise<{ all: T[]; missing: string[] }> {
-    const { answers, away } = await own.askOthers(question, null, { timeoutMs: ANSWER_MS_MAX });
+    const { answers, away } = await own.askOthers(question, null, { timeoutMs: METRICS_RESPONSE_MS_MAX });
     const others = answers.filter(({ answer }) => answer !== undefined).map(({ answer }) => unpackJson(answer) as T);
     return { all: [here, ...others], missing: away.map(({ node }) => node) };
   }
 
-  async function targets(params: Params, namespace: string | undefined): Promise<Data> {
+  async function targets(params: PrometheusParams, namespace: string | undefined): Promise<PrometheusResponseData> {
     const { all, missing } = await views('metrics.targets', own.targets());
     const isOurs = (own: Record<string, string>): boolean => namespace === undefined || own['namespace'] === namespace;
     const state = params.get('state') ?? 'any';
@@ -57,14 +57,14 @@ export function createClusterViews(own: ViewSources): ClusterViews {
     };
   }
 
-  async function groups(namespace: string | undefined): Promise<{ found: GroupView[]; missing: string[] }> {
+  async function groups(namespace: string | undefined): Promise<{ found: RuleGroupView[]; missing: string[] }> {
     const known = own.groups();
     const { all, missing } = known ? { all: [known], missing: [] } : await views('metrics.groups', known);
     const found = all.find((one) => one !== undefined && one !== null) ?? [];
     return { found: namespace === undefined ? found : confined(found, namespace), missing };
   }
 
-  async function rules(params: Params, namespace: string | undefined): Promise<Data> {
+  async function rules(params: PrometheusParams, namespace: string | undefined): Promise<PrometheusResponseData> {
     const { found, missing } = await groups(namespace);
     const type = { alert: 'alerting', record: 'recording' }[params.get('type') ?? ''];
     const wants = (name: string, value: string): boolean => {
@@ -82,21 +82,21 @@ export function createClusterViews(own: ViewSources): ClusterViews {
     return { data: { groups: shown.filter((group) => group.rules.length > 0) }, missing };
   }
 
-  async function alerts(namespace: string | undefined): Promise<Data> {
+  async function alerts(namespace: string | undefined): Promise<PrometheusResponseData> {
     const { found, missing } = await groups(namespace);
     const all = found.flatMap((group) => group.rules.flatMap((rule): AlertView[] => rule.alerts ?? []));
     return { data: { alerts: all }, missing };
   }
 
-  async function metadata(params: Params): Promise<Data> {
+  async function metadata(params: PrometheusParams): Promise<PrometheusResponseData> {
     const wanted = params.get('metric') || undefined;
     const limit = params.limit() || Infinity;
     const perMetric = params.limit('limit_per_metric') || Infinity;
     const { all, missing } = await views('metrics.metadata', [...own.metadata()]);
-    const found = new Map<string, Map<string, Metadata>>();
+    const found = new Map<string, Map<string, MetricMetadata>>();
     for (const [name, one] of all.flat()) {
       if (wanted !== undefined && name !== wanted) continue;
-      const known = found.get(name) ?? new Map<string, Metadata>();
+      const known = found.get(name) ?? new Map<string, MetricMetadata>();
       // Different programs may report different metadata for the same metric.
       if (known.size < perMetric && (found.has(name) || found.size < limit))
         found.set(name, known.set(JSON.stringify([one.type, one.help, one.unit]), one));
@@ -104,10 +104,13 @@ export function createClusterViews(own: ViewSources): ClusterViews {
     return { data: Object.fromEntries(Array.from(found, ([name, some]) => [name, [...some.values()]])), missing };
   }
 
-  async function targetsMetadata(params: Params, namespace: string | undefined): Promise<Data> {
+  async function targetsMetadata(
+    params: PrometheusParams,
+    namespace: string | undefined,
+  ): Promise<PrometheusResponseData> {
     const metric = params.get('metric') || undefined;
     const selector = params.get('match_target') || undefined;
-    const fits = compileMatchers(selector === undefined ? [] : selectorOf(selector));
+    const fits = compileMatchers(selector === undefined ? [] : parseSeriesSelector(selector));
     const { all, missing } = await views('metrics.targets-metadata', await own.targetsMetadata());
     const found = all
       .flat()
@@ -115,12 +118,12 @@ export function createClusterViews(own: ViewSources): ClusterViews {
       .filter(({ target }) => (namespace === undefined || target['namespace'] === namespace) && fits(target))
       // The metric name is omitted when the request asks for a single metric.
       .map(({ metric: name, ...one }) => ({ ...one, ...(metric === undefined && { metric: name }) }));
-    const cut = limited(found, params);
+    const cut = truncateToLimit(found, params);
     return { data: cut.found, warnings: cut.warnings, missing };
   }
 
-  async function pools(namespace: string | undefined): Promise<Data> {
-    const { data, missing = [] } = await targets(new Params([]), namespace);
+  async function pools(namespace: string | undefined): Promise<PrometheusResponseData> {
+    const { data, missing = [] } = await targets(new PrometheusParams([]), namespace);
     const { activeTargets } = data as TargetsView;
     return { data: { scrapePools: [...new Set(activeTargets.map((one) => one.scrapePool))].toSorted() }, missing };
   }
@@ -132,7 +135,7 @@ export function createClusterViews(own: ViewSources): ClusterViews {
  * Limits the view of the rules to what a user of one namespace may see.
  * Keeps the rules of this namespace's objects, and the alerts about the namespace.
  */
-function confined(groups: readonly GroupView[], namespace: string): GroupView[] {
+function confined(groups: readonly RuleGroupView[], namespace: string): RuleGroupView[] {
   return groups.flatMap((group) => {
     const isOwn = group.file.startsWith(`${namespace}/`);
     const rules = group.rules.flatMap((rule) => {

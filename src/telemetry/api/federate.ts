@@ -3,8 +3,8 @@
  * through federation.
  * Source: Prometheus 3, web/federate.go.
  */
-import type { Metadata } from '../scrape/exposition.ts';
-import { type Series, STALE } from '../series/series.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
+import { STALE_MARKER, type TimeSeries } from '../series/series.ts';
 
 const escaped = (text: string): string => text.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');
 
@@ -21,13 +21,16 @@ function createPlain(): (name: string) => string {
   };
 }
 
-export function federationPage(found: readonly Series[], metadata: (name: string) => Metadata | undefined): string {
+export function formatFederationPage(
+  found: readonly TimeSeries[],
+  metadata: (name: string) => MetricMetadata | undefined,
+): string {
   const byName = new Map<string, string[]>();
   const plainName = createPlain();
   for (const { labels, times, values: all } of found) {
     const at = times.length - 1;
     const value = all[at];
-    if (value === undefined || value === STALE) continue;
+    if (value === undefined || value === STALE_MARKER) continue;
     const { __name__: name = '', ...others } = labels;
     const pairs = Object.keys(others)
       .toSorted()
@@ -47,5 +50,5 @@ export function federationPage(found: readonly Series[], metadata: (name: string
 }
 
 /** Only counters and gauges are reported with their type, because the series of a histogram are written separately. */
-const typeOf = (metadata: Metadata | undefined): string =>
+const typeOf = (metadata: MetricMetadata | undefined): string =>
   ['counter', 'gauge'].includes(metadata?.type ?? '') ? (metadata?.type ?? '') : 'untyped';

@@ -8,11 +8,11 @@
  * Numbers are little-endian doubles, the native format of every machine that Kontiki runs on.
  */
 import { runToCompletion } from '#src/base/slices.ts';
-import { type Labels, Room, type Selection, type Series } from '../series/series.ts';
+import { ScratchBuffer, type SeriesLabels, type SeriesSelection, type TimeSeries } from '../series/series.ts';
 
 interface Head {
   /** For each series: its labels, its sample count, and the flag bits below that describe which arrays follow. */
-  series: [Labels, number, number][];
+  series: [SeriesLabels, number, number][];
   missing: string[];
 }
 
@@ -28,18 +28,21 @@ const padded = (length: number): number => Math.ceil(length / NUMBER_BYTES) * NU
 export const packJson = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value ?? null));
 export const unpackJson = (bytes: unknown): unknown => JSON.parse(new TextDecoder().decode(bytes as Uint8Array));
 
-export const packSeries = (series: readonly Series[], missing: string[] = []): Uint8Array =>
-  runToCompletion(packing(series, missing));
+export const packSeries = (series: readonly TimeSeries[], missing: string[] = []): Uint8Array =>
+  runToCompletion(packSeriesStepwise(series, missing));
 
 /** Packs series and yields after each one, because stored values are decoded here. */
-export function* packing(series: readonly Series[], missing: string[] = []): Generator<void, Uint8Array> {
+export function* packSeriesStepwise(
+  series: readonly TimeSeries[],
+  missing: string[] = [],
+): Generator<void, Uint8Array> {
   const head: Head = { series: [], missing };
   const parts: Float64Array[] = [];
-  let before: Series | undefined;
+  let before: TimeSeries | undefined;
   for (const one of series) {
     const { labels, times, values, counts } = one;
     const isSame = before !== undefined && isEqual(before.times, times) && isEqual(before.counts, counts);
-    const losses = counts !== undefined && one.rises !== true ? one.lossesIn?.(values, new Room()) : undefined;
+    const losses = counts !== undefined && one.rises !== true ? one.lossesIn?.(values, new ScratchBuffer()) : undefined;
     const bits = (isSame ? SAME_TIMES : 0) + (counts ? HAS_COUNTS : 0) + (losses ? HAS_LOSSES : 0);
     head.series.push([labels, times.length, bits]);
     if (!isSame) parts.push(times, ...(counts ? [counts] : []));
@@ -63,7 +66,7 @@ export function* packing(series: readonly Series[], missing: string[] = []): Gen
 /**
  * Packs several responses: their count and lengths as u32, padding to 8 bytes, and then each response with its padding.
  */
-export function packEach(each: readonly (Uint8Array | undefined)[]): Uint8Array {
+export function packResponseBatch(each: readonly (Uint8Array | undefined)[]): Uint8Array {
   const begin = padded(4 + 4 * each.length);
   const bytes = new Uint8Array(each.reduce((sum, one) => sum + padded(one?.length ?? 0), begin));
   const head = new DataView(bytes.buffer);
@@ -81,7 +84,7 @@ export function packEach(each: readonly (Uint8Array | undefined)[]): Uint8Array 
  * Unpacks a batch of responses. An entry is undefined if it did not fit or is missing. @throws RangeError if the bytes
  * are not a valid batch.
  */
-export function unpackEach(bytes: Uint8Array): (Uint8Array | undefined)[] {
+export function unpackResponseBatch(bytes: Uint8Array): (Uint8Array | undefined)[] {
   const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const count = head.getUint32(0, true);
   let at = padded(4 + 4 * count);
@@ -101,7 +104,7 @@ function isEqual(a: Float64Array | undefined, b: Float64Array | undefined): bool
 }
 
 /** Unpacks series. @throws RangeError or SyntaxError if the bytes are not valid packed series. */
-export function unpackSeries(packed: Uint8Array): Selection {
+export function unpackSeries(packed: Uint8Array): SeriesSelection {
   // A Float64Array must start at a multiple of 8 bytes.
   const bytes = packed.byteOffset % NUMBER_BYTES === 0 ? packed : packed.slice();
   const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0, true);
@@ -114,7 +117,7 @@ export function unpackSeries(packed: Uint8Array): Selection {
   };
   let times = new Float64Array(0);
   let counts: Float64Array | undefined;
-  const series = head.series.map(([labels, count, bits]): Series => {
+  const series = head.series.map(([labels, count, bits]): TimeSeries => {
     if ((bits & SAME_TIMES) === 0) {
       times = take(count) as typeof times;
       counts = bits & HAS_COUNTS ? take(count) : undefined;

@@ -1,10 +1,10 @@
 /** Parses the parameters of Prometheus' HTTP API. Errors use Prometheus' wording where clients depend on it. */
-import { durationMsOf } from '#src/telemetry/durations.ts';
+import { parsePrometheusDuration } from '#src/telemetry/durations.ts';
 import { QueryProblem, readExpression } from '../promql/promql.ts';
-import type { Matcher } from '../series/series.ts';
+import type { SeriesLabelMatcher } from '../series/series.ts';
 
 /** The parameters of one request, sent in the URL or as a form. A name may occur several times. */
-export class Params {
+export class PrometheusParams {
   readonly #all: readonly (readonly [string, string])[];
 
   constructor(all: readonly (readonly [string, string])[]) {
@@ -22,7 +22,7 @@ export class Params {
   /** Returns the value of a required parameter. @throws QueryProblem bad_data. */
   needed(name: string): string {
     const value = this.get(name);
-    if (value === undefined || value === '') throw invalid(name, `it is missing`);
+    if (value === undefined || value === '') throw invalidParameterError(name, `it is missing`);
     return value;
   }
 
@@ -36,7 +36,8 @@ export class Params {
         ? Date.parse(text)
         : Number.NaN
       : Math.round(seconds * 1000);
-    if (!Number.isFinite(ms)) throw invalid(name, `cannot parse "${text.slice(0, 100)}" to a valid timestamp`);
+    if (!Number.isFinite(ms))
+      throw invalidParameterError(name, `cannot parse "${text.slice(0, 100)}" to a valid timestamp`);
     return ms;
   }
 
@@ -44,32 +45,34 @@ export class Params {
   durationMs(name: string): number | undefined {
     const text = this.get(name);
     if (text === undefined || text === '') return undefined;
-    const ms = durationMsOf(text) ?? Number(text) * 1000;
-    if (!Number.isFinite(ms)) throw invalid(name, `cannot parse "${text.slice(0, 100)}" to a valid duration`);
+    const ms = parsePrometheusDuration(text) ?? Number(text) * 1000;
+    if (!Number.isFinite(ms))
+      throw invalidParameterError(name, `cannot parse "${text.slice(0, 100)}" to a valid duration`);
     return ms;
   }
 
   /** Reads a limit, where 0 means none. @throws QueryProblem bad_data. */
   limit(name = 'limit'): number {
     const text = this.get(name) ?? '0';
-    if (!/^\d{1,9}$/.test(text)) throw invalid(name, 'limit must be a whole number that is not negative');
+    if (!/^\d{1,9}$/.test(text)) throw invalidParameterError(name, 'limit must be a whole number that is not negative');
     return Number(text);
   }
 
   /** The selectors of `match[]`, each a list of matchers. @throws QueryProblem bad_data. */
-  selectors(): Matcher[][] {
-    return this.all('match[]').map((text) => selectorOf(text));
+  selectors(): SeriesLabelMatcher[][] {
+    return this.all('match[]').map((text) => parseSeriesSelector(text));
   }
 }
 
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
 
-export const invalid = (name: string, why: string): QueryProblem =>
+export const invalidParameterError = (name: string, why: string): QueryProblem =>
   new QueryProblem('bad_data', `invalid parameter "${name}": ${why}`);
 
 /** Reads the matchers of one selector. @throws QueryProblem bad_data. */
-export function selectorOf(text: string): Matcher[] {
+export function parseSeriesSelector(text: string): SeriesLabelMatcher[] {
   const found = readExpression(text);
-  if (found.type !== 'selector' || found.rangeMs !== undefined) throw invalid('match[]', `${text} is no selector`);
+  if (found.type !== 'selector' || found.rangeMs !== undefined)
+    throw invalidParameterError('match[]', `${text} is no selector`);
   return [...found.matchers];
 }

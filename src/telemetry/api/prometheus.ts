@@ -6,18 +6,25 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { formatQuery, evaluate, QUERY_LIMITS, QueryProblem, readExpression, type QueryTime } from '../promql/promql.ts';
-import type { Matcher, Series, SeriesStore } from '../series/series.ts';
-import { createClusterViews, type ViewSources } from './cluster-views.ts';
-import { ANSWER_MS_MAX, type Data, limited } from './data.ts';
-import { federationPage } from './federate.ts';
-import { createSilence } from './silence.ts';
-import { alertmanagersOf, countsOf, statusOf, type StatusSources } from './status.ts';
-import { invalid, Params } from './params.ts';
-import { everywhere, keyOf, type Everywhere } from './all-nodes-source.ts';
-import { createRangeMemory } from './query-cache.ts';
+import {
+  formatQuery,
+  evaluatePromql,
+  QUERY_LIMITS,
+  QueryProblem,
+  readExpression,
+  type QueryTime,
+} from '../promql/promql.ts';
+import type { SeriesLabelMatcher, SeriesStore, TimeSeries } from '../series/series.ts';
+import { type ClusterViewSources, createClusterViews } from './cluster-views.ts';
+import { METRICS_RESPONSE_MS_MAX, type PrometheusResponseData, truncateToLimit } from './data.ts';
+import { formatFederationPage } from './federate.ts';
+import { createPartialResultGuard } from './silence.ts';
+import { listAlertmanagers, prometheusStatusPage, seriesCardinalityStats, type StatusSources } from './status.ts';
+import { invalidParameterError, PrometheusParams } from './params.ts';
+import { createClusterSeriesSource, labelSetKey, type ClusterSeriesSource } from './all-nodes-source.ts';
+import { createRangeQueryCache } from './query-cache.ts';
 
-export interface ApiQuestion {
+export interface PrometheusRequest {
   /** The path below `/api/v1/`, or `federate`, `-/ready`, `-/healthy`. */
   path: string;
   params: [string, string][];
@@ -29,14 +36,14 @@ export interface ApiQuestion {
   needsAll?: boolean;
 }
 
-export interface ApiAnswer {
+export interface PrometheusResponse {
   status: number;
   /** The media type of the body, if it is not JSON. */
   type?: string;
   body: string;
 }
 
-export interface ApiSources extends ViewSources {
+export interface PrometheusApiSources extends ClusterViewSources {
   clock: Clock;
   store: SeriesStore;
   version: string;
@@ -48,19 +55,28 @@ const STATUS: Record<string, number> = { bad_data: 400, execution: 422, timeout:
 const SAMPLES_MAX = 6_000_000;
 const WARNINGS_MAX = 10;
 
-export function createApi(sources: ApiSources): (question: ApiQuestion) => Promise<ApiAnswer> {
+export function createPrometheusApi(
+  sources: PrometheusApiSources,
+): (question: PrometheusRequest) => Promise<PrometheusResponse> {
   const { clock } = sources;
   const seats = createSeats();
-  const silence = createSilence(clock);
-  const ranges = createRangeMemory(clock);
+  const silence = createPartialResultGuard(clock);
+  const ranges = createRangeQueryCache(clock);
   const views = createClusterViews(sources);
 
-  async function answer({ path, params: given, namespace, sinceMs, needsAll }: ApiQuestion): Promise<Data> {
-    const params = new Params(given);
-    const confine: Matcher[] = namespace === undefined ? [] : [{ name: 'namespace', type: '=', value: namespace }];
-    const all = everywhere({
+  async function answer({
+    path,
+    params: given,
+    namespace,
+    sinceMs,
+    needsAll,
+  }: PrometheusRequest): Promise<PrometheusResponseData> {
+    const params = new PrometheusParams(given);
+    const confine: SeriesLabelMatcher[] =
+      namespace === undefined ? [] : [{ name: 'namespace', type: '=', value: namespace }];
+    const all = createClusterSeriesSource({
       ...sources,
-      timeoutMs: ANSWER_MS_MAX,
+      timeoutMs: METRICS_RESPONSE_MS_MAX,
       confine,
       sinceMs,
       ...(needsAll === true && { silence }),
@@ -85,14 +101,14 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
       case 'scrape_pools':
         return await views.pools(namespace);
       case 'alertmanagers':
-        return { data: alertmanagersOf(sources.status, namespace !== undefined) };
+        return { data: listAlertmanagers(sources.status, namespace !== undefined) };
       case 'format_query':
         return { data: formatQuery(params.needed('query')) };
       case 'status/buildinfo':
         return { data: buildInfo(sources.version) };
       case 'status/tsdb':
         return {
-          data: countsOf(await sources.store.seriesOf(confine, sinceMs ?? 0, Infinity), sources.status, {
+          data: seriesCardinalityStats(await sources.store.seriesOf(confine, sinceMs ?? 0, Infinity), sources.status, {
             nowMs: clock.wallMs(),
             params,
           }),
@@ -106,7 +122,7 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
       default: {
         const about = { nowMs: clock.wallMs(), isConfined: namespace !== undefined };
         const data = path.startsWith('status/')
-          ? statusOf(path.slice('status/'.length), sources.status, about)
+          ? prometheusStatusPage(path.slice('status/'.length), sources.status, about)
           : undefined;
         if (data === undefined) throw new NotFound(`there is no /api/v1/${path} here`);
         return { data };
@@ -114,14 +130,19 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
     }
   }
 
-  async function query(params: Params, source: Everywhere, time: QueryTime, scope?: unknown): Promise<Data> {
+  async function query(
+    params: PrometheusParams,
+    source: ClusterSeriesSource,
+    time: QueryTime,
+    scope?: unknown,
+  ): Promise<PrometheusResponseData> {
     const timeoutMs = Math.min(params.durationMs('timeout') ?? QUERY_LIMITS.timeoutMs, QUERY_LIMITS.timeoutMs);
     const lookbackMs = params.durationMs('lookback_delta') ?? QUERY_LIMITS.lookbackMs;
     const limits = { ...QUERY_LIMITS, clock, samplesMax: SAMPLES_MAX, timeoutMs, lookbackMs };
     const text = params.needed('query');
     const expression = readExpression(text);
     const { warnings, missing, resultType, result } = await ('timeMs' in time
-      ? evaluate(expression, time, source, limits)
+      ? evaluatePromql(expression, time, source, limits)
       : ranges.evaluate({
           expression,
           query: text,
@@ -131,26 +152,27 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
           scope: JSON.stringify([scope, lookbackMs]),
         }));
     const isList = resultType === 'vector' || resultType === 'matrix';
-    const cut = isList ? limited<unknown>(result as unknown[], params) : { found: result, warnings: [] };
+    const cut = isList ? truncateToLimit<unknown>(result as unknown[], params) : { found: result, warnings: [] };
     return { data: { resultType, result: cut.found }, warnings: [...warnings, ...cut.warnings], missing };
   }
 
-  function rangeOf(params: Params): QueryTime {
+  function rangeOf(params: PrometheusParams): QueryTime {
     for (const name of ['start', 'end', 'step']) params.needed(name);
     const stepMs = params.durationMs('step') ?? 0;
     return { startMs: params.timeMs('start', 0), endMs: params.timeMs('end', 0), stepMs };
   }
 
-  async function federate({ params: given, namespace, sinceMs }: ApiQuestion): Promise<ApiAnswer> {
-    const confine: Matcher[] = namespace === undefined ? [] : [{ name: 'namespace', type: '=', value: namespace }];
-    const all = everywhere({ ...sources, timeoutMs: ANSWER_MS_MAX, confine, sinceMs });
+  async function federate({ params: given, namespace, sinceMs }: PrometheusRequest): Promise<PrometheusResponse> {
+    const confine: SeriesLabelMatcher[] =
+      namespace === undefined ? [] : [{ name: 'namespace', type: '=', value: namespace }];
+    const all = createClusterSeriesSource({ ...sources, timeoutMs: METRICS_RESPONSE_MS_MAX, confine, sinceMs });
     const nowMs = clock.wallMs();
-    const found = new Map<string, Series>();
-    for (const matchers of new Params(given).selectors())
+    const found = new Map<string, TimeSeries>();
+    for (const matchers of new PrometheusParams(given).selectors())
       for (const one of (await all.select(matchers, nowMs - QUERY_LIMITS.lookbackMs, nowMs)).series)
-        found.set(keyOf(one.labels), one);
+        found.set(labelSetKey(one.labels), one);
     const metadata = sources.metadata();
-    const body = federationPage([...found.values()], (name) => metadata.get(name));
+    const body = formatFederationPage([...found.values()], (name) => metadata.get(name));
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body };
   }
 
@@ -222,26 +244,39 @@ function createSeats(): <T>(work: () => Promise<T>) => Promise<T> {
 
 const DAY_MS = 86_400_000;
 
-const spanOf = (params: Params, nowMs: number): [number, number] => {
+const spanOf = (params: PrometheusParams, nowMs: number): [number, number] => {
   return [params.timeMs('start', nowMs - 366 * DAY_MS), params.timeMs('end', nowMs)];
 };
 
 /** Handles the series endpoint. It and the label endpoints below cover all retained data if no time range is given. */
-async function series(nowMs: number, params: Params, source: Everywhere): Promise<Data> {
+async function series(
+  nowMs: number,
+  params: PrometheusParams,
+  source: ClusterSeriesSource,
+): Promise<PrometheusResponseData> {
   const selectors = params.selectors();
-  if (selectors.length === 0) throw invalid('match[]', 'no match[] parameter provided');
+  if (selectors.length === 0) throw invalidParameterError('match[]', 'no match[] parameter provided');
   const answers = await Promise.all(selectors.map((one) => source.seriesOf(one, ...spanOf(params, nowMs))));
   const found = new Map(answers.flatMap((one) => one.found.map((own) => [JSON.stringify(own), own] as const)));
-  const cut = limited([...found.values()], params);
+  const cut = truncateToLimit([...found.values()], params);
   return { data: cut.found, warnings: cut.warnings, missing: answers.flatMap(({ missing }) => missing) };
 }
 
-async function labels(nowMs: number, params: Params, source: Everywhere): Promise<Data> {
+async function labels(
+  nowMs: number,
+  params: PrometheusParams,
+  source: ClusterSeriesSource,
+): Promise<PrometheusResponseData> {
   const selectors = orAll(params.selectors());
   return united(await Promise.all(selectors.map((one) => source.labelNames(one, ...spanOf(params, nowMs)))), params);
 }
 
-async function values(nowMs: number, params: Params, source: Everywhere, name: string): Promise<Data> {
+async function values(
+  nowMs: number,
+  params: PrometheusParams,
+  source: ClusterSeriesSource,
+  name: string,
+): Promise<PrometheusResponseData> {
   const selectors = orAll(params.selectors());
   const label = unescapedName(decoded(name));
   return united(
@@ -250,10 +285,14 @@ async function values(nowMs: number, params: Params, source: Everywhere, name: s
   );
 }
 
-const orAll = (selectors: Matcher[][]): Matcher[][] => (selectors.length === 0 ? [[]] : selectors);
+const orAll = (selectors: SeriesLabelMatcher[][]): SeriesLabelMatcher[][] =>
+  selectors.length === 0 ? [[]] : selectors;
 
-function united(answers: readonly { found: string[]; missing: string[] }[], params: Params): Data {
-  const { found, warnings } = limited([...new Set(answers.flatMap((one) => one.found))].toSorted(), params);
+function united(
+  answers: readonly { found: string[]; missing: string[] }[],
+  params: PrometheusParams,
+): PrometheusResponseData {
+  const { found, warnings } = truncateToLimit([...new Set(answers.flatMap((one) => one.found))].toSorted(), params);
   return { data: found, warnings, missing: answers.flatMap(({ missing }) => missing) };
 }
 

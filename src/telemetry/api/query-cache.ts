@@ -5,10 +5,10 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Point } from '../promql/answer.ts';
-import { type Answer, evaluate, type Expression, type QueryLimits } from '../promql/promql.ts';
-import { keyOf } from '../series/labels.ts';
-import type { Labels, Source } from '../series/series.ts';
+import type { QueryResultPoint } from '../promql/answer.ts';
+import { evaluatePromql, type Expression, type PromqlResult, type QueryLimits } from '../promql/promql.ts';
+import { seriesKeyOf } from '../series/labels.ts';
+import type { SeriesLabels, SeriesSource } from '../series/series.ts';
 
 /** Steps newer than this are always evaluated again, because samples may arrive late and a node may have been slow. */
 const UNSURE_MS = 5 * 60_000;
@@ -24,7 +24,7 @@ const seriesBytes = (key: string, points: number): number => 200 + 4 * key.lengt
 /** Queries longer than this are not cached. */
 const QUERY_CHARS_MAX = 10_000;
 
-export interface RangeTime {
+export interface QueryTimeRange {
   startMs: number;
   endMs: number;
   stepMs: number;
@@ -36,10 +36,10 @@ interface Remembered {
   /** The first and the last step. */
   fromMs: number;
   toMs: number;
-  series: ReadonlyMap<string, { metric: Labels; values: Point[] }>;
+  series: ReadonlyMap<string, { metric: SeriesLabels; values: QueryResultPoint[] }>;
 }
 
-export interface RangeMemory {
+export interface RangeQueryCache {
   /**
    * Evaluates a range query. `scope` identifies everything that affects the result other than the query and its time
    * range. @throws QueryProblem
@@ -48,16 +48,16 @@ export interface RangeMemory {
     expression: Expression;
     query: string;
     scope: string;
-    time: RangeTime;
-    source: Source;
+    time: QueryTimeRange;
+    source: SeriesSource;
     limits: QueryLimits;
-  }): Promise<Answer>;
+  }): Promise<PromqlResult>;
 }
 
-export function createRangeMemory(clock: Clock): RangeMemory {
+export function createRangeQueryCache(clock: Clock): RangeQueryCache {
   const all = new BoundedCache<string, Remembered>({ bytesMax: BYTES_MAX, idle: { clock, ms: REMEMBERED_MS_MAX } });
 
-  function keep(key: string, answer: Answer, { startMs, stepMs }: RangeTime, evaluatedMs: number): void {
+  function keep(key: string, answer: PromqlResult, { startMs, stepMs }: QueryTimeRange, evaluatedMs: number): void {
     all.delete(key);
     const untilMs = clock.wallMs() - UNSURE_MS;
     const toMs = startMs + Math.floor((untilMs - startMs) / stepMs) * stepMs;
@@ -65,7 +65,10 @@ export function createRangeMemory(clock: Clock): RangeMemory {
     if (answer.resultType !== 'matrix' || answer.missing.length > 0 || answer.warnings.length > 0 || toMs < startMs)
       return;
     const series: Remembered['series'] = new Map(
-      answer.result.map(({ metric, values }) => [keyOf(metric), { metric, values: between(values, startMs, toMs) }]),
+      answer.result.map(({ metric, values }) => [
+        seriesKeyOf(metric),
+        { metric, values: between(values, startMs, toMs) },
+      ]),
     );
     const bytes = series.entries().reduce((sum, [labels, { values }]) => sum + seriesBytes(labels, values.length), 0);
     all.set(key, { evaluatedMs, fromMs: startMs, toMs, series }, bytes);
@@ -78,7 +81,7 @@ export function createRangeMemory(clock: Clock): RangeMemory {
       // An invalid range is left to the evaluator, which rejects it.
       const isRange = steps >= 0 && steps <= limits.stepsMax;
       if (!isRange || query.length > QUERY_CHARS_MAX || !isRepeatable(expression))
-        return await evaluate(expression, time, source, limits);
+        return await evaluatePromql(expression, time, source, limits);
       const key = JSON.stringify([query, scope, stepMs, startMs % stepMs]);
       const known = all.get(key);
       const nowMs = clock.wallMs();
@@ -91,7 +94,7 @@ export function createRangeMemory(clock: Clock): RangeMemory {
         nowMs - known.evaluatedMs < REMEMBERED_MS_MAX;
       const nextMs = isUsable ? known.toMs + stepMs : startMs;
       if (isUsable && nextMs > endMs) return joined(known, undefined, time);
-      const fresh = await evaluate(expression, { ...time, startMs: nextMs }, source, limits);
+      const fresh = await evaluatePromql(expression, { ...time, startMs: nextMs }, source, limits);
       const answer = isUsable ? joined(known, fresh, time) : fresh;
       keep(key, answer, time, isUsable ? known.evaluatedMs : nowMs);
       return answer;
@@ -111,17 +114,17 @@ function isRepeatable(node: unknown): boolean {
 }
 
 /** The points from one time to another, both included. */
-function between(values: readonly Point[], fromMs: number, toMs: number): Point[] {
+function between(values: readonly QueryResultPoint[], fromMs: number, toMs: number): QueryResultPoint[] {
   return values.filter(([seconds]) => seconds * 1000 >= fromMs - 0.5 && seconds * 1000 <= toMs + 0.5);
 }
 
 /** Prepends the cached steps to the fresh ones. The series are sorted by labels, as in every range query. */
-function joined(known: Remembered, fresh: Answer | undefined, { startMs, endMs }: RangeTime): Answer {
+function joined(known: Remembered, fresh: PromqlResult | undefined, { startMs, endMs }: QueryTimeRange): PromqlResult {
   const series = new Map(
     Array.from(known.series, ([key, { metric, values }]) => [key, { metric, values: between(values, startMs, endMs) }]),
   );
   for (const one of fresh?.resultType === 'matrix' ? fresh.result : []) {
-    const key = keyOf(one.metric);
+    const key = seriesKeyOf(one.metric);
     const before = series.get(key);
     if (before === undefined) series.set(key, one);
     else before.values.push(...one.values);

@@ -4,25 +4,29 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Answers } from '#src/telemetry/telemetry.ts';
+import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
 import { QueryProblem } from '../promql/promql.ts';
-import type { Matcher } from '../series/series.ts';
+import type { SeriesLabelMatcher } from '../series/series.ts';
 
 /**
  * The time after which an unresponsive node is ignored. By then its Pods run on other nodes and have their series
  * there.
  */
-export const SILENT_MS_MAX = 10 * 60_000;
+export const UNRESPONSIVE_NODE_MS_MAX = 10 * 60_000;
 
-export interface Silence {
+export interface PartialResultGuard {
   /**
    * Checks the outcome of one selector. `found` has the series count of each node that responded. @throws QueryProblem
    * timeout.
    */
-  check(matchers: readonly Matcher[], found: ReadonlyMap<string, number>, away: Answers['away']): void;
+  check(
+    matchers: readonly SeriesLabelMatcher[],
+    found: ReadonlyMap<string, number>,
+    away: NodeTelemetryResponses['away'],
+  ): void;
 }
 
-export function createSilence(clock: Clock): Silence {
+export function createPartialResultGuard(clock: Clock): PartialResultGuard {
   const sinceMs = new Map<string, number>();
   /**
    * The last series count of each node for each selector. An unresponsive node that had no matching series does not
@@ -30,7 +34,7 @@ export function createSilence(clock: Clock): Silence {
    */
   const remembered = new BoundedCache<string, Map<string, number>>({
     bytesMax: 8 * MIB,
-    idle: { clock, ms: SILENT_MS_MAX },
+    idle: { clock, ms: UNRESPONSIVE_NODE_MS_MAX },
   });
   return {
     check(matchers, found, away) {
@@ -45,7 +49,7 @@ export function createSilence(clock: Clock): Silence {
       const missed = away.filter(({ node, keepsNone }) => {
         const silentMs = nowMs - (sinceMs.get(node) ?? nowMs);
         sinceMs.set(node, nowMs - silentMs);
-        return keepsNone !== true && before.get(node) !== 0 && silentMs < SILENT_MS_MAX;
+        return keepsNone !== true && before.get(node) !== 0 && silentMs < UNRESPONSIVE_NODE_MS_MAX;
       });
       if (missed.length === 0) return;
       const nodes = missed.map(({ node }) => node).toSorted();

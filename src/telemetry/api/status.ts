@@ -2,20 +2,20 @@
  * Prometheus' endpoints about itself (`status/…`, `alertmanagers`, `targets/metadata`), for tools that query each Prometheus.
  * They describe the node that answers. Source: Prometheus 3, web/api/v1.
  */
-import { durationText } from '#src/telemetry/durations.ts';
-import type { TelemetryObject } from '#src/telemetry/settings-object.ts';
+import { formatPrometheusDuration } from '#src/telemetry/durations.ts';
+import type { MetricsAndAlertSettings } from '#src/telemetry/settings-object.ts';
 import { QUERY_LIMITS } from '../promql/promql.ts';
-import type { Metadata } from '../scrape/exposition.ts';
-import type { Labels, StoreStats } from '../series/series.ts';
-import type { Params } from './params.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
+import type { SeriesLabels, SeriesStoreStats } from '../series/series.ts';
+import type { PrometheusParams } from './params.ts';
 import type { TargetsView } from './views.ts';
 
 /** Information about a node's telemetry that is not available from any series. */
 export interface StatusSources {
   startedMs: number;
   limits: { maxSizeMb: number; maxAgeHours: number };
-  settings: () => TelemetryObject;
-  stats: () => StoreStats;
+  settings: () => MetricsAndAlertSettings;
+  stats: () => SeriesStoreStats;
 }
 
 const TOP_DEFAULT = 10;
@@ -25,7 +25,7 @@ const FACTS = ['config', 'flags', 'runtimeinfo', 'walreplay'] as const;
  * Returns a `status/…` page, or undefined if there is no such page. A user confined to one namespace gets no external
  * labels.
  */
-export function statusOf(
+export function prometheusStatusPage(
   page: string,
   { startedMs, limits, settings }: StatusSources,
   { nowMs, isConfined }: { nowMs: number; isConfined: boolean },
@@ -38,8 +38,8 @@ export function statusOf(
       yaml: `global: ${JSON.stringify({ scrape_interval: '30s', scrape_timeout: '10s', evaluation_interval: '30s', external_labels: externalLabels })}\n`,
     }),
     flags: () => ({
-      'query.lookback-delta': durationText(QUERY_LIMITS.lookbackMs),
-      'query.timeout': durationText(QUERY_LIMITS.timeoutMs),
+      'query.lookback-delta': formatPrometheusDuration(QUERY_LIMITS.lookbackMs),
+      'query.timeout': formatPrometheusDuration(QUERY_LIMITS.timeoutMs),
       'storage.tsdb.retention.size': retention.size,
       'storage.tsdb.retention.time': retention.time,
       'web.enable-remote-write-receiver': 'true',
@@ -66,7 +66,7 @@ export function statusOf(
   return name && pages[name]();
 }
 
-export function alertmanagersOf({ settings }: StatusSources, isConfined: boolean): unknown {
+export function listAlertmanagers({ settings }: StatusSources, isConfined: boolean): unknown {
   const urls = (isConfined ? [] : (settings().alerts ?? [])).flatMap((one) => {
     if (!('alertmanager' in one)) return [];
     const { protocol, host, pathname } = new URL(one.alertmanager);
@@ -76,10 +76,10 @@ export function alertmanagersOf({ settings }: StatusSources, isConfined: boolean
 }
 
 /** Counts this node's series, to help find labels with too many values. */
-export function countsOf(
-  series: readonly Labels[],
+export function seriesCardinalityStats(
+  series: readonly SeriesLabels[],
   { stats }: StatusSources,
-  { nowMs, params }: { nowMs: number; params: Params },
+  { nowMs, params }: { nowMs: number; params: PrometheusParams },
 ): unknown {
   const names = new Map<string, number>();
   const pairs = new Map<string, number>();
@@ -119,10 +119,10 @@ const PARTS = /_(bucket|sum|count)$/;
 /** Yields the metrics of each target with their metadata. `series` are the series of the last few minutes. */
 export function* metadataOfTargets(
   { activeTargets }: TargetsView,
-  series: readonly Labels[],
-  metadata: ReadonlyMap<string, Metadata>,
-): Generator<{ target: Labels; metric: string } & Metadata> {
-  const placeOf = ({ job = '', instance = '' }: Labels): string => JSON.stringify([job, instance]);
+  series: readonly SeriesLabels[],
+  metadata: ReadonlyMap<string, MetricMetadata>,
+): Generator<{ target: SeriesLabels; metric: string } & MetricMetadata> {
+  const placeOf = ({ job = '', instance = '' }: SeriesLabels): string => JSON.stringify([job, instance]);
   const names = new Map<string, Set<string>>();
   for (const labels of series) {
     const { __name__: name = '' } = labels;

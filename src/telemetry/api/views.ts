@@ -1,10 +1,10 @@
 /** The shapes of targets, rules and alerts in the HTTP API. The field names are those of Prometheus. */
-import type { Labels } from '../series/series.ts';
+import type { SeriesLabels } from '../series/series.ts';
 
 export interface TargetsView {
   activeTargets: {
-    discoveredLabels: Labels;
-    labels: Labels;
+    discoveredLabels: SeriesLabels;
+    labels: SeriesLabels;
     scrapePool: string;
     scrapeUrl: string;
     globalUrl: string;
@@ -15,12 +15,12 @@ export interface TargetsView {
     scrapeInterval: string;
     scrapeTimeout: string;
   }[];
-  droppedTargets: { discoveredLabels: Labels; scrapePool: string }[];
+  droppedTargets: { discoveredLabels: SeriesLabels; scrapePool: string }[];
 }
 
 export interface AlertView {
-  labels: Labels;
-  annotations: Labels;
+  labels: SeriesLabels;
+  annotations: SeriesLabels;
   state: 'pending' | 'firing';
   activeAt: string;
   value: string;
@@ -30,7 +30,7 @@ export interface RuleView {
   type: 'alerting' | 'recording';
   name: string;
   query: string;
-  labels: Labels;
+  labels: SeriesLabels;
   health: 'unknown' | 'ok' | 'err';
   lastError?: string;
   evaluationTime: number;
@@ -39,11 +39,11 @@ export interface RuleView {
   state?: 'inactive' | 'pending' | 'firing';
   duration?: number;
   keepFiringFor?: number;
-  annotations?: Labels;
+  annotations?: SeriesLabels;
   alerts?: AlertView[];
 }
 
-export interface GroupView {
+export interface RuleGroupView {
   name: string;
   /** The object that defines the group, as NAMESPACE/NAME. */
   file: string;

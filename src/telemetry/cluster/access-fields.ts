@@ -42,7 +42,7 @@ interface OAuth2Fields extends ProxyFields {
   tlsConfig?: TlsFields;
 }
 
-export interface AccessFields extends ProxyFields {
+export interface MonitorAccessFields extends ProxyFields {
   basicAuth?: { username?: KeySelector; password?: KeySelector };
   authorization?: { type?: string; credentials?: KeySelector };
   /** The older form of `authorization`. An empty key means that no token is set. */
@@ -52,7 +52,7 @@ export interface AccessFields extends ProxyFields {
 }
 
 /** A reference to one key of a Secret or ConfigMap. */
-export interface Place {
+export interface MonitorValueRef {
   kind: 'Secret' | 'ConfigMap';
   namespace: string;
   name: string;
@@ -60,43 +60,43 @@ export interface Place {
   optional: boolean;
 }
 
-export interface WantedTls {
-  ca?: Place;
-  cert?: Place;
-  key?: Place;
+export interface ScrapeTlsRefs {
+  ca?: MonitorValueRef;
+  cert?: MonitorValueRef;
+  key?: MonitorValueRef;
   skipsVerification: boolean;
   minVersion?: string;
   maxVersion?: string;
 }
 
-export interface WantedProxy {
+export interface ScrapeProxyRefs {
   /** The proxy URL, or undefined if the proxy comes from the process's environment. */
   url?: string;
   noProxy: string;
-  connectHeaders: Record<string, Place[]>;
+  connectHeaders: Record<string, MonitorValueRef[]>;
   skipsVerification: boolean;
 }
 
-export interface WantedOAuth2 {
+export interface ScrapeOAuth2Refs {
   tokenUrl: string;
-  clientId: Place;
-  clientSecret: Place;
+  clientId: MonitorValueRef;
+  clientSecret: MonitorValueRef;
   scopes: readonly string[];
   params: Readonly<Record<string, string>>;
   serverName?: string;
-  tls: WantedTls;
-  proxy?: WantedProxy;
+  tls: ScrapeTlsRefs;
+  proxy?: ScrapeProxyRefs;
 }
 
 /** The access settings that a target needs, with references in place of the secret values. */
-export interface WantedAccess extends WantedTls {
+export interface ScrapeAccessRefs extends ScrapeTlsRefs {
   /**
    * The type of the `authorization` header and the parts that follow it. For Basic, these are the user name and the
    * password.
    */
-  credentials?: { type: string; parts: (Place | undefined)[] };
-  oauth2?: WantedOAuth2;
-  proxy?: WantedProxy;
+  credentials?: { type: string; parts: (MonitorValueRef | undefined)[] };
+  oauth2?: ScrapeOAuth2Refs;
+  proxy?: ScrapeProxyRefs;
 }
 
 const WAYS = ['basicAuth', 'authorization', 'bearerTokenSecret', 'oauth2'] as const;
@@ -104,7 +104,7 @@ const WAYS = ['basicAuth', 'authorization', 'bearerTokenSecret', 'oauth2'] as co
 /**
  * Parses the access settings of an endpoint. Returns undefined if it has none. @throws Error for conflicting fields.
  */
-export function wantedAccess(endpoint: AccessFields, namespace: string): WantedAccess | undefined {
+export function parseScrapeAccessRefs(endpoint: MonitorAccessFields, namespace: string): ScrapeAccessRefs | undefined {
   const placeOf = placesIn(namespace);
   const { basicAuth, authorization, bearerTokenSecret } = endpoint;
   const used = WAYS.filter((name) => endpoint[name] && (name !== 'bearerTokenSecret' || bearerTokenSecret?.key));
@@ -124,17 +124,17 @@ export function wantedAccess(endpoint: AccessFields, namespace: string): WantedA
   return { ...(credentials && { credentials }), ...(oauth2 && { oauth2 }), ...(proxy && { proxy }), ...tls };
 }
 
-type PlaceOf = (kind: Place['kind'], from: KeySelector | undefined) => Place | undefined;
+type PlaceOf = (kind: MonitorValueRef['kind'], from: KeySelector | undefined) => MonitorValueRef | undefined;
 
 function placesIn(namespace: string): PlaceOf {
   return (kind, from) =>
     from?.key ? { kind, namespace, name: from.name ?? '', key: from.key, optional: from.optional === true } : undefined;
 }
 
-const eitherOf = (from: SecretOrConfigMap | undefined, placeOf: PlaceOf): Place | undefined =>
+const eitherOf = (from: SecretOrConfigMap | undefined, placeOf: PlaceOf): MonitorValueRef | undefined =>
   placeOf('Secret', from?.secret) ?? placeOf('ConfigMap', from?.configMap);
 
-function tlsFieldsOf(fields: TlsFields = {}, placeOf: PlaceOf, at: string): WantedTls {
+function tlsFieldsOf(fields: TlsFields = {}, placeOf: PlaceOf, at: string): ScrapeTlsRefs {
   const ca = eitherOf(fields.ca, placeOf);
   const cert = eitherOf(fields.cert, placeOf);
   const key = placeOf('Secret', fields.keySecret);
@@ -150,7 +150,7 @@ function tlsFieldsOf(fields: TlsFields = {}, placeOf: PlaceOf, at: string): Want
   };
 }
 
-function oauth2Of(fields: OAuth2Fields, placeOf: PlaceOf): WantedOAuth2 {
+function oauth2Of(fields: OAuth2Fields, placeOf: PlaceOf): ScrapeOAuth2Refs {
   const clientId = eitherOf(fields.clientId, placeOf);
   const clientSecret = placeOf('Secret', fields.clientSecret);
   if (clientId === undefined) throw new Error('oauth2.clientId names no key of a Secret or ConfigMap');
@@ -174,7 +174,7 @@ function proxyOf(
   { proxyUrl, noProxy = '', proxyFromEnvironment = false, proxyConnectHeader = {} }: ProxyFields,
   placeOf: PlaceOf,
   { at, skipsVerification }: { at: string; skipsVerification: boolean },
-): WantedProxy | undefined {
+): ScrapeProxyRefs | undefined {
   const hasUrl = proxyUrl !== undefined && proxyUrl !== '';
   if (proxyFromEnvironment && (hasUrl || noProxy !== ''))
     throw new Error(`${at}proxyFromEnvironment excludes ${at}proxyUrl and ${at}noProxy; leave one`);

@@ -3,55 +3,61 @@
  * ConfigMaps of the monitor's namespace, and are read only for targets on this node.
  * Read next: access-fields.ts.
  */
-import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
+import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.ts';
 import type { OAuth2Access, ScrapeAccess, ScrapeProxy, ScrapeTarget, TlsAccess } from '#src/telemetry/scrape/target.ts';
-import type { Place, WantedAccess, WantedOAuth2, WantedProxy, WantedTls } from './access-fields.ts';
-import type { Found } from './found-targets.ts';
-import { type ReadObject, Unreadable } from './secret-texts.ts';
+import type {
+  MonitorValueRef,
+  ScrapeAccessRefs,
+  ScrapeOAuth2Refs,
+  ScrapeProxyRefs,
+  ScrapeTlsRefs,
+} from './access-fields.ts';
+import type { DiscoveredTargets } from './found-targets.ts';
+import { type ReadSecretOrConfigMap, UndecryptableObjectError } from './secret-texts.ts';
 
 /** Returns the address of a Service. The host's DNS cannot resolve Service names. */
-export type AddressOf = (namespace: string, name: string) => string | undefined;
+export type ServiceAddressLookup = (namespace: string, name: string) => string | undefined;
 
 interface Filled {
   targets: ScrapeTarget[];
-  discoveries: Discovery[];
-  dropped: Found['dropped'];
+  discoveries: TargetDiscoveryConfig[];
+  dropped: DiscoveredTargets['dropped'];
 }
 
 /**
  * Resolves the credentials of all targets. A target with a missing value is dropped, and the reason names the Secret or
  * ConfigMap key. Faults: those of `read`.
  */
-export async function withAccess(
-  { targets, discoveries, dropped }: Found,
-  read: ReadObject,
-  addressOf: AddressOf = () => undefined,
+export async function resolveTargetCredentials(
+  { targets, discoveries, dropped }: DiscoveredTargets,
+  read: ReadSecretOrConfigMap,
+  addressOf: ServiceAddressLookup = () => undefined,
 ): Promise<Filled> {
-  const from = valuesFrom(read, addressOf);
+  const from = createSecretValueResolver(read, addressOf);
   const filled: Filled = { targets: [], discoveries: [], dropped: [...dropped] };
   /** If a value is missing, records the target as dropped instead of adding it. */
   const attempt = async (pool: string, work: () => Promise<void>): Promise<void> => {
     try {
       await work();
     } catch (error) {
-      if (!(error instanceof Missing || error instanceof Unreadable)) throw error;
+      if (!(error instanceof MissingSecretValueError || error instanceof UndecryptableObjectError)) throw error;
       filled.dropped.push({ pool, why: error.message, mistake: 'value' });
     }
   };
   for (const { wants, ...target } of targets)
     await attempt(target.pool, async () => {
-      const outside = target.outside && { outside: placeOfService(target.url, from, namespaceOf(target)) };
-      const access = await accessFor(wants, outside !== undefined, from);
+      const outside = target.outside && { outside: resolveServiceUrl(target.url, from, namespaceOf(target)) };
+      const access = await resolveScrapeAccess(wants, outside !== undefined, from);
       filled.targets.push({ ...target, ...outside, ...(access && { access }) });
     });
   for (const { wants, targetsWant, ...discovery } of discoveries)
     await attempt(discovery.job.pool, async () => {
-      const access = await accessFor(targetsWant, true, from);
+      const access = await resolveScrapeAccess(targetsWant, true, from);
       const job = { ...discovery.job, ...(access && { access }) };
       if (discovery.type === 'dns') filled.discoveries.push({ ...discovery, job });
       else {
-        const own = await accessFor(wants, true, from);
-        const place = placeOfService(discovery.url, from, namespaceOf(job));
+        const own = await resolveScrapeAccess(wants, true, from);
+        const place = resolveServiceUrl(discovery.url, from, namespaceOf(job));
         filled.discoveries.push({ ...discovery, ...place, job, ...(own && { access: own }) });
       }
     });
@@ -65,22 +71,25 @@ const namespaceOf = ({ pool }: { pool: string }): string => pool.split('/')[1] ?
  * Resolves the access settings of one target. A Pod's certificate is self-signed, but any other server must prove its
  * name, as Prometheus requires.
  */
-export async function accessFor(
-  wants: WantedAccess | undefined,
+export async function resolveScrapeAccess(
+  wants: ScrapeAccessRefs | undefined,
   isOutside: boolean,
-  from: Values,
+  from: SecretValueResolver,
 ): Promise<ScrapeAccess | undefined> {
   if (wants === undefined) return isOutside ? { isVerified: true } : undefined;
   return await accessOf(wants, from, isOutside);
 }
 
 /** Thrown when a Secret or ConfigMap lacks a referenced value. */
-export class Missing extends Error {}
+export class MissingSecretValueError extends Error {}
 
-/** Creates a resolver that reads each Secret or ConfigMap only once. Faults: those of `read`; `Missing`. */
-export function valuesFrom(read: ReadObject, addressOf: AddressOf): Values {
-  const objects = new Map<string, ReturnType<ReadObject>>();
-  const valueOf = async (place: Place | undefined): Promise<string | undefined> => {
+/** Creates a resolver that reads each Secret or ConfigMap only once. Faults: those of `read`; `MissingSecretValueError`. */
+export function createSecretValueResolver(
+  read: ReadSecretOrConfigMap,
+  addressOf: ServiceAddressLookup,
+): SecretValueResolver {
+  const objects = new Map<string, ReturnType<ReadSecretOrConfigMap>>();
+  const valueOf = async (place: MonitorValueRef | undefined): Promise<string | undefined> => {
     if (place === undefined) return undefined;
     const { kind, namespace, name, key, optional } = place;
     const id = `${kind}/${namespace}/${name}`;
@@ -88,7 +97,7 @@ export function valuesFrom(read: ReadObject, addressOf: AddressOf): Values {
     objects.set(id, object);
     const value = (await object)?.get(key);
     if (value === undefined && !optional)
-      throw new Missing(`there is no ${kind} ${namespace}/${name} with the key '${key}'`);
+      throw new MissingSecretValueError(`there is no ${kind} ${namespace}/${name} with the key '${key}'`);
     return value;
   };
   return { valueOf, addressOf };
@@ -101,18 +110,18 @@ const TLS_VERSIONS: Readonly<Record<string, ScrapeAccess['minVersion']>> = {
   TLS13: 'TLSv1.3',
 };
 
-export interface Values {
-  valueOf: (place: Place | undefined) => Promise<string | undefined>;
-  addressOf: AddressOf;
+export interface SecretValueResolver {
+  valueOf: (place: MonitorValueRef | undefined) => Promise<string | undefined>;
+  addressOf: ServiceAddressLookup;
 }
 
 async function accessOf(
-  { credentials, oauth2, proxy, ...tls }: WantedAccess,
-  from: Values,
+  { credentials, oauth2, proxy, ...tls }: ScrapeAccessRefs,
+  from: SecretValueResolver,
   isOutside: boolean,
 ): Promise<ScrapeAccess> {
   const parts: string[] = [];
-  for (const place of credentials?.parts ?? []) parts.push(await lineOf(place, from));
+  for (const place of credentials?.parts ?? []) parts.push(await readSecretLine(place, from));
   const text = credentials?.type === 'Basic' ? Buffer.from(parts.join(':')).toString('base64') : parts.join('');
   const provesName = isOutside || credentials !== undefined || oauth2 !== undefined;
   return {
@@ -124,10 +133,12 @@ async function accessOf(
 }
 
 /** Reads a value without trailing line breaks. Files often end with one, and headers must not contain any. */
-export const lineOf = async (place: Place | undefined, { valueOf }: Values): Promise<string> =>
-  ((await valueOf(place)) ?? '').replace(/[\r\n]+$/, '');
+export const readSecretLine = async (
+  place: MonitorValueRef | undefined,
+  { valueOf }: SecretValueResolver,
+): Promise<string> => ((await valueOf(place)) ?? '').replace(/[\r\n]+$/, '');
 
-async function tlsOf(tls: WantedTls, { valueOf }: Values, provesName: boolean): Promise<TlsAccess> {
+async function tlsOf(tls: ScrapeTlsRefs, { valueOf }: SecretValueResolver, provesName: boolean): Promise<TlsAccess> {
   const ca = await valueOf(tls.ca);
   const cert = await valueOf(tls.cert);
   const key = await valueOf(tls.key);
@@ -144,15 +155,15 @@ async function tlsOf(tls: WantedTls, { valueOf }: Values, provesName: boolean): 
   };
 }
 
-async function oauth2Of(wanted: WantedOAuth2, from: Values): Promise<OAuth2Access> {
+async function oauth2Of(wanted: ScrapeOAuth2Refs, from: SecretValueResolver): Promise<OAuth2Access> {
   const { tokenUrl, scopes, params, serverName, proxy } = wanted;
   return {
     tokenUrl,
     scopes,
     params,
-    ...placeOfService(tokenUrl, from),
-    clientId: await lineOf(wanted.clientId, from),
-    clientSecret: await lineOf(wanted.clientSecret, from),
+    ...resolveServiceUrl(tokenUrl, from),
+    clientId: await readSecretLine(wanted.clientId, from),
+    clientSecret: await readSecretLine(wanted.clientSecret, from),
     tls: await tlsOf(wanted.tls, from, true),
     ...(serverName !== undefined && { serverName }),
     ...(proxy && { proxy: await proxyOf(proxy, from) }),
@@ -160,16 +171,16 @@ async function oauth2Of(wanted: WantedOAuth2, from: Values): Promise<OAuth2Acces
 }
 
 async function proxyOf(
-  { url, noProxy, connectHeaders, skipsVerification }: WantedProxy,
-  from: Values,
+  { url, noProxy, connectHeaders, skipsVerification }: ScrapeProxyRefs,
+  from: SecretValueResolver,
 ): Promise<ScrapeProxy> {
   const headers: Record<string, string[]> = {};
   for (const [name, places] of Object.entries(connectHeaders)) {
     headers[name] = [];
-    for (const place of places) headers[name].push(await lineOf(place, from));
+    for (const place of places) headers[name].push(await readSecretLine(place, from));
   }
   return {
-    ...(url !== undefined && { url, ...placeOfService(url, from) }),
+    ...(url !== undefined && { url, ...resolveServiceUrl(url, from) }),
     noProxy,
     connectHeaders: headers,
     isVerified: !skipsVerification,
@@ -181,7 +192,7 @@ const SERVICE = /^([^.]+)\.([^.]+)(\.svc(\.cluster\.local)?)?$/;
 /**
  * Resolves the host of a URL if it names a Service. A name without dots is looked up in the monitor's own namespace.
  */
-export function placeOfService(url: string, { addressOf }: Values, own = ''): { address?: string } {
+export function resolveServiceUrl(url: string, { addressOf }: SecretValueResolver, own = ''): { address?: string } {
   const { hostname } = new URL(url);
   const [, name = '', namespace = ''] = SERVICE.exec(hostname) ?? (own === '' ? [] : ['', hostname, own]);
   const address = name === '' ? undefined : addressOf(namespace, name);

@@ -4,11 +4,11 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Destination } from '#src/telemetry/notify/destinations.ts';
-import { type AccessFields, type KeySelector, wantedAccess } from './access-fields.ts';
-import { accessFor, lineOf, placeOfService, type Values } from './access.ts';
+import type { AlertDestination } from '#src/telemetry/notify/destinations.ts';
+import { type KeySelector, type MonitorAccessFields, parseScrapeAccessRefs } from './access-fields.ts';
+import { readSecretLine, resolveScrapeAccess, resolveServiceUrl, type SecretValueResolver } from './access.ts';
 
-interface HttpConfig extends AccessFields {
+interface HttpConfig extends MonitorAccessFields {
   /** The older name of `proxyUrl`. */
   proxyURL?: string;
 }
@@ -50,7 +50,7 @@ interface EmailConfig extends Common {
   html?: string;
 }
 
-export interface GivenReceiver {
+export interface AlertReceiverSpec {
   name?: string;
   webhookConfigs?: WebhookConfig[];
   slackConfigs?: SlackConfig[];
@@ -62,7 +62,7 @@ interface Place {
   /** The path of the field, for error messages. */
   at: string;
   namespace: string;
-  from: Values;
+  from: SecretValueResolver;
   /** Called for a configuration error that disables only this receiver. */
   wrong: (why: string) => void;
 }
@@ -71,12 +71,12 @@ const KNOWN = ['webhookConfigs', 'slackConfigs', 'pagerdutyConfigs', 'emailConfi
 const PAGERDUTY = 'https://events.pagerduty.com/v2/enqueue';
 
 /** Converts a receiver into its destinations. Faults: those of reading a Secret or ConfigMap. */
-export async function receiverOf(given: GivenReceiver, place: Place): Promise<Destination[]> {
-  const found: Destination[] = [];
+export async function readAlertReceiver(given: AlertReceiverSpec, place: Place): Promise<AlertDestination[]> {
+  const found: AlertDestination[] = [];
   const each = async <T>(
     name: string,
     items: readonly T[] | undefined,
-    read: (item: T, to: Place) => Promise<Destination>,
+    read: (item: T, to: Place) => Promise<AlertDestination>,
   ) => {
     for (const [i, item] of (items ?? []).entries()) {
       const at = `${place.at}.${name}[${i}]`;
@@ -100,7 +100,7 @@ export async function receiverOf(given: GivenReceiver, place: Place): Promise<De
 
 const secretOf = async (from: KeySelector | undefined, { namespace, from: values }: Place): Promise<string> =>
   from?.key
-    ? await lineOf({ kind: 'Secret', namespace, name: from.name ?? '', key: from.key, optional: false }, values)
+    ? await readSecretLine({ kind: 'Secret', namespace, name: from.name ?? '', key: from.key, optional: false }, values)
     : '';
 
 async function posted(
@@ -109,23 +109,23 @@ async function posted(
   { sendResolved, httpConfig = {} }: Common,
   { namespace, from }: Place,
   isReported: boolean,
-): Promise<Pick<Extract<Destination, { type: 'webhook' }>, 'url' | 'address' | 'access' | 'sendResolved'>> {
+): Promise<Pick<Extract<AlertDestination, { type: 'webhook' }>, 'url' | 'address' | 'access' | 'sendResolved'>> {
   // Errors do not quote the URL, because it is often a secret itself.
   if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url))
     throw new Error(`${field} must be an address that begins with http:// or https://`);
   if (httpConfig.oauth2) throw new Error('httpConfig.oauth2 is not supported; use authorization or basicAuth');
   const { proxyURL: proxyUrl, ...fields } = httpConfig;
-  const wants = wantedAccess({ ...fields, ...(proxyUrl && { proxyUrl }) }, namespace);
-  const access = await accessFor(wants, true, from);
+  const wants = parseScrapeAccessRefs({ ...fields, ...(proxyUrl && { proxyUrl }) }, namespace);
+  const access = await resolveScrapeAccess(wants, true, from);
   return {
     url,
-    ...placeOfService(url, from, namespace),
+    ...resolveServiceUrl(url, from, namespace),
     ...(access && { access }),
     sendResolved: sendResolved ?? isReported,
   };
 }
 
-async function webhook(given: WebhookConfig, place: Place): Promise<Destination> {
+async function webhook(given: WebhookConfig, place: Place): Promise<AlertDestination> {
   const url = given.urlSecret?.key ? await secretOf(given.urlSecret, place) : (given.url ?? '');
   return { type: 'webhook', ...(await posted(url, 'url', given, place, true)), alertsMax: given.maxAlerts ?? 0 };
 }
@@ -148,7 +148,7 @@ const SLACK: Readonly<Record<string, string>> = {
   linkNames: 'link_names',
 };
 
-async function slack(given: SlackConfig, place: Place): Promise<Destination> {
+async function slack(given: SlackConfig, place: Place): Promise<AlertDestination> {
   const url = await secretOf(given.apiURL, place);
   const texts = Object.entries(SLACK).flatMap(([name, theirs]) => {
     const value = (given as Texts)[name];
@@ -166,7 +166,7 @@ async function slack(given: SlackConfig, place: Place): Promise<Destination> {
 const pairsOf = (list: readonly { key?: string; value?: string }[] = []): Record<string, string> =>
   Object.fromEntries(list.map(({ key = '', value = '' }) => [key, value]));
 
-async function pagerDuty(given: PagerDutyConfig, place: Place): Promise<Destination> {
+async function pagerDuty(given: PagerDutyConfig, place: Place): Promise<AlertDestination> {
   const routingKey = await secretOf(given.routingKey, place);
   if (routingKey === '')
     throw new Error('routingKey is missing; it names the key of a Secret (serviceKey is not supported)');
@@ -186,7 +186,7 @@ async function pagerDuty(given: PagerDutyConfig, place: Place): Promise<Destinat
   };
 }
 
-async function email(given: EmailConfig, place: Place): Promise<Destination> {
+async function email(given: EmailConfig, place: Place): Promise<AlertDestination> {
   const { to = '', from = '', smarthost: server = '', authUsername: user = '' } = given;
   for (const [field, value] of Object.entries({ to, from, smarthost: server }))
     if (value === '') throw new Error(`${field} is missing; mails need to, from and smarthost`);
@@ -198,7 +198,7 @@ async function email(given: EmailConfig, place: Place): Promise<Destination> {
     server,
     requiresTls: given.requireTLS ?? true,
     headers: pairsOf(given.headers),
-    ...placeOfService(`http://${server}`, place.from, place.namespace),
+    ...resolveServiceUrl(`http://${server}`, place.from, place.namespace),
     sendResolved: given.sendResolved ?? false,
     ...(user && { user, password }),
     ...(given.text && { text: given.text }),

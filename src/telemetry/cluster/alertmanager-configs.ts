@@ -9,12 +9,12 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
-import type { Inhibition, LabelTest, Route, Routing } from '#src/telemetry/notify/routing.ts';
-import { type GivenTimes, timeSpanOf } from '#src/telemetry/notify/times.ts';
-import { durationMsOf } from '../durations.ts';
-import { type AddressOf, valuesFrom } from './access.ts';
-import { type GivenReceiver, receiverOf } from './alert-receivers.ts';
-import type { ReadObject } from './secret-texts.ts';
+import type { AlertInhibitRule, AlertLabelMatcher, AlertRoute, AlertRouting } from '#src/telemetry/notify/routing.ts';
+import { type AlertTimeIntervalSpec, parseAlertTimeInterval } from '#src/telemetry/notify/times.ts';
+import { parsePrometheusDuration } from '../durations.ts';
+import { createSecretValueResolver, type ServiceAddressLookup } from './access.ts';
+import { type AlertReceiverSpec, readAlertReceiver } from './alert-receivers.ts';
+import type { ReadSecretOrConfigMap } from './secret-texts.ts';
 
 interface GivenMatcher {
   name?: string;
@@ -39,14 +39,14 @@ interface GivenRoute {
 
 interface NamedTimes {
   name?: string;
-  timeIntervals?: GivenTimes[];
+  timeIntervals?: AlertTimeIntervalSpec[];
 }
 
 export interface AlertmanagerConfig extends KubeObject {
   metadata: ObjectMeta;
   spec?: {
     route?: GivenRoute;
-    receivers?: GivenReceiver[];
+    receivers?: AlertReceiverSpec[];
     inhibitRules?: { sourceMatch?: GivenMatcher[]; targetMatch?: GivenMatcher[]; equal?: string[] }[];
     /** The time intervals are called `muteTimeIntervals` in v1alpha1 and `timeIntervals` in v1beta1. */
     muteTimeIntervals?: NamedTimes[];
@@ -54,21 +54,21 @@ export interface AlertmanagerConfig extends KubeObject {
   };
 }
 
-export interface Routings {
-  routings: Routing[];
+export interface AlertRoutingsResult {
+  routings: AlertRouting[];
   mistakes: { config: EventSubject; why: string }[];
 }
 
 /**
  * Converts AlertmanagerConfigs into alert routings, and collects their configuration errors. Faults: those of `read`.
  */
-export async function readRoutings(
+export async function readAlertRoutings(
   configs: readonly AlertmanagerConfig[],
-  read: ReadObject,
-  addressOf: AddressOf,
-): Promise<Routings> {
-  const from = valuesFrom(read, addressOf);
-  const found: Routings = { routings: [], mistakes: [] };
+  read: ReadSecretOrConfigMap,
+  addressOf: ServiceAddressLookup,
+): Promise<AlertRoutingsResult> {
+  const from = createSecretValueResolver(read, addressOf);
+  const found: AlertRoutingsResult = { routings: [], mistakes: [] };
   for (const config of configs) {
     const subject = { ...config, apiVersion: 'monitoring.coreos.com/v1alpha1', kind: 'AlertmanagerConfig' };
     const wrong = (why: string): void => void found.mistakes.push({ config: subject, why });
@@ -78,9 +78,14 @@ export async function readRoutings(
       // The receivers of a config without a route are never notified.
       if (spec.route === undefined) continue;
       const times = timesOf([...(spec.muteTimeIntervals ?? []), ...(spec.timeIntervals ?? [])]);
-      const receivers: Record<string, Routing['receivers'][string]> = {};
+      const receivers: Record<string, AlertRouting['receivers'][string]> = {};
       for (const [i, receiver] of (spec.receivers ?? []).entries())
-        receivers[receiver.name ?? ''] = await receiverOf(receiver, { at: `receivers[${i}]`, namespace, from, wrong });
+        receivers[receiver.name ?? ''] = await readAlertReceiver(receiver, {
+          at: `receivers[${i}]`,
+          namespace,
+          from,
+          wrong,
+        });
       const known = { receivers: new Set(Object.keys(receivers)), times: new Set(Object.keys(times)) };
       const route = routeOf(spec.route, 'route', TOP, known);
       const inhibitions = (spec.inhibitRules ?? []).map((one, i) => inhibitionOf(one, `inhibitRules[${i}]`));
@@ -97,7 +102,7 @@ export async function readRoutings(
 }
 
 /** The fields that a route inherits from its parent. */
-type Inherited = Pick<Route, 'receiver' | 'groupBy' | 'groupWaitMs' | 'groupIntervalMs' | 'repeatMs'>;
+type Inherited = Pick<AlertRoute, 'receiver' | 'groupBy' | 'groupWaitMs' | 'groupIntervalMs' | 'repeatMs'>;
 const TOP: Inherited = {
   receiver: '',
   groupBy: [],
@@ -112,7 +117,7 @@ function routeOf(
   at: string,
   above: Inherited,
   known: { receivers: ReadonlySet<string>; times: ReadonlySet<string> },
-): Route {
+): AlertRoute {
   if (at.split('.').length > DEPTH_MAX) throw new Error(`${at}: more than ${DEPTH_MAX} routes inside each other`);
   const own: Inherited = {
     receiver: given.receiver || above.receiver,
@@ -141,14 +146,14 @@ function routeOf(
 
 function durationOf(text: string | undefined, field: string): number | undefined {
   if (text === undefined || text === '') return undefined;
-  const ms = durationMsOf(text);
+  const ms = parsePrometheusDuration(text);
   if (ms === undefined) throw new Error(`${field} is '${text}'; it must be a duration such as 5m`);
   return ms;
 }
 
 const TYPES = ['=', '!=', '=~', '!~'] as const;
 
-const testsOf = (given: readonly GivenMatcher[] = [], field: string): LabelTest[] =>
+const testsOf = (given: readonly GivenMatcher[] = [], field: string): AlertLabelMatcher[] =>
   given.map(({ name = '', value = '', matchType = '', regex = false }, i) => {
     const type = TYPES.find((one) => one === (matchType || (regex ? '=~' : '=')));
     if (type === undefined)
@@ -169,7 +174,7 @@ function inhibitionOf(
     equal = [],
   }: NonNullable<NonNullable<AlertmanagerConfig['spec']>['inhibitRules']>[number],
   at: string,
-): Inhibition {
+): AlertInhibitRule {
   return {
     source: testsOf(sourceMatch, `${at}.sourceMatch`),
     target: testsOf(targetMatch, `${at}.targetMatch`),
@@ -177,11 +182,11 @@ function inhibitionOf(
   };
 }
 
-const timesOf = (given: readonly NamedTimes[]): Routing['times'] =>
+const timesOf = (given: readonly NamedTimes[]): AlertRouting['times'] =>
   Object.fromEntries(
     given.map(({ name = '', timeIntervals = [] }) => {
       try {
-        return [name, timeIntervals.map((one) => timeSpanOf(one))];
+        return [name, timeIntervals.map((one) => parseAlertTimeInterval(one))];
       } catch (error) {
         throw new Error(`the time interval '${name}': ${errorMessageOf(error)}`);
       }

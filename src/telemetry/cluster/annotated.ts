@@ -4,19 +4,19 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from '#src/telemetry/scrape/target.ts';
-import { hostPort, isPort, type Labels } from './found-targets.ts';
-import { openingsOf } from './meta-labels.ts';
-import { INTERVAL_MS } from './monitors.ts';
+import { hostPort, isPort, type TargetLabels } from './found-targets.ts';
+import { listContainerPorts } from './meta-labels.ts';
+import { SCRAPE_INTERVAL_MS_DEFAULT } from './monitors.ts';
 
 const ANNOTATION = 'prometheus.io/';
 
 /** Returns the targets of one Pod. Without a port annotation, every declared port is scraped. */
-export function annotated(pod: Pod): ScrapeTarget[] {
+export function annotatedPodTargets(pod: Pod): ScrapeTarget[] {
   const { metadata, status, spec } = pod;
   const asked = (name: string): string | undefined => metadata.annotations?.[ANNOTATION + name];
   if (asked('scrape') !== 'true' || status?.phase !== 'Running') return [];
   // An init container that is not a sidecar has exited before the Pod runs.
-  const declared = openingsOf(pod).flatMap(({ container, isInit, port: own }) =>
+  const declared = listContainerPorts(pod).flatMap(({ container, isInit, port: own }) =>
     own === undefined || (isInit && container.restartPolicy !== 'Always')
       ? []
       : { container: container.name, port: own.containerPort },
@@ -33,13 +33,13 @@ export function annotated(pod: Pod): ScrapeTarget[] {
       pool: 'kubernetes-pods',
       url: `${scheme}://${address}${path.startsWith('/') ? '' : '/'}${path}`,
       labels: withoutEmpty({
-        ...placeLabels(pod, one.container),
+        ...podContainerLabels(pod, one.container),
         node: spec?.nodeName ?? '',
         job: `${metadata.namespace}/${workloadOf(pod)}`,
         instance: address,
         metrics_path: path,
       }),
-      intervalMs: INTERVAL_MS,
+      intervalMs: SCRAPE_INTERVAL_MS_DEFAULT,
       timeoutMs: 10_000,
       honorLabels: false,
       honorTimestamps: true,
@@ -49,10 +49,10 @@ export function annotated(pod: Pod): ScrapeTarget[] {
   });
 }
 
-const withoutEmpty = (labels: Labels): Labels =>
+const withoutEmpty = (labels: TargetLabels): TargetLabels =>
   Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== ''));
 
-export const placeLabels = ({ metadata }: Pod, container: string): Labels => ({
+export const podContainerLabels = ({ metadata }: Pod, container: string): TargetLabels => ({
   namespace: metadata.namespace ?? '',
   pod: metadata.name ?? '',
   container,

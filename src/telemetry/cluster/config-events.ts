@@ -8,9 +8,15 @@ import type { EventRecorder, EventSubject } from '#src/client/event-recorder.ts'
 
 const AGAIN_MS = 30 * 60_000;
 
-export type ReportMistake = (subject: EventSubject, reason: string, message: string) => void;
+export type ReportConfigError = (subject: EventSubject, reason: string, message: string) => void;
 
-export function createMistakes({ events, clock }: { events: EventRecorder; clock: Clock }): ReportMistake {
+export function createConfigErrorReporter({
+  events,
+  clock,
+}: {
+  events: EventRecorder;
+  clock: Clock;
+}): ReportConfigError {
   const reported = new BoundedCache<string, number>({ bytesMax: 2 * MIB, idle: { clock, ms: AGAIN_MS } });
   return (subject, reason, message) => {
     const { namespace, name } = subject.metadata ?? {};

@@ -11,14 +11,14 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { Ask } from '../between-nodes.ts';
-import type { Follower } from '../telemetry.ts';
-import { checkSettings, secretNamesIn } from '../settings-object.ts';
-import type { Dropped } from './found-targets.ts';
-import { createMistakes } from './config-events.ts';
-import { createClusterReader, type ClusterReader, type NodeView } from './reader.ts';
-import { createClusterWatch } from './watch.ts';
-import { logSettingsWith } from '../settings.ts';
+import type { TelemetryRequester } from '../between-nodes.ts';
+import type { TelemetryClusterFeed } from '../telemetry.ts';
+import { secretNamesIn, validateMetricsSettings } from '../settings-object.ts';
+import type { DroppedTarget } from './found-targets.ts';
+import { createConfigErrorReporter } from './config-events.ts';
+import { createTelemetryClusterReader, type TelemetryClusterReader, type NodeTelemetryView } from './reader.ts';
+import { createTelemetryClusterWatch } from './watch.ts';
+import { readLogSettingsWithSecrets } from '../settings.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -39,11 +39,11 @@ const WRONG_SETTINGS: ExpiringProblemKind = {
 
 const ASK_MS_MAX = 5000;
 
-export interface ClusterFollower extends Follower {
+export interface TelemetryClusterFollower extends TelemetryClusterFeed {
   answerAgent: AnswerAgent;
 }
 
-export function followCluster(options: {
+export function followClusterForTelemetry(options: {
   cache: ServerCache;
   client: Client;
   clock: Clock;
@@ -54,19 +54,19 @@ export function followCluster(options: {
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
   /** Parses the settings from YAML. @throws ApiError. */
   readSettings: (text: string) => unknown;
-  ask: Ask;
-}): ClusterFollower {
+  ask: TelemetryRequester;
+}): TelemetryClusterFollower {
   const { ask, client, clock, log, onLeadership, readSettings } = options;
   const events = createEventRecorder({ ...options, component: 'telemetry' });
-  const mistaken = createMistakes({ events, clock });
+  const mistaken = createConfigErrorReporter({ events, clock });
   let leads = false;
   let warned = '';
   const mirror = createMirror({ ...options, send: (state, how) => ask('metrics.state', state, how) });
-  const reader = createClusterReader({
+  const reader = createTelemetryClusterReader({
     cache: options.cache,
     client,
     parse: readSettings,
-    readSettings: (text) => checkSettings(readSettings(text) ?? {}),
+    readSettings: (text) => validateMetricsSettings(readSettings(text) ?? {}),
     wrong(object, error) {
       const message = errorMessageOf(error);
       if (leads) mistaken(object, 'InvalidSettings', message);
@@ -83,9 +83,9 @@ export function followCluster(options: {
       const message = isPart ? `endpoint ${endpoint} is not scraped: ${why}` : why;
       mistaken(monitor, mistake === 'twice' ? 'CountedTwice' : 'InvalidConfiguration', message);
     },
-    unanswered: async () => (await ask('metrics.unanswered', null, { timeoutMs: ASK_MS_MAX })) as Dropped[],
+    unanswered: async () => (await ask('metrics.unanswered', null, { timeoutMs: ASK_MS_MAX })) as DroppedTarget[],
   });
-  const watch = createClusterWatch({
+  const watch = createTelemetryClusterWatch({
     ...options,
     reader,
     mistaken,
@@ -129,14 +129,14 @@ type AnswerAgent = (agent: string, question: string) => Promise<unknown>;
  * Never: anything about Pods of other nodes, alerts and their receivers, Secrets that the settings do not name.
  */
 function createAgentAnswers(options: {
-  reader: Pick<ClusterReader, 'viewOf'>;
+  reader: Pick<TelemetryClusterReader, 'viewOf'>;
   client: Client;
   /** Parses YAML. @throws ApiError. */
   parse: (text: string) => unknown;
 }): AnswerAgent {
   const { reader, client, parse } = options;
 
-  async function view(agent: string): Promise<NodeView> {
+  async function view(agent: string): Promise<NodeTelemetryView> {
     // With `beyond` false, the view has no HTTP or DNS discoveries.
     const { targets, dropped, settings } = await reader.viewOf(agent, { beyond: false, isAgent: true });
     if (settings === undefined) return { targets, dropped };
@@ -150,7 +150,7 @@ function createAgentAnswers(options: {
 
   return async (agent, question) => {
     if (question === 'metrics.view') return await view(agent);
-    if (question === 'logs.settings') return await logSettingsWith(client, (text) => namesIn(text, parse));
+    if (question === 'logs.settings') return await readLogSettingsWithSecrets(client, (text) => namesIn(text, parse));
     throw new Fault('TELEMETRY_QUESTION', `servers do not answer agents the question '${question}'`, 'never');
   };
 }

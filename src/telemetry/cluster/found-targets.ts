@@ -3,26 +3,31 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { NotScraped, type ScrapeJob, targetMaker, WrongAddress } from '#src/telemetry/scrape/job.ts';
-import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
+import {
+  createScrapeTargetBuilder,
+  InvalidTargetAddressError,
+  type ScrapeJob,
+  TargetDroppedError,
+} from '#src/telemetry/scrape/job.ts';
+import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.ts';
 import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
-import type { WantedAccess } from './access-fields.ts';
+import type { ScrapeAccessRefs } from './access-fields.ts';
 
-export interface Found {
-  targets: (ScrapeTarget & { /** References to the target's credentials. */ wants?: WantedAccess })[];
+export interface DiscoveredTargets {
+  targets: (ScrapeTarget & { /** References to the target's credentials. */ wants?: ScrapeAccessRefs })[];
   /** The HTTP and DNS discoveries that the telemetry process queries for more targets. */
-  discoveries: (Discovery & {
-    wants?: WantedAccess;
-    /** References to the credentials of the discovered targets. */ targetsWant?: WantedAccess;
+  discoveries: (TargetDiscoveryConfig & {
+    wants?: ScrapeAccessRefs;
+    /** References to the credentials of the discovered targets. */ targetsWant?: ScrapeAccessRefs;
   })[];
   /**
    * The targets that are not scraped, each with the reason: the monitor is invalid here, or a relabeling drops the
    * target.
    */
-  dropped: Dropped[];
+  dropped: DroppedTarget[];
 }
 
-export interface Dropped {
+export interface DroppedTarget {
   pool: string;
   why: string;
   /**
@@ -33,7 +38,7 @@ export interface Dropped {
 }
 
 /** The cluster objects that a node needs in order to find its targets. */
-export interface Ground {
+export interface TargetDiscoveryContext {
   /** The Pods of this node that have an address. */
   pods: readonly Pod[];
   services: readonly Service[];
@@ -43,36 +48,36 @@ export interface Ground {
   beyond: { ingresses: readonly Ingress[] } | undefined;
 }
 
-export type Labels = Record<string, string>;
+export type TargetLabels = Record<string, string>;
 
 /** A candidate target that a monitor selected, with its address and all labels that relabelings may read. */
-export interface Place {
-  labels: Labels;
+export interface TargetCandidate {
+  labels: TargetLabels;
   /** The IP address of the Pod, if the candidate is a Pod. */
   podIp?: string;
   /** The candidate's name in messages to users. */
   name: string;
 }
 
-export const bareHost = (host: string): string => (host.includes(':') ? `[${host}]` : host);
-export const hostPort = (host: string, port: number): string => `${bareHost(host)}:${port}`;
+export const bracketIpv6Host = (host: string): string => (host.includes(':') ? `[${host}]` : host);
+export const hostPort = (host: string, port: number): string => `${bracketIpv6Host(host)}:${port}`;
 
 export const isPort = (port: number): boolean => Number.isInteger(port) && port > 0 && port < 65_536;
 
 /** Adds the targets of a job. @throws Error if a field of the job is invalid. */
-export function addTargets(
-  found: Found,
-  { job, wants }: { job: ScrapeJob; wants: WantedAccess | undefined },
-  places: Iterable<Place>,
+export function addJobTargets(
+  found: DiscoveredTargets,
+  { job, wants }: { job: ScrapeJob; wants: ScrapeAccessRefs | undefined },
+  places: Iterable<TargetCandidate>,
 ): void {
-  const make = targetMaker(job);
-  const made: Found['targets'] = [];
+  const make = createScrapeTargetBuilder(job);
+  const made: DiscoveredTargets['targets'] = [];
   for (const { labels, podIp, name } of places)
     try {
       made.push({ ...make(labels, podIp), ...(wants && { wants }) });
     } catch (error) {
-      if (!(error instanceof NotScraped)) throw error;
-      const mistake = error instanceof WrongAddress && { mistake: 'endpoint' as const };
+      if (!(error instanceof TargetDroppedError)) throw error;
+      const mistake = error instanceof InvalidTargetAddressError && { mistake: 'endpoint' as const };
       found.dropped.push({ pool: job.pool, why: `${name}: ${error.message}`, ...mistake });
     }
   const { targetsMax = 0 } = job;

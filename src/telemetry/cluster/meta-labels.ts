@@ -11,13 +11,13 @@ import type { Endpoint, EndpointPort, EndpointSlice, Service, ServicePort } from
 
 type Labels = Record<string, string>;
 
-export const labelName = (text: string): string => text.replaceAll(/\W/g, '_');
+export const sanitizeMetaLabelName = (text: string): string => text.replaceAll(/\W/g, '_');
 
 function mapped(prefix: string, values: Record<string, string> = {}): Labels {
   return Object.fromEntries(
     Object.entries(values).flatMap(([name, value]) => [
-      [`${prefix}_${labelName(name)}`, value],
-      [`${prefix}present_${labelName(name)}`, 'true'],
+      [`${prefix}_${sanitizeMetaLabelName(name)}`, value],
+      [`${prefix}present_${sanitizeMetaLabelName(name)}`, 'true'],
     ]),
   );
 }
@@ -29,7 +29,7 @@ const objectMeta = (prefix: string, { name = '', labels, annotations }: ObjectMe
   ...mapped(`${prefix}_annotation`, annotations),
 });
 
-export function podMeta({ metadata, spec, status }: Pod): Labels {
+export function podMetaLabels({ metadata, spec, status }: Pod): Labels {
   const owner = metadata.ownerReferences?.find(({ controller }) => controller);
   const prefix = '__meta_kubernetes_pod';
   return {
@@ -49,7 +49,7 @@ export function podMeta({ metadata, spec, status }: Pod): Labels {
 type ContainerPort = NonNullable<Container['ports']>[number];
 
 /** A container of a Pod with one of its ports. `port` is undefined for a container that declares none. */
-export interface Opening {
+export interface PodContainerPort {
   container: Container;
   isInit: boolean;
   /** The container engine's id, such as `docker://…`. Empty until the container is created. */
@@ -58,7 +58,7 @@ export interface Opening {
 }
 
 /** The ports of all containers of a Pod, in the order of Prometheus. Sidecars are among the init containers. */
-export function openingsOf({ spec, status }: Pod): Opening[] {
+export function listContainerPorts({ spec, status }: Pod): PodContainerPort[] {
   return (['containers', 'initContainers'] as const).flatMap((list) => {
     const isInit = list === 'initContainers';
     const statuses = (isInit ? status?.initContainerStatuses : status?.containerStatuses) ?? [];
@@ -70,7 +70,7 @@ export function openingsOf({ spec, status }: Pod): Opening[] {
   });
 }
 
-export function containerMeta({ container, isInit, id, port }: Opening): Labels {
+export function containerMetaLabels({ container, isInit, id, port }: PodContainerPort): Labels {
   const prefix = '__meta_kubernetes_pod_container';
   return {
     [`${prefix}_name`]: container.name,
@@ -85,13 +85,13 @@ export function containerMeta({ container, isInit, id, port }: Opening): Labels 
   };
 }
 
-export const serviceMeta = ({ metadata }: Service): Labels => ({
+export const serviceMetaLabels = ({ metadata }: Service): Labels => ({
   __meta_kubernetes_namespace: metadata.namespace ?? '',
   ...objectMeta('__meta_kubernetes_service', metadata),
 });
 
 /** Returns the meta labels for a port of a Service. */
-export function servicePortMeta({ spec }: Service, port: ServicePort): Labels {
+export function servicePortMetaLabels({ spec }: Service, port: ServicePort): Labels {
   const prefix = '__meta_kubernetes_service';
   return {
     [`${prefix}_type`]: spec?.type ?? 'ClusterIP',
@@ -105,7 +105,12 @@ export function servicePortMeta({ spec }: Service, port: ServicePort): Labels {
 }
 
 /** Returns the meta labels for an endpoint of a Service, with both the Endpoints and the EndpointSlice label names. */
-export function endpointMeta(slice: EndpointSlice, endpoint: Endpoint, port: EndpointPort, service: string): Labels {
+export function endpointMetaLabels(
+  slice: EndpointSlice,
+  endpoint: Endpoint,
+  port: EndpointPort,
+  service: string,
+): Labels {
   const { conditions, hostname = '', nodeName = '', targetRef, zone = '' } = endpoint;
   const { ready = true, serving = ready, terminating = false } = conditions ?? {};
   const target = { kind: targetRef?.kind ?? '', name: targetRef?.name ?? '' };
@@ -138,7 +143,7 @@ export function endpointMeta(slice: EndpointSlice, endpoint: Endpoint, port: End
   };
 }
 
-export function nodeMeta({ metadata, spec, status }: Node): Labels {
+export function nodeMetaLabels({ metadata, spec, status }: Node): Labels {
   const prefix = '__meta_kubernetes_node';
   // If a Node has several addresses of one type, the first is used.
   const addresses = (status?.addresses ?? [])
@@ -151,7 +156,7 @@ export function nodeMeta({ metadata, spec, status }: Node): Labels {
   };
 }
 
-export const ingressMeta = ({ metadata, spec }: Ingress): Labels => ({
+export const ingressMetaLabels = ({ metadata, spec }: Ingress): Labels => ({
   __meta_kubernetes_namespace: metadata.namespace ?? '',
   __meta_kubernetes_ingress_class_name: spec?.ingressClassName ?? '',
   ...objectMeta('__meta_kubernetes_ingress', metadata),

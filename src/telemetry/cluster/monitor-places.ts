@@ -4,19 +4,26 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, EndpointPort, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { placeLabels } from './annotated.ts';
-import { bareHost, type Ground, hostPort, isPort, type Labels, type Place } from './found-targets.ts';
+import { podContainerLabels } from './annotated.ts';
 import {
-  containerMeta,
-  endpointMeta,
-  labelName,
-  nodeMeta,
-  openingsOf,
-  podMeta,
-  serviceMeta,
-  type Opening,
+  bracketIpv6Host,
+  hostPort,
+  isPort,
+  type TargetCandidate,
+  type TargetDiscoveryContext,
+  type TargetLabels,
+} from './found-targets.ts';
+import {
+  containerMetaLabels,
+  endpointMetaLabels,
+  sanitizeMetaLabelName,
+  nodeMetaLabels,
+  listContainerPorts,
+  podMetaLabels,
+  serviceMetaLabels,
+  type PodContainerPort,
 } from './meta-labels.ts';
-import type { Monitor, MonitorEndpoint } from './monitors.ts';
+import type { MonitorEndpoint, PrometheusMonitor } from './monitors.ts';
 
 type Named = { metadata: ObjectMeta };
 
@@ -28,7 +35,10 @@ const ENDED = ['Failed', 'Succeeded'];
 const isLeftOut = ({ status }: Pod, { filterRunning }: MonitorEndpoint): boolean =>
   filterRunning !== false && ENDED.includes(status?.phase ?? '');
 
-export function isChosen({ spec, metadata: own }: Pick<Monitor, 'spec' | 'metadata'>, { metadata }: Named): boolean {
+export function isSelectedByMonitor(
+  { spec, metadata: own }: Pick<PrometheusMonitor, 'spec' | 'metadata'>,
+  { metadata }: Named,
+): boolean {
   const { any, matchNames } = spec?.namespaceSelector ?? {};
   const namespace = metadata.namespace ?? '';
   const isThere = any === true || (matchNames?.length ? matchNames.includes(namespace) : namespace === own.namespace);
@@ -36,53 +46,63 @@ export function isChosen({ spec, metadata: own }: Pick<Monitor, 'spec' | 'metada
 }
 
 /** The labels of a Pod's node, if the monitor asks for them. */
-function attached({ spec }: Monitor, pod: Pod, nodes: readonly Node[]): Labels {
+function attached({ spec }: PrometheusMonitor, pod: Pod, nodes: readonly Node[]): TargetLabels {
   if (spec?.attachMetadata?.node !== true) return {};
   const node = nodes.find(({ metadata }) => metadata.name === pod.spec?.nodeName);
-  return node === undefined ? {} : nodeMeta(node);
+  return node === undefined ? {} : nodeMetaLabels(node);
 }
 
 /**
  * Builds a candidate for a Pod. For a container without ports the address is only the Pod's IP, and relabelings may add
  * a port.
  */
-const placeOf = ({ metadata, status }: Pod, port: number | undefined, labels: Labels): Place => {
+const placeOf = ({ metadata, status }: Pod, port: number | undefined, labels: TargetLabels): TargetCandidate => {
   const podIp = status?.podIP ?? '';
-  const address = port === undefined ? bareHost(podIp) : hostPort(podIp, port);
+  const address = port === undefined ? bracketIpv6Host(podIp) : hostPort(podIp, port);
   return { labels: { ...labels, __address__: address }, podIp, name: `${metadata.namespace}/${metadata.name}` };
 };
 
-const isOpening = ({ port }: Opening, wanted: string | number): boolean =>
+const isOpening = ({ port }: PodContainerPort, wanted: string | number): boolean =>
   port !== undefined && (port.name === wanted || port.containerPort === Number(wanted));
 
-export function podPlaces({ pods, nodes }: Ground, monitor: Monitor, endpoint: MonitorEndpoint): Place[] {
+export function podMonitorCandidates(
+  { pods, nodes }: TargetDiscoveryContext,
+  monitor: PrometheusMonitor,
+  endpoint: MonitorEndpoint,
+): TargetCandidate[] {
   const { metadata: own, spec = {} } = monitor;
   const wanted = endpoint.port || endpoint.portNumber || endpoint.targetPort || undefined;
   return pods.flatMap((pod) => {
-    if (!isChosen(monitor, pod) || isLeftOut(pod, endpoint)) return [];
-    const labelsOf = (container: string): Labels => ({
-      ...podMeta(pod),
+    if (!isSelectedByMonitor(monitor, pod) || isLeftOut(pod, endpoint)) return [];
+    const labelsOf = (container: string): TargetLabels => ({
+      ...podMetaLabels(pod),
       ...attached(monitor, pod, nodes),
-      ...placeLabels(pod, container),
+      ...podContainerLabels(pod, container),
       ...copied(spec.podTargetLabels, pod),
       job: pod.metadata.labels?.[spec.jobLabel ?? ''] || `${own.namespace}/${own.name}`,
       ...endpointLabel(endpoint.port || (endpoint.portNumber ? '' : endpoint.targetPort)),
     });
-    const places = openingsOf(pod)
+    const places = listContainerPorts(pod)
       .filter((one) => wanted === undefined || isOpening(one, wanted))
-      .map((one) => placeOf(pod, one.port?.containerPort, { ...labelsOf(one.container.name), ...containerMeta(one) }));
+      .map((one) =>
+        placeOf(pod, one.port?.containerPort, { ...labelsOf(one.container.name), ...containerMetaLabels(one) }),
+      );
     // A Pod need not declare a port that is given by its number.
     if (places.length === 0 && isPort(Number(wanted))) return placeOf(pod, Number(wanted), labelsOf(''));
     return places;
   });
 }
 
-const endpointLabel = (port: string | number | undefined): Labels => (port ? { endpoint: String(port) } : {});
+const endpointLabel = (port: string | number | undefined): TargetLabels => (port ? { endpoint: String(port) } : {});
 
-export function servicePlaces(ground: Ground, monitor: Monitor, endpoint: MonitorEndpoint): Place[] {
+export function serviceMonitorCandidates(
+  ground: TargetDiscoveryContext,
+  monitor: PrometheusMonitor,
+  endpoint: MonitorEndpoint,
+): TargetCandidate[] {
   const pods = new Map(ground.pods.map((pod) => [`${pod.metadata.namespace}/${pod.metadata.name}`, pod]));
   return ground.services.flatMap((service) => {
-    if (!isChosen(monitor, service)) return [];
+    if (!isSelectedByMonitor(monitor, service)) return [];
     const { namespace = '', name = '' } = service.metadata;
     return ground.slices(namespace, name).flatMap((slice) =>
       (slice.endpoints ?? []).flatMap((one) => {
@@ -102,9 +122,9 @@ export function servicePlaces(ground: Ground, monitor: Monitor, endpoint: Monito
 /** Selects the ports of an endpoint by Service port name or by container port. */
 function portsOf(pod: Pod, ports: readonly EndpointPort[], { port, targetPort }: MonitorEndpoint): EndpointPort[] {
   if (port) return ports.filter(({ name }) => name === port);
-  const all = [...ports, ...otherPorts(pod, ports)];
+  const all = [...ports, ...portsNotInService(pod, ports)];
   if (!targetPort) return all;
-  const wanted = openingsOf(pod).filter((one) => isOpening(one, targetPort));
+  const wanted = listContainerPorts(pod).filter((one) => isOpening(one, targetPort));
   return all.filter((one) => wanted.some(({ port: own }) => own?.containerPort === one.port));
 }
 
@@ -112,8 +132,8 @@ function portsOf(pod: Pod, ports: readonly EndpointPort[], { port, targetPort }:
  * Returns the ports that a Pod's containers declare but its Service does not expose. Prometheus also discovers these
  * through the Service.
  */
-export function otherPorts(pod: Pod, ports: readonly EndpointPort[]): EndpointPort[] {
-  const declared = new Set(openingsOf(pod).flatMap(({ port }) => port?.containerPort ?? []));
+export function portsNotInService(pod: Pod, ports: readonly EndpointPort[]): EndpointPort[] {
+  const declared = new Set(listContainerPorts(pod).flatMap(({ port }) => port?.containerPort ?? []));
   return [...declared].filter((port) => !ports.some((one) => one.port === port)).map((port) => ({ port }));
 }
 
@@ -121,7 +141,7 @@ interface Behind {
   service: Service;
   slice: EndpointSlice;
   one: Endpoint;
-  monitor: Monitor;
+  monitor: PrometheusMonitor;
   endpoint: MonitorEndpoint;
 }
 
@@ -129,12 +149,16 @@ interface Behind {
  * Returns the labels of a Service endpoint. `more` holds the labels from its Pod. The `job` and `endpoint` labels
  * override copied labels.
  */
-function serviceLabels({ service, slice, one, monitor, endpoint }: Behind, port: EndpointPort, more: Labels): Labels {
+function serviceLabels(
+  { service, slice, one, monitor, endpoint }: Behind,
+  port: EndpointPort,
+  more: TargetLabels,
+): TargetLabels {
   const { name = '', namespace = '', labels = {} } = service.metadata;
   const { spec = {} } = monitor;
   return {
-    ...serviceMeta(service),
-    ...endpointMeta(slice, one, port, name),
+    ...serviceMetaLabels(service),
+    ...endpointMetaLabels(slice, one, port, name),
     namespace,
     service: name,
     ...copied(spec.targetLabels, service),
@@ -144,24 +168,24 @@ function serviceLabels({ service, slice, one, monitor, endpoint }: Behind, port:
   };
 }
 
-function podLabels(behind: Behind, pod: Pod, port: EndpointPort): Labels {
-  const inside = openingsOf(pod).find((one) => one.port?.containerPort === port.port);
+function podLabels(behind: Behind, pod: Pod, port: EndpointPort): TargetLabels {
+  const inside = listContainerPorts(pod).find((one) => one.port?.containerPort === port.port);
   return {
-    ...podMeta(pod),
-    ...(inside && containerMeta(inside)),
-    ...placeLabels(pod, inside?.container.name ?? ''),
+    ...podMetaLabels(pod),
+    ...(inside && containerMetaLabels(inside)),
+    ...podContainerLabels(pod, inside?.container.name ?? ''),
     ...serviceLabels(behind, port, copied(behind.monitor.spec?.podTargetLabels, pod)),
   };
 }
 
 /** The addresses of a Service without Pods, such as those of a database outside of the cluster. */
-function outsidePlaces(behind: Behind, nodes: readonly Node[]): Place[] {
+function outsidePlaces(behind: Behind, nodes: readonly Node[]): TargetCandidate[] {
   const { service, slice, one, endpoint } = behind;
   const { port: wanted, targetPort } = endpoint;
   const ports = (slice.ports ?? []).filter(({ name, port }) =>
     wanted ? name === wanted : !targetPort || port === Number(targetPort),
   );
-  const node: Labels = one.targetRef?.kind === 'Node' ? { node: one.targetRef.name ?? '' } : {};
+  const node: TargetLabels = one.targetRef?.kind === 'Node' ? { node: one.targetRef.name ?? '' } : {};
   return ports.flatMap((port) => {
     const [ip = ''] = one.addresses;
     if (!isPort(port.port ?? 0) || isCollected(service, ip, port.port, nodes)) return [];
@@ -184,10 +208,10 @@ function isCollected({ metadata }: Service, ip: string, port: number | undefined
   );
 }
 
-const copied = (names: readonly string[] = [], { metadata }: Named): Labels =>
+const copied = (names: readonly string[] = [], { metadata }: Named): TargetLabels =>
   Object.fromEntries(
     names.flatMap((name) => {
       const value = metadata.labels?.[name] ?? '';
-      return value === '' ? [] : [[labelName(name), value]];
+      return value === '' ? [] : [[sanitizeMetaLabelName(name), value]];
     }),
   );

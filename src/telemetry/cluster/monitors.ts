@@ -7,10 +7,10 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SCRAPE_LIMITS, type Relabeling, type ScrapeLimits } from '#src/telemetry/scrape/target.ts';
-import { durationMsOf } from '../durations.ts';
-import type { AccessFields } from './access-fields.ts';
+import { parsePrometheusDuration } from '../durations.ts';
+import type { MonitorAccessFields } from './access-fields.ts';
 
-export interface MonitorEndpoint extends AccessFields {
+export interface MonitorEndpoint extends MonitorAccessFields {
   port?: string;
   portNumber?: number;
   targetPort?: string | number;
@@ -27,7 +27,7 @@ export interface MonitorEndpoint extends AccessFields {
 }
 
 /** The limits on each scrape and on the number of targets. 0 means no limit. */
-export interface LimitFields {
+export interface ScrapeLimitFields {
   sampleLimit?: number;
   targetLimit?: number;
   labelLimit?: number;
@@ -41,7 +41,7 @@ export interface NamespaceSelector {
   matchNames?: string[];
 }
 
-export interface MonitorSpec extends LimitFields {
+export interface MonitorSpec extends ScrapeLimitFields {
   selector?: LabelSelector;
   namespaceSelector?: NamespaceSelector;
   attachMetadata?: { node?: boolean };
@@ -53,28 +53,28 @@ export interface MonitorSpec extends LimitFields {
 }
 
 /** A ServiceMonitor or a PodMonitor. */
-export interface Monitor extends KubeObject {
+export interface PrometheusMonitor extends KubeObject {
   metadata: ObjectMeta;
   spec?: MonitorSpec;
 }
 
-export const INTERVAL_MS = 30_000;
+export const SCRAPE_INTERVAL_MS_DEFAULT = 30_000;
 /** The shortest scrape interval. More frequent scrapes would cost a node more than the metrics are worth. */
-export const INTERVAL_MS_MIN = 5000;
+export const SCRAPE_INTERVAL_MS_MIN = 5000;
 const TIMEOUT_MS = 10_000;
 const DAY_MS = 86_400_000;
 
-export function timesOf({ interval, scrapeTimeout }: Pick<MonitorEndpoint, 'interval' | 'scrapeTimeout'>): {
+export function parseScrapeTiming({ interval, scrapeTimeout }: Pick<MonitorEndpoint, 'interval' | 'scrapeTimeout'>): {
   intervalMs: number;
   timeoutMs: number;
 } {
-  const asked = durationMsOf(interval ?? '') || INTERVAL_MS;
-  const intervalMs = Math.min(DAY_MS, Math.max(INTERVAL_MS_MIN, asked));
-  return { intervalMs, timeoutMs: Math.min(intervalMs, durationMsOf(scrapeTimeout ?? '') || TIMEOUT_MS) };
+  const asked = parsePrometheusDuration(interval ?? '') || SCRAPE_INTERVAL_MS_DEFAULT;
+  const intervalMs = Math.min(DAY_MS, Math.max(SCRAPE_INTERVAL_MS_MIN, asked));
+  return { intervalMs, timeoutMs: Math.min(intervalMs, parsePrometheusDuration(scrapeTimeout ?? '') || TIMEOUT_MS) };
 }
 
 /** Returns the scrape limits of a monitor, capped by the built-in limits. 0 means that the monitor sets no limit. */
-export function limitsOf(spec: LimitFields): ScrapeLimits {
+export function parseScrapeLimits(spec: ScrapeLimitFields): ScrapeLimits {
   const least = (own: number | undefined, most: number): number => (own ? Math.min(own, most) : most);
   return {
     bodyBytesMax: least(bytesOf(spec.bodySizeLimit), SCRAPE_LIMITS.bodyBytesMax),
@@ -98,7 +98,7 @@ const NEED_TARGET = new Set(['replace', 'hashmod', 'lowercase', 'uppercase', 'ke
  * Fills in the defaults of relabeling rules. `field` is the name of the list. @throws Error naming the field of an
  * invalid rule, because a single invalid rule would stop all scrapes.
  */
-export function relabelingsOf(given: readonly Partial<Relabeling>[] = [], field = 'relabelings'): Relabeling[] {
+export function parseRelabelings(given: readonly Partial<Relabeling>[] = [], field = 'relabelings'): Relabeling[] {
   return given.map((one, i) => {
     const { action = 'replace', regex = '(.*)', targetLabel = '' } = one;
     const at = `${field}[${i}]`;

@@ -7,19 +7,33 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
-import { wantedAccess, type AccessFields } from './access-fields.ts';
-import { addTargets, type Found, type Ground, type Place } from './found-targets.ts';
-import { isChosen } from './monitor-places.ts';
-import { limitsOf, relabelingsOf, timesOf, type LimitFields, type NamespaceSelector } from './monitors.ts';
-import { ingressPlaces } from './roles.ts';
+import { parseScrapeAccessRefs, type MonitorAccessFields } from './access-fields.ts';
+import {
+  addJobTargets,
+  type DiscoveredTargets,
+  type TargetCandidate,
+  type TargetDiscoveryContext,
+} from './found-targets.ts';
+import { isSelectedByMonitor } from './monitor-places.ts';
+import {
+  parseScrapeLimits,
+  parseRelabelings,
+  parseScrapeTiming,
+  type ScrapeLimitFields,
+  type NamespaceSelector,
+} from './monitors.ts';
+import { ingressTargetCandidates } from './roles.ts';
 
-interface Prober extends Pick<AccessFields, 'proxyUrl' | 'noProxy' | 'proxyFromEnvironment' | 'proxyConnectHeader'> {
+interface Prober extends Pick<
+  MonitorAccessFields,
+  'proxyUrl' | 'noProxy' | 'proxyFromEnvironment' | 'proxyConnectHeader'
+> {
   url?: string;
   scheme?: string;
   path?: string;
 }
 
-export interface ProbeSpec extends AccessFields, LimitFields {
+export interface PrometheusProbeSpec extends MonitorAccessFields, ScrapeLimitFields {
   jobName?: string;
   prober?: Prober;
   module?: string;
@@ -37,13 +51,17 @@ export interface ProbeSpec extends AccessFields, LimitFields {
   metricRelabelings?: Partial<Relabeling>[];
 }
 
-export interface Probe extends KubeObject {
+export interface PrometheusProbe extends KubeObject {
   metadata: ObjectMeta;
-  spec?: ProbeSpec;
+  spec?: PrometheusProbeSpec;
 }
 
 /** Adds the targets of one Probe. A single node scrapes the prober for the whole cluster. */
-export function addProbe(found: Found, { beyond }: Ground, probe: Probe): void {
+export function addProbeTargets(
+  found: DiscoveredTargets,
+  { beyond }: TargetDiscoveryContext,
+  probe: PrometheusProbe,
+): void {
   if (beyond === undefined) return;
   const { metadata, spec = {} } = probe;
   const pool = `probe/${metadata.namespace}/${metadata.name}`;
@@ -53,15 +71,17 @@ export function addProbe(found: Found, { beyond }: Ground, probe: Probe): void {
       throw new Error('targets is empty; it needs staticConfig or ingress');
     const places =
       staticConfig === undefined
-        ? beyond.ingresses.filter((one) => isChosen({ metadata, spec: ingress ?? {} }, one)).flatMap(placesOfIngress)
+        ? beyond.ingresses
+            .filter((one) => isSelectedByMonitor({ metadata, spec: ingress ?? {} }, one))
+            .flatMap(placesOfIngress)
         : (staticConfig.static ?? []).map((address) =>
             placeOf(address, { namespace: metadata.namespace ?? '', ...staticConfig.labels }),
           );
     const { relabelingConfigs } = staticConfig ?? ingress ?? {};
-    const job = { ...jobOf(pool, spec), targetRelabelings: relabelingsOf(relabelingConfigs, 'relabelingConfigs') };
+    const job = { ...jobOf(pool, spec), targetRelabelings: parseRelabelings(relabelingConfigs, 'relabelingConfigs') };
     const prober = proberOf(spec);
-    const wants = wantedAccess({ ...spec, ...accessOf(spec.prober) }, metadata.namespace ?? '');
-    addTargets(
+    const wants = parseScrapeAccessRefs({ ...spec, ...accessOf(spec.prober) }, metadata.namespace ?? '');
+    addJobTargets(
       found,
       { job, wants },
       places.map(({ labels, name }) => ({ labels: { ...labels, __address__: prober }, name })),
@@ -72,13 +92,13 @@ export function addProbe(found: Found, { beyond }: Ground, probe: Probe): void {
 }
 
 /** The probed address is a parameter of the request to the prober, and relabelings may change it. */
-const placeOf = (probed: string, labels: Place['labels']): Place => ({
+const placeOf = (probed: string, labels: TargetCandidate['labels']): TargetCandidate => ({
   labels: { ...labels, __param_target: probed, instance: probed },
   name: probed,
 });
 
-const placesOfIngress = (ingress: Parameters<typeof ingressPlaces>[0]): Place[] =>
-  ingressPlaces(ingress).flatMap(({ labels }) => {
+const placesOfIngress = (ingress: Parameters<typeof ingressTargetCandidates>[0]): TargetCandidate[] =>
+  ingressTargetCandidates(ingress).flatMap(({ labels }) => {
     const {
       __address__: host = '',
       __meta_kubernetes_ingress_scheme: scheme,
@@ -95,7 +115,7 @@ const placesOfIngress = (ingress: Parameters<typeof ingressPlaces>[0]): Place[] 
     });
   });
 
-function proberOf({ prober }: ProbeSpec): string {
+function proberOf({ prober }: PrometheusProbeSpec): string {
   const url = prober?.url ?? '';
   if (url === '' || url.includes('/'))
     throw new Error(
@@ -104,14 +124,19 @@ function proberOf({ prober }: ProbeSpec): string {
   return url;
 }
 
-const accessOf = ({ proxyUrl, noProxy, proxyFromEnvironment, proxyConnectHeader }: Prober = {}): AccessFields => ({
+const accessOf = ({
+  proxyUrl,
+  noProxy,
+  proxyFromEnvironment,
+  proxyConnectHeader,
+}: Prober = {}): MonitorAccessFields => ({
   ...(proxyUrl && { proxyUrl }),
   ...(noProxy && { noProxy }),
   ...(proxyFromEnvironment && { proxyFromEnvironment }),
   ...(proxyConnectHeader && { proxyConnectHeader }),
 });
 
-function jobOf(pool: string, spec: ProbeSpec): Omit<ScrapeJob, 'targetRelabelings'> {
+function jobOf(pool: string, spec: PrometheusProbeSpec): Omit<ScrapeJob, 'targetRelabelings'> {
   const params = Object.fromEntries((spec.params ?? []).map(({ name = '', values = [] }) => [name, values]));
   return {
     pool,
@@ -122,11 +147,11 @@ function jobOf(pool: string, spec: ProbeSpec): Omit<ScrapeJob, 'targetRelabeling
     },
     params: { ...params, ...(spec.module && { module: [spec.module] }) },
     ...(spec.tlsConfig?.serverName && { serverName: spec.tlsConfig.serverName }),
-    ...timesOf(spec),
+    ...parseScrapeTiming(spec),
     honorLabels: false,
     honorTimestamps: true,
-    limits: limitsOf(spec),
+    limits: parseScrapeLimits(spec),
     targetsMax: spec.targetLimit ?? 0,
-    relabelings: relabelingsOf(spec.metricRelabelings, 'metricRelabelings'),
+    relabelings: parseRelabelings(spec.metricRelabelings, 'metricRelabelings'),
   };
 }

@@ -15,58 +15,58 @@ import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
 import { byNode, byService } from '#src/client/indices.ts';
-import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
+import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.ts';
 import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
-import type { TelemetryObject } from '../settings-object.ts';
-import { type AddressOf, withAccess } from './access.ts';
-import { type AlertmanagerConfig, readRoutings, type Routings } from './alertmanager-configs.ts';
-import { type Dropped, type Found, hostPort } from './found-targets.ts';
-import type { Monitor } from './monitors.ts';
-import type { Probe } from './probes.ts';
+import type { MetricsAndAlertSettings } from '../settings-object.ts';
+import { resolveTargetCredentials, type ServiceAddressLookup } from './access.ts';
+import { type AlertmanagerConfig, type AlertRoutingsResult, readAlertRoutings } from './alertmanager-configs.ts';
+import { type DiscoveredTargets, type DroppedTarget, hostPort } from './found-targets.ts';
+import type { PrometheusMonitor } from './monitors.ts';
+import type { PrometheusProbe } from './probes.ts';
 import type { ScrapeConfig } from './scrape-configs.ts';
-import { objectReader } from './secret-texts.ts';
+import { createSecretOrConfigMapReader } from './secret-texts.ts';
 import { createSettingsReader, type SettingsReaderOptions } from './settings.ts';
 import { readTargetFiles } from './target-files.ts';
-import { type Surroundings, targetsOf } from './targets.ts';
+import { discoverScrapeTargets, type TargetDiscoveryInputs } from './targets.ts';
 
-export const OPERATOR = 'monitoring.coreos.com';
+export const PROMETHEUS_OPERATOR_GROUP = 'monitoring.coreos.com';
 
 /** The part of the cluster that a node's telemetry needs to know. */
-export interface NodeView {
+export interface NodeTelemetryView {
   targets: ScrapeTarget[];
   /** The HTTP and DNS discoveries that are queried for more targets, if any. */
-  discoveries?: Discovery[];
+  discoveries?: TargetDiscoveryConfig[];
   dropped: { pool: string; why: string }[];
   /** The telemetry settings. Undefined if they are invalid and no earlier valid settings are known. */
-  settings?: TelemetryObject;
+  settings?: MetricsAndAlertSettings;
 }
 
-export interface ClusterReader {
+export interface TelemetryClusterReader {
   start(): void;
   stop(): void;
   /**
    * Returns a node's view. With `beyond`, it includes the targets that are not Pods, which one node scrapes for the
    * whole cluster. Faults: ApiError if an object is temporarily unreadable.
    */
-  viewOf(node: string, options?: { beyond: boolean; isAgent?: boolean }): Promise<NodeView>;
+  viewOf(node: string, options?: { beyond: boolean; isAgent?: boolean }): Promise<NodeTelemetryView>;
   /** Reads the routes and receivers of AlertmanagerConfigs. Faults: ApiError if an object cannot be read now. */
-  routings(): Promise<Routings>;
+  routings(): Promise<AlertRoutingsResult>;
 }
 
-export function createClusterReader(options: {
+export function createTelemetryClusterReader(options: {
   cache: ServerCache;
   client: Client;
   /** Parses YAML. @throws ApiError. */
   parse: (text: string) => unknown;
   /** Reads the settings from their text. @throws Error that names the field. */
-  readSettings: (text: string) => TelemetryObject;
+  readSettings: (text: string) => MetricsAndAlertSettings;
   /** Called for an error in the settings. */
   wrong: (object: EventSubject, error: unknown) => void;
   /** Called for a monitor whose endpoint is not scraped because of a configuration error. */
-  wrongMonitor: (monitor: EventSubject, dropped: Dropped) => void;
+  wrongMonitor: (monitor: EventSubject, dropped: DroppedTarget) => void;
   /** Returns the HTTP and DNS discoveries that gave the telemetry process no targets on their last query. */
-  unanswered: () => Promise<Dropped[]>;
-}): ClusterReader {
+  unanswered: () => Promise<DroppedTarget[]>;
+}): TelemetryClusterReader {
   const { cache, client, parse, readSettings, wrong } = options;
   const pods = cache.whole<Pod>(resources.PODS, { indices: { node: byNode } });
   const services = cache.whole<Service>(resources.SERVICES);
@@ -74,8 +74,8 @@ export function createClusterReader(options: {
   const nodes = cache.whole<Node>(resources.NODES);
   const ingresses = cache.whole<Ingress>(resources.INGRESSES);
   const views = [pods, services, slices, nodes, ingresses];
-  const readObject = objectReader(client);
-  const addressOf: AddressOf = (namespace, name) => {
+  const readObject = createSecretOrConfigMapReader(client);
+  const addressOf: ServiceAddressLookup = (namespace, name) => {
     const address = services.get(namespace, name)?.spec?.clusterIP;
     if (address !== 'None') return address;
     // A headless Service has only the addresses of its endpoints. The same address is picked each time, so that the
@@ -104,7 +104,11 @@ export function createClusterReader(options: {
   const settingsNow = createSettingsReader({ client, readObject, readSettings, wrong, addressOf, endpointsOf });
   return {
     routings: async () =>
-      await readRoutings(await listCustom<AlertmanagerConfig>(client, 'alertmanagerconfigs'), readObject, addressOf),
+      await readAlertRoutings(
+        await listOperatorObjects<AlertmanagerConfig>(client, 'alertmanagerconfigs'),
+        readObject,
+        addressOf,
+      ),
     start() {
       for (const view of views) view.start();
     },
@@ -112,21 +116,21 @@ export function createClusterReader(options: {
       for (const view of views) view.stop();
     },
     async viewOf(node, { beyond, isAgent } = { beyond: false }) {
-      const scrapeConfigs = await listCustom<ScrapeConfig>(client, 'scrapeconfigs');
-      const around: Surroundings = {
+      const scrapeConfigs = await listOperatorObjects<ScrapeConfig>(client, 'scrapeconfigs');
+      const around: TargetDiscoveryInputs = {
         pods: pods.byIndex('node', node),
         services: services.list(),
         nodes: nodes.list(),
         beyond: beyond ? { ingresses: ingresses.list() } : undefined,
         scrapeConfigs,
         readTargets: await readTargetFiles(beyond ? scrapeConfigs : [], readObject, parse),
-        probes: beyond ? await listCustom<Probe>(client, 'probes') : [],
-        serviceMonitors: await listCustom<Monitor>(client, 'servicemonitors'),
-        podMonitors: await listCustom<Monitor>(client, 'podmonitors'),
+        probes: beyond ? await listOperatorObjects<PrometheusProbe>(client, 'probes') : [],
+        serviceMonitors: await listOperatorObjects<PrometheusMonitor>(client, 'servicemonitors'),
+        podMonitors: await listOperatorObjects<PrometheusMonitor>(client, 'podmonitors'),
         slices: (namespace: string, service: string) => slices.byIndex('service', `${namespace}/${service}`),
       };
-      const { targets, discoveries, dropped } = await withAccess(
-        isAgent === true ? targetsOfAgent(around) : targetsOf(around),
+      const { targets, discoveries, dropped } = await resolveTargetCredentials(
+        isAgent === true ? targetsOfAgent(around) : discoverScrapeTargets(around),
         readObject,
         addressOf,
       );
@@ -150,13 +154,13 @@ export function createClusterReader(options: {
  * Finds the targets of an agent. An agent creates its own mirror Pods, in any namespace and with any labels, so it
  * receives no monitor credentials for them.
  */
-function targetsOfAgent(around: Surroundings): Found {
-  const all = targetsOf(around);
+function targetsOfAgent(around: TargetDiscoveryInputs): DiscoveredTargets {
+  const all = discoverScrapeTargets(around);
   const pods = around.pods.filter(({ metadata }) => metadata.annotations?.[MIRROR_POD_ANNOTATION] === undefined);
   if (pods.length === around.pods.length) return all;
-  const hasCredentials = ({ wants }: Found['targets'][number]): boolean =>
+  const hasCredentials = ({ wants }: DiscoveredTargets['targets'][number]): boolean =>
     Object.keys(wants ?? {}).some((need) => need !== 'skipsVerification');
-  const granted = targetsOf({ ...around, pods }).targets.filter(hasCredentials);
+  const granted = discoverScrapeTargets({ ...around, pods }).targets.filter(hasCredentials);
   const pools = Map.groupBy(all.targets.filter(hasCredentials), ({ pool }) => pool);
   const dropped = [...pools].flatMap(([pool, targets]) =>
     targets.length > granted.filter((one) => one.pool === pool).length
@@ -171,7 +175,7 @@ function targetsOfAgent(around: Surroundings): Found {
 }
 
 /** Finds the monitor of a pool, such as `serviceMonitor/default/web/0`. */
-function monitorOf(pool: string, around: Surroundings): EventSubject | undefined {
+function monitorOf(pool: string, around: TargetDiscoveryInputs): EventSubject | undefined {
   const [type = '', namespace, name] = pool.split('/');
   const [kind, version, monitors] = ({
     podMonitor: ['PodMonitor', 'v1', around.podMonitors],
@@ -180,12 +184,12 @@ function monitorOf(pool: string, around: Surroundings): EventSubject | undefined
     probe: ['Probe', 'v1', around.probes],
   }[type] ?? ['', '', []]) as [string, string, readonly (KubeObject & { metadata: ObjectMeta })[]];
   const found = monitors.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
-  return found && { ...found, apiVersion: `${OPERATOR}/${version}`, kind };
+  return found && { ...found, apiVersion: `${PROMETHEUS_OPERATOR_GROUP}/${version}`, kind };
 }
 
 /** Lists objects of a kind that exists only if its CRD is installed. */
-export async function listCustom<T extends KubeObject>(client: Client, resource: string): Promise<T[]> {
-  const kind = client.kinds().find((one) => one.group === OPERATOR && one.resource === resource);
+export async function listOperatorObjects<T extends KubeObject>(client: Client, resource: string): Promise<T[]> {
+  const kind = client.kinds().find((one) => one.group === PROMETHEUS_OPERATOR_GROUP && one.resource === resource);
   if (kind === undefined) return [];
   const ref: ResourceRef = { group: kind.group, version: kind.version, resource };
   return (await client.list<T>(ref, { isLean: true })).items;

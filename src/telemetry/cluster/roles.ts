@@ -9,18 +9,18 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { parseLabelSelector, selectorFieldValue } from '#src/api/selectors.ts';
-import { bareHost, hostPort, type Ground, type Place } from './found-targets.ts';
+import { bracketIpv6Host, hostPort, type TargetDiscoveryContext, type TargetCandidate } from './found-targets.ts';
 import {
-  containerMeta,
-  endpointMeta,
-  ingressMeta,
-  nodeMeta,
-  openingsOf,
-  podMeta,
-  serviceMeta,
-  servicePortMeta,
+  containerMetaLabels,
+  endpointMetaLabels,
+  ingressMetaLabels,
+  listContainerPorts,
+  nodeMetaLabels,
+  podMetaLabels,
+  serviceMetaLabels,
+  servicePortMetaLabels,
 } from './meta-labels.ts';
-import { otherPorts } from './monitor-places.ts';
+import { portsNotInService } from './monitor-places.ts';
 
 export interface KubernetesDiscovery {
   role?: string;
@@ -30,7 +30,7 @@ export interface KubernetesDiscovery {
   attachMetadata?: { node?: boolean };
 }
 
-type Find = (ground: Ground, asked: Asked) => Place[];
+type Find = (ground: TargetDiscoveryContext, asked: Asked) => TargetCandidate[];
 
 interface Asked {
   /** Whether an object is in one of the namespaces and matches the selectors. */
@@ -46,11 +46,15 @@ const ROLES: Readonly<Record<string, Find>> = {
   service: ({ services, beyond }, { isChosen }) =>
     beyond === undefined ? [] : services.filter(isChosen).flatMap(servicePlaces),
   node: ({ nodes, beyond }, { isChosen }) => (beyond === undefined ? [] : nodes.filter(isChosen).flatMap(nodePlaces)),
-  ingress: ({ beyond }, { isChosen }) => (beyond?.ingresses ?? []).filter(isChosen).flatMap(ingressPlaces),
+  ingress: ({ beyond }, { isChosen }) => (beyond?.ingresses ?? []).filter(isChosen).flatMap(ingressTargetCandidates),
 };
 
 /** Returns the candidates of one Kubernetes discovery. @throws Error that names the field, its value and the fix. */
-export function rolePlaces(ground: Ground, asked: KubernetesDiscovery, ownNamespace: string): Place[] {
+export function kubernetesSdCandidates(
+  ground: TargetDiscoveryContext,
+  asked: KubernetesDiscovery,
+  ownNamespace: string,
+): TargetCandidate[] {
   const role = asked.role?.toLowerCase() ?? '';
   const find = Object.hasOwn(ROLES, role) ? ROLES[role] : undefined;
   if (find === undefined)
@@ -86,18 +90,21 @@ function fieldTerms(text: string): { path: string; isEqual: boolean; value: stri
 const nameOf = ({ metadata }: KubeObject): string =>
   [metadata?.namespace ?? '', metadata?.name ?? ''].filter((part) => part !== '').join('/');
 
-function podPlaces(pod: Pod, nodes: readonly Node[]): Place[] {
+function podPlaces(pod: Pod, nodes: readonly Node[]): TargetCandidate[] {
   const podIp = pod.status?.podIP ?? '';
   const node = nodes.find(({ metadata }) => metadata.name === pod.spec?.nodeName);
-  const common = { ...podMeta(pod), ...(node && nodeMeta(node)) };
-  return openingsOf(pod).map((one) => {
+  const common = { ...podMetaLabels(pod), ...(node && nodeMetaLabels(node)) };
+  return listContainerPorts(pod).map((one) => {
     // A container without ports is a target, too: relabelings may add the port.
-    const address = one.port === undefined ? bareHost(podIp) : hostPort(podIp, one.port.containerPort);
-    return { labels: { ...common, ...containerMeta(one), __address__: address }, podIp, name: nameOf(pod) };
+    const address = one.port === undefined ? bracketIpv6Host(podIp) : hostPort(podIp, one.port.containerPort);
+    return { labels: { ...common, ...containerMetaLabels(one), __address__: address }, podIp, name: nameOf(pod) };
   });
 }
 
-function endpointPlaces({ pods, services, slices, beyond }: Ground, { isChosen }: Asked): Place[] {
+function endpointPlaces(
+  { pods, services, slices, beyond }: TargetDiscoveryContext,
+  { isChosen }: Asked,
+): TargetCandidate[] {
   const near = new Map(pods.map((pod) => [nameOf(pod), pod]));
   return services.filter(isChosen).flatMap((service) => {
     const { namespace = '', name = '' } = service.metadata;
@@ -110,7 +117,7 @@ function placesOfSlice(
   slice: EndpointSlice,
   near: ReadonlyMap<string, Pod>,
   findsOthers: boolean,
-): Place[] {
+): TargetCandidate[] {
   const { namespace = '', name = '' } = service.metadata;
   return (slice.endpoints ?? []).flatMap((endpoint) => {
     const { targetRef, addresses } = endpoint;
@@ -119,14 +126,14 @@ function placesOfSlice(
     if (isPod ? pod === undefined : !findsOthers) return [];
     const ip = pod?.status?.podIP ?? addresses[0] ?? '';
     const ports = slice.ports ?? [];
-    return [...ports, ...(pod ? otherPorts(pod, ports) : [])].map((port) => {
-      const inside = pod && openingsOf(pod).find((one) => one.port?.containerPort === port.port);
+    return [...ports, ...(pod ? portsNotInService(pod, ports) : [])].map((port) => {
+      const inside = pod && listContainerPorts(pod).find((one) => one.port?.containerPort === port.port);
       return {
         labels: {
-          ...(pod && podMeta(pod)),
-          ...(inside && containerMeta(inside)),
-          ...serviceMeta(service),
-          ...endpointMeta(slice, endpoint, port, name),
+          ...(pod && podMetaLabels(pod)),
+          ...(inside && containerMetaLabels(inside)),
+          ...serviceMetaLabels(service),
+          ...endpointMetaLabels(slice, endpoint, port, name),
           __address__: hostPort(ip, port.port ?? 0),
         },
         ...(pod && { podIp: ip }),
@@ -136,29 +143,32 @@ function placesOfSlice(
   });
 }
 
-const servicePlaces = (service: Service): Place[] =>
+const servicePlaces = (service: Service): TargetCandidate[] =>
   (service.spec?.ports ?? []).map((port) => ({
     labels: {
-      ...serviceMeta(service),
-      ...servicePortMeta(service, port),
+      ...serviceMetaLabels(service),
+      ...servicePortMetaLabels(service, port),
       __address__: `${service.metadata.name}.${service.metadata.namespace}.svc:${port.port}`,
     },
     name: nameOf(service),
   }));
 
-function nodePlaces(node: Node): Place[] {
+function nodePlaces(node: Node): TargetCandidate[] {
   const { addresses = [], daemonEndpoints } = node.status ?? {};
   const ofType = (wanted: string): string | undefined => addresses.find(({ type }) => type === wanted)?.address;
   const ip = ofType('InternalIP') ?? ofType('ExternalIP') ?? ofType('Hostname');
   if (ip === undefined) return [];
   const address = hostPort(ip, daemonEndpoints?.kubeletEndpoint?.Port ?? 0);
   return [
-    { labels: { ...nodeMeta(node), __address__: address, instance: node.metadata.name ?? '' }, name: nameOf(node) },
+    {
+      labels: { ...nodeMetaLabels(node), __address__: address, instance: node.metadata.name ?? '' },
+      name: nameOf(node),
+    },
   ];
 }
 
 /** Returns one candidate for each path of each Ingress rule. */
-export function ingressPlaces(ingress: Ingress): Place[] {
+export function ingressTargetCandidates(ingress: Ingress): TargetCandidate[] {
   const secure = (ingress.spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts);
   const isSecure = (host: string): boolean =>
     secure.some((one) => one === host || (one.startsWith('*.') && host.slice(host.indexOf('.')) === one.slice(1)));
@@ -166,7 +176,7 @@ export function ingressPlaces(ingress: Ingress): Place[] {
     const paths = http?.paths.map(({ path }) => path || '/') ?? ['/'];
     return paths.map((path) => ({
       labels: {
-        ...ingressMeta(ingress),
+        ...ingressMetaLabels(ingress),
         __address__: host,
         __meta_kubernetes_ingress_host: host,
         __meta_kubernetes_ingress_path: path,

@@ -8,13 +8,18 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
-import { durationMsOf } from '../durations.ts';
-import { wantedAccess, type AccessFields, type WantedAccess } from './access-fields.ts';
-import { addTargets, type Found, type Ground, type Place } from './found-targets.ts';
-import { limitsOf, relabelingsOf, timesOf, type LimitFields } from './monitors.ts';
-import { rolePlaces, type KubernetesDiscovery } from './roles.ts';
+import { parsePrometheusDuration } from '../durations.ts';
+import { parseScrapeAccessRefs, type MonitorAccessFields, type ScrapeAccessRefs } from './access-fields.ts';
+import {
+  addJobTargets,
+  type DiscoveredTargets,
+  type TargetCandidate,
+  type TargetDiscoveryContext,
+} from './found-targets.ts';
+import { parseScrapeLimits, parseRelabelings, parseScrapeTiming, type ScrapeLimitFields } from './monitors.ts';
+import { kubernetesSdCandidates, type KubernetesDiscovery } from './roles.ts';
 
-interface HttpDiscovery extends AccessFields {
+interface HttpDiscovery extends MonitorAccessFields {
   url?: string;
   refreshInterval?: string;
 }
@@ -26,7 +31,7 @@ interface DnsDiscovery {
   refreshInterval?: string;
 }
 
-export interface ScrapeConfigSpec extends AccessFields, LimitFields {
+export interface ScrapeConfigSpec extends MonitorAccessFields, ScrapeLimitFields {
   jobName?: string;
   staticConfigs?: TargetGroup[];
   kubernetesSDConfigs?: KubernetesDiscovery[];
@@ -50,15 +55,21 @@ export interface ScrapeConfig extends KubeObject {
 }
 
 /** Returns the target groups in a file. @throws Error that explains why they cannot be read. */
-export type ReadTargets = (namespace: string, path: string) => readonly TargetGroup[];
+export type ReadTargetFile = (namespace: string, path: string) => readonly TargetGroup[];
 
-export const poolOf = ({ metadata }: ScrapeConfig): string => `scrapeConfig/${metadata.namespace}/${metadata.name}`;
+export const scrapeConfigPoolName = ({ metadata }: ScrapeConfig): string =>
+  `scrapeConfig/${metadata.namespace}/${metadata.name}`;
 
 /** Adds the targets of one ScrapeConfig. An invalid or unsupported field drops only the targets that depend on it. */
-export function addScrapeConfig(found: Found, ground: Ground, config: ScrapeConfig, readTargets: ReadTargets): void {
+export function addScrapeConfigTargets(
+  found: DiscoveredTargets,
+  ground: TargetDiscoveryContext,
+  config: ScrapeConfig,
+  readTargets: ReadTargetFile,
+): void {
   const { metadata, spec = {} } = config;
   const { namespace = '' } = metadata;
-  const pool = poolOf(config);
+  const pool = scrapeConfigPoolName(config);
   const wrong = (why: string): void => {
     // Every node detects the same errors, so only one node reports them.
     if (ground.beyond !== undefined) found.dropped.push({ pool, why, mistake: 'endpoint' });
@@ -71,18 +82,18 @@ export function addScrapeConfig(found: Found, ground: Ground, config: ScrapeConf
       return undefined;
     }
   };
-  const asked = attempt('', () => ({ job: jobOf(pool, spec), wants: wantedAccess(spec, namespace) }));
+  const asked = attempt('', () => ({ job: jobOf(pool, spec), wants: parseScrapeAccessRefs(spec, namespace) }));
   if (asked === undefined) return;
-  const places: Place[] = [];
+  const places: TargetCandidate[] = [];
   const collect = <T>(
     field: string,
     items: readonly T[] | undefined,
-    placesOf: (item: T) => readonly Place[],
+    placesOf: (item: T) => readonly TargetCandidate[],
   ): void => {
     for (const [i, item] of (items ?? []).entries())
       places.push(...(attempt(`${field}[${i}]: `, () => placesOf(item)) ?? []));
   };
-  collect('kubernetesSDConfigs', spec.kubernetesSDConfigs, (one) => rolePlaces(ground, one, namespace));
+  collect('kubernetesSDConfigs', spec.kubernetesSDConfigs, (one) => kubernetesSdCandidates(ground, one, namespace));
   if (ground.beyond !== undefined) {
     collect('staticConfigs', spec.staticConfigs, (one) => groupPlaces(one));
     collect('fileSDConfigs', spec.fileSDConfigs, ({ files = [] }) =>
@@ -95,7 +106,7 @@ export function addScrapeConfig(found: Found, ground: Ground, config: ScrapeConf
     for (const [i, one] of (spec.dnsSDConfigs ?? []).entries())
       attempt(`dnsSDConfigs[${i}]: `, () => found.discoveries.push(dnsDiscovery(one, asked)));
   }
-  attempt('', () => addTargets(found, asked, places));
+  attempt('', () => addJobTargets(found, asked, places));
   for (const name of unsupported(spec))
     wrong(`${name} is not supported; use ${KNOWN.join(', ')}, or an HTTP server that lists the targets`);
 }
@@ -120,22 +131,25 @@ function jobOf(pool: string, spec: ScrapeConfigSpec): ScrapeJob {
     },
     ...(spec.params && { params: spec.params }),
     ...(spec.tlsConfig?.serverName && { serverName: spec.tlsConfig.serverName }),
-    ...timesOf({ ...(interval && { interval }), ...(scrapeTimeout && { scrapeTimeout }) }),
+    ...parseScrapeTiming({ ...(interval && { interval }), ...(scrapeTimeout && { scrapeTimeout }) }),
     honorLabels,
     honorTimestamps,
-    limits: limitsOf(spec),
+    limits: parseScrapeLimits(spec),
     targetsMax: spec.targetLimit ?? 0,
-    targetRelabelings: relabelingsOf(spec.relabelings),
-    relabelings: relabelingsOf(spec.metricRelabelings, 'metricRelabelings'),
+    targetRelabelings: parseRelabelings(spec.relabelings),
+    relabelings: parseRelabelings(spec.metricRelabelings, 'metricRelabelings'),
   };
 }
 
-const groupPlaces = ({ targets = [], labels = {} }: TargetGroup, meta: Record<string, string> = {}): Place[] =>
+const groupPlaces = (
+  { targets = [], labels = {} }: TargetGroup,
+  meta: Record<string, string> = {},
+): TargetCandidate[] =>
   targets.map((target) => ({ labels: { ...meta, ...labels, __address__: target }, name: target }));
 
 interface Asked {
   job: ScrapeJob;
-  wants: WantedAccess | undefined;
+  wants: ScrapeAccessRefs | undefined;
 }
 
 const HTTP_REFRESH_MS = 60_000;
@@ -143,13 +157,17 @@ const DNS_REFRESH_MS = 30_000;
 const REFRESH_MS_MIN = 5000;
 
 const refreshMsOf = (text: string | undefined, otherwise: number): number =>
-  Math.max(REFRESH_MS_MIN, durationMsOf(text ?? '') || otherwise);
+  Math.max(REFRESH_MS_MIN, parsePrometheusDuration(text ?? '') || otherwise);
 
-function httpDiscovery(given: HttpDiscovery, { job, wants }: Asked, namespace: string): Found['discoveries'][number] {
+function httpDiscovery(
+  given: HttpDiscovery,
+  { job, wants }: Asked,
+  namespace: string,
+): DiscoveredTargets['discoveries'][number] {
   const url = URL.parse(given.url ?? '');
   if (url === null || !['http:', 'https:'].includes(url.protocol))
     throw new Error('url must be an address that begins with http:// or https://');
-  const own = wantedAccess(given, namespace);
+  const own = parseScrapeAccessRefs(given, namespace);
   return {
     type: 'http',
     url: url.toString(),
@@ -163,7 +181,7 @@ function httpDiscovery(given: HttpDiscovery, { job, wants }: Asked, namespace: s
 
 const RECORDS = ['A', 'AAAA', 'MX', 'NS', 'SRV'] as const;
 
-function dnsDiscovery(given: DnsDiscovery, { job, wants }: Asked): Found['discoveries'][number] {
+function dnsDiscovery(given: DnsDiscovery, { job, wants }: Asked): DiscoveredTargets['discoveries'][number] {
   const { names = [], type = 'SRV', port } = given;
   const record = RECORDS.find((one) => one === type);
   if (record === undefined) throw new Error(`type is '${type}'; it must be one of ${RECORDS.join(', ')}`);

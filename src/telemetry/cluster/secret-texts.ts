@@ -5,19 +5,19 @@ import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
 /** The object cannot be read until an administrator acts: it is encrypted, and the key is lost. */
-export class Unreadable extends Error {}
+export class UndecryptableObjectError extends Error {}
 
 /**
  * Returns the values of one object by key, or undefined if the object does not exist. Faults: ApiError if it is
- * temporarily unreadable; `Unreadable`.
+ * temporarily unreadable; `UndecryptableObjectError`.
  */
-export type ReadObject = (place: {
+export type ReadSecretOrConfigMap = (place: {
   kind: 'Secret' | 'ConfigMap';
   namespace: string;
   name: string;
 }) => Promise<ReadonlyMap<string, string> | undefined>;
 
-export function objectReader(client: Client): ReadObject {
+export function createSecretOrConfigMapReader(client: Client): ReadSecretOrConfigMap {
   return async ({ kind, namespace, name }) => {
     try {
       const ref = kind === 'Secret' ? SECRETS : CONFIG_MAPS;
@@ -27,7 +27,7 @@ export function objectReader(client: Client): ReadObject {
       return new Map(Object.entries(data).map(([key, value]) => [key, textOf(value)]));
     } catch (error) {
       if (isApiError(error, 'NotFound')) return undefined;
-      throw isApiError(error, 'InternalError') ? new Unreadable(error.message, { cause: error }) : error;
+      throw isApiError(error, 'InternalError') ? new UndecryptableObjectError(error.message, { cause: error }) : error;
     }
   };
 }

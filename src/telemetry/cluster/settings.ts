@@ -2,14 +2,19 @@
 import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
-import { revealed, secretsIn, type Receiver, type TelemetryObject } from '../settings-object.ts';
-import { type ReadObject, Unreadable } from './secret-texts.ts';
+import {
+  resolveSecretRefs,
+  metricsSettingsSecretNames,
+  type AlertReceiverSettings,
+  type MetricsAndAlertSettings,
+} from '../settings-object.ts';
+import { type ReadSecretOrConfigMap, UndecryptableObjectError } from './secret-texts.ts';
 
 export interface SettingsReaderOptions {
   client: Client;
-  readObject: ReadObject;
+  readObject: ReadSecretOrConfigMap;
   /** Reads the settings from their text. @throws Error that names the field. */
-  readSettings: (text: string) => TelemetryObject;
+  readSettings: (text: string) => MetricsAndAlertSettings;
   /** The address of a Service. */
   addressOf: (namespace: string, name: string) => string | undefined;
   /** The ready endpoints of a Service behind one of its ports, as HOST:PORT. */
@@ -23,17 +28,19 @@ export interface SettingsReaderOptions {
  * undefined if there never were any. Without this fallback, samples queued for a remote store would be dropped. Faults:
  * ApiError if an object is temporarily unreadable.
  */
-export function createSettingsReader(options: SettingsReaderOptions): () => Promise<TelemetryObject | undefined> {
+export function createSettingsReader(
+  options: SettingsReaderOptions,
+): () => Promise<MetricsAndAlertSettings | undefined> {
   const { client, readObject, readSettings } = options;
-  let right: TelemetryObject | undefined;
+  let right: MetricsAndAlertSettings | undefined;
 
-  async function filledIn(settings: TelemetryObject): Promise<() => TelemetryObject> {
+  async function filledIn(settings: MetricsAndAlertSettings): Promise<() => MetricsAndAlertSettings> {
     const secrets = new Map<string, ReadonlyMap<string, string> | undefined>();
-    for (const name of secretsIn(settings))
+    for (const name of metricsSettingsSecretNames(settings))
       secrets.set(name, await readObject({ kind: 'Secret', namespace: SETTINGS_NAMESPACE, name }));
     return () =>
       withAddresses(
-        revealed(settings, (name, key) => secrets.get(name)?.get(key)),
+        resolveSecretRefs(settings, (name, key) => secrets.get(name)?.get(key)),
         options,
       );
   }
@@ -49,7 +56,7 @@ export function createSettingsReader(options: SettingsReaderOptions): () => Prom
     // A temporarily unreadable Secret is not an error in the settings. That error propagates to the caller, which reads
     // everything again.
     const fill = await filledIn(settings).catch((error: unknown) => {
-      if (!(error instanceof Unreadable)) throw error;
+      if (!(error instanceof UndecryptableObjectError)) throw error;
       wrong(error);
       return undefined;
     });
@@ -75,9 +82,9 @@ const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
  * them.
  */
 function withAddresses(
-  settings: TelemetryObject,
+  settings: MetricsAndAlertSettings,
   { addressOf, endpointsOf }: Pick<SettingsReaderOptions, 'addressOf' | 'endpointsOf'>,
-): TelemetryObject {
+): MetricsAndAlertSettings {
   const resolved = (text: string): string => {
     const url = new URL(text);
     const [, name = '', namespace = ''] = SERVICE.exec(url.hostname) ?? [];
@@ -102,7 +109,7 @@ function withAddresses(
       remoteWrite: settings.remoteWrite.map((one) => ({ ...one, url: resolved(one.url) })),
     }),
     ...(settings.alerts && {
-      alerts: settings.alerts.flatMap((one): Receiver[] => {
+      alerts: settings.alerts.flatMap((one): AlertReceiverSettings[] => {
         if ('webhook' in one) return [{ ...one, webhook: resolved(one.webhook) }];
         return 'alertmanager' in one
           ? each(one.alertmanager).map((alertmanager) => ({ ...one, alertmanager }))

@@ -4,9 +4,9 @@
  * namespace:
  * /etc/prometheus/configmaps/NAME/KEY, /etc/prometheus/secrets/NAME/KEY
  */
-import { GROUPS_FORM, isTargetGroups, type TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
-import type { ReadTargets, ScrapeConfig } from './scrape-configs.ts';
-import type { ReadObject } from './secret-texts.ts';
+import { isTargetGroups, TARGET_GROUPS_EXAMPLE, type TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
+import type { ReadTargetFile, ScrapeConfig } from './scrape-configs.ts';
+import type { ReadSecretOrConfigMap } from './secret-texts.ts';
 
 const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
 
@@ -16,9 +16,9 @@ const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
  */
 export async function readTargetFiles(
   configs: readonly ScrapeConfig[],
-  read: ReadObject,
+  read: ReadSecretOrConfigMap,
   parse: (text: string) => unknown,
-): Promise<ReadTargets> {
+): Promise<ReadTargetFile> {
   const objects = new Map<string, ReadonlyMap<string, string> | undefined>();
   for (const { metadata, spec } of configs)
     for (const path of (spec?.fileSDConfigs ?? []).flatMap(({ files = [] }) => files)) {
@@ -41,7 +41,7 @@ export async function readTargetFiles(
 function placeOf(
   namespace: string,
   path: string,
-): (Parameters<ReadObject>[0] & { key: string; id: string }) | undefined {
+): (Parameters<ReadSecretOrConfigMap>[0] & { key: string; id: string }) | undefined {
   const [, folder, name, key] = PATH.exec(path) ?? [];
   if (folder === undefined || name === undefined || key === undefined) return undefined;
   const kind = folder === 'secrets' ? 'Secret' : 'ConfigMap';
@@ -63,8 +63,8 @@ function groupsIn(text: string, parse: (text: string) => unknown, where: string)
   } catch {
     // The parser's error is discarded because it quotes the text, which may be a secret, and this message appears in
     // Events.
-    throw new Error(`${where} is no valid YAML or JSON; it must be a list such as ${GROUPS_FORM}`);
+    throw new Error(`${where} is no valid YAML or JSON; it must be a list such as ${TARGET_GROUPS_EXAMPLE}`);
   }
-  if (!isTargetGroups(value)) throw new Error(`${where} must be a list such as ${GROUPS_FORM}`);
+  if (!isTargetGroups(value)) throw new Error(`${where} must be a list such as ${TARGET_GROUPS_EXAMPLE}`);
   return value as TargetGroup[];
 }

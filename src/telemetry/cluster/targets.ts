@@ -7,13 +7,24 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { wantedAccess } from './access-fields.ts';
-import { annotated } from './annotated.ts';
-import { addTargets, type Found, type Ground, type Place } from './found-targets.ts';
-import { podPlaces, servicePlaces } from './monitor-places.ts';
-import { limitsOf, type Monitor, type MonitorEndpoint, relabelingsOf, timesOf } from './monitors.ts';
-import { addProbe, type Probe } from './probes.ts';
-import { addScrapeConfig, type ReadTargets, type ScrapeConfig } from './scrape-configs.ts';
+import { parseScrapeAccessRefs } from './access-fields.ts';
+import { annotatedPodTargets } from './annotated.ts';
+import {
+  addJobTargets,
+  type DiscoveredTargets,
+  type TargetCandidate,
+  type TargetDiscoveryContext,
+} from './found-targets.ts';
+import { podMonitorCandidates, serviceMonitorCandidates } from './monitor-places.ts';
+import {
+  type MonitorEndpoint,
+  parseRelabelings,
+  parseScrapeLimits,
+  parseScrapeTiming,
+  type PrometheusMonitor,
+} from './monitors.ts';
+import { addProbeTargets, type PrometheusProbe } from './probes.ts';
+import { addScrapeConfigTargets, type ReadTargetFile, type ScrapeConfig } from './scrape-configs.ts';
 
 /** The maximum number of targets on one node. */
 const TARGETS_MAX = 2000;
@@ -24,32 +35,35 @@ const OWN_JOBS: ReadonlySet<string> = new Set(['node-exporter', 'kube-state-metr
 const countedTwice = (job: string | undefined): string =>
   `Kontiki collects the metrics of the job '${job}' by itself, so sums count them twice: remove this monitor, or give its targets another job`;
 
-export interface Surroundings extends Ground {
+export interface TargetDiscoveryInputs extends TargetDiscoveryContext {
   /** The Pods of this node. */
   pods: readonly Pod[];
-  serviceMonitors: readonly Monitor[];
-  podMonitors: readonly Monitor[];
+  serviceMonitors: readonly PrometheusMonitor[];
+  podMonitors: readonly PrometheusMonitor[];
   scrapeConfigs: readonly ScrapeConfig[];
-  probes: readonly Probe[];
+  probes: readonly PrometheusProbe[];
   /** Reads the files that ScrapeConfigs name. */
-  readTargets: ReadTargets;
+  readTargets: ReadTargetFile;
 }
 
 /** The targets of one node. */
-export function targetsOf(around: Surroundings): Found {
-  const found: Found = { targets: [], discoveries: [], dropped: [] };
+export function discoverScrapeTargets(around: TargetDiscoveryInputs): DiscoveredTargets {
+  const found: DiscoveredTargets = { targets: [], discoveries: [], dropped: [] };
   const pods = around.pods.filter(({ status }) => status?.podIP !== undefined && status.podIP !== '');
-  const ground: Ground = { ...around, pods };
-  for (const pod of pods) found.targets.push(...annotated(pod));
+  const ground: TargetDiscoveryContext = { ...around, pods };
+  for (const pod of pods) found.targets.push(...annotatedPodTargets(pod));
   for (const monitor of around.podMonitors)
-    addMonitor(found, monitor, { kind: 'podMonitor', placesOf: (endpoint) => podPlaces(ground, monitor, endpoint) });
+    addMonitor(found, monitor, {
+      kind: 'podMonitor',
+      placesOf: (endpoint) => podMonitorCandidates(ground, monitor, endpoint),
+    });
   for (const monitor of around.serviceMonitors)
     addMonitor(found, monitor, {
       kind: 'serviceMonitor',
-      placesOf: (endpoint) => servicePlaces(ground, monitor, endpoint),
+      placesOf: (endpoint) => serviceMonitorCandidates(ground, monitor, endpoint),
     });
-  for (const config of around.scrapeConfigs) addScrapeConfig(found, ground, config, around.readTargets);
-  for (const probe of around.probes) addProbe(found, ground, probe);
+  for (const config of around.scrapeConfigs) addScrapeConfigTargets(found, ground, config, around.readTargets);
+  for (const probe of around.probes) addProbeTargets(found, ground, probe);
   const tooMany = found.targets.splice(TARGETS_MAX);
   if (tooMany.length > 0)
     found.dropped.push({ pool: 'all', why: `${tooMany.length} targets more than ${TARGETS_MAX} on one node` });
@@ -57,16 +71,16 @@ export function targetsOf(around: Surroundings): Found {
 }
 
 function addMonitor(
-  found: Found,
-  monitor: Monitor,
-  { kind, placesOf }: { kind: string; placesOf: (endpoint: MonitorEndpoint) => readonly Place[] },
+  found: DiscoveredTargets,
+  monitor: PrometheusMonitor,
+  { kind, placesOf }: { kind: string; placesOf: (endpoint: MonitorEndpoint) => readonly TargetCandidate[] },
 ): void {
   const { metadata, spec = {} } = monitor;
   for (const [i, endpoint] of (spec.podMetricsEndpoints ?? spec.endpoints ?? []).entries()) {
     const pool = `${kind}/${metadata.namespace}/${metadata.name}/${i}`;
     try {
       const places = placesOf(endpoint);
-      const wants = wantedAccess(endpoint, metadata.namespace ?? '');
+      const wants = parseScrapeAccessRefs(endpoint, metadata.namespace ?? '');
       const { honorLabels = false, honorTimestamps = true, tlsConfig, params } = endpoint;
       const job = {
         pool,
@@ -76,16 +90,16 @@ function addMonitor(
           __metrics_path__: endpoint.path || '/metrics',
         },
         ...(tlsConfig?.serverName && { serverName: tlsConfig.serverName }),
-        ...timesOf(endpoint),
+        ...parseScrapeTiming(endpoint),
         honorLabels,
         honorTimestamps,
-        limits: limitsOf(spec),
+        limits: parseScrapeLimits(spec),
         targetsMax: spec.targetLimit ?? 0,
-        targetRelabelings: relabelingsOf(endpoint.relabelings),
-        relabelings: relabelingsOf(endpoint.metricRelabelings, 'metricRelabelings'),
+        targetRelabelings: parseRelabelings(endpoint.relabelings),
+        relabelings: parseRelabelings(endpoint.metricRelabelings, 'metricRelabelings'),
       };
       const before = found.targets.length;
-      addTargets(found, { job, wants }, places);
+      addJobTargets(found, { job, wants }, places);
       const twice = found.targets.slice(before).find(({ labels }) => OWN_JOBS.has(labels['job'] ?? ''));
       if (twice !== undefined) found.dropped.push({ pool, why: countedTwice(twice.labels['job']), mistake: 'twice' });
     } catch (error) {

@@ -9,10 +9,15 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Routing } from '#src/telemetry/notify/routing.ts';
-import type { ReportMistake } from './config-events.ts';
-import { listCustom, OPERATOR, type ClusterReader, type NodeView } from './reader.ts';
-import type { GivenGroup } from '../settings-object.ts';
+import type { AlertRouting } from '#src/telemetry/notify/routing.ts';
+import type { ReportConfigError } from './config-events.ts';
+import {
+  listOperatorObjects,
+  PROMETHEUS_OPERATOR_GROUP,
+  type TelemetryClusterReader,
+  type NodeTelemetryView,
+} from './reader.ts';
+import type { RuleGroupSpec } from '../settings-object.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RuleSource } from '#src/telemetry/rules/groups.ts';
 
@@ -27,17 +32,17 @@ const STALE_TARGETS: ExpiringProblemKind = {
 const LOOK_MS = 10_000;
 const TELL_MS_MAX = 30_000;
 
-export interface ClusterView extends NodeView {
+export interface TelemetryClusterView extends NodeTelemetryView {
   /** The rules, if this node evaluates them. */
   rules?: RuleSource[];
   /** The routes and receivers of AlertmanagerConfigs, if this node sends alerts and there are any. */
-  routings?: Routing[];
+  routings?: AlertRouting[];
 }
 
 /** The validation errors of PrometheusRules, keyed by NAMESPACE/NAME. */
-export type Problems = Record<string, string>;
+export type PrometheusRuleErrors = Record<string, string>;
 
-export interface ClusterWatch {
+export interface TelemetryClusterWatch {
   start(): void;
   stop(): void;
   lead(leads: boolean): void;
@@ -45,39 +50,43 @@ export interface ClusterWatch {
   again(): void;
 }
 
-export function createClusterWatch(options: {
-  reader: Pick<ClusterReader, 'viewOf' | 'routings'>;
+export function createTelemetryClusterWatch(options: {
+  reader: Pick<TelemetryClusterReader, 'viewOf' | 'routings'>;
   client: Client;
   clock: Clock;
   log: Log;
-  mistaken: ReportMistake;
+  mistaken: ReportConfigError;
   nodeName: string;
-  send: (view: ClusterView, how: { timeoutMs: number }) => Promise<unknown>;
-}): ClusterWatch {
+  send: (view: TelemetryClusterView, how: { timeoutMs: number }) => Promise<unknown>;
+}): TelemetryClusterWatch {
   const { reader, client, clock, log, mistaken, nodeName } = options;
   let leads = false;
   let lastSent = '';
-  let problems: Problems = {};
+  let problems: PrometheusRuleErrors = {};
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     try {
       const found = await reader.viewOf(nodeName, { beyond: leads });
       const objects = leads
-        ? await listCustom<KubeObject & { spec?: { groups?: GivenGroup[] } }>(client, 'prometheusrules')
+        ? await listOperatorObjects<KubeObject & { spec?: { groups?: RuleGroupSpec[] } }>(client, 'prometheusrules')
         : [];
       const rules = objects.map(({ metadata, spec }) => ({
         file: `${metadata?.namespace}/${metadata?.name}`,
         groups: spec?.groups ?? [],
       }));
       const { routings, mistakes } = leads ? await reader.routings() : { routings: [], mistakes: [] };
-      const view: ClusterView = { ...found, ...(leads && { rules }), ...(routings.length > 0 && { routings }) };
+      const view: TelemetryClusterView = {
+        ...found,
+        ...(leads && { rules }),
+        ...(routings.length > 0 && { routings }),
+      };
       const text = JSON.stringify(view);
-      if (text !== lastSent) problems = (await options.send(view, { timeoutMs: TELL_MS_MAX })) as Problems;
+      if (text !== lastSent) problems = (await options.send(view, { timeoutMs: TELL_MS_MAX })) as PrometheusRuleErrors;
       lastSent = text;
       for (const { config, why } of mistakes) mistaken(config, 'InvalidConfiguration', why);
       for (const object of objects) {
         const problem = problems[`${object.metadata?.namespace}/${object.metadata?.name}`];
-        const subject = { ...object, apiVersion: `${OPERATOR}/v1`, kind: 'PrometheusRule' };
+        const subject = { ...object, apiVersion: `${PROMETHEUS_OPERATOR_GROUP}/v1`, kind: 'PrometheusRule' };
         if (problem !== undefined) mistaken(subject, 'InvalidRules', problem);
       }
     } catch (error) {
@@ -89,7 +98,7 @@ export function createClusterWatch(options: {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock, look: poll, pauseMs: LOOK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

@@ -8,22 +8,22 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { ResourceQuota } from '#src/api/objects/policy.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import {
-  amountOf,
-  isTrue,
-  secondsOf,
+  quantityToSampleValue,
+  flagToSampleValue,
+  timestampToSeconds,
   emitConditions,
   emitOwners,
   emitResources,
   emitStates,
-  emitVersion,
-  type EmitSample,
+  emitResourceVersion,
+  type EmitKubeStateSample,
 } from './samples.ts';
 
 const ROLE = 'node-role.kubernetes.io/';
 /** Free-space alerts ignore a PersistentVolumeClaim that has this label set to `true`. */
 const EXCLUDED = 'excluded-from-alerts';
 
-export function emitNode({ metadata, spec, status }: Node, emit: EmitSample): void {
+export function emitNode({ metadata, spec, status }: Node, emit: EmitKubeStateSample): void {
   const labels = { node: metadata.name ?? '' };
   const {
     kernelVersion = '',
@@ -46,8 +46,8 @@ export function emitNode({ metadata, spec, status }: Node, emit: EmitSample): vo
     },
     1,
   );
-  emit('kube_node_created', labels, secondsOf(metadata.creationTimestamp));
-  emit('kube_node_spec_unschedulable', labels, isTrue(spec?.unschedulable));
+  emit('kube_node_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  emit('kube_node_spec_unschedulable', labels, flagToSampleValue(spec?.unschedulable));
   for (const { key, value = '', effect } of spec?.taints ?? [])
     emit('kube_node_spec_taint', { ...labels, key, value, effect }, 1);
   for (const name of Object.keys(metadata.labels ?? {}))
@@ -57,9 +57,9 @@ export function emitNode({ metadata, spec, status }: Node, emit: EmitSample): vo
   emitResources(emit, 'kube_node_status_allocatable', labels, status?.allocatable);
 }
 
-export function emitNamespace({ metadata, status }: Namespace, emit: EmitSample): void {
+export function emitNamespace({ metadata, status }: Namespace, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.name ?? '' };
-  emit('kube_namespace_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_namespace_created', labels, timestampToSeconds(metadata.creationTimestamp));
   emitStates(emit, 'kube_namespace_status_phase', labels, {
     label: 'phase',
     states: ['Active', 'Terminating'],
@@ -67,7 +67,7 @@ export function emitNamespace({ metadata, status }: Namespace, emit: EmitSample)
   });
 }
 
-export function emitClaim({ metadata, spec, status }: PersistentVolumeClaim, emit: EmitSample): void {
+export function emitClaim({ metadata, spec, status }: PersistentVolumeClaim, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', persistentvolumeclaim: metadata.name ?? '' };
   const { storageClassName = '', volumeName = '', volumeMode = '', resources } = spec ?? {};
   emit(
@@ -80,7 +80,7 @@ export function emitClaim({ metadata, spec, status }: PersistentVolumeClaim, emi
     emit('kube_persistentvolumeclaim_labels', { ...labels, label_excluded_from_alerts: excluded }, 1);
   for (const mode of spec?.accessModes ?? [])
     emit('kube_persistentvolumeclaim_access_mode', { ...labels, access_mode: mode }, 1);
-  const requested = amountOf(resources?.requests?.['storage']);
+  const requested = quantityToSampleValue(resources?.requests?.['storage']);
   emit('kube_persistentvolumeclaim_resource_requests_storage_bytes', labels, requested);
   emitStates(emit, 'kube_persistentvolumeclaim_status_phase', labels, {
     label: 'phase',
@@ -89,10 +89,10 @@ export function emitClaim({ metadata, spec, status }: PersistentVolumeClaim, emi
   });
 }
 
-export function emitVolume({ metadata, spec, status }: PersistentVolume, emit: EmitSample): void {
+export function emitVolume({ metadata, spec, status }: PersistentVolume, emit: EmitKubeStateSample): void {
   const labels = { persistentvolume: metadata.name ?? '' };
   emit('kube_persistentvolume_info', { ...labels, storageclass: spec?.storageClassName ?? '' }, 1);
-  emit('kube_persistentvolume_capacity_bytes', labels, amountOf(spec?.capacity?.['storage']));
+  emit('kube_persistentvolume_capacity_bytes', labels, quantityToSampleValue(spec?.capacity?.['storage']));
   if (spec?.claimRef !== undefined)
     emit(
       'kube_persistentvolume_claim_ref',
@@ -106,38 +106,38 @@ export function emitVolume({ metadata, spec, status }: PersistentVolume, emit: E
   });
 }
 
-export function emitQuota({ metadata, status }: ResourceQuota, emit: EmitSample): void {
+export function emitQuota({ metadata, status }: ResourceQuota, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', resourcequota: metadata.name ?? '' };
-  emit('kube_resourcequota_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_resourcequota_created', labels, timestampToSeconds(metadata.creationTimestamp));
   for (const type of ['hard', 'used'] as const)
     for (const [resource, amount] of Object.entries(status?.[type] ?? {}))
-      emit('kube_resourcequota', { ...labels, resource, type }, amountOf(amount));
+      emit('kube_resourcequota', { ...labels, resource, type }, quantityToSampleValue(amount));
 }
 
-export function emitStorageClass(object: StorageClass, emit: EmitSample): void {
+export function emitStorageClass(object: StorageClass, emit: EmitKubeStateSample): void {
   const { metadata, provisioner, reclaimPolicy = '', volumeBindingMode = '' } = object;
   const labels = { storageclass: metadata.name ?? '' };
   const settings = { provisioner, reclaim_policy: reclaimPolicy, volume_binding_mode: volumeBindingMode };
   emit('kube_storageclass_info', { ...labels, ...settings }, 1);
-  emit('kube_storageclass_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_storageclass_created', labels, timestampToSeconds(metadata.creationTimestamp));
 }
 
 /** Only the metadata of ConfigMaps and Secrets is known here, and the type of a Secret. */
 type Named = KubeObject & { metadata: ObjectMeta; type?: string };
 
-export function emitConfigMap({ metadata }: Named, emit: EmitSample): void {
+export function emitConfigMap({ metadata }: Named, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', configmap: metadata.name ?? '' };
   emit('kube_configmap_info', labels, 1);
-  emit('kube_configmap_created', labels, secondsOf(metadata.creationTimestamp));
-  emitVersion(emit, 'kube_configmap', labels, metadata);
+  emit('kube_configmap_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  emitResourceVersion(emit, 'kube_configmap', labels, metadata);
 }
 
-export function emitSecret(object: Named, emit: EmitSample): void {
+export function emitSecret(object: Named, emit: EmitKubeStateSample): void {
   const { metadata, type = 'Opaque' } = object;
   const labels = { namespace: metadata.namespace ?? '', secret: metadata.name ?? '' };
   emit('kube_secret_info', labels, 1);
   emit('kube_secret_type', { ...labels, type }, 1);
-  emit('kube_secret_created', labels, secondsOf(metadata.creationTimestamp));
-  emitVersion(emit, 'kube_secret', labels, metadata);
+  emit('kube_secret_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  emitResourceVersion(emit, 'kube_secret', labels, metadata);
   emitOwners(emit, 'kube_secret_owner', labels, object);
 }

@@ -5,12 +5,19 @@
  * Read next: ../cluster/follow.ts (where the objects come from).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { Metadata } from '../scrape/exposition.ts';
-import { STALE, type Labels, type Sample } from '../series/series.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
+import { STALE_MARKER, type SeriesLabels, type MetricSample } from '../series/series.ts';
 import * as cluster from './cluster.ts';
-import { RANKS, rankOf } from './rank.ts';
+import { KUBE_STATE_RANK_COUNT, kubeStateRank } from './rank.ts';
 import { emitIngress, emitNetworkPolicy, emitService } from './services.ts';
-import { type EmitSample, isTrue, secondsOf, emitOwners, emitResources, emitStates } from './samples.ts';
+import {
+  type EmitKubeStateSample,
+  flagToSampleValue,
+  timestampToSeconds,
+  emitOwners,
+  emitResources,
+  emitStates,
+} from './samples.ts';
 import * as workloads from './workloads.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 
@@ -18,7 +25,7 @@ const PHASES = ['Pending', 'Succeeded', 'Failed', 'Running', 'Unknown'];
 const ANSWERS = ['true', 'false', 'unknown'];
 
 /** Emits the series of a Pod and its containers. */
-function emitPod(pod: Pod, emit: EmitSample): void {
+function emitPod(pod: Pod, emit: EmitKubeStateSample): void {
   const { metadata, spec, status } = pod;
   const labels = { namespace: metadata.namespace ?? '', pod: metadata.name ?? '', uid: metadata.uid ?? '' };
   const node = spec?.nodeName ?? '';
@@ -38,9 +45,9 @@ function emitPod(pod: Pod, emit: EmitSample): void {
     1,
   );
   emitOwners(emit, 'kube_pod_owner', labels, pod);
-  emit('kube_pod_created', labels, secondsOf(metadata.creationTimestamp));
-  emit('kube_pod_start_time', labels, secondsOf(status?.startTime));
-  emit('kube_pod_deletion_timestamp', labels, secondsOf(metadata.deletionTimestamp));
+  emit('kube_pod_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  emit('kube_pod_start_time', labels, timestampToSeconds(status?.startTime));
+  emit('kube_pod_deletion_timestamp', labels, timestampToSeconds(metadata.deletionTimestamp));
   emitStates(emit, 'kube_pod_status_phase', labels, { label: 'phase', states: PHASES, value: status?.phase });
   for (const [type, name] of [
     ['Ready', 'kube_pod_status_ready'],
@@ -75,18 +82,22 @@ function emitPod(pod: Pod, emit: EmitSample): void {
 }
 
 function emitContainer(
-  emit: EmitSample,
+  emit: EmitKubeStateSample,
   prefix: string,
   labels: Record<string, string>,
   { state, lastState, ready, restartCount, image, imageID, containerID = '' }: ContainerStatus,
 ): void {
   emit(`${prefix}_info`, { ...labels, image, image_id: imageID, container_id: containerID }, 1);
-  emit(`${prefix}_status_ready`, labels, isTrue(ready));
+  emit(`${prefix}_status_ready`, labels, flagToSampleValue(ready));
   emit(`${prefix}_status_restarts_total`, labels, restartCount);
-  emit(`${prefix}_status_running`, labels, isTrue(state?.running !== undefined));
-  emit(`${prefix}_status_waiting`, labels, isTrue(state?.waiting !== undefined));
-  emit(`${prefix}_status_terminated`, labels, isTrue(state?.terminated !== undefined));
-  emit(`${prefix}_state_started`, labels, secondsOf(state?.running?.startedAt ?? state?.terminated?.startedAt));
+  emit(`${prefix}_status_running`, labels, flagToSampleValue(state?.running !== undefined));
+  emit(`${prefix}_status_waiting`, labels, flagToSampleValue(state?.waiting !== undefined));
+  emit(`${prefix}_status_terminated`, labels, flagToSampleValue(state?.terminated !== undefined));
+  emit(
+    `${prefix}_state_started`,
+    labels,
+    timestampToSeconds(state?.running?.startedAt ?? state?.terminated?.startedAt),
+  );
   const reasons = {
     waiting_reason: state?.waiting?.reason,
     terminated_reason: state?.terminated?.reason,
@@ -98,7 +109,7 @@ function emitContainer(
 }
 
 /** The functions that emit an object's series, keyed by resource name. */
-const EMITTERS: Readonly<Record<string, (object: never, emit: EmitSample) => void>> = {
+const EMITTERS: Readonly<Record<string, (object: never, emit: EmitKubeStateSample) => void>> = {
   pods: emitPod,
   nodes: cluster.emitNode,
   namespaces: cluster.emitNamespace,
@@ -133,32 +144,32 @@ export interface ObjectChange {
  * The maximum number of kube-state series. It leaves space in the store for other series, and keeps the process within
  * its heap.
  */
-export const STATE_SERIES_MAX = 80_000;
+export const KUBE_STATE_SERIES_MAX = 80_000;
 
-interface Kept extends Sample {
+interface Kept extends MetricSample {
   /** Whether the series was ever stored. If not, it needs no staleness marker. */
   isStored: boolean;
 }
 
 export class KubeState {
-  readonly #common: Labels;
+  readonly #common: SeriesLabels;
   readonly #seriesMax: number;
   /** The series of each object, grouped by priority rank. An object has either all of its series or none. */
-  readonly #ranks = Array.from({ length: RANKS }, () => new Map<string, Map<string, Kept>>());
+  readonly #ranks = Array.from({ length: KUBE_STATE_RANK_COUNT }, () => new Map<string, Map<string, Kept>>());
   #series = 0;
   /** Objects that did not fit, with the number of their series. */
   readonly #omitted = new Map<string, number>();
   #omittedSeries = 0;
-  #ended: Sample[] = [];
+  #ended: MetricSample[] = [];
 
   /**
    * `metadata` is called for all possible metrics at once, so that queries for their types need not wait for the first
    * object.
    */
   constructor(
-    common: Labels,
-    metadata: (name: string, about: Partial<Metadata>) => void = () => undefined,
-    seriesMax = STATE_SERIES_MAX,
+    common: SeriesLabels,
+    metadata: (name: string, about: Partial<MetricMetadata>) => void = () => undefined,
+    seriesMax = KUBE_STATE_SERIES_MAX,
   ) {
     this.#common = common;
     this.#seriesMax = seriesMax;
@@ -170,11 +181,11 @@ export class KubeState {
     const before = this.#remove(name);
     const now = new Map<string, Kept>();
     if (object !== undefined) {
-      const emitted: Parameters<EmitSample>[] = [];
+      const emitted: Parameters<EmitKubeStateSample>[] = [];
       EMITTERS[resource]?.(object as never, (metric, own, value) => {
         if (value !== undefined && !Number.isNaN(value)) emitted.push([metric, own, value]);
       });
-      const rank = rankOf(resource, object);
+      const rank = kubeStateRank(resource, object);
       if (this.#makeRoom(emitted.length, rank)) {
         for (const [metric, own, value = 0] of emitted) {
           // The store recognizes a series by its labels object, so the old sample is used again.
@@ -223,7 +234,7 @@ export class KubeState {
    * Yields the samples to store now: staleness markers for series that ended since the last call, then the current
    * state, most important first.
    */
-  *samples(): Generator<Sample> {
+  *samples(): Generator<MetricSample> {
     yield* this.#ended;
     this.#ended = [];
     for (const objects of this.#ranks)
@@ -248,7 +259,7 @@ export class KubeState {
   /** Omits less important objects until this many series fit. Returns false if they do not. */
   #makeRoom(count: number, rank: number): boolean {
     const fits = (): boolean => this.#series + count <= this.#seriesMax;
-    for (let lower = RANKS - 1; lower > rank && !fits(); lower -= 1)
+    for (let lower = KUBE_STATE_RANK_COUNT - 1; lower > rank && !fits(); lower -= 1)
       for (const [name, samples] of this.#ranks[lower] ?? []) {
         this.#remove(name);
         this.#omit(name, samples.size);
@@ -264,10 +275,10 @@ export class KubeState {
   }
 
   #end({ labels, isStored }: Kept): void {
-    if (isStored) this.#ended.push({ labels, value: STALE });
+    if (isStored) this.#ended.push({ labels, value: STALE_MARKER });
   }
 
-  #labelsOf(metric: string, own: Labels): Labels {
+  #labelsOf(metric: string, own: SeriesLabels): SeriesLabels {
     const all = Object.entries({ ...this.#common, ...own, __name__: metric });
     return Object.fromEntries(all.filter(([, value]) => value !== ''));
   }
@@ -426,7 +437,7 @@ const FIELDS: Readonly<Record<string, string>> = {
 };
 
 /** Reports the type and help text of every metric that kube-state can emit. */
-function explainAll(emit: (name: string, about: Partial<Metadata>) => void): void {
+function explainAll(emit: (name: string, about: Partial<MetricMetadata>) => void): void {
   for (const [kind, [called, fields]] of Object.entries(KINDS))
     for (const field of fields.split(/\s+/)) {
       const name = field === '' ? `kube_${kind}` : `kube_${kind}_${field}`;

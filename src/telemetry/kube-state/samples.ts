@@ -4,59 +4,63 @@
  */
 import type { ObjectMeta } from '#src/api/object.ts';
 import { isQuantity, parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
-import type { Labels } from '../series/series.ts';
+import type { SeriesLabels } from '../series/series.ts';
 
 /** Adds a sample; nothing is added when the value is undefined. */
-export type EmitSample = (name: string, labels: Labels, value: number | undefined) => void;
+export type EmitKubeStateSample = (name: string, labels: SeriesLabels, value: number | undefined) => void;
 
-export const secondsOf = (time: string | undefined): number | undefined =>
+export const timestampToSeconds = (time: string | undefined): number | undefined =>
   time === undefined ? undefined : Math.floor(Date.parse(time) / 1000) || undefined;
 
-export const isTrue = (flag: boolean | undefined): number => (flag === true ? 1 : 0);
+export const flagToSampleValue = (flag: boolean | undefined): number => (flag === true ? 1 : 0);
 
 /** Adds one series for each possible state. The series of the current state has the value 1. */
 export function emitStates(
-  emit: EmitSample,
+  emit: EmitKubeStateSample,
   name: string,
-  labels: Labels,
+  labels: SeriesLabels,
   now: { label: string; states: readonly string[]; value: string | undefined },
 ): void {
-  for (const state of now.states) emit(name, { ...labels, [now.label]: state }, isTrue(state === now.value));
+  for (const state of now.states) emit(name, { ...labels, [now.label]: state }, flagToSampleValue(state === now.value));
 }
 
 export function emitConditions(
-  emit: EmitSample,
+  emit: EmitKubeStateSample,
   name: string,
-  labels: Labels,
+  labels: SeriesLabels,
   conditions: readonly { type: string; status: string }[] = [],
 ): void {
   for (const { type, status } of conditions)
     for (const possible of ['true', 'false', 'unknown'])
-      emit(name, { ...labels, condition: type, status: possible }, isTrue(status.toLowerCase() === possible));
+      emit(
+        name,
+        { ...labels, condition: type, status: possible },
+        flagToSampleValue(status.toLowerCase() === possible),
+      );
 }
 
 const UNITS: Record<string, string> = { cpu: 'core', memory: 'byte', 'ephemeral-storage': 'byte', storage: 'byte' };
 
 /** Adds one series for each resource, with the resource and its unit as labels. */
 export function emitResources(
-  emit: EmitSample,
+  emit: EmitKubeStateSample,
   name: string,
-  labels: Labels,
+  labels: SeriesLabels,
   amounts: Record<string, string> = {},
 ): void {
   for (const [resource, amount] of Object.entries(amounts)) {
     const unit = UNITS[resource] ?? (resource.startsWith('hugepages-') ? 'byte' : 'integer');
-    emit(name, { ...labels, resource: resource.replaceAll(/[^\w]/g, '_'), unit }, amountOf(amount));
+    emit(name, { ...labels, resource: resource.replaceAll(/[^\w]/g, '_'), unit }, quantityToSampleValue(amount));
   }
 }
 
-export const amountOf = (text: string | undefined): number | undefined =>
+export const quantityToSampleValue = (text: string | undefined): number | undefined =>
   text === undefined || !isQuantity(text) ? undefined : quantityMilliValue(parseQuantity(text)) / 1000;
 
 export function emitOwners(
-  emit: EmitSample,
+  emit: EmitKubeStateSample,
   name: string,
-  labels: Labels,
+  labels: SeriesLabels,
   { metadata }: { metadata: ObjectMeta },
 ): void {
   const owners = metadata.ownerReferences ?? [];
@@ -69,7 +73,12 @@ export function emitOwners(
  * Emits the resourceVersion. It increases with each change, so PromQL's `changes()` on it counts how often an object
  * changed.
  */
-export const emitVersion = (emit: EmitSample, kind: string, labels: Labels, { resourceVersion }: ObjectMeta): void =>
+export const emitResourceVersion = (
+  emit: EmitKubeStateSample,
+  kind: string,
+  labels: SeriesLabels,
+  { resourceVersion }: ObjectMeta,
+): void =>
   emit(
     `${kind}_metadata_resource_version`,
     labels,

@@ -1,9 +1,9 @@
 /** Emits the series of Services, Ingresses and NetworkPolicies. */
 import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { secondsOf, emitVersion, type EmitSample } from './samples.ts';
+import { timestampToSeconds, emitResourceVersion, type EmitKubeStateSample } from './samples.ts';
 
-export function emitService({ metadata, spec = {}, status }: Service, emit: EmitSample): void {
+export function emitService({ metadata, spec = {}, status }: Service, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', service: metadata.name ?? '', uid: metadata.uid ?? '' };
   const { clusterIP = '', externalName = '', loadBalancerIP = '', externalTrafficPolicy = '' } = spec;
   emit(
@@ -17,8 +17,8 @@ export function emitService({ metadata, spec = {}, status }: Service, emit: Emit
     },
     1,
   );
-  emit('kube_service_created', labels, secondsOf(metadata.creationTimestamp));
-  emit('kube_service_deletion_timestamp', labels, secondsOf(metadata.deletionTimestamp));
+  emit('kube_service_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  emit('kube_service_deletion_timestamp', labels, timestampToSeconds(metadata.deletionTimestamp));
   emit('kube_service_spec_type', { ...labels, type: spec.type ?? 'ClusterIP' }, 1);
   for (const ip of spec.externalIPs ?? []) emit('kube_service_spec_external_ip', { ...labels, external_ip: ip }, 1);
   for (const { ip = '', hostname = '' } of status?.loadBalancer?.ingress ?? [])
@@ -28,12 +28,12 @@ export function emitService({ metadata, spec = {}, status }: Service, emit: Emit
 /** The legacy annotation for the Ingress class, which takes precedence over `ingressClassName`. */
 export const INGRESS_CLASS = 'kubernetes.io/ingress.class';
 
-export function emitIngress({ metadata, spec }: Ingress, emit: EmitSample): void {
+export function emitIngress({ metadata, spec }: Ingress, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', ingress: metadata.name ?? '' };
   const ingressclass = metadata.annotations?.[INGRESS_CLASS] ?? spec?.ingressClassName ?? '_default';
   emit('kube_ingress_info', { ...labels, ingressclass }, 1);
-  emit('kube_ingress_created', labels, secondsOf(metadata.creationTimestamp));
-  emitVersion(emit, 'kube_ingress', labels, metadata);
+  emit('kube_ingress_created', labels, timestampToSeconds(metadata.creationTimestamp));
+  emitResourceVersion(emit, 'kube_ingress', labels, metadata);
   for (const { host = '', http } of spec?.rules ?? [])
     for (const { path = '', pathType, backend } of http?.paths ?? []) {
       const { service, resource } = backend;
@@ -50,9 +50,9 @@ export function emitIngress({ metadata, spec }: Ingress, emit: EmitSample): void
     for (const host of hosts) emit('kube_ingress_tls', { ...labels, tls_host: host, secret: secretName }, 1);
 }
 
-export function emitNetworkPolicy({ metadata, spec }: NetworkPolicy, emit: EmitSample): void {
+export function emitNetworkPolicy({ metadata, spec }: NetworkPolicy, emit: EmitKubeStateSample): void {
   const labels = { namespace: metadata.namespace ?? '', networkpolicy: metadata.name ?? '' };
-  emit('kube_networkpolicy_created', labels, secondsOf(metadata.creationTimestamp));
+  emit('kube_networkpolicy_created', labels, timestampToSeconds(metadata.creationTimestamp));
   emit('kube_networkpolicy_spec_ingress_rules', labels, spec?.ingress?.length ?? 0);
   emit('kube_networkpolicy_spec_egress_rules', labels, spec?.egress?.length ?? 0);
 }

@@ -4,23 +4,34 @@ import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet } from '#src/api/objects/workloads.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import type { ObjectMeta } from '#src/api/object.ts';
-import { isTrue, secondsOf, emitConditions, emitOwners, type EmitSample } from './samples.ts';
+import {
+  flagToSampleValue,
+  timestampToSeconds,
+  emitConditions,
+  emitOwners,
+  type EmitKubeStateSample,
+} from './samples.ts';
 
 type Values = Record<string, number | undefined>;
 
 /** Adds `kube_KIND_FIELD{namespace, KIND}` for each value, and the creation time and generation, which all kinds have. */
-function emitAll(emit: EmitSample, kind: string, metadata: ObjectMeta, values: Values): Record<string, string> {
+function emitAll(
+  emit: EmitKubeStateSample,
+  kind: string,
+  metadata: ObjectMeta,
+  values: Values,
+): Record<string, string> {
   const labels = { namespace: metadata.namespace ?? '', [kind]: metadata.name ?? '' };
-  emit(`kube_${kind}_created`, labels, secondsOf(metadata.creationTimestamp));
+  emit(`kube_${kind}_created`, labels, timestampToSeconds(metadata.creationTimestamp));
   emit(`kube_${kind}_metadata_generation`, labels, metadata.generation);
   for (const [name, value] of Object.entries(values)) emit(`kube_${kind}_${name}`, labels, value);
   return labels;
 }
 
-export function emitDeployment({ metadata, spec, status }: Deployment, emit: EmitSample): void {
+export function emitDeployment({ metadata, spec, status }: Deployment, emit: EmitKubeStateSample): void {
   const labels = emitAll(emit, 'deployment', metadata, {
     spec_replicas: spec?.replicas ?? 1,
-    spec_paused: isTrue(spec?.paused),
+    spec_paused: flagToSampleValue(spec?.paused),
     status_observed_generation: status?.observedGeneration,
     status_replicas: status?.replicas ?? 0,
     status_replicas_ready: status?.readyReplicas ?? 0,
@@ -31,7 +42,7 @@ export function emitDeployment({ metadata, spec, status }: Deployment, emit: Emi
   emitConditions(emit, 'kube_deployment_status_condition', labels, status?.conditions);
 }
 
-export function emitReplicaSet(set: ReplicaSet, emit: EmitSample): void {
+export function emitReplicaSet(set: ReplicaSet, emit: EmitKubeStateSample): void {
   const { metadata, spec, status } = set;
   const labels = emitAll(emit, 'replicaset', metadata, {
     spec_replicas: spec?.replicas ?? 1,
@@ -42,7 +53,7 @@ export function emitReplicaSet(set: ReplicaSet, emit: EmitSample): void {
   emitOwners(emit, 'kube_replicaset_owner', labels, set);
 }
 
-export function emitStatefulSet({ metadata, spec, status }: StatefulSet, emit: EmitSample): void {
+export function emitStatefulSet({ metadata, spec, status }: StatefulSet, emit: EmitKubeStateSample): void {
   const labels = emitAll(emit, 'statefulset', metadata, {
     replicas: spec?.replicas ?? 1,
     status_observed_generation: status?.observedGeneration,
@@ -56,7 +67,7 @@ export function emitStatefulSet({ metadata, spec, status }: StatefulSet, emit: E
     if (revision !== undefined) emit(`kube_statefulset_status_${name}_revision`, { ...labels, revision }, 1);
 }
 
-export function emitDaemonSet({ metadata, status }: DaemonSet, emit: EmitSample): void {
+export function emitDaemonSet({ metadata, status }: DaemonSet, emit: EmitKubeStateSample): void {
   emitAll(emit, 'daemonset', metadata, {
     status_observed_generation: status?.observedGeneration,
     status_current_number_scheduled: status?.currentNumberScheduled ?? 0,
@@ -69,18 +80,18 @@ export function emitDaemonSet({ metadata, status }: DaemonSet, emit: EmitSample)
   });
 }
 
-export function emitJob(job: Job, emit: EmitSample): void {
+export function emitJob(job: Job, emit: EmitKubeStateSample): void {
   const { metadata, spec, status } = job;
   const labels = { namespace: metadata.namespace ?? '', job_name: metadata.name ?? '' };
   const values: Values = {
-    created: secondsOf(metadata.creationTimestamp),
+    created: timestampToSeconds(metadata.creationTimestamp),
     spec_parallelism: spec?.parallelism,
     spec_completions: spec?.completions,
     status_active: status?.active ?? 0,
     status_succeeded: status?.succeeded ?? 0,
     status_failed: status?.failed ?? 0,
-    status_start_time: secondsOf(status?.startTime),
-    status_completion_time: secondsOf(status?.completionTime),
+    status_start_time: timestampToSeconds(status?.startTime),
+    status_completion_time: timestampToSeconds(status?.completionTime),
   };
   for (const [name, value] of Object.entries(values)) emit(`kube_job_${name}`, labels, value);
   emitOwners(emit, 'kube_job_owner', labels, job);
@@ -93,18 +104,18 @@ export function emitJob(job: Job, emit: EmitSample): void {
   }
 }
 
-export function emitCronJob({ metadata, spec, status }: CronJob, emit: EmitSample): void {
+export function emitCronJob({ metadata, spec, status }: CronJob, emit: EmitKubeStateSample): void {
   const labels = emitAll(emit, 'cronjob', metadata, {
-    spec_suspend: isTrue(spec?.suspend),
+    spec_suspend: flagToSampleValue(spec?.suspend),
     status_active: status?.active?.length ?? 0,
-    status_last_schedule_time: secondsOf(status?.lastScheduleTime),
-    status_last_successful_time: secondsOf(status?.lastSuccessfulTime),
+    status_last_schedule_time: timestampToSeconds(status?.lastScheduleTime),
+    status_last_successful_time: timestampToSeconds(status?.lastSuccessfulTime),
   });
   const { schedule = '', concurrencyPolicy = '' } = spec ?? {};
   emit('kube_cronjob_info', { ...labels, schedule, concurrency_policy: concurrencyPolicy }, 1);
 }
 
-export function emitAutoscaler({ metadata, spec, status }: HorizontalPodAutoscaler, emit: EmitSample): void {
+export function emitAutoscaler({ metadata, spec, status }: HorizontalPodAutoscaler, emit: EmitKubeStateSample): void {
   const labels = emitAll(emit, 'horizontalpodautoscaler', metadata, {
     spec_min_replicas: spec?.minReplicas ?? 1,
     spec_max_replicas: spec?.maxReplicas,
@@ -114,7 +125,7 @@ export function emitAutoscaler({ metadata, spec, status }: HorizontalPodAutoscal
   emitConditions(emit, 'kube_horizontalpodautoscaler_status_condition', labels, status?.conditions);
 }
 
-export function emitDisruptionBudget({ metadata, status }: PodDisruptionBudget, emit: EmitSample): void {
+export function emitDisruptionBudget({ metadata, status }: PodDisruptionBudget, emit: EmitKubeStateSample): void {
   emitAll(emit, 'poddisruptionbudget', metadata, {
     status_observed_generation: status?.observedGeneration,
     status_current_healthy: status?.currentHealthy ?? 0,

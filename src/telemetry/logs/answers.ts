@@ -1,17 +1,17 @@
 /** Handles requests for stored logs: a search, and following the lines that arrive after it. */
 import {
-  type Cursor,
-  type FollowQuestion,
-  type LogAnswer,
-  type LoggedRun,
-  runFilter,
-  type SearchQuestion,
+  createContainerRunFilter,
+  type LogCursor,
+  type LogFollowRequest,
+  type LoggedContainerRun,
+  type LogResponse,
+  type LogSearchRequest,
 } from '#src/telemetry/log-questions.ts';
-import type { FoundLine } from './line.ts';
-import type { History, Run } from './store/history.ts';
-import { matchOf } from './store/line-match.ts';
-import { linesFrom } from './store/ranges.ts';
-import { searchHistory } from './store/search.ts';
+import type { StoredLogLine } from './line.ts';
+import type { LogHistory, Run } from './store/history.ts';
+import { compileLogSearch } from './store/line-match.ts';
+import { readRunLines } from './store/ranges.ts';
+import { searchLogHistory } from './store/search.ts';
 
 /**
  * The maximum number of lines in one response to a client that follows the logs. The client requests the rest at once.
@@ -19,22 +19,22 @@ import { searchHistory } from './store/search.ts';
 const FOLLOWED_MAX = 5000;
 
 /** Handles a log search. Faults: LOGS_PATTERN, SQLite errors. */
-export async function answerSearch(history: History, question: SearchQuestion): Promise<LogAnswer> {
-  const cursor: Cursor = {};
+export async function handleLogSearch(history: LogHistory, question: LogSearchRequest): Promise<LogResponse> {
+  const cursor: LogCursor = {};
   for (const { id, next } of history.sources.values()) cursor[id] = next;
-  const found = await searchHistory(history, { ...question, isSought: runFilter(question) });
+  const found = await searchLogHistory(history, { ...question, isSought: createContainerRunFilter(question) });
   // Lines that arrived during the search are omitted, because following from the cursor will deliver them.
   const lines = found.lines.filter(({ source, number }) => number < (cursor[source] ?? Infinity));
   return { ...answerOf(lines, found.runs), isCut: found.isCut, cursor };
 }
 
-/** Returns the lines after a cursor. Faults: those of `answerSearch`. */
-export function answerFollow(history: History, nodeName: string, question: FollowQuestion): LogAnswer {
+/** Returns the lines after a cursor. Faults: those of `handleLogSearch`. */
+export function handleLogFollow(history: LogHistory, nodeName: string, question: LogFollowRequest): LogResponse {
   const before = question.cursors[nodeName];
-  const isSought = runFilter(question);
-  const match = matchOf(question, history.grams);
-  const cursor: Cursor = {};
-  const lines: (FoundLine & { run: Run })[] = [];
+  const isSought = createContainerRunFilter(question);
+  const match = compileLogSearch(question, history.grams);
+  const cursor: LogCursor = {};
+  const lines: (StoredLogLine & { run: Run })[] = [];
   const runs: Run[] = [];
   for (const source of history.sources.values()) {
     const from = before === undefined ? source.next : (before[source.id] ?? 0);
@@ -45,7 +45,7 @@ export function answerFollow(history: History, nodeName: string, question: Follo
       cursor[source.id] = from;
       continue;
     }
-    const next = linesFrom(history, source, from, FOLLOWED_MAX);
+    const next = readRunLines(history, source, from, FOLLOWED_MAX);
     cursor[source.id] = (next.at(-1)?.number ?? source.next - 1) + 1;
     const places = match.find?.(next.map(({ text }) => text).join('\n'));
     const matching = places === undefined ? next : next.filter((_, at) => places.includes(at));
@@ -58,12 +58,12 @@ export function answerFollow(history: History, nodeName: string, question: Follo
 }
 
 function answerOf(
-  lines: readonly (FoundLine & { run: Run })[],
+  lines: readonly (StoredLogLine & { run: Run })[],
   runs: readonly Run[],
-): Pick<LogAnswer, 'runs' | 'lines'> {
+): Pick<LogResponse, 'runs' | 'lines'> {
   const places = new Map(runs.map((run, at) => [run, at]));
   return {
-    runs: runs.map(({ namespace, pod, podUid, container, attempt, begunUs, note }): LoggedRun => ({
+    runs: runs.map(({ namespace, pod, podUid, container, attempt, begunUs, note }): LoggedContainerRun => ({
       namespace,
       pod,
       podUid,

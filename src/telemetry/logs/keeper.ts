@@ -7,9 +7,9 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Containers, Gap } from './files/containers.ts';
-import type { History } from './store/history.ts';
-import { troubleOf } from './store/segment.ts';
+import type { ContainerLogGap, ContainerLogReader } from './files/containers.ts';
+import type { LogHistory } from './store/history.ts';
+import { classifySqliteError } from './store/segment.ts';
 
 const LOOK_MS = 1000;
 /** How long new lines are buffered in memory. After a crash they are read again. */
@@ -28,17 +28,17 @@ interface KeeperOptions {
   clock: Clock;
   log: Log;
   /** Opens the history and the reader that fills it. Faults: SQLite errors. */
-  open: () => { history: History; containers: Containers };
+  open: () => { history: LogHistory; containers: ContainerLogReader };
   /** Called each time the history has been opened or reopened. */
-  opened: (history: History) => void;
+  opened: (history: LogHistory) => void;
   /** Whether the rules for excluding lines are known. Nothing is read until they are. */
   isReady: () => boolean;
 }
 
-export class Keeper {
+export class LogCollector {
   readonly #options: KeeperOptions;
   /** The open history and its reader. Undefined before the first poll, and after damage that the next poll repairs. */
-  #open: { history: History; containers: Containers } | undefined;
+  #open: { history: LogHistory; containers: ContainerLogReader } | undefined;
   readonly #loop: PeriodicLoop;
   #writtenMs: number;
   #tidiedMs = -Infinity;
@@ -68,13 +68,13 @@ export class Keeper {
   }
 
   /** The open log history. Faults: LOGS_CLOSED while it cannot be opened. */
-  get history(): History {
+  get history(): LogHistory {
     if (this.#open !== undefined) return this.#open.history;
     const why = 'the history of logs cannot be opened at the moment; the log of the node says why';
     throw new Fault('LOGS_CLOSED', why, 'later');
   }
 
-  get gaps(): readonly Gap[] {
+  get gaps(): readonly ContainerLogGap[] {
     return this.#open?.containers.gaps() ?? [];
   }
 
@@ -119,7 +119,7 @@ export class Keeper {
     return hasMore;
   }
 
-  #opened(): { history: History; containers: Containers } {
+  #opened(): { history: LogHistory; containers: ContainerLogReader } {
     if (this.#open !== undefined) return this.#open;
     this.#open = this.#options.open();
     this.#options.opened(this.#open.history);
@@ -127,7 +127,7 @@ export class Keeper {
   }
 
   #recover(error: unknown): void {
-    const trouble = troubleOf(error);
+    const trouble = classifySqliteError(error);
     if (this.#open === undefined || trouble === 'other') return;
     const { history, containers } = this.#open;
     try {

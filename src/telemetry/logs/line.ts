@@ -1,13 +1,13 @@
 /** The types of a line that a container wrote, and of the container's run. */
 
 /** A time in microseconds since 1970, which a JavaScript number represents exactly. */
-export type Micros = number;
+export type EpochMicros = number;
 
-export type Stream = 'stdout' | 'stderr';
+export type LogStreamName = 'stdout' | 'stderr';
 
-export interface Line {
-  atUs: Micros;
-  stream: Stream;
+export interface ContainerLogLine {
+  atUs: EpochMicros;
+  stream: LogStreamName;
   text: string;
 }
 
@@ -21,7 +21,7 @@ export interface ContainerRun {
 }
 
 /** A stored log line, as searches and senders receive it. */
-export interface FoundLine extends Line {
+export interface StoredLogLine extends ContainerLogLine {
   /** The number of the line in its run, counted from 0 without gaps. */
   number: number;
   /** The id of the run on this node. */
@@ -29,12 +29,12 @@ export interface FoundLine extends Line {
 }
 
 /** The maximum number of characters in a line. Longer lines are truncated and marked. */
-export const LINE_CHARS_MAX = 256 * 1024;
+export const LOG_LINE_CHARS_MAX = 256 * 1024;
 
 /** Returns the marker that replaces truncated text. */
-export const cutMark = (leftOut: number): string => ` … (${leftOut} more bytes were left out)`;
+export const truncationMarker = (leftOut: number): string => ` … (${leftOut} more bytes were left out)`;
 
-export interface ReceivedEvent {
+export interface ReceivedLogEvent {
   /** The Fluentd tag: the name that the sender gives to its lines. */
   tag: string;
   /** The time of the event; 0 when it is unknown. */

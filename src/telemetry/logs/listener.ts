@@ -8,9 +8,9 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** The pause before a port is tried again. */
-export const RETRY_MS = 5000;
+export const TELEMETRY_LISTEN_RETRY_MS = 5000;
 
-export interface Listener<T> {
+export interface TelemetryListener<T> {
   /**
    * Listens with the settings `wanted` from now on, or stops if they are undefined. A server that already has these
    * settings keeps running with its connections.
@@ -18,14 +18,14 @@ export interface Listener<T> {
   use(wanted: T | undefined): void;
 }
 
-export function createListener<T extends { port: number }>(options: {
+export function createTelemetryListener<T extends { port: number }>(options: {
   clock: Clock;
   log: Log;
   /** What the listener receives, such as 'spans', for use in log messages. */
   what: string;
   /** Opens the port. Faults: the errors of listening on it. */
   listen: (wanted: T) => Promise<{ close: () => void }>;
-}): Listener<T> {
+}): TelemetryListener<T> {
   const { clock, log, what, listen } = options;
   let wanted: T | undefined;
   let server: { close: () => void } | undefined;
@@ -58,7 +58,7 @@ export function createListener<T extends { port: number }>(options: {
           log.warn(`${what} are not received; the port is tried again`, { port, why: errorMessageOf(error) });
         hasWarned = true;
         log.problems.failed(problem, errorMessageOf(error));
-        retry = clock.after(RETRY_MS, () => void open());
+        retry = clock.after(TELEMETRY_LISTEN_RETRY_MS, () => void open());
       }
     }
     isOpening = false;

@@ -9,26 +9,26 @@
 import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import type { FollowQuestion, SearchQuestion } from '#src/telemetry/log-questions.ts';
-import type { LogRecord } from '#src/telemetry/otlp/records.ts';
-import type { AskedOutput, PodFacts } from '#src/telemetry/pod-facts.ts';
+import type { LogFollowRequest, LogSearchRequest } from '#src/telemetry/log-questions.ts';
+import type { OtlpLogRecord } from '#src/telemetry/otlp/records.ts';
+import type { ContainerOutputResponse, TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
 import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
-import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
+import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { watchClockJumps } from '#src/base/stored-time.ts';
-import { answerFollow, answerSearch } from './answers.ts';
-import { createContainers, type Gap } from './files/containers.ts';
+import { handleLogFollow, handleLogSearch } from './answers.ts';
+import { type ContainerLogGap, createContainerLogReader } from './files/containers.ts';
 import { createForwardServer } from './forward/server.ts';
-import { Keeper } from './keeper.ts';
-import type { ReceivedEvent } from './line.ts';
-import { createListener } from './listener.ts';
-import { createPodAt } from './pod-at.ts';
-import { eventOf, keepReceived, type Received } from './received.ts';
-import { createSenders } from './send/destinations.ts';
-import { PORT_DEFAULT } from './send/fluentd.ts';
-import type { Sender } from './send/sender.ts';
-import { watchSettings } from './settings-watch.ts';
-import { type LogSettings, revealed, type Secrets } from './settings.ts';
-import { openHistory } from './store/history.ts';
+import { LogCollector } from './keeper.ts';
+import type { ReceivedLogEvent } from './line.ts';
+import { createTelemetryListener } from './listener.ts';
+import { createPodByIpLookup } from './pod-at.ts';
+import { otlpRecordToLogEvent, type ReceivedLogContext, storeReceivedLogs } from './received.ts';
+import { createLogSenders } from './send/destinations.ts';
+import { FLUENTD_PORT_DEFAULT } from './send/fluentd.ts';
+import type { LogDestinationSender } from './send/sender.ts';
+import { watchLogSettings } from './settings-watch.ts';
+import { type LogSecretValues, resolveLogSecret, type TelemetryLogSettings } from './settings.ts';
+import { openLogHistory } from './store/history.ts';
 
 const NO_SHARED_KEY: ProblemKind = {
   part: 'log-receiver',
@@ -39,21 +39,23 @@ const NO_SHARED_KEY: ProblemKind = {
 
 const ASK_MS_MAX = 5000;
 
-export interface LogFigures {
+export interface LogPipelineStats {
   receivers: ReceiverState[];
-  gaps: readonly Gap[];
+  gaps: readonly ContainerLogGap[];
 }
 
-export function createLogs(options: PartOptions & { /** The containers' log folder. */ logs?: string }): Part {
+export function createLogSubsystem(
+  options: TelemetrySubsystemOptions & { /** The containers' log folder. */ logs?: string },
+): TelemetrySubsystem {
   const { directory, settings, clock, log, askNode } = options;
   const limits = { bytesMax: settings.maxSizeMb * 1024 * 1024, ageMsMax: settings.maxAgeHours * 3_600_000 };
   const nowMs = (): number => clock.wallMs();
   const readClock = watchClockJumps(clock);
   /** The log settings. Nothing is read without them, because they define which lines must be excluded. */
-  let set: { settings: LogSettings; secrets: Secrets } | undefined;
-  let senders = new Map<string, Sender>();
-  const podAt = createPodAt(options, 'logs.sender');
-  const receiver = createListener<{ port: number; sharedKey?: string }>({
+  let set: { settings: TelemetryLogSettings; secrets: LogSecretValues } | undefined;
+  let senders = new Map<string, LogDestinationSender>();
+  const podAt = createPodByIpLookup(options, 'logs.sender');
+  const receiver = createTelemetryListener<{ port: number; sharedKey?: string }>({
     clock,
     log,
     what: 'lines of the forward protocol',
@@ -68,15 +70,15 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
         },
       }),
   });
-  const keeper = new Keeper({
+  const keeper = new LogCollector({
     directory,
     clock,
     log,
     isReady: () => set !== undefined,
     opened: () => send(),
     open() {
-      const history = openHistory({ directory, limits, now: readClock, log });
-      const containers = createContainers({
+      const history = openLogHistory({ directory, limits, now: readClock, log });
+      const containers = createContainerLogReader({
         // The log directory is next to this process's directory. Both are in the node's data directory.
         directory: options.logs ?? join(directory, '..', '..', 'logs'),
         history,
@@ -84,8 +86,8 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
         log,
         leaveOut,
         outputOf: async (id, since) =>
-          (await askNode('logs.output', { id, since }, { timeoutMs: ASK_MS_MAX })) as AskedOutput,
-        factsOf: async (pods) => (await askNode('logs.pods', pods, { timeoutMs: ASK_MS_MAX })) as PodFacts[],
+          (await askNode('logs.output', { id, since }, { timeoutMs: ASK_MS_MAX })) as ContainerOutputResponse,
+        factsOf: async (pods) => (await askNode('logs.pods', pods, { timeoutMs: ASK_MS_MAX })) as TelemetryPodInfo[],
       });
       return { history, containers };
     },
@@ -94,18 +96,22 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   /** Returns the regular expressions for lines that are excluded from the logs of all Pods. */
   const leaveOut = (): string => (set?.settings.leaveOut ?? []).join('\n');
 
-  function keep(events: readonly ReceivedEvent[], protocol: Received['protocol'], pod: PodFacts): void {
+  function keep(
+    events: readonly ReceivedLogEvent[],
+    protocol: ReceivedLogContext['protocol'],
+    pod: TelemetryPodInfo,
+  ): void {
     if (set === undefined)
       throw new Fault('LOGS_CLOSED', 'it is not known yet which lines are left out; try again later', 'later');
     const patterns = `${leaveOut()}\n${pod.leaveOut ?? ''}`;
-    keepReceived(keeper.history, events, { protocol, pod, leaveOut: patterns, nowMs: nowMs() });
+    storeReceivedLogs(keeper.history, events, { protocol, pod, leaveOut: patterns, nowMs: nowMs() });
   }
 
   function send(): void {
     for (const sender of senders.values()) sender.stop();
     senders = new Map();
     if (set === undefined || !keeper.isOpen) return;
-    senders = createSenders(set.settings.send ?? [], set.secrets, {
+    senders = createLogSenders(set.settings.send ?? [], set.secrets, {
       history: keeper.history,
       nodeName: options.nodeName,
       clock,
@@ -116,9 +122,9 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   }
 
   function receive({ settings: { receive: wanted }, secrets }: NonNullable<typeof set>): void {
-    const { port = PORT_DEFAULT, sharedKey } = wanted?.forward ?? {};
+    const { port = FLUENTD_PORT_DEFAULT, sharedKey } = wanted?.forward ?? {};
     try {
-      const key = sharedKey === undefined ? {} : { sharedKey: revealed(sharedKey, secrets) };
+      const key = sharedKey === undefined ? {} : { sharedKey: resolveLogSecret(sharedKey, secrets) };
       receiver.use(wanted?.forward && { port, ...key });
       log.problems.ended(NO_SHARED_KEY);
     } catch (error) {
@@ -129,7 +135,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   }
 
   keeper.start();
-  const watch = watchSettings({
+  const watch = watchLogSettings({
     askNode,
     clock,
     log,
@@ -141,15 +147,15 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   });
   return {
     questions: {
-      'logs.search': (body) => answerSearch(keeper.history, body as SearchQuestion),
-      'logs.follow': (body) => answerFollow(keeper.history, options.nodeName, body as FollowQuestion),
+      'logs.search': (body) => handleLogSearch(keeper.history, body as LogSearchRequest),
+      'logs.follow': (body) => handleLogFollow(keeper.history, options.nodeName, body as LogFollowRequest),
       /** Stores log records that another subsystem of this process has received. */
       'logs.keep'(body) {
-        const { records, pod } = body as { records: LogRecord[]; pod: PodFacts };
-        keep(records.map(eventOf), 'otlp', pod);
+        const { records, pod } = body as { records: OtlpLogRecord[]; pod: TelemetryPodInfo };
+        keep(records.map(otlpRecordToLogEvent), 'otlp', pod);
       },
       /** The metrics about receivers, and about lines that could not be read. */
-      'logs.figures': (): LogFigures => ({
+      'logs.figures': (): LogPipelineStats => ({
         receivers: [...senders.values()].map((sender) => sender.state()),
         gaps: keeper.gaps,
       }),
@@ -168,7 +174,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
  * Returns a placeholder Pod for a sender outside the cluster. Its lines are visible to users who may read the logs of
  * kube-system.
  */
-const strangerAt = (address: string): PodFacts => ({
+const strangerAt = (address: string): TelemetryPodInfo => ({
   uid: `address-${address}`,
   namespace: 'kube-system',
   name: address,

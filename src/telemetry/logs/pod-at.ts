@@ -1,9 +1,9 @@
 /** Finds the Pod that has a given IP address, on whichever node it runs. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { PodFacts } from '#src/telemetry/pod-facts.ts';
-import type { PartOptions } from '#src/telemetry/telemetry.ts';
-import { ASK_MS_MAX } from './settings-watch.ts';
+import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
+import type { TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
+import { NODE_REQUEST_MS_MAX } from './settings-watch.ts';
 
 /** How long a result is cached. It must expire because another Pod may get the address. */
 const KEPT_MS = 10_000;
@@ -13,19 +13,23 @@ const POD_FACTS_BYTES = 2048;
  * Creates the lookup. `question` names the request that is sent to the other nodes, whose matching subsystem handles
  * it.
  */
-export function createPodAt(
-  { askNode, askOthers, clock }: { askNode: PartOptions['askNode']; askOthers: PartOptions['askOthers']; clock: Clock },
+export function createPodByIpLookup(
+  {
+    askNode,
+    askOthers,
+    clock,
+  }: { askNode: TelemetrySubsystemOptions['askNode']; askOthers: TelemetrySubsystemOptions['askOthers']; clock: Clock },
   question: string,
-): (ip: string) => Promise<PodFacts | undefined> {
-  const known = new BoundedCache<string, { untilMs: number; pod: Promise<PodFacts | undefined> }>({
+): (ip: string) => Promise<TelemetryPodInfo | undefined> {
+  const known = new BoundedCache<string, { untilMs: number; pod: Promise<TelemetryPodInfo | undefined> }>({
     bytesMax: 16 * MIB,
     idle: { clock, ms: KEPT_MS },
   });
-  const ask = async (ip: string): Promise<PodFacts | undefined> => {
-    const own = (await askNode('logs.sender', { ip }, { timeoutMs: ASK_MS_MAX })) as PodFacts | null;
+  const ask = async (ip: string): Promise<TelemetryPodInfo | undefined> => {
+    const own = (await askNode('logs.sender', { ip }, { timeoutMs: NODE_REQUEST_MS_MAX })) as TelemetryPodInfo | null;
     if (own !== null) return own;
-    const { answers } = await askOthers(question, { ip }, { timeoutMs: ASK_MS_MAX });
-    return answers.map(({ answer }) => answer as PodFacts | null).find((pod) => pod !== null) ?? undefined;
+    const { answers } = await askOthers(question, { ip }, { timeoutMs: NODE_REQUEST_MS_MAX });
+    return answers.map(({ answer }) => answer as TelemetryPodInfo | null).find((pod) => pod !== null) ?? undefined;
   };
   return (ip) => {
     const found = known.get(ip);

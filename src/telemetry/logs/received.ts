@@ -2,11 +2,11 @@
  * Stores log events received over the network as lines of the history, as if a container of the sending Pod had written
  * them.
  */
-import type { LogRecord } from '#src/telemetry/otlp/records.ts';
-import type { PodFacts } from '#src/telemetry/pod-facts.ts';
-import { sieveOf } from './files/leave-out.ts';
-import { cutMark, type Line, LINE_CHARS_MAX, type ReceivedEvent } from './line.ts';
-import type { History } from './store/history.ts';
+import type { OtlpLogRecord } from '#src/telemetry/otlp/records.ts';
+import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
+import { compileLogLineFilter } from './files/leave-out.ts';
+import { type ContainerLogLine, LOG_LINE_CHARS_MAX, type ReceivedLogEvent, truncationMarker } from './line.ts';
+import type { LogHistory } from './store/history.ts';
 
 const TEXT_FIELDS = ['message', 'log', 'msg', 'MESSAGE'];
 
@@ -16,29 +16,29 @@ const TAG_CHARS_MAX = 200;
 /** How far a sender's clock may be ahead. */
 const AHEAD_MS_MAX = 86_400_000;
 
-export interface Received {
+export interface ReceivedLogContext {
   /** The protocol over which the events arrived. */
   protocol: 'forward' | 'otlp';
-  pod: PodFacts;
+  pod: TelemetryPodInfo;
   leaveOut: string;
   nowMs: number;
 }
 
 /** Stores the events. Faults: SQLite errors, after which the sender retries. */
-export function keepReceived(
-  history: History,
-  events: readonly ReceivedEvent[],
-  { protocol, pod, leaveOut, nowMs }: Received,
+export function storeReceivedLogs(
+  history: LogHistory,
+  events: readonly ReceivedLogEvent[],
+  { protocol, pod, leaveOut, nowMs }: ReceivedLogContext,
 ): void {
   // Flush first. Lines that did not fit on a full disk are still in memory, and the sender's retries must not add the
   // same events again and again.
   history.flush();
-  const sieve = sieveOf(leaveOut);
+  const sieve = compileLogLineFilter(leaveOut);
   for (const [tag, own] of Map.groupBy(events, (event) => event.tag.slice(0, TAG_CHARS_MAX))) {
     // A real container cannot have such a name, so the name shows where the lines came from.
     const place = { namespace: pod.namespace, pod: pod.name, podUid: pod.uid };
     const run = { ...place, container: `${protocol}:${tag}`, attempt: 0 };
-    const lines = own.map(({ atMs, record, isError = false }): Line => ({
+    const lines = own.map(({ atMs, record, isError = false }): ContainerLogLine => ({
       // A missing timestamp, or one in the wrong unit, is replaced by the current time. The history could not even read
       // some such values back.
       atUs: Math.round((atMs > 0 && atMs <= nowMs + AHEAD_MS_MAX ? atMs : nowMs) * 1000),
@@ -53,15 +53,24 @@ export function keepReceived(
 }
 
 /** Converts an OpenTelemetry log record into an event that is tagged with its service. */
-export function eventOf({ service, atUs, severity, isError, body, attributes }: LogRecord): ReceivedEvent {
+export function otlpRecordToLogEvent({
+  service,
+  atUs,
+  severity,
+  isError,
+  body,
+  attributes,
+}: OtlpLogRecord): ReceivedLogEvent {
   const message = typeof body === 'string' ? body : JSON.stringify(body);
   const others = { ...(severity !== '' && { severity }), ...attributes };
   return { tag: service, atMs: atUs / 1000, isError, record: body === null ? others : { ...others, message } };
 }
 
-function cut(line: Line): Line {
-  const rest = line.text.slice(LINE_CHARS_MAX);
-  return rest === '' ? line : { ...line, text: line.text.slice(0, LINE_CHARS_MAX) + cutMark(Buffer.byteLength(rest)) };
+function cut(line: ContainerLogLine): ContainerLogLine {
+  const rest = line.text.slice(LOG_LINE_CHARS_MAX);
+  return rest === ''
+    ? line
+    : { ...line, text: line.text.slice(0, LOG_LINE_CHARS_MAX) + truncationMarker(Buffer.byteLength(rest)) };
 }
 
 /** Formats a record as a line: the message, followed by the other fields as JSON. */

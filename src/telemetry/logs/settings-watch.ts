@@ -4,20 +4,20 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { secretNamesIn } from '#src/telemetry/settings-object.ts';
-import type { SettingsAnswer } from '#src/telemetry/settings.ts';
-import type { PartOptions } from '#src/telemetry/telemetry.ts';
-import { type LogSettings, parseLogSettings, type Secrets } from './settings.ts';
+import type { LogSettingsResponse } from '#src/telemetry/settings.ts';
+import type { TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
+import { type LogSecretValues, parseLogSettings, type TelemetryLogSettings } from './settings.ts';
 
 const LOOK_MS = 15_000;
 /** The pause after a failure, such as those while the node starts. */
 const FAILED_MS = 2000;
-export const ASK_MS_MAX = 5000;
+export const NODE_REQUEST_MS_MAX = 5000;
 
-export function watchSettings(options: {
-  askNode: PartOptions['askNode'];
+export function watchLogSettings(options: {
+  askNode: TelemetrySubsystemOptions['askNode'];
   clock: Clock;
   log: Log;
-  changed: (settings: LogSettings, secrets: Secrets) => void;
+  changed: (settings: TelemetryLogSettings, secrets: LogSecretValues) => void;
 }): { stop(): void } {
   const { askNode, clock, log, changed } = options;
   let used = '';
@@ -26,14 +26,14 @@ export function watchSettings(options: {
   let isStopped = false;
   let isAnswered = false;
 
-  async function look(): Promise<void> {
-    const ask = async (): Promise<SettingsAnswer> => {
+  async function poll(): Promise<void> {
+    const ask = async (): Promise<LogSettingsResponse> => {
       isAnswered = false;
       const answer = (await askNode(
         'logs.settings',
         { secrets: secretNames },
-        { timeoutMs: ASK_MS_MAX },
-      )) as SettingsAnswer;
+        { timeoutMs: NODE_REQUEST_MS_MAX },
+      )) as LogSettingsResponse;
       isAnswered = true;
       return answer;
     };
@@ -53,7 +53,7 @@ export function watchSettings(options: {
 
   const loop = createLoop({
     clock,
-    look,
+    look: poll,
     pauseMs: LOOK_MS,
     retryMs: FAILED_MS,
     failed(error) {

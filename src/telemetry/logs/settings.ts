@@ -11,11 +11,11 @@ import {
   type ValueCheck,
 } from '#src/base/shape.ts';
 import {
-  type Hidden,
-  PASSWORD,
-  revealed as withSecrets,
-  SERVER,
-  textOf,
+  PASSWORD_SETTING_FIELD,
+  resolvedSettingText,
+  resolveSecretRefs,
+  SERVER_SETTING_FIELDS,
+  type StringOrSecretRef,
   URL_FIELD,
 } from '#src/telemetry/settings-object.ts';
 
@@ -23,24 +23,24 @@ interface Common {
   name?: string;
   /** The namespaces whose lines are sent. If absent, all are sent. */
   namespaces?: string[];
-  headers?: Record<string, Hidden>;
+  headers?: Record<string, StringOrSecretRef>;
   /** The only CA certificates to trust for this destination, as PEM. If absent, the host's CAs are trusted. */
-  ca?: Hidden;
+  ca?: StringOrSecretRef;
 }
 
-export type SendSettings = Common &
+export type LogDestinationSettings = Common &
   (
     | { elasticsearch: string; index?: string }
     | { loki: string }
     | { otlp: string }
-    | { forward: string; sharedKey?: Hidden; tag?: string }
+    | { forward: string; sharedKey?: StringOrSecretRef; tag?: string }
   );
 
-export interface LogSettings {
+export interface TelemetryLogSettings {
   leaveOut?: string[];
-  send?: SendSettings[];
+  send?: LogDestinationSettings[];
   receive?: {
-    forward?: { port?: number; sharedKey?: Hidden };
+    forward?: { port?: number; sharedKey?: StringOrSecretRef };
     otlp?: { port?: number; grpcPort?: number };
   };
 }
@@ -55,7 +55,7 @@ const PORT: SettingsFields[string] = [optionalCheck(isPort), 'a port, from 1 to 
 const COMMON: SettingsFields = {
   name: [optionalCheck(isNameLike), NAME_WANTED],
   namespaces: [optionalCheck(isListOf(TEXT, 1000)), 'a list of namespaces'],
-  ...SERVER,
+  ...SERVER_SETTING_FIELDS,
 };
 const SEND: Record<string, SettingsFields> = {
   elasticsearch: {
@@ -68,7 +68,7 @@ const SEND: Record<string, SettingsFields> = {
   forward: {
     ...COMMON,
     forward: [isForward, 'tcp://HOST:PORT, or tls://HOST:PORT'],
-    sharedKey: PASSWORD,
+    sharedKey: PASSWORD_SETTING_FIELD,
     tag: [optionalCheck(isNameLike), NAME_WANTED],
   },
 };
@@ -79,13 +79,13 @@ const TOP: SettingsFields = {
   receive: [optionalCheck(matchesShape({})), 'a mapping with forward or otlp'],
 };
 const RECEIVE = {
-  forward: { port: PORT, sharedKey: PASSWORD },
+  forward: { port: PORT, sharedKey: PASSWORD_SETTING_FIELD },
   otlp: { port: PORT, grpcPort: PORT },
 };
 
 /** Reads the settings. @throws Error that names the field, its value, and what it must be. */
-export function parseLogSettings(text: string): LogSettings {
-  const value = (parse(text) ?? {}) as LogSettings;
+export function parseLogSettings(text: string): TelemetryLogSettings {
+  const value = (parse(text) ?? {}) as TelemetryLogSettings;
   requireFields('', value, TOP);
   const { send = [], receive = {} } = value;
   for (const [at, one] of send.entries()) {
@@ -97,7 +97,7 @@ export function parseLogSettings(text: string): LogSettings {
   const isMapping = optionalCheck(matchesShape({}));
   requireFields('receive', receive, { forward: [isMapping, 'a mapping'], otlp: [isMapping, 'a mapping'] });
   for (const name of ['forward', 'otlp'] as const) requireFields(`receive.${name}`, receive[name] ?? {}, RECEIVE[name]);
-  const names = send.map(nameOf);
+  const names = send.map(logDestinationName);
   const twice = names.find((name, at) => names.indexOf(name) !== at);
   if (twice !== undefined)
     throw new Error(`'send' has two of the name '${twice}'; they must be of different names: add name to one`);
@@ -105,18 +105,18 @@ export function parseLogSettings(text: string): LogSettings {
 }
 
 /** Returns the name that identifies a destination across restarts. */
-export const nameOf = (send: SendSettings): string =>
+export const logDestinationName = (send: LogDestinationSettings): string =>
   send.name ??
   Object.entries(send)
     .find(([key]) => Object.hasOwn(SEND, key))?.[1]
     ?.toString() ??
   '';
 
-export type Secrets = Record<string, Record<string, string>>;
+export type LogSecretValues = Record<string, Record<string, string>>;
 
 /**
  * Returns a setting's literal value, or the value of the Secret that it refers to. @throws Error that names a missing
  * Secret or key.
  */
-export const revealed = (value: Hidden, secrets: Secrets): string =>
-  textOf(withSecrets(value, (name, key) => secrets[name]?.[key]));
+export const resolveLogSecret = (value: StringOrSecretRef, secrets: LogSecretValues): string =>
+  resolvedSettingText(resolveSecretRefs(value, (name, key) => secrets[name]?.[key]));

@@ -3,13 +3,13 @@
  * so none may lead to the node itself. Sources: Alertmanager 0.34, notify; the documentation of Slack's incoming webhooks and
  * of PagerDuty's Events API v2.
  */
-import type { Requester } from '../scrape/request.ts';
+import type { ScrapeRequester } from '../scrape/request.ts';
 import type { ScrapeAccess } from '../scrape/target.ts';
 import { type MailServer, sendMail } from '#src/drivers/egress/mail.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
-import type { Labels } from '../series/series.ts';
-import { type Notice, webhookBody } from './forms.ts';
-import { textsFor, type Texts } from './texts.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import { type AlertNotification, alertWebhookBody } from './forms.ts';
+import { createAlertTemplateRenderer, type RenderAlertTemplate } from './texts.ts';
 
 interface Common {
   /** False if the receiver is not notified of resolved alerts. */
@@ -24,13 +24,18 @@ interface Posted extends Common {
 }
 
 /** A receiver of alert notifications. Its text fields are Alertmanager templates. */
-export type Destination =
+export type AlertDestination =
   | (Posted & {
       type: 'webhook';
       /** The maximum number of alerts in a notification. 0 means no limit. */ alertsMax: number;
     })
   | (Posted & { type: 'slack'; fields: Readonly<Record<string, string | boolean>>; extra: readonly SlackField[] })
-  | (Posted & { type: 'pagerduty'; routingKey: string; fields: Readonly<Record<string, string>>; details: Labels })
+  | (Posted & {
+      type: 'pagerduty';
+      routingKey: string;
+      fields: Readonly<Record<string, string>>;
+      details: SeriesLabels;
+    })
   | (Common & {
       type: 'email';
       to: string;
@@ -41,7 +46,7 @@ export type Destination =
       user?: string;
       password?: string;
       requiresTls: boolean;
-      headers: Labels;
+      headers: SeriesLabels;
       text?: string;
       html?: string;
     });
@@ -56,9 +61,12 @@ const TIMEOUT_MS = 15_000;
 const SAID_CHARS_MAX = 300;
 
 /** Notifies one receiver. @throws Error if that fails. */
-export type Deliver = (to: Destination, notice: Notice) => Promise<void>;
+export type DeliverNotification = (to: AlertDestination, notice: AlertNotification) => Promise<void>;
 
-export function createDelivery(options: { send: Requester['send']; isForbidden?: (ip: string) => boolean }): Deliver {
+export function createNotificationDelivery(options: {
+  send: ScrapeRequester['send'];
+  isForbidden?: (ip: string) => boolean;
+}): DeliverNotification {
   const { send, isForbidden = isLocalAddress } = options;
 
   async function post({ url, address, access }: Posted, body: object): Promise<void> {
@@ -83,7 +91,7 @@ export function createDelivery(options: { send: Requester['send']; isForbidden?:
   }
 
   return async (to, notice) => {
-    const texts = textsFor(notice);
+    const texts = createAlertTemplateRenderer(notice);
     if (to.type === 'webhook') await post(to, webhookOf(notice, to.alertsMax));
     else if (to.type === 'slack') await post(to, slackOf(to, texts, notice));
     else if (to.type === 'pagerduty') await post(to, pagerDutyOf(to, texts, notice));
@@ -92,14 +100,14 @@ export function createDelivery(options: { send: Requester['send']; isForbidden?:
 }
 
 function webhookOf(
-  { message, external, externalUrl, receiver, groupLabels, groupKey }: Notice,
+  { message, external, externalUrl, receiver, groupLabels, groupKey }: AlertNotification,
   alertsMax: number,
 ): object {
   const { firing, resolved } = message;
   const all = firing.length + resolved.length;
   const most = alertsMax > 0 ? alertsMax : all;
   const kept = { firing: firing.slice(0, most), resolved: resolved.slice(0, Math.max(0, most - firing.length)) };
-  const body = webhookBody(kept, external, receiver);
+  const body = alertWebhookBody(kept, external, receiver);
   return { ...body, groupKey, groupLabels, externalURL: externalUrl, truncatedAlerts: Math.max(0, all - most) };
 }
 
@@ -117,9 +125,9 @@ const IN_ATTACHMENT = [
 ];
 
 function slackOf(
-  { fields, extra }: Extract<Destination, { type: 'slack' }>,
-  texts: Texts,
-  { message }: Notice,
+  { fields, extra }: Extract<AlertDestination, { type: 'slack' }>,
+  texts: RenderAlertTemplate,
+  { message }: AlertNotification,
 ): object {
   const all: Record<string, string | boolean> = {
     title: '{{ template "slack.default.title" . }}',
@@ -146,9 +154,9 @@ function slackOf(
 }
 
 function pagerDutyOf(
-  { routingKey, fields, details }: Extract<Destination, { type: 'pagerduty' }>,
-  texts: Texts,
-  { message, groupKey }: Notice,
+  { routingKey, fields, details }: Extract<AlertDestination, { type: 'pagerduty' }>,
+  texts: RenderAlertTemplate,
+  { message, groupKey }: AlertNotification,
 ): object {
   const { client = 'Kontiki', client_url = '', description, ...payload } = fields;
   const filled = Object.fromEntries(
@@ -174,8 +182,8 @@ function pagerDutyOf(
 }
 
 async function mail(
-  to: Extract<Destination, { type: 'email' }>,
-  texts: Texts,
+  to: Extract<AlertDestination, { type: 'email' }>,
+  texts: RenderAlertTemplate,
   isForbidden: (ip: string) => boolean,
 ): Promise<void> {
   const [, host = to.server, port = '587'] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(to.server) ?? [];

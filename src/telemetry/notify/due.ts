@@ -1,11 +1,11 @@
 /** Decides when receivers are notified, and of which alerts. Pure. */
 import { type Alert, alertKey } from '../rules/alerts.ts';
-import type { Labels } from '../series/series.ts';
-import type { Message } from './forms.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import type { AlertMessage } from './forms.ts';
 import { isDueAgain } from '#src/base/stored-time.ts';
 
 /** The repeat interval for alerts that still fire. */
-export const REPEAT_MS = 4 * 3_600_000;
+export const ALERT_REPEAT_INTERVAL_MS = 4 * 3_600_000;
 
 /** The alerts of one receiver's last notification, by alert key. */
 export type NotificationLog = Map<
@@ -17,19 +17,19 @@ export type NotificationLog = Map<
   }
 >;
 
-export const isFor = (match: Labels | undefined, { labels }: Alert): boolean =>
+export const alertMatchesLabels = (match: SeriesLabels | undefined, { labels }: Alert): boolean =>
   Object.entries(match ?? {}).every(([name, value]) => labels[name] === value);
 
 /**
  * Builds the next message, or returns undefined if there is nothing new. `notified` is not modified, because only a
  * delivered message counts.
  */
-export function messageFor(
+export function nextAlertMessage(
   alerts: readonly Alert[],
   notified: NotificationLog,
   nowMs: number,
-  repeatMs = REPEAT_MS,
-): Message | undefined {
+  repeatMs = ALERT_REPEAT_INTERVAL_MS,
+): AlertMessage | undefined {
   const firing = alerts.filter(({ state }) => state === 'firing');
   const resolved = alerts.filter((alert) => alert.state === 'resolved' && isReported(alert, notified));
   const isNews = firing.some((alert) => {
@@ -48,14 +48,14 @@ function isReported({ labels }: Alert, notified: NotificationLog): boolean {
   return last !== undefined && last.isOver !== true;
 }
 
-export function recordNotified(notified: NotificationLog, { firing, resolved }: Message, nowMs: number): void {
+export function recordNotified(notified: NotificationLog, { firing, resolved }: AlertMessage, nowMs: number): void {
   for (const { labels, activeAtMs } of resolved)
     notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs, isOver: true });
   for (const { labels, activeAtMs } of firing) notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs });
 }
 
 /** Records the alerts that the previous evaluator has sent to the receiver. */
-export function noteEarlier(notified: NotificationLog, alerts: readonly Alert[], nowMs: number): void {
+export function recordInheritedAlerts(notified: NotificationLog, alerts: readonly Alert[], nowMs: number): void {
   const present = new Set(alerts.map(({ labels }) => alertKey(labels)));
   for (const [key, { isOver }] of notified) if (isOver === true && !present.has(key)) notified.delete(key);
   for (const { labels, activeAtMs, wasFiring } of alerts)

@@ -4,20 +4,20 @@
  */
 import { createHash } from 'node:crypto';
 import { alertKey, type Alert } from '../rules/alerts.ts';
-import type { Labels } from '../series/series.ts';
+import type { SeriesLabels } from '../series/series.ts';
 
-export interface Message {
+export interface AlertMessage {
   firing: Alert[];
   resolved: Alert[];
 }
 
 /** The alerts of one group, and what they have in common. */
-export interface Notice {
-  message: Message;
-  external: Labels;
+export interface AlertNotification {
+  message: AlertMessage;
+  external: SeriesLabels;
   externalUrl: string;
   receiver: string;
-  groupLabels: Labels;
+  groupLabels: SeriesLabels;
   /** Identifies the group to receivers. It is the same in the firing and the resolved notification. */
   groupKey: string;
 }
@@ -25,13 +25,13 @@ export interface Notice {
 const NEVER = '0001-01-01T00:00:00Z';
 const timeOf = (ms: number | undefined): string => (ms === undefined ? NEVER : new Date(ms).toISOString());
 
-const fingerprint = (labels: Labels): string =>
+const fingerprint = (labels: SeriesLabels): string =>
   createHash('sha256').update(alertKey(labels)).digest('hex').slice(0, 16);
 
 /** Formats an alert for POST /api/v2/alerts. Unless it is sent again, it counts as resolved after `goodForMs`. */
-export const managerAlert = (
+export const toAlertmanagerAlert = (
   alert: Alert,
-  external: Labels,
+  external: SeriesLabels,
   { nowMs, goodForMs }: { nowMs: number; goodForMs: number },
 ): object => ({
   labels: { ...external, ...alert.labels },
@@ -42,7 +42,7 @@ export const managerAlert = (
 });
 
 /** Writes the body that Alertmanager sends to webhooks, version 4. */
-export function webhookBody({ firing, resolved }: Message, external: Labels, receiver: string): object {
+export function alertWebhookBody({ firing, resolved }: AlertMessage, external: SeriesLabels, receiver: string): object {
   const alerts = [...firing, ...resolved].map((alert) => ({
     status: alert.state,
     labels: { ...external, ...alert.labels },
@@ -61,18 +61,21 @@ export function webhookBody({ firing, resolved }: Message, external: Labels, rec
     status: firing.length > 0 ? 'firing' : 'resolved',
     groupLabels: {},
     alerts,
-    commonLabels: common(alerts.map(({ labels }) => labels)),
-    commonAnnotations: common(alerts.map(({ annotations }) => annotations)),
+    commonLabels: commonAlertLabels(alerts.map(({ labels }) => labels)),
+    commonAnnotations: commonAlertLabels(alerts.map(({ annotations }) => annotations)),
   };
 }
 
-export function common([first = {}, ...others]: readonly Labels[]): Labels {
+export function commonAlertLabels([first = {}, ...others]: readonly SeriesLabels[]): SeriesLabels {
   return Object.fromEntries(
     Object.entries(first).filter(([name, value]) => others.every((one) => one[name] === value)),
   );
 }
 
-export function mailOf({ firing, resolved }: Message, external: Labels): { subject: string; text: string } {
+export function formatAlertMail(
+  { firing, resolved }: AlertMessage,
+  external: SeriesLabels,
+): { subject: string; text: string } {
   const where = external['cluster'] === undefined ? '' : ` in ${external['cluster']}`;
   const names = [...new Set((firing.length > 0 ? firing : resolved).map(({ labels }) => labels['alertname'] ?? ''))];
   const shown = names.slice(0, 3).join(', ') + (names.length > 3 ? ', …' : '');

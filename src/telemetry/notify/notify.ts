@@ -10,19 +10,25 @@ import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { sendMail } from '#src/drivers/egress/mail.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
 import {
-  type Alertmanager,
-  headersOf,
-  type Mail,
-  type Receiver,
-  textOf,
-  type Webhook,
+  type AlertmanagerReceiverSettings,
+  type AlertReceiverSettings,
+  type MailReceiverSettings,
+  resolvedSettingHeaders,
+  resolvedSettingText,
+  type WebhookReceiverSettings,
 } from '#src/telemetry/settings-object.ts';
 import { untilDueMs } from '#src/base/stored-time.ts';
 import type { Alert } from '../rules/alerts.ts';
-import type { Labels } from '../series/series.ts';
-import { isFor, messageFor, noteEarlier, recordNotified, type NotificationLog } from './due.ts';
-import { mailOf, managerAlert, type Message, webhookBody } from './forms.ts';
-import { post } from './post.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import {
+  alertMatchesLabels,
+  nextAlertMessage,
+  recordInheritedAlerts,
+  recordNotified,
+  type NotificationLog,
+} from './due.ts';
+import { type AlertMessage, alertWebhookBody, formatAlertMail, toAlertmanagerAlert } from './forms.ts';
+import { postToReceiver } from './post.ts';
 
 /** How long alerts are batched, so that those that start together are sent together. */
 const GATHER_MS = 10_000;
@@ -43,8 +49,8 @@ const RESEND_MS = 60_000;
 const GOOD_FOR_INTERVALS = 4;
 const ALERTS_A_REQUEST = 256;
 
-export interface Notifier {
-  use(receivers: readonly Receiver[], externalLabels: Labels): void;
+export interface AlertNotifier {
+  use(receivers: readonly AlertReceiverSettings[], externalLabels: SeriesLabels): void;
   /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
   look(alerts: readonly Alert[]): void;
   /** Returns the state of each receiver. A receiver counts as failing only while there is something to send to it. */
@@ -52,10 +58,10 @@ export interface Notifier {
   stop(): void;
 }
 
-export type SendMail = (receiver: Mail, message: { subject: string; text: string }) => Promise<void>;
+export type SendMail = (receiver: MailReceiverSettings, message: { subject: string; text: string }) => Promise<void>;
 
 interface Post {
-  receiver: Receiver;
+  receiver: AlertReceiverSettings;
   notified: NotificationLog;
   timer: Timer | undefined;
   /** True while a message is in flight. Only one is sent at a time. */
@@ -68,19 +74,24 @@ interface Post {
   isFailing: boolean;
 }
 
-export function createNotifier(options: { clock: Clock; log: Log; sendMail?: SendMail; resendMs?: number }): Notifier {
+export function createAlertNotifier(options: {
+  clock: Clock;
+  log: Log;
+  sendMail?: SendMail;
+  resendMs?: number;
+}): AlertNotifier {
   const { clock, log, sendMail = sendByMail, resendMs = RESEND_MS } = options;
   let posts = new Map<string, Post>();
-  let external: Labels = {};
+  let external: SeriesLabels = {};
   let alerts: readonly Alert[] = [];
-  const ownOf = ({ receiver }: Post): Alert[] => alerts.filter((alert) => isFor(receiver.match, alert));
-  const nameOf = (receiver: Receiver): string =>
+  const ownOf = ({ receiver }: Post): Alert[] => alerts.filter((alert) => alertMatchesLabels(receiver.match, alert));
+  const nameOf = (receiver: AlertReceiverSettings): string =>
     'mail' in receiver ? receiver.mail.join(', ') : 'webhook' in receiver ? receiver.webhook : receiver.alertmanager;
 
   async function send(post: Post): Promise<void> {
     post.timer = undefined;
     const { receiver, notified } = post;
-    const message = messageFor(ownOf(post), notified, clock.wallMs());
+    const message = nextAlertMessage(ownOf(post), notified, clock.wallMs());
     if (message === undefined) return;
     post.isSending = true;
     try {
@@ -111,13 +122,13 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     }
   }
 
-  async function deliver(receiver: Receiver, message: Message): Promise<void> {
+  async function deliver(receiver: AlertReceiverSettings, message: AlertMessage): Promise<void> {
     if ('mail' in receiver) {
-      await sendMail(receiver, mailOf(message, external));
+      await sendMail(receiver, formatAlertMail(message, external));
       return;
     }
     if (!('webhook' in receiver)) return;
-    const body = JSON.stringify(webhookBody(message, external, 'kontiki'));
+    const body = JSON.stringify(alertWebhookBody(message, external, 'kontiki'));
     await postJson(receiver.webhook, receiver, body);
   }
 
@@ -125,7 +136,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
    * Sends all alerts to an Alertmanager, immediately after a change and again every minute. The Alertmanager decides
    * for itself what is new.
    */
-  async function notifyAlertmanager(post: Post, receiver: Alertmanager): Promise<void> {
+  async function notifyAlertmanager(post: Post, receiver: AlertmanagerReceiverSettings): Promise<void> {
     post.timer?.cancel();
     post.timer = undefined;
     const nowMs = clock.wallMs();
@@ -143,7 +154,9 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       return;
     }
     const url = `${receiver.alertmanager.replace(/\/$/, '')}/api/v2/alerts`;
-    const all = own.map((alert) => managerAlert(alert, external, { nowMs, goodForMs: GOOD_FOR_INTERVALS * resendMs }));
+    const all = own.map((alert) =>
+      toAlertmanagerAlert(alert, external, { nowMs, goodForMs: GOOD_FOR_INTERVALS * resendMs }),
+    );
     post.isSending = true;
     try {
       for (let at = 0; at < all.length; at += ALERTS_A_REQUEST)
@@ -190,8 +203,8 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
         if ('alertmanager' in receiver) void notifyAlertmanager(post, receiver);
         else {
           const own = ownOf(post);
-          noteEarlier(notified, own, clock.wallMs());
-          if (!post.isSending && messageFor(own, notified, clock.wallMs()) !== undefined)
+          recordInheritedAlerts(notified, own, clock.wallMs());
+          if (!post.isSending && nextAlertMessage(own, notified, clock.wallMs()) !== undefined)
             post.timer ??= clock.after(GATHER_MS, () => void send(post));
         }
       }
@@ -199,7 +212,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     states: () =>
       [...posts.values()].map((post) => {
         const { receiver, notified, sent, isFailing } = post;
-        const { firing = [], resolved = [] } = messageFor(ownOf(post), notified, clock.wallMs()) ?? {};
+        const { firing = [], resolved = [] } = nextAlertMessage(ownOf(post), notified, clock.wallMs()) ?? {};
         const waiting =
           'alertmanager' in receiver ? (isFailing ? ownOf(post).length : 0) : firing.length + resolved.length;
         const url = 'mail' in receiver ? receiver.server : nameOf(receiver);
@@ -219,16 +232,20 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
   };
 }
 
-const keyOf = (receiver: Receiver): string => JSON.stringify(receiver);
+const keyOf = (receiver: AlertReceiverSettings): string => JSON.stringify(receiver);
 
-async function postJson(url: string, receiver: Webhook | Alertmanager, body: string): Promise<void> {
-  const all = { 'content-type': 'application/json', ...headersOf(receiver.headers) };
-  const { status, said } = await post(url, { headers: all, body, timeoutMs: TIMEOUT_MS, trust: receiver });
+async function postJson(
+  url: string,
+  receiver: WebhookReceiverSettings | AlertmanagerReceiverSettings,
+  body: string,
+): Promise<void> {
+  const all = { 'content-type': 'application/json', ...resolvedSettingHeaders(receiver.headers) };
+  const { status, said } = await postToReceiver(url, { headers: all, body, timeoutMs: TIMEOUT_MS, trust: receiver });
   if (status < 200 || status > 299) throw new Error(`it answered ${status} ${said}`.trim());
 }
 
 async function sendByMail(
-  { mail, from, server, user, password, ca, serverName }: Mail,
+  { mail, from, server, user, password, ca, serverName }: MailReceiverSettings,
   message: { subject: string; text: string },
 ): Promise<void> {
   const { hostname, port, protocol } = new URL(server);
@@ -239,8 +256,8 @@ async function sendByMail(
       host: hostname.replace(/^\[|\]$/g, ''),
       port: Number(port) || (isSecure ? 465 : 587),
       tls: isSecure ? 'implicit' : startTls,
-      trust: { authorityPem: ca && textOf(ca), serverName },
-      login: user === undefined ? undefined : { user, pass: textOf(password) },
+      trust: { authorityPem: ca && resolvedSettingText(ca), serverName },
+      login: user === undefined ? undefined : { user, pass: resolvedSettingText(password) },
       timeoutMs: TIMEOUT_MS,
     },
     { from, to: mail, ...message },

@@ -1,12 +1,12 @@
 /** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
 import { sendEgressRequest } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
-import { type ServerTrust, textOf } from '#src/telemetry/settings-object.ts';
+import { resolvedSettingText, type ServerTrust } from '#src/telemetry/settings-object.ts';
 
 /** The maximum number of bytes of a response body that are kept for the error message. */
 const SAID_BYTES_MAX = 1000;
 
-export interface Answer {
+export interface ReceiverResponse {
   status: number;
   /** The start of the response body. */
   said: string;
@@ -14,7 +14,7 @@ export interface Answer {
 }
 
 /** Sends a POST request. @throws Error if there is no response. */
-export function post(
+export function postToReceiver(
   url: string,
   {
     headers,
@@ -22,13 +22,13 @@ export function post(
     timeoutMs,
     trust: { ca, serverName } = {},
   }: { headers: Record<string, string>; body: Uint8Array | string; timeoutMs: number; trust?: ServerTrust },
-): Promise<Answer> {
+): Promise<ReceiverResponse> {
   return new Promise((resolve, reject) => {
     const bytes = Buffer.from(body);
     const asked = sendEgressRequest(new URL(url), {
       method: 'POST',
       signal: AbortSignal.timeout(timeoutMs),
-      ...(url.startsWith('https:') && tlsTrustOptions({ authorityPem: ca && textOf(ca), serverName })),
+      ...(url.startsWith('https:') && tlsTrustOptions({ authorityPem: ca && resolvedSettingText(ca), serverName })),
       headers: { 'content-length': String(bytes.length), ...headers },
     });
     asked.once('response', (answer) => {

@@ -9,11 +9,17 @@ import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
 import { alertKey, type Alert } from '../rules/alerts.ts';
-import type { Labels } from '../series/series.ts';
-import type { Deliver, Destination } from './destinations.ts';
-import { messageFor, noteEarlier, recordNotified, type NotificationLog } from './due.ts';
-import { groupLabels, type Route, routesOf, type Routing, withoutInhibited } from './routing.ts';
-import { isWithin } from './times.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import type { AlertDestination, DeliverNotification } from './destinations.ts';
+import { nextAlertMessage, recordInheritedAlerts, recordNotified, type NotificationLog } from './due.ts';
+import {
+  alertGroupLabels,
+  type AlertRoute,
+  type AlertRouting,
+  matchingAlertRoutes,
+  withoutInhibited,
+} from './routing.ts';
+import { isInAlertTimeIntervals } from './times.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { untilDueMs } from '#src/base/stored-time.ts';
 
@@ -36,8 +42,8 @@ const NOT_DELIVERED: ExpiringProblemKind = {
 /** The maximum number of alert groups across all routes. Further groups are not sent. */
 const GROUPS_MAX = 5000;
 
-export interface Router {
-  use(routings: readonly Routing[], about: { external: Labels; externalUrl: string }): void;
+export interface AlertRouter {
+  use(routings: readonly AlertRouting[], about: { external: SeriesLabels; externalUrl: string }): void;
   /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
   look(alerts: readonly Alert[]): void;
   states(): ReceiverState[];
@@ -46,10 +52,10 @@ export interface Router {
 
 /** The alerts that one receiver gets together. */
 interface Group {
-  routing: Routing;
-  route: Route;
-  labels: Labels;
-  to: Destination;
+  routing: AlertRouting;
+  route: AlertRoute;
+  labels: SeriesLabels;
+  to: AlertDestination;
   key: string;
   alerts: readonly Alert[];
   notified: NotificationLog;
@@ -64,21 +70,21 @@ interface Group {
 /** A cache of serialized routes and receivers, used in group keys. */
 const texts = new WeakMap<object, string>();
 
-function textOf(value: Route | Destination): string {
+function textOf(value: AlertRoute | AlertDestination): string {
   const known = texts.get(value) ?? JSON.stringify(value);
   texts.set(value, known);
   return known;
 }
 
-export function createRouter(options: {
+export function createAlertRouter(options: {
   clock: Clock;
   log: Log;
-  deliver: Deliver;
+  deliver: DeliverNotification;
   hash: (text: string) => string;
-}): Router {
+}): AlertRouter {
   const { clock, log, deliver, hash } = options;
-  let routings: readonly Routing[] = [];
-  let about = { external: {} as Labels, externalUrl: '' };
+  let routings: readonly AlertRouting[] = [];
+  let about = { external: {} as SeriesLabels, externalUrl: '' };
   let groups = new Map<string, Group>();
   let hasWarned = false;
   /** The number of alerts that each receiver has accepted. */
@@ -86,15 +92,15 @@ export function createRouter(options: {
   const nameOf = ({ routing, route, to }: Group): string => `${routing.name}/${route.receiver} (${to.type})`;
 
   function find(
-    routing: Routing,
+    routing: AlertRouting,
     alerts: readonly Alert[],
   ): Map<string, Pick<Group, 'route' | 'labels' | 'to' | 'alerts'>> {
-    const found = new Map<string, { route: Route; labels: Labels; to: Destination; alerts: Alert[] }>();
+    const found = new Map<string, { route: AlertRoute; labels: SeriesLabels; to: AlertDestination; alerts: Alert[] }>();
     const { namespace } = routing;
     const own = alerts.filter(({ labels }) => namespace === undefined || labels['namespace'] === namespace);
     for (const alert of withoutInhibited(own, routing.inhibitions))
-      for (const route of routesOf(routing.route, alert.labels)) {
-        const labels = groupLabels(route, alert.labels);
+      for (const route of matchingAlertRoutes(routing.route, alert.labels)) {
+        const labels = alertGroupLabels(route, alert.labels);
         for (const to of routing.receivers[route.receiver] ?? []) {
           const key = [routing.name, textOf(route), alertKey(labels), textOf(to)].join('\n');
           const group = found.get(key);
@@ -108,11 +114,11 @@ export function createRouter(options: {
   function consider(group: Group): void {
     const { alerts, notified, route, sentMs } = group;
     const nowMs = clock.wallMs();
-    noteEarlier(notified, alerts, nowMs);
+    recordInheritedAlerts(notified, alerts, nowMs);
     if (
       group.isSending ||
       group.timer !== undefined ||
-      messageFor(alerts, notified, nowMs, route.repeatMs) === undefined
+      nextAlertMessage(alerts, notified, nowMs, route.repeatMs) === undefined
     )
       return;
     const waitMs = sentMs === undefined ? route.groupWaitMs : untilDueMs(sentMs, route.groupIntervalMs, nowMs);
@@ -120,7 +126,7 @@ export function createRouter(options: {
   }
 
   const isMuted = ({ routing: { times }, route }: Group, nowMs: number): boolean => {
-    const isIn = (name: string): boolean => isWithin(times[name] ?? [], nowMs);
+    const isIn = (name: string): boolean => isInAlertTimeIntervals(times[name] ?? [], nowMs);
     return route.muteTimes.some(isIn) || (route.activeTimes.length > 0 && !route.activeTimes.some(isIn));
   };
 
@@ -128,7 +134,7 @@ export function createRouter(options: {
     group.timer = undefined;
     const { alerts, notified, route, routing, to, labels } = group;
     const nowMs = clock.wallMs();
-    const message = messageFor(alerts, notified, nowMs, route.repeatMs);
+    const message = nextAlertMessage(alerts, notified, nowMs, route.repeatMs);
     // Alerts that are muted now still count as new later.
     if (message === undefined || isMuted(group, nowMs)) return;
     const shown = to.sendResolved ? message : { ...message, resolved: [] };
@@ -206,7 +212,8 @@ export function createRouter(options: {
       for (const name of sent.keys()) if (!named.has(name)) sent.delete(name);
       return Array.from(named, ([receiver, own]) => {
         const waiting = own.reduce((sum, { alerts, notified, route }) => {
-          const { firing = [], resolved = [] } = messageFor(alerts, notified, clock.wallMs(), route.repeatMs) ?? {};
+          const { firing = [], resolved = [] } =
+            nextAlertMessage(alerts, notified, clock.wallMs(), route.repeatMs) ?? {};
           return sum + firing.length + resolved.length;
         }, 0);
         const isFailing = waiting > 0 && own.some((one) => one.isFailing);

@@ -5,19 +5,19 @@
  */
 import { compileRegexp, type Regexp } from '#src/base/re2.ts';
 import type { Alert } from '../rules/alerts.ts';
-import type { Labels } from '../series/series.ts';
-import type { Destination } from './destinations.ts';
-import type { TimeSpan } from './times.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import type { AlertDestination } from './destinations.ts';
+import type { AlertTimeInterval } from './times.ts';
 
-export interface LabelTest {
+export interface AlertLabelMatcher {
   name: string;
   type: '=' | '!=' | '=~' | '!~';
   value: string;
 }
 
 /** A route, with all inherited fields filled in. */
-export interface Route {
-  matchers: readonly LabelTest[];
+export interface AlertRoute {
+  matchers: readonly AlertLabelMatcher[];
   receiver: string;
   /** The labels by which alerts are grouped; `...` means all. */
   groupBy: readonly string[];
@@ -26,39 +26,39 @@ export interface Route {
   repeatMs: number;
   /** Alertmanager's `continue`: if true, the following sibling routes also get the alert. */
   goesOn: boolean;
-  routes: readonly Route[];
+  routes: readonly AlertRoute[];
   muteTimes: readonly string[];
   activeTimes: readonly string[];
 }
 
-export interface Inhibition {
-  source: readonly LabelTest[];
-  target: readonly LabelTest[];
+export interface AlertInhibitRule {
+  source: readonly AlertLabelMatcher[];
+  target: readonly AlertLabelMatcher[];
   equal: readonly string[];
 }
 
 /** The routing configuration of one AlertmanagerConfig. */
-export interface Routing {
+export interface AlertRouting {
   /** The AlertmanagerConfig, as NAMESPACE/NAME. */
   name: string;
   /** The namespace whose alerts this config receives. If absent, it receives all alerts. */
   namespace?: string;
-  route: Route;
-  receivers: Readonly<Record<string, readonly Destination[]>>;
-  inhibitions: readonly Inhibition[];
-  times: Readonly<Record<string, readonly TimeSpan[]>>;
+  route: AlertRoute;
+  receivers: Readonly<Record<string, readonly AlertDestination[]>>;
+  inhibitions: readonly AlertInhibitRule[];
+  times: Readonly<Record<string, readonly AlertTimeInterval[]>>;
 }
 
 /** A cache of compiled matcher expressions, which are tested against every alert in every round. */
-const compiled = new WeakMap<LabelTest, Regexp>();
+const compiled = new WeakMap<AlertLabelMatcher, Regexp>();
 
-function expressionOf(test: LabelTest): Regexp {
+function expressionOf(test: AlertLabelMatcher): Regexp {
   const known = compiled.get(test) ?? compileRegexp(`^(?s:${test.value})$`);
   compiled.set(test, known);
   return known;
 }
 
-export function isMatch(tests: readonly LabelTest[], labels: Labels): boolean {
+export function matchesAlertMatchers(tests: readonly AlertLabelMatcher[], labels: SeriesLabels): boolean {
   return tests.every((one) => {
     const own = labels[one.name] ?? '';
     const fits = one.type.endsWith('~') ? expressionOf(one).test(own) : own === one.value;
@@ -67,11 +67,11 @@ export function isMatch(tests: readonly LabelTest[], labels: Labels): boolean {
 }
 
 /** Returns the deepest routes that match an alert. */
-export function routesOf(route: Route, labels: Labels): Route[] {
-  if (!isMatch(route.matchers, labels)) return [];
-  const found: Route[] = [];
+export function matchingAlertRoutes(route: AlertRoute, labels: SeriesLabels): AlertRoute[] {
+  if (!matchesAlertMatchers(route.matchers, labels)) return [];
+  const found: AlertRoute[] = [];
   for (const child of route.routes) {
-    const deeper = routesOf(child, labels);
+    const deeper = matchingAlertRoutes(child, labels);
     found.push(...deeper);
     if (deeper.length > 0 && !child.goesOn) break;
   }
@@ -79,24 +79,24 @@ export function routesOf(route: Route, labels: Labels): Route[] {
 }
 
 /** Returns the labels by which a route groups an alert. */
-export function groupLabels({ groupBy }: Route, labels: Labels): Labels {
+export function alertGroupLabels({ groupBy }: AlertRoute, labels: SeriesLabels): SeriesLabels {
   if (groupBy.includes('...')) return labels;
   return Object.fromEntries(groupBy.flatMap((name) => (labels[name] === undefined ? [] : [[name, labels[name]]])));
 }
 
 /** Removes the alerts that another firing alert inhibits. */
-export function withoutInhibited(alerts: readonly Alert[], inhibitions: readonly Inhibition[]): Alert[] {
+export function withoutInhibited(alerts: readonly Alert[], inhibitions: readonly AlertInhibitRule[]): Alert[] {
   const firing = alerts.filter(({ state }) => state === 'firing');
   return alerts.filter(({ labels, state }) => {
     if (state !== 'firing') return true;
     return !inhibitions.some(({ source, target, equal }) => {
-      if (!isMatch(target, labels)) return false;
+      if (!matchesAlertMatchers(target, labels)) return false;
       // An alert that matches both source and target cannot be inhibited by another alert that also matches both.
-      const isSource = isMatch(source, labels);
+      const isSource = matchesAlertMatchers(source, labels);
       return firing.some(
         (other) =>
-          isMatch(source, other.labels) &&
-          !(isSource && isMatch(target, other.labels)) &&
+          matchesAlertMatchers(source, other.labels) &&
+          !(isSource && matchesAlertMatchers(target, other.labels)) &&
           equal.every((name) => (other.labels[name] ?? '') === (labels[name] ?? '')),
       );
     });

@@ -5,7 +5,7 @@
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Alert } from '../rules/alerts.ts';
-import { FUNCTIONS } from '../rules/template/functions.ts';
+import { ALERT_TEMPLATE_FUNCTIONS } from '../rules/template/functions.ts';
 import type { TemplateFunctions } from '#src/base/go-template/go.ts';
 import { parseTemplate } from '#src/base/go-template/parse.ts';
 import { runTemplate } from '#src/base/go-template/run.ts';
@@ -18,14 +18,14 @@ import {
   type TemplateValue,
   unwrapGoCollection,
 } from '#src/base/go-template/values.ts';
-import type { Labels } from '../series/series.ts';
-import { common, type Notice } from './forms.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import { type AlertNotification, commonAlertLabels } from './forms.ts';
 
 /**
  * Renders one template. A template error is rendered as a message in its place, because delivering the alert matters
  * more.
  */
-export type Texts = (text: string) => string;
+export type RenderAlertTemplate = (text: string) => string;
 
 const items = (value: TemplateValue): readonly TemplateValue[] => {
   const content = unwrapGoCollection(value);
@@ -33,7 +33,7 @@ const items = (value: TemplateValue): readonly TemplateValue[] => {
 };
 
 const OF_ALERTMANAGER: TemplateFunctions = {
-  ...FUNCTIONS,
+  ...ALERT_TEMPLATE_FUNCTIONS,
   join: (_, separator, list) =>
     items(list)
       .map((one) => formatTemplateValue(one))
@@ -52,7 +52,7 @@ function plain(value: TemplateValue): unknown {
 }
 
 /** Labels or annotations, with the methods that Alertmanager gives them. */
-function pairs(labels: Labels): GoStruct {
+function pairs(labels: SeriesLabels): GoStruct {
   const names = Object.keys(labels).toSorted((a, b) =>
     a === b ? 0 : a === 'alertname' || (b !== 'alertname' && a < b) ? -1 : 1,
   );
@@ -73,7 +73,7 @@ function pairs(labels: Labels): GoStruct {
   );
 }
 
-const alertOf = (alert: Alert, external: Labels): GoStruct => {
+const alertOf = (alert: Alert, external: SeriesLabels): GoStruct => {
   const beganMs = alert.firedAtMs ?? alert.activeAtMs;
   return new GoStruct({
     Status: alert.state,
@@ -86,7 +86,7 @@ const alertOf = (alert: Alert, external: Labels): GoStruct => {
   });
 };
 
-function dataOf({ message, external, externalUrl, receiver, groupLabels }: Notice): GoStruct {
+function dataOf({ message, external, externalUrl, receiver, groupLabels }: AlertNotification): GoStruct {
   const { firing, resolved } = message;
   const all = [...firing, ...resolved];
   const structs = (alerts: readonly Alert[]): GoStruct[] => alerts.map((one) => alertOf(one, external));
@@ -97,8 +97,8 @@ function dataOf({ message, external, externalUrl, receiver, groupLabels }: Notic
     Alerts: alerts,
     GroupLabels: pairs(groupLabels),
     ExternalURL: externalUrl,
-    CommonLabels: pairs(common(all.map(({ labels }) => ({ ...external, ...labels })))),
-    CommonAnnotations: pairs(common(all.map(({ annotations }) => annotations))),
+    CommonLabels: pairs(commonAlertLabels(all.map(({ labels }) => ({ ...external, ...labels })))),
+    CommonAnnotations: pairs(commonAlertLabels(all.map(({ annotations }) => annotations))),
   });
 }
 
@@ -133,7 +133,7 @@ const GIVEN = `
 {{- define "pagerduty.default.clientURL" }}{{ .ExternalURL }}{{ end }}
 {{- define "pagerduty.default.instances" }}{{ template "details" . }}{{ end }}`;
 
-export function textsFor(notice: Notice): Texts {
+export function createAlertTemplateRenderer(notice: AlertNotification): RenderAlertTemplate {
   const data = dataOf(notice);
   return (text) => {
     if (!text.includes('{{')) return text;

@@ -4,28 +4,28 @@
  */
 
 /** An inclusive range from the first value to the last. */
-export type Span = readonly [first: number, last: number];
+export type TimeFieldRange = readonly [first: number, last: number];
 
 /** A time interval. A time is inside it if every field that is present has a range that contains the time. */
-export interface TimeSpan {
+export interface AlertTimeInterval {
   /** Ranges of minutes of the day. The end is exclusive. */
-  minutes?: readonly Span[];
+  minutes?: readonly TimeFieldRange[];
   /** Ranges of weekdays, where 0 is Sunday. */
-  weekdays?: readonly Span[];
+  weekdays?: readonly TimeFieldRange[];
   /** Ranges of days of the month, starting at 1. -1 is the last day. */
-  days?: readonly Span[];
-  months?: readonly Span[];
-  years?: readonly Span[];
+  days?: readonly TimeFieldRange[];
+  months?: readonly TimeFieldRange[];
+  years?: readonly TimeFieldRange[];
 }
 
-export function isWithin(spans: readonly TimeSpan[], ms: number): boolean {
+export function isInAlertTimeIntervals(spans: readonly AlertTimeInterval[], ms: number): boolean {
   const date = new Date(ms);
   const year = date.getUTCFullYear();
   const month = date.getUTCMonth();
   const day = date.getUTCDate();
   const length = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
   const minute = date.getUTCHours() * 60 + date.getUTCMinutes();
-  const has = (list: readonly Span[] | undefined, value: number): boolean =>
+  const has = (list: readonly TimeFieldRange[] | undefined, value: number): boolean =>
     list === undefined || list.some(([first, last]) => value >= first && value <= last);
   const fromEnd = (value: number): number => (value < 0 ? length + value + 1 : value);
   return spans.some(
@@ -47,7 +47,7 @@ const MONTHS = ['january', 'february', 'march', 'april', 'may', 'june'].concat([
 ]);
 
 /** A time interval as it is written in an AlertmanagerConfig. */
-export interface GivenTimes {
+export interface AlertTimeIntervalSpec {
   times?: { startTime?: string; endTime?: string }[];
   weekdays?: string[];
   daysOfMonth?: { start?: number; end?: number }[];
@@ -56,7 +56,13 @@ export interface GivenTimes {
 }
 
 /** Parses a time interval. @throws Error that names the field and its value. */
-export function timeSpanOf({ times, weekdays, daysOfMonth, months, years }: GivenTimes): TimeSpan {
+export function parseAlertTimeInterval({
+  times,
+  weekdays,
+  daysOfMonth,
+  months,
+  years,
+}: AlertTimeIntervalSpec): AlertTimeInterval {
   return {
     ...(times?.length && {
       minutes: times.map(({ startTime, endTime }) => [minutesOf(startTime), minutesOf(endTime)]),
@@ -76,11 +82,11 @@ function minutesOf(text = ''): number {
 }
 
 /** Parses `monday:friday`, `march` or `2026:2027`. The first entry of `names` has the value `base`. */
-function spanOf(field: string, text: string, names: readonly string[], base: number): Span {
+function spanOf(field: string, text: string, names: readonly string[], base: number): TimeFieldRange {
   const [first = '', last = first] = text.toLowerCase().split(':');
   const valueOf = (part: string): number =>
     names.includes(part) ? names.indexOf(part) + base : Number(part || Number.NaN);
-  const span: Span = [valueOf(first), valueOf(last)];
+  const span: TimeFieldRange = [valueOf(first), valueOf(last)];
   if (span.some((value) => !Number.isInteger(value)) || span[0] > span[1])
     throw new Error(`${field} has '${text}'; it must be such as ${names[1] ?? '2026'}:${names[5] ?? '2027'}`);
   return span;

@@ -14,17 +14,17 @@ import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type {
-  Added,
-  Between,
-  BetweenAnswer,
-  BetweenQuestion,
-  Reach,
-  ThenAnswer,
-  ThenQuestion,
-  Was,
+  ChangesBetweenRequest,
+  ChangesBetweenResponse,
+  ObjectChangeInPeriod,
+  ObjectChangesRequest,
+  ObjectHistoryRange,
+  ObjectsAtTimeRequest,
+  ObjectsAtTimeResponse,
+  PreviousObjectVersion,
 } from '#src/telemetry/object-questions.ts';
-import { OBJECTS_MB_DEFAULT } from '#src/telemetry/settings.ts';
-import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
+import { OBJECT_HISTORY_MB_DEFAULT } from '#src/telemetry/settings.ts';
+import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { expiredBeforeMs, isInFuture, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 
 /** The schema version. Increment it with every schema change, and keep reading the earlier versions. */
@@ -49,14 +49,20 @@ const NOTE_REVISION_MS = 120_000;
 const TEXT_CHARS_MAX = 24 * 1024 * 1024;
 const ASK_NODE_MS = 5_000;
 
-export function createObjects({ directory, settings, clock, log, askNode }: PartOptions): Part {
-  const { maxObjectsMb = OBJECTS_MB_DEFAULT } = settings;
+export function createObjectHistorySubsystem({
+  directory,
+  settings,
+  clock,
+  log,
+  askNode,
+}: TelemetrySubsystemOptions): TelemetrySubsystem {
+  const { maxObjectsMb = OBJECT_HISTORY_MB_DEFAULT } = settings;
   const path = join(directory, 'objects.db');
   if (maxObjectsMb === 0) {
     remove(path);
     return { questions: {}, close: () => undefined };
   }
-  const history = openObjects(path, {
+  const history = openObjectHistory(path, {
     bytesMax: maxObjectsMb * 1024 * 1024,
     ageMsMax: settings.maxAgeHours * 3_600_000,
     now: watchClockJumps(clock),
@@ -85,15 +91,15 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
   return {
     questions: {
       'objects.reach': () => history.reach(),
-      'objects.begin': (body) => history.begin(body as Reach),
-      'objects.add': (body) => history.add(body as Added),
+      'objects.begin': (body) => history.begin(body as ObjectHistoryRange),
+      'objects.add': (body) => history.add(body as ObjectChangesRequest),
       async 'objects.then'(body) {
         await catchUp();
-        return history.at(body as ThenQuestion);
+        return history.at(body as ObjectsAtTimeRequest);
       },
       async 'objects.between'(body) {
         await catchUp();
-        return history.between(body as BetweenQuestion);
+        return history.between(body as ChangesBetweenRequest);
       },
     },
     close() {
@@ -104,18 +110,18 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
 }
 
 interface ObjectHistory {
-  reach(): Reach | null;
+  reach(): ObjectHistoryRange | null;
   /** Clears the history and restarts it at this revision, because the earlier changes are unknown. */
-  begin(at: Reach): void;
-  add(added: Added): void;
-  at(question: ThenQuestion): ThenAnswer;
-  between(question: BetweenQuestion): BetweenAnswer;
+  begin(at: ObjectHistoryRange): void;
+  add(added: ObjectChangesRequest): void;
+  at(question: ObjectsAtTimeRequest): ObjectsAtTimeResponse;
+  between(question: ChangesBetweenRequest): ChangesBetweenResponse;
   tidy(): void;
   close(): void;
 }
 
 /** Opens the database. A file that is damaged or from a newer release is removed. */
-export function openObjects(
+export function openObjectHistory(
   path: string,
   { bytesMax, ageMsMax, now }: { bytesMax: number; ageMsMax: number; now: () => ClockReading },
 ): ObjectHistory {
@@ -186,7 +192,7 @@ export function openObjects(
           GROUP BY key ORDER BY key`,
         )
         .iterate(revisionAt(atMs), from, to);
-      const changed: ThenAnswer['changed'] = [];
+      const changed: ObjectsAtTimeResponse['changed'] = [];
       let chars = 0;
       for (const row of rows) {
         const was = wasOf(row);
@@ -206,13 +212,13 @@ export function openObjects(
           WHERE revision > ? AND revision <= ? AND (${where}) GROUP BY key ORDER BY last_ms DESC LIMIT ?`,
         )
         .all(from, until, ...ranges.flatMap((range) => [range.from, range.to]), max + 1);
-      const changed: Between[] = [];
+      const changed: ObjectChangeInPeriod[] = [];
       let chars = 0;
       for (const row of rows.slice(0, max)) {
         const key = String(row['key']);
         const before = next.get(key, from);
         const after = next.get(key, until);
-        const one: Between = {
+        const one: ObjectChangeInPeriod = {
           key,
           firstMs: Number(row['first_ms']),
           lastMs: Number(row['last_ms']),
@@ -262,15 +268,15 @@ const packed = (text: string): Uint8Array =>
 
 type Row = Record<string, unknown>;
 
-const noteOf = ({ note }: Row): Omit<Was, 'text'> =>
-  typeof note === 'string' ? (JSON.parse(note) as Omit<Was, 'text'>) : {};
+const noteOf = ({ note }: Row): Omit<PreviousObjectVersion, 'text'> =>
+  typeof note === 'string' ? (JSON.parse(note) as Omit<PreviousObjectVersion, 'text'>) : {};
 
-const wasOf = (row: Row): Was => ({
+const wasOf = (row: Row): PreviousObjectVersion => ({
   text: row['was'] instanceof Uint8Array ? zstdDecompressSync(row['was']).toString('utf8') : null,
   ...noteOf(row),
 });
 
-function reachIn(database: DatabaseSync): Reach | null {
+function reachIn(database: DatabaseSync): ObjectHistoryRange | null {
   const row = database.prepare('SELECT since_ms, revision FROM reach').get();
   return row === undefined ? null : { sinceMs: Number(row['since_ms']), revision: Number(row['revision']) };
 }

@@ -11,8 +11,8 @@ import {
 } from 'node:http2';
 import { gunzipSync } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { partialSuccess } from './partial-success.ts';
-import { BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type Signal } from './server.ts';
+import { encodePartialSuccess } from './partial-success.ts';
+import { OTLP_BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type OtlpSignalHandler } from './server.ts';
 
 const FRAME_BYTES = 5;
 const SESSIONS_MAX = 1000;
@@ -40,7 +40,7 @@ class Refusal extends Error {
 }
 
 /** Starts listening on the port. Faults: the errors of `listen`. */
-export function createGrpcServer(options: OtlpServerOptions): Promise<OtlpServer> {
+export function createOtlpGrpcServer(options: OtlpServerOptions): Promise<OtlpServer> {
   const sessions = new Set<ServerHttp2Session>();
   const server = createServer({ settings: { maxConcurrentStreams: 100 } });
   server.on('session', (session) => {
@@ -81,7 +81,7 @@ async function grpcAnswer(
     if (pod === undefined)
       throw new Refusal(CODES.denied, 'requests are taken from Pods with an address of their own, and this is none');
     const keep = read(signal, await messageIn(stream, headers['grpc-encoding']));
-    body = partialSuccess(await keep(pod));
+    body = encodePartialSuccess(await keep(pod));
   } catch (error) {
     status = { code: error instanceof Refusal ? error.code : CODES.unavailable, message: errorMessageOf(error) };
   }
@@ -101,7 +101,7 @@ async function grpcAnswer(
   stream.resume();
 }
 
-function read(signal: Signal, message: Buffer): ReturnType<Signal> {
+function read(signal: OtlpSignalHandler, message: Buffer): ReturnType<OtlpSignalHandler> {
   try {
     return signal(message, false);
   } catch (error) {
@@ -110,13 +110,13 @@ function read(signal: Signal, message: Buffer): ReturnType<Signal> {
 }
 
 async function messageIn(stream: ServerHttp2Stream, encoding: string | string[] | undefined): Promise<Buffer> {
-  const tooMuch = (): Refusal => new Refusal(CODES.exhausted, `a request has at most ${BODY_BYTES_MAX >> 20} MB`);
+  const tooMuch = (): Refusal => new Refusal(CODES.exhausted, `a request has at most ${OTLP_BODY_BYTES_MAX >> 20} MB`);
   const parts: Buffer[] = [];
   let bytes = 0;
   // The stream is kept open, so that a rejection can reach the exporter.
   for await (const part of stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += part.length;
-    if (bytes > BODY_BYTES_MAX + FRAME_BYTES) throw tooMuch();
+    if (bytes > OTLP_BODY_BYTES_MAX + FRAME_BYTES) throw tooMuch();
     parts.push(part);
   }
   const whole = Buffer.concat(parts);
@@ -127,7 +127,7 @@ async function messageIn(stream: ServerHttp2Stream, encoding: string | string[] 
   if (encoding !== 'gzip')
     throw new Refusal(CODES.unimplemented, `messages are compressed with gzip, not ${String(encoding)}`);
   try {
-    return gunzipSync(message, { maxOutputLength: BODY_BYTES_MAX });
+    return gunzipSync(message, { maxOutputLength: OTLP_BODY_BYTES_MAX });
   } catch (error) {
     throw (error as { code?: string }).code === 'ERR_BUFFER_TOO_LARGE'
       ? tooMuch()

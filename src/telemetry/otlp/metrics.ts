@@ -1,9 +1,15 @@
 /** Reads the requests of OpenTelemetry's exporters to /v1/metrics: ExportMetricsServiceRequest as protobuf or JSON. */
 import { type ProtobufField, protobufFields } from '#src/base/protobuf.ts';
-import { type Attributes, attributesOf, attributesOfJson, inside, type JsonPair } from './values.ts';
+import {
+  decodeOtlpAttributes,
+  type OtlpAttributes,
+  type OtlpJsonKeyValue,
+  parseOtlpJsonAttributes,
+  protobufFieldContents,
+} from './values.ts';
 
 export interface OtlpPoint {
-  attributes: Attributes;
+  attributes: OtlpAttributes;
   /** The time of the point in milliseconds since 1970, or 0 if it is unknown. */
   timeMs: number;
   /** True if the program recorded no value at this time. */
@@ -21,13 +27,13 @@ export interface OtlpPoint {
   quantiles?: { quantile: number; value: number }[];
 }
 
-export type MetricKind = 'gauge' | 'sum' | 'histogram' | 'exponentialHistogram' | 'summary';
+export type OtlpMetricKind = 'gauge' | 'sum' | 'histogram' | 'exponentialHistogram' | 'summary';
 
 export interface OtlpMetric {
   name: string;
   description: string;
   unit: string;
-  kind: MetricKind;
+  kind: OtlpMetricKind;
   /** True if the values never decrease, as with a counter. */
   isMonotonic: boolean;
   /** True if each point holds only the change since the previous point. */
@@ -36,13 +42,13 @@ export interface OtlpMetric {
 }
 
 export interface ResourceMetrics {
-  resource: Attributes;
+  resource: OtlpAttributes;
   metrics: OtlpMetric[];
 }
 
 const DELTA = 1;
 /** Maps the protobuf field number of a metric's data to its kind. */
-const KINDS: Readonly<Record<number, MetricKind>> = {
+const KINDS: Readonly<Record<number, OtlpMetricKind>> = {
   5: 'gauge',
   7: 'sum',
   9: 'histogram',
@@ -51,10 +57,14 @@ const KINDS: Readonly<Record<number, MetricKind>> = {
 };
 
 /** Reads a request in protobuf. @throws Error when the body is no such request. */
-export const metricsOfProtobuf = (body: Uint8Array): ResourceMetrics[] =>
-  inside(body, 1).map((resourceMetrics) => ({
-    resource: attributesOf(inside(resourceMetrics, 1).flatMap((one) => inside(one, 1))),
-    metrics: inside(resourceMetrics, 2).flatMap((scope) => inside(scope, 2).map((one) => metricOf(one))),
+export const parseOtlpMetricsProtobuf = (body: Uint8Array): ResourceMetrics[] =>
+  protobufFieldContents(body, 1).map((resourceMetrics) => ({
+    resource: decodeOtlpAttributes(
+      protobufFieldContents(resourceMetrics, 1).flatMap((one) => protobufFieldContents(one, 1)),
+    ),
+    metrics: protobufFieldContents(resourceMetrics, 2).flatMap((scope) =>
+      protobufFieldContents(scope, 2).map((one) => metricOf(one)),
+    ),
   }));
 
 function metricOf(message: Uint8Array): OtlpMetric {
@@ -96,14 +106,16 @@ const numbersIn = ({ bytes, value }: ProtobufField): bigint[] => {
  * Decodes a data point. The field numbers differ by kind: a histogram has its attributes in field 9, other points in
  * field 7.
  */
-function pointOf(message: Uint8Array, kind: MetricKind): OtlpPoint {
+function pointOf(message: Uint8Array, kind: OtlpMetricKind): OtlpPoint {
   const isNumber = kind === 'gauge' || kind === 'sum';
   const isHistogram = kind === 'histogram';
   const fields = [...protobufFields(message)];
   const last = (number: number): bigint | undefined => fields.findLast((one) => one.number === number)?.value;
   const all = (number: number): ProtobufField[] => fields.filter((one) => one.number === number);
   const common = {
-    attributes: attributesOf(inside(message, isHistogram ? 9 : kind === 'exponentialHistogram' ? 1 : 7)),
+    attributes: decodeOtlpAttributes(
+      protobufFieldContents(message, isHistogram ? 9 : kind === 'exponentialHistogram' ? 1 : 7),
+    ),
     timeMs: msOf(last(3) ?? 0n),
     isGap: ((last(isHistogram || kind === 'exponentialHistogram' ? 10 : 8) ?? 0n) & 1n) === 1n,
   };
@@ -132,7 +144,7 @@ function pointOf(message: Uint8Array, kind: MetricKind): OtlpPoint {
 type Whole = string | number;
 
 interface JsonPoint {
-  attributes?: JsonPair[];
+  attributes?: OtlpJsonKeyValue[];
   timeUnixNano?: Whole;
   flags?: number;
   asDouble?: number | string;
@@ -150,17 +162,17 @@ interface JsonData {
   isMonotonic?: boolean;
 }
 
-type JsonMetric = { name?: string; description?: string; unit?: string } & { [kind in MetricKind]?: JsonData };
+type JsonMetric = { name?: string; description?: string; unit?: string } & { [kind in OtlpMetricKind]?: JsonData };
 
 interface JsonRequest {
-  resourceMetrics?: { resource?: { attributes?: JsonPair[] }; scopeMetrics?: { metrics?: JsonMetric[] }[] }[];
+  resourceMetrics?: { resource?: { attributes?: OtlpJsonKeyValue[] }; scopeMetrics?: { metrics?: JsonMetric[] }[] }[];
 }
 
 /** Reads a request in JSON. @throws Error when the text is no such request. */
-export function metricsOfJson(text: string): ResourceMetrics[] {
+export function parseOtlpMetricsJson(text: string): ResourceMetrics[] {
   const { resourceMetrics = [] } = JSON.parse(text) as JsonRequest;
   return resourceMetrics.map(({ resource, scopeMetrics = [] }) => ({
-    resource: attributesOfJson(resource?.attributes),
+    resource: parseOtlpJsonAttributes(resource?.attributes),
     metrics: scopeMetrics.flatMap(({ metrics = [] }) => metrics.map((one) => metricOfJson(one))),
   }));
 }
@@ -176,7 +188,7 @@ function metricOfJson(given: JsonMetric): OtlpMetric {
     isMonotonic,
     isDelta: aggregationTemporality === DELTA,
     points: dataPoints.map((one) => ({
-      attributes: attributesOfJson(one.attributes),
+      attributes: parseOtlpJsonAttributes(one.attributes),
       timeMs: msOf(BigInt(one.timeUnixNano ?? 0)),
       isGap: ((one.flags ?? 0) & 1) === 1,
       value: Number(one.asInt ?? one.asDouble ?? 0),

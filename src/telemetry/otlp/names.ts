@@ -42,7 +42,7 @@ const PER: Readonly<Record<string, string>> = {
   y: 'year',
 };
 
-export function metricName({
+export function toPrometheusMetricName({
   name,
   unit,
   kind,

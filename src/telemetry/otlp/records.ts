@@ -1,23 +1,23 @@
 /** Reads the requests of OpenTelemetry's exporters to /v1/logs: ExportLogsServiceRequest as protobuf or JSON. */
 import { protobufFields, type ProtobufField } from '#src/base/protobuf.ts';
 import {
-  attributesOf,
-  attributesOfJson,
-  inside,
-  microsOf,
-  serviceOf,
-  valueOf,
-  valueOfJson,
-  type Attributes,
-  type JsonPair,
-  type JsonValue,
+  decodeOtlpAttributes,
+  parseOtlpJsonAttributes,
+  protobufFieldContents,
+  otlpNanosToMicros,
+  otlpServiceName,
+  decodeOtlpValue,
+  parseOtlpJsonValue,
+  type OtlpAttributes,
+  type OtlpJsonKeyValue,
+  type OtlpJsonValue,
 } from './values.ts';
 
 /** The lowest severity number that means an error. */
 const ERROR = 17;
 
 /** One entry of a program's log. */
-export interface LogRecord {
+export interface OtlpLogRecord {
   service: string;
   /** The time in microseconds since 1970; 0 when it is unknown. */
   atUs: number;
@@ -29,18 +29,22 @@ export interface LogRecord {
    * The attributes of the entry, including its trace and span ids. Resource attributes are omitted, because they would
    * be the same in every entry.
    */
-  attributes: Attributes;
+  attributes: OtlpAttributes;
 }
 
 /** Reads a request in protobuf. @throws Error when the body is no such request. */
-export function recordsOfProtobuf(body: Uint8Array): LogRecord[] {
-  return inside(body, 1).flatMap((resourceLogs) => {
-    const service = serviceOf(attributesOf(inside(resourceLogs, 1).flatMap((one) => inside(one, 1))));
-    return inside(resourceLogs, 2).flatMap((scope) => inside(scope, 2).map((one) => recordOf(one, service)));
+export function parseOtlpLogsProtobuf(body: Uint8Array): OtlpLogRecord[] {
+  return protobufFieldContents(body, 1).flatMap((resourceLogs) => {
+    const service = otlpServiceName(
+      decodeOtlpAttributes(protobufFieldContents(resourceLogs, 1).flatMap((one) => protobufFieldContents(one, 1))),
+    );
+    return protobufFieldContents(resourceLogs, 2).flatMap((scope) =>
+      protobufFieldContents(scope, 2).map((one) => recordOf(one, service)),
+    );
   });
 }
 
-function recordOf(message: Uint8Array, service: string): LogRecord {
+function recordOf(message: Uint8Array, service: string): OtlpLogRecord {
   const fields = new Map<number, ProtobufField>();
   for (const field of protobufFields(message)) fields.set(field.number, field);
   const number = (field: number): bigint => fields.get(field)?.value ?? 0n;
@@ -50,8 +54,8 @@ function recordOf(message: Uint8Array, service: string): LogRecord {
     timeNanos: number(1) || number(11),
     severityNumber: Number(number(2)),
     severityText: bytes(3).toString('utf8'),
-    body: valueOf(bytes(5)),
-    attributes: attributesOf(inside(message, 6)),
+    body: decodeOtlpValue(bytes(5)),
+    attributes: decodeOtlpAttributes(protobufFieldContents(message, 6)),
     traceId: bytes(9).toString('hex'),
     spanId: bytes(10).toString('hex'),
     eventName: bytes(12).toString('utf8'),
@@ -63,22 +67,22 @@ interface JsonRecord {
   observedTimeUnixNano?: string | number;
   severityNumber?: number;
   severityText?: string;
-  body?: JsonValue;
-  attributes?: JsonPair[];
+  body?: OtlpJsonValue;
+  attributes?: OtlpJsonKeyValue[];
   traceId?: string;
   spanId?: string;
   eventName?: string;
 }
 
 interface JsonRequest {
-  resourceLogs?: { resource?: { attributes?: JsonPair[] }; scopeLogs?: { logRecords?: JsonRecord[] }[] }[];
+  resourceLogs?: { resource?: { attributes?: OtlpJsonKeyValue[] }; scopeLogs?: { logRecords?: JsonRecord[] }[] }[];
 }
 
 /** Reads a request in JSON. @throws Error when the text is no such request. */
-export function recordsOfJson(text: string): LogRecord[] {
+export function parseOtlpLogsJson(text: string): OtlpLogRecord[] {
   const { resourceLogs = [] } = JSON.parse(text) as JsonRequest;
   return resourceLogs.flatMap(({ resource, scopeLogs = [] }) => {
-    const service = serviceOf(attributesOfJson(resource?.attributes));
+    const service = otlpServiceName(parseOtlpJsonAttributes(resource?.attributes));
     return scopeLogs.flatMap(({ logRecords = [] }) =>
       logRecords.map((one) =>
         made({
@@ -86,8 +90,8 @@ export function recordsOfJson(text: string): LogRecord[] {
           severityNumber: one.severityNumber ?? 0,
           severityText: one.severityText ?? '',
           timeNanos: BigInt(one.timeUnixNano ?? 0) || BigInt(one.observedTimeUnixNano ?? 0),
-          body: valueOfJson(one.body),
-          attributes: attributesOfJson(one.attributes),
+          body: parseOtlpJsonValue(one.body),
+          attributes: parseOtlpJsonAttributes(one.attributes),
           traceId: one.traceId ?? '',
           spanId: one.spanId ?? '',
           eventName: one.eventName ?? '',
@@ -106,16 +110,16 @@ function made(fields: {
   severityNumber: number;
   severityText: string;
   body: unknown;
-  attributes: Attributes;
+  attributes: OtlpAttributes;
   traceId: string;
   spanId: string;
   eventName: string;
-}): LogRecord {
+}): OtlpLogRecord {
   const { service, severityNumber, severityText, body, attributes, traceId, spanId, eventName } = fields;
   return {
     service,
     body,
-    atUs: microsOf(fields.timeNanos),
+    atUs: otlpNanosToMicros(fields.timeNanos),
     isError: severityNumber >= ERROR,
     severity: severityText || (SEVERITIES[Math.ceil(severityNumber / 4) - 1] ?? ''),
     attributes: {

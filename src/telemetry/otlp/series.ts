@@ -2,14 +2,14 @@
  * Turns metrics of OpenTelemetry into series with the names that Prometheus gives them.
  * Source: opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics; Prometheus 3, storage/remote/otlptranslator.
  */
-import type { PodFacts } from '#src/telemetry/pod-facts.ts';
-import type { WriteRequest, WrittenSeries } from '../remote-write/read-request.ts';
-import { SENT_AHEAD_MS_MAX, STALE } from '../series/series.ts';
+import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
+import type { RemoteWriteRequest, RemoteWriteSeries } from '../remote-write/read-request.ts';
+import { PUSHED_SAMPLE_AHEAD_MS_MAX, STALE_MARKER } from '../series/series.ts';
 import type { OtlpMetric, OtlpPoint, ResourceMetrics } from './metrics.ts';
-import { metricName } from './names.ts';
-import type { Attributes } from './values.ts';
+import { toPrometheusMetricName } from './names.ts';
+import type { OtlpAttributes } from './values.ts';
 
-export interface Translated extends WriteRequest {
+export interface TranslatedOtlpMetrics extends RemoteWriteRequest {
   /** The points that are not kept, and why. */
   rejected: { points: number; message: string };
 }
@@ -21,11 +21,11 @@ const TYPES = {
   exponentialHistogram: 'histogram',
 } as const;
 
-export function seriesOf(
+export function translateOtlpMetrics(
   all: readonly ResourceMetrics[],
-  { pod, nowMs }: { pod: Pick<PodFacts, 'namespace' | 'name'>; nowMs: number },
-): Translated {
-  const found: Translated = { series: [], metadata: [], rejected: { points: 0, message: '' } };
+  { pod, nowMs }: { pod: Pick<TelemetryPodInfo, 'namespace' | 'name'>; nowMs: number },
+): TranslatedOtlpMetrics {
+  const found: TranslatedOtlpMetrics = { series: [], metadata: [], rejected: { points: 0, message: '' } };
   for (const { resource, metrics } of all) {
     const own = { ...identityOf(resource), namespace: pod.namespace, pod: pod.name };
     for (const metric of metrics) addMetric(found, metric, own, nowMs);
@@ -41,7 +41,7 @@ export function seriesOf(
 const IDENTITY = new Set(['service.name', 'service.namespace', 'service.instance.id']);
 
 /** The labels `job` and `instance` of a program. */
-function identityOf(resource: Attributes): Record<string, string> {
+function identityOf(resource: OtlpAttributes): Record<string, string> {
   const textOf = (name: string): string => valueText(resource[name] ?? '');
   const service = [textOf('service.namespace'), textOf('service.name')].filter((part) => part !== '').join('/');
   const instance = textOf('service.instance.id');
@@ -54,7 +54,7 @@ const valueText = (value: unknown): string => (typeof value === 'string' ? value
  * Converts attributes to labels. Attributes that map to the same name share one label, and none overrides a label that
  * identifies the source of the series.
  */
-function labelsOf(attributes: Attributes, own: Record<string, string>): Record<string, string> {
+function labelsOf(attributes: OtlpAttributes, own: Record<string, string>): Record<string, string> {
   const labels: Record<string, string> = {};
   for (const name of Object.keys(attributes).toSorted()) {
     const plain = name.replaceAll(/[^a-zA-Z0-9_]/g, '_').replace(/^(?=\d)/, 'key_');
@@ -66,7 +66,7 @@ function labelsOf(attributes: Attributes, own: Record<string, string>): Record<s
   return { ...labels, ...own };
 }
 
-function addMetric(found: Translated, metric: OtlpMetric, own: Record<string, string>, nowMs: number): void {
+function addMetric(found: TranslatedOtlpMetrics, metric: OtlpMetric, own: Record<string, string>, nowMs: number): void {
   const { kind, isDelta, isMonotonic, points } = metric;
   const reject = (message: string): void => {
     found.rejected = { points: found.rejected.points + points.length, message };
@@ -80,18 +80,18 @@ function addMetric(found: Translated, metric: OtlpMetric, own: Record<string, st
     reject(`${metric.name}: values since the last request are not kept; set ${setting} in the program`);
     return;
   }
-  const name = metricName(metric);
+  const name = toPrometheusMetricName(metric);
   const type = kind === 'sum' ? (isMonotonic ? 'counter' : 'gauge') : TYPES[kind];
   found.metadata.push({ name, type, help: metric.description, unit: metric.unit });
   for (const point of points) {
     const { timeMs, isGap } = point;
     // A timestamp further ahead than any plausible clock skew is replaced by the current time.
-    const atMs = timeMs > 0 && timeMs <= nowMs + SENT_AHEAD_MS_MAX ? timeMs : nowMs;
+    const atMs = timeMs > 0 && timeMs <= nowMs + PUSHED_SAMPLE_AHEAD_MS_MAX ? timeMs : nowMs;
     for (const [ending, more, value] of valuesOf(point, kind))
       found.series.push({
         labels: labelsOf(point.attributes, { ...own, ...more, __name__: name + ending }),
-        samples: [{ timeMs: atMs, value: isGap ? STALE : value }],
-      } satisfies WrittenSeries);
+        samples: [{ timeMs: atMs, value: isGap ? STALE_MARKER : value }],
+      } satisfies RemoteWriteSeries);
   }
 }
 

@@ -5,17 +5,17 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { PodFacts } from '#src/telemetry/pod-facts.ts';
-import { partialSuccess, partialSuccessJson } from './partial-success.ts';
+import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
+import { encodePartialSuccess, encodePartialSuccessJson } from './partial-success.ts';
 
-export const BODY_BYTES_MAX = 16 * 1024 * 1024;
+export const OTLP_BODY_BYTES_MAX = 16 * 1024 * 1024;
 const CONNECTIONS_MAX = 1000;
 
 /**
  * Parses a request body, and returns a function that stores its content. That function throws if the content cannot be
  * stored now, and may return `Rejected` for data that was dropped. @throws Error if the body is invalid.
  */
-export type Signal = (body: Buffer, isJson: boolean) => (pod: PodFacts) => unknown;
+export type OtlpSignalHandler = (body: Buffer, isJson: boolean) => (pod: TelemetryPodInfo) => unknown;
 
 export interface OtlpServer {
   port: number;
@@ -26,9 +26,9 @@ export interface OtlpServerOptions {
   port: number;
   /** The address to listen at; by default, all addresses of the machine. */
   host?: string;
-  podAt: (ip: string) => Promise<PodFacts | undefined>;
+  podAt: (ip: string) => Promise<TelemetryPodInfo | undefined>;
   /** The handler of each OTLP signal, keyed by HTTP path. */
-  signals: Readonly<Record<string, Signal>>;
+  signals: Readonly<Record<string, OtlpSignalHandler>>;
 }
 
 /** Starts listening on the port. Faults: the errors of `listen`. */
@@ -71,11 +71,11 @@ async function answer(request: IncomingMessage, response: ServerResponse, option
       return;
     }
     const sent = await bodyOf(request);
-    let keep: ReturnType<Signal>;
+    let keep: ReturnType<OtlpSignalHandler>;
     try {
       const body = sent && unzipped(sent, request.headers['content-encoding']);
       if (body === undefined) {
-        refuse(413, `a request has at most ${BODY_BYTES_MAX >> 20} MB`);
+        refuse(413, `a request has at most ${OTLP_BODY_BYTES_MAX >> 20} MB`);
         return;
       }
       keep = signal(body, isJson);
@@ -85,7 +85,7 @@ async function answer(request: IncomingMessage, response: ServerResponse, option
     }
     const kept = await keep(pod);
     response.writeHead(200, { 'content-type': isJson ? type : 'application/x-protobuf' });
-    response.end(isJson ? partialSuccessJson(kept) : partialSuccess(kept));
+    response.end(isJson ? encodePartialSuccessJson(kept) : encodePartialSuccess(kept));
   } catch (error) {
     // Exporters repeat a request after a 503, but not after a 400 or 500.
     if (!response.headersSent) refuse(503, errorMessageOf(error));
@@ -98,7 +98,7 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer | undefined> {
   let bytes = 0;
   for await (const part of request as AsyncIterable<Buffer>) {
     bytes += part.length;
-    if (bytes > BODY_BYTES_MAX) return undefined;
+    if (bytes > OTLP_BODY_BYTES_MAX) return undefined;
     parts.push(part);
   }
   return Buffer.concat(parts);
@@ -111,7 +111,7 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer | undefined> {
 function unzipped(body: Buffer, encoding: string | undefined): Buffer | undefined {
   if (encoding !== 'gzip') return body;
   try {
-    return gunzipSync(body, { maxOutputLength: BODY_BYTES_MAX });
+    return gunzipSync(body, { maxOutputLength: OTLP_BODY_BYTES_MAX });
   } catch (error) {
     if ((error as { code?: string }).code === 'ERR_BUFFER_TOO_LARGE') return undefined;
     throw error;

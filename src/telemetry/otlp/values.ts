@@ -3,19 +3,19 @@ import { protobufFields } from '#src/base/protobuf.ts';
 
 const DEPTH_MAX = 20;
 
-export type Attributes = Record<string, unknown>;
+export type OtlpAttributes = Record<string, unknown>;
 
 /** Returns the contents of every occurrence of one field in a protobuf message. */
-export const inside = (message: Uint8Array, field: number): Buffer[] =>
+export const protobufFieldContents = (message: Uint8Array, field: number): Buffer[] =>
   [...protobufFields(message)].filter(({ number }) => number === field).map(({ bytes }) => bytes);
 
 /** Decodes protobuf key-value pairs into attributes. */
-export function attributesOf(pairs: readonly Uint8Array[]): Attributes {
+export function decodeOtlpAttributes(pairs: readonly Uint8Array[]): OtlpAttributes {
   return Object.fromEntries(
     pairs.map((pair) => {
-      const [key] = inside(pair, 1);
-      const [value] = inside(pair, 2);
-      return [key?.toString('utf8') ?? '', value === undefined ? null : valueOf(value)];
+      const [key] = protobufFieldContents(pair, 1);
+      const [value] = protobufFieldContents(pair, 2);
+      return [key?.toString('utf8') ?? '', value === undefined ? null : decodeOtlpValue(value)];
     }),
   );
 }
@@ -24,7 +24,7 @@ function checkDepth(depth: number): void {
   if (depth > DEPTH_MAX) throw new Error(`an attribute is nested deeper than ${DEPTH_MAX}`);
 }
 
-export function valueOf(any: Uint8Array, depth = 0): unknown {
+export function decodeOtlpValue(any: Uint8Array, depth = 0): unknown {
   checkDepth(depth);
   const [field] = protobufFields(any);
   if (field === undefined) return null;
@@ -33,40 +33,41 @@ export function valueOf(any: Uint8Array, depth = 0): unknown {
   if (number === 2) return value === 1n;
   if (number === 3) return Number(BigInt.asIntN(64, value));
   if (number === 4) return new Float64Array(new BigUint64Array([value]).buffer)[0];
-  if (number === 5) return inside(bytes, 1).map((one) => valueOf(one, depth + 1));
+  if (number === 5) return protobufFieldContents(bytes, 1).map((one) => decodeOtlpValue(one, depth + 1));
   if (number === 6)
     return Object.fromEntries(
-      inside(bytes, 1).map((pair) => [
-        inside(pair, 1)[0]?.toString('utf8') ?? '',
-        valueOf(inside(pair, 2)[0] ?? Buffer.alloc(0), depth + 1),
+      protobufFieldContents(bytes, 1).map((pair) => [
+        protobufFieldContents(pair, 1)[0]?.toString('utf8') ?? '',
+        decodeOtlpValue(protobufFieldContents(pair, 2)[0] ?? Buffer.alloc(0), depth + 1),
       ]),
     );
   return bytes.toString('base64');
 }
 
-export interface JsonPair {
+export interface OtlpJsonKeyValue {
   key?: string;
-  value?: JsonValue;
+  value?: OtlpJsonValue;
 }
 
-export interface JsonValue {
+export interface OtlpJsonValue {
   stringValue?: string;
   boolValue?: boolean;
   intValue?: string | number;
   doubleValue?: number;
-  arrayValue?: { values?: JsonValue[] };
-  kvlistValue?: { values?: JsonPair[] };
+  arrayValue?: { values?: OtlpJsonValue[] };
+  kvlistValue?: { values?: OtlpJsonKeyValue[] };
   bytesValue?: string;
 }
 
-export const attributesOfJson = (pairs: readonly JsonPair[] = [], depth = 0): Attributes =>
-  Object.fromEntries(pairs.map(({ key = '', value }) => [key, valueOfJson(value, depth)]));
+export const parseOtlpJsonAttributes = (pairs: readonly OtlpJsonKeyValue[] = [], depth = 0): OtlpAttributes =>
+  Object.fromEntries(pairs.map(({ key = '', value }) => [key, parseOtlpJsonValue(value, depth)]));
 
-export function valueOfJson(value: JsonValue | null | undefined, depth = 0): unknown {
+export function parseOtlpJsonValue(value: OtlpJsonValue | null | undefined, depth = 0): unknown {
   checkDepth(depth);
   if (value === undefined || value === null) return null;
-  if (value.arrayValue !== undefined) return (value.arrayValue.values ?? []).map((one) => valueOfJson(one, depth + 1));
-  if (value.kvlistValue !== undefined) return attributesOfJson(value.kvlistValue.values, depth + 1);
+  if (value.arrayValue !== undefined)
+    return (value.arrayValue.values ?? []).map((one) => parseOtlpJsonValue(one, depth + 1));
+  if (value.kvlistValue !== undefined) return parseOtlpJsonAttributes(value.kvlistValue.values, depth + 1);
   if (value.intValue !== undefined) return Number(value.intValue);
   return value.stringValue ?? value.boolValue ?? value.doubleValue ?? value.bytesValue ?? null;
 }
@@ -75,11 +76,11 @@ export function valueOfJson(value: JsonValue | null | undefined, depth = 0): unk
  * Converts nanoseconds, which JSON carries as a string, to microseconds. The value is cut to the protocol's 64 bits,
  * because a larger one would not be a valid date.
  */
-export const microsOf = (nanos: string | number | bigint = 0): number =>
+export const otlpNanosToMicros = (nanos: string | number | bigint = 0): number =>
   Number(BigInt.asUintN(64, BigInt(nanos)) / 1000n);
 
 /** The service that the resource names. */
-export const serviceOf = (attributes: Attributes): string => {
+export const otlpServiceName = (attributes: OtlpAttributes): string => {
   const name = attributes['service.name'];
   return typeof name === 'string' ? name : 'unknown';
 };

@@ -3,7 +3,7 @@
  * Clients such as Grafana's query builder use the type to decide which functions to offer.
  * Source of the types: node_exporter 1.9.
  */
-import type { Metadata } from '../scrape/exposition.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
 
 type About = readonly [type: string, help: string];
 
@@ -67,7 +67,7 @@ const FAMILIES: readonly (readonly [RegExp, string, (rest: string) => string])[]
 
 const spaced = (text: string): string => text.replaceAll('_', ' ');
 
-export function aboutMachine(name: string): Partial<Metadata> {
+export function hostMetricMetadata(name: string): Partial<MetricMetadata> {
   const exact = Object.hasOwn(EXACT, name) ? EXACT[name] : undefined;
   if (exact !== undefined) return { type: exact[0], help: exact[1] };
   for (const [pattern, type, help] of FAMILIES) {

@@ -1,8 +1,8 @@
 /** Reads the kernel files that machine.ts parses. Values that the host does not provide are omitted. */
 import { existsSync, readdirSync, readFileSync, statfsSync, type StatsFs } from 'node:fs';
 import { arch, hostname, release, type, version } from 'node:os';
-import type { Labels } from '../series/series.ts';
-import { OF_POD, type Space, type Texts } from './machine.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import { type HostFilesystemUsage, type KernelFileContents, POD_INTERFACE_PATTERN } from './machine.ts';
 
 const FILES = [
   '/proc/stat',
@@ -40,7 +40,7 @@ function textOf(path: string): string | undefined {
   }
 }
 
-export const readMachine = (): Texts =>
+export const readKernelStatFiles = (): KernelFileContents =>
   Object.fromEntries(
     FILES.flatMap((path) => {
       // Checking for the file is faster than catching an error.
@@ -57,7 +57,7 @@ function spaceOf(mountpoint: string): StatsFs | undefined {
   }
 }
 
-export function readSpaces(): Space[] {
+export function readFilesystemUsage(): HostFilesystemUsage[] {
   const mounts = (textOf('/proc/self/mounts') ?? '').split('\n').map((line) => line.split(' '));
   const wanted = new Map<string, string[]>();
   const devices = new Set<string>();
@@ -69,7 +69,7 @@ export function readSpaces(): Space[] {
     devices.add(device);
     wanted.set(path, mount);
   }
-  const spaces: Space[] = [];
+  const spaces: HostFilesystemUsage[] = [];
   for (const [path, [device = '', , fstype = '', options = '']] of [...wanted].slice(0, SPACES_MAX)) {
     const mountpoint = path.replaceAll(/\\([0-7]{3})/g, (_, octal: string) =>
       String.fromCharCode(Number.parseInt(octal, 8)),
@@ -92,13 +92,13 @@ export function readSpaces(): Space[] {
 }
 
 /** Reads for each network interface whether it is up. */
-export function readLinks(): Record<string, boolean> {
+export function readInterfaceStates(): Record<string, boolean> {
   const folder = '/sys/class/net';
-  const names = existsSync(folder) ? readdirSync(folder).filter((name) => !OF_POD.test(name)) : [];
+  const names = existsSync(folder) ? readdirSync(folder).filter((name) => !POD_INTERFACE_PATTERN.test(name)) : [];
   return Object.fromEntries(names.map((name) => [name, textOf(`${folder}/${name}/operstate`)?.trim() === 'up']));
 }
 
-export const unameLabels = (): Labels => ({
+export const unameLabels = (): SeriesLabels => ({
   sysname: type(),
   release: release(),
   version: version(),

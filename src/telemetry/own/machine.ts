@@ -3,13 +3,13 @@
  * Pure. Source: node_exporter 1.9, collectors that are on by default.
  * Read next: own.ts.
  */
-import type { Labels } from '../series/series.ts';
+import type { SeriesLabels } from '../series/series.ts';
 
 /** The contents of files by their path; files that this kernel lacks are missing. */
-export type Texts = Readonly<Record<string, string | undefined>>;
-export type EmitSample = (name: string, labels: Labels, value: number | undefined) => void;
+export type KernelFileContents = Readonly<Record<string, string | undefined>>;
+export type EmitHostSample = (name: string, labels: SeriesLabels, value: number | undefined) => void;
 
-export interface Space {
+export interface HostFilesystemUsage {
   device: string;
   mountpoint: string;
   fstype: string;
@@ -26,7 +26,7 @@ const TICKS = 100;
 const SECTOR_BYTES = 512;
 const CPU_MODES = ['user', 'nice', 'system', 'idle', 'iowait', 'irq', 'softirq', 'steal'];
 /** Matches the host-side network interfaces of Pods, as Kontiki and other programs name them. */
-export const OF_POD = /^(veth.*|kt[a-f0-9]{12,}|cali.*|[a-f0-9]{15})$/;
+export const POD_INTERFACE_PATTERN = /^(veth.*|kt[a-f0-9]{12,}|cali.*|[a-f0-9]{15})$/;
 /** Matches partitions and devices that are not disks. */
 const IGNORED_DISK = /^(z?ram|loop|fd|(h|s|v|xv)d[a-z]|nvme\d+n\d+p)\d+$/;
 const COUNTED = /^(Udp|Tcp|Ip|Icmp|TcpExt|IpExt)$/;
@@ -40,7 +40,7 @@ const rows = (text = ''): string[][] =>
     .split('\n')
     .map((line) => line.trim().split(/\s+/));
 
-export function emitMachine(texts: Texts, emit: EmitSample): void {
+export function emitHostMetrics(texts: KernelFileContents, emit: EmitHostSample): void {
   emitStat(texts['/proc/stat'], emit);
   const [[one, five, fifteen] = []] = rows(texts['/proc/loadavg']);
   for (const [name, value] of Object.entries({ load1: one, load5: five, load15: fifteen }))
@@ -68,7 +68,7 @@ export function emitMachine(texts: Texts, emit: EmitSample): void {
   emitArrays(texts['/proc/mdstat'], emit);
 }
 
-function emitStat(text: string | undefined, emit: EmitSample): void {
+function emitStat(text: string | undefined, emit: EmitHostSample): void {
   const plain: Record<string, string> = {
     btime: 'node_boot_time_seconds',
     ctxt: 'node_context_switches_total',
@@ -87,7 +87,7 @@ function emitStat(text: string | undefined, emit: EmitSample): void {
   }
 }
 
-function emitDisks(text: string | undefined, emit: EmitSample): void {
+function emitDisks(text: string | undefined, emit: EmitHostSample): void {
   for (const [, , device = '', ...values] of rows(text)) {
     if (device === '' || IGNORED_DISK.test(device)) continue;
     const at = (i: number, factor = 1): number | undefined => times(numberOf(values[i]), factor);
@@ -108,13 +108,13 @@ function emitDisks(text: string | undefined, emit: EmitSample): void {
   }
 }
 
-function emitNetwork(text: string | undefined, emit: EmitSample): void {
+function emitNetwork(text: string | undefined, emit: EmitHostSample): void {
   const fields = ['bytes', 'packets', 'errs', 'drop', 'fifo', 'frame', 'compressed', 'multicast'];
   const sent = ['bytes', 'packets', 'errs', 'drop', 'fifo', 'colls', 'carrier', 'compressed'];
   for (const line of (text ?? '').split('\n')) {
     const [, device, rest = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
     // The host has one interface for each Pod. Its traffic is reported in the container metrics instead.
-    if (device === undefined || OF_POD.test(device)) continue;
+    if (device === undefined || POD_INTERFACE_PATTERN.test(device)) continue;
     const values = rest.trim().split(/\s+/);
     for (const [i, field] of fields.entries())
       emit(`node_network_receive_${field}_total`, { device }, numberOf(values[i]));
@@ -124,7 +124,7 @@ function emitNetwork(text: string | undefined, emit: EmitSample): void {
 }
 
 /** Adds the counters of protocols. The text has two lines for each protocol: names, then values. */
-function emitProtocols(text: string | undefined, emit: EmitSample): void {
+function emitProtocols(text: string | undefined, emit: EmitHostSample): void {
   const lines = rows(text);
   for (let at = 0; at + 1 < lines.length; at += 2) {
     const [names = [], values = []] = [lines[at], lines[at + 1]];
@@ -136,7 +136,7 @@ function emitProtocols(text: string | undefined, emit: EmitSample): void {
   }
 }
 
-function emitPressure(texts: Texts, emit: EmitSample): void {
+function emitPressure(texts: KernelFileContents, emit: EmitHostSample): void {
   for (const what of ['cpu', 'io', 'memory'])
     for (const [kind = '', ...values] of rows(texts[`/proc/pressure/${what}`])) {
       const micros = values.find((value) => value.startsWith('total='))?.slice('total='.length);
@@ -150,7 +150,7 @@ function emitPressure(texts: Texts, emit: EmitSample): void {
  * Emits the series of software RAID arrays, parsing `md0 : active raid1 sdb1[1] sda1[0](F)` and then `… blocks [2/1]
  * [_U]`.
  */
-function emitArrays(text: string | undefined, emit: EmitSample): void {
+function emitArrays(text: string | undefined, emit: EmitHostSample): void {
   const found = (text ?? '').matchAll(/^(md\S+) : (.*)\n.*?(?:\[(\d+)\/(\d+)\])?(?: \[[U_]+\])?$/gm);
   for (const [, device = '', members = '', required, active] of found) {
     emit('node_md_disks_required', { device }, numberOf(required));
@@ -160,7 +160,7 @@ function emitArrays(text: string | undefined, emit: EmitSample): void {
   }
 }
 
-export function emitSpaces(spaces: readonly Space[], emit: EmitSample): void {
+export function emitFilesystemMetrics(spaces: readonly HostFilesystemUsage[], emit: EmitHostSample): void {
   for (const { device, mountpoint, fstype, isReadOnly, ...space } of spaces) {
     const labels = { device, mountpoint, fstype };
     emit('node_filesystem_size_bytes', labels, space.bytes);

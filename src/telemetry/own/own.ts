@@ -11,13 +11,18 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ReportedFigures } from '#src/kubelet/figures.ts';
 import { emitCadvisorMetrics } from '#src/kubelet/stats/text.ts';
-import { labelsOf, type Metadata, readPage, withNumbers } from '../scrape/exposition.ts';
-import { PageSeries } from '../scrape/page-series.ts';
+import {
+  type MetricMetadata,
+  normalizeNumericLabels,
+  parseExposition,
+  parseExpositionLabels,
+} from '../scrape/exposition.ts';
+import { ScrapedSeriesCache } from '../scrape/page-series.ts';
 import { SCRAPE_LIMITS } from '../scrape/target.ts';
-import { type Labels, type Sample, type SeriesStore, STALE } from '../series/series.ts';
-import { aboutMachine } from './about-machine.ts';
-import { readLinks, readMachine, readSpaces, unameLabels } from './machine-files.ts';
-import { emitMachine, emitSpaces } from './machine.ts';
+import { type MetricSample, type SeriesLabels, type SeriesStore, STALE_MARKER } from '../series/series.ts';
+import { hostMetricMetadata } from './about-machine.ts';
+import { readFilesystemUsage, readInterfaceStates, readKernelStatFiles, unameLabels } from './machine-files.ts';
+import { emitFilesystemMetrics, emitHostMetrics } from './machine.ts';
 import { SeriesSet } from './series-set.ts';
 
 const NO_FIGURES: ExpiringProblemKind = {
@@ -27,17 +32,17 @@ const NO_FIGURES: ExpiringProblemKind = {
   expiresMs: 40_000,
 };
 
-export const OWN_INTERVAL_MS = 30_000;
+export const BUILTIN_METRICS_INTERVAL_MS = 30_000;
 const ANSWER_MS_MAX = 20_000;
 
 /** The number of metric slots whose names the telemetry process already has. */
-export interface KnownFigures {
+export interface KnownMetricSlots {
   node: number;
   kubelet: { own: number; probes: number };
 }
 
 /** The node's response to a `figures` request. */
-export interface NodeFigures {
+export interface NodeMetricsReport {
   /** The metrics of the API server, the scheduler, the controllers and all other components. */
   node: MetricSampleSnapshot;
   kubelet: ReportedFigures;
@@ -63,38 +68,40 @@ const AGENT_JOBS: readonly string[] = ['kube-proxy', 'kube-dns'];
 /** The metrics that are not stored, because no dashboard reads them and they would have many series. */
 const LEFT_OUT = /^(container_(last_seen|spec_.*)|apiserver_flowcontrol_(request_wait|work_estimated).*)$/;
 
-export interface Own {
+export interface BuiltinMetricsCollector {
   /** Returns the time and duration of the last collection, and its error if the node did not respond. */
   state(): { lastMs: number; seconds: number; error: string };
   stop(): void;
 }
 
-export function collectOwn(options: {
+export function collectBuiltinMetrics(options: {
   nodeName: string;
   version: string;
   clock: Clock;
   log: Log;
   store: Pick<SeriesStore, 'append'>;
-  ask: (known: KnownFigures, how: { timeoutMs: number }) => Promise<unknown>;
-  metadata: (name: string, change: Partial<Metadata>) => void;
+  ask: (known: KnownMetricSlots, how: { timeoutMs: number }) => Promise<unknown>;
+  metadata: (name: string, change: Partial<MetricMetadata>) => void;
   /** Called after each round, for other series that are stored in the same interval. */
   after: (atMs: number) => void;
-}): Own {
+}): BuiltinMetricsCollector {
   const { nodeName, clock, log, store } = options;
   let series: OwnSeries | undefined;
   let isOver = false;
   const state = { lastMs: 0, seconds: 0, error: '' };
-  const machine = new SeriesSet(machineLabels(nodeName), (name) => options.metadata(name, aboutMachine(name)));
+  const machine = new SeriesSet(nodeExporterLabels(nodeName), (name) =>
+    options.metadata(name, hostMetricMetadata(name)),
+  );
 
   async function collect(): Promise<void> {
     const atMs = clock.wallMs();
     const beganMs = clock.monotonicMs();
-    const texts = readMachine();
-    const spaces = readSpaces();
-    const links = readLinks();
+    const texts = readKernelStatFiles();
+    const spaces = readFilesystemUsage();
+    const links = readInterfaceStates();
     const emit = machine.add.bind(machine);
-    emitMachine(texts, emit);
-    emitSpaces(spaces, emit);
+    emitHostMetrics(texts, emit);
+    emitFilesystemMetrics(spaces, emit);
     for (const [device, isUp] of Object.entries(links)) emit('node_network_up', { device }, isUp ? 1 : 0);
     emit('node_uname_info', unameLabels(), 1);
     emit('node_exporter_build_info', { version: options.version }, 1);
@@ -106,7 +113,7 @@ export function collectOwn(options: {
     store.append(atMs, machine.take());
     try {
       const known = { node: series?.node.places ?? 0, kubelet: series?.kubeletPlaces ?? { own: 0, probes: 0 } };
-      const figures = (await options.ask(known, { timeoutMs: ANSWER_MS_MAX })) as NodeFigures;
+      const figures = (await options.ask(known, { timeoutMs: ANSWER_MS_MAX })) as NodeMetricsReport;
       series ??= new OwnSeries(nodeName, figures, options.metadata);
       series.explain(figures);
       store.append(atMs, series.take(figures, (clock.monotonicMs() - beganMs) / 1000));
@@ -121,10 +128,10 @@ export function collectOwn(options: {
 
   const loop = createLoop({
     clock,
-    pauseMs: OWN_INTERVAL_MS,
+    pauseMs: BUILTIN_METRICS_INTERVAL_MS,
     async look() {
       await collect();
-      return OWN_INTERVAL_MS - (clock.wallMs() % OWN_INTERVAL_MS);
+      return BUILTIN_METRICS_INTERVAL_MS - (clock.wallMs() % BUILTIN_METRICS_INTERVAL_MS);
     },
   });
   loop.start(0);
@@ -137,7 +144,7 @@ export function collectOwn(options: {
   };
 }
 
-export const machineLabels = (nodeName: string): Labels => ({
+export const nodeExporterLabels = (nodeName: string): SeriesLabels => ({
   job: 'node-exporter',
   instance: nodeName,
   namespace: 'kube-system',
@@ -145,26 +152,26 @@ export const machineLabels = (nodeName: string): Labels => ({
   container: 'node-exporter',
 });
 
-type SetMetadata = (name: string, change: Partial<Metadata>) => void;
+type SetMetadata = (name: string, change: Partial<MetricMetadata>) => void;
 
 class OwnSeries {
   readonly #metadata: SetMetadata;
   readonly node: Placed;
   readonly #kubelet: Placed;
   readonly #probes: Placed;
-  readonly #present: PageSeries;
+  readonly #present: ScrapedSeriesCache;
   readonly #containers: SeriesSet;
   /** The container metrics whose type and help text have been recorded. */
   readonly #explained = new Set<string>();
   readonly #reports: SeriesSet;
-  readonly #pages = new Map<string, PageSeries>();
-  readonly #jobs: Record<string, Labels>;
+  readonly #pages = new Map<string, ScrapedSeriesCache>();
+  readonly #jobs: Record<string, SeriesLabels>;
   /** The jobs that this node has. */
   readonly #reported: readonly string[];
 
-  constructor(nodeName: string, { role, hostIp, apiAddress }: NodeFigures, metadata: SetMetadata) {
+  constructor(nodeName: string, { role, hostIp, apiAddress }: NodeMetricsReport, metadata: SetMetadata) {
     this.#metadata = metadata;
-    const kubelet = (path: string): Labels => ({
+    const kubelet = (path: string): SeriesLabels => ({
       job: 'kubelet',
       metrics_path: path,
       node: nodeName,
@@ -173,7 +180,7 @@ class OwnSeries {
       service: 'kubelet',
       endpoint: 'https-metrics',
     });
-    const server = (job: string): Labels => ({
+    const server = (job: string): SeriesLabels => ({
       job,
       instance: apiAddress,
       namespace: 'kube-system',
@@ -191,19 +198,19 @@ class OwnSeries {
     this.#present = pageSeries(kubelet('/metrics'));
     // Labels in the scraped data take precedence, as kube-prometheus configures it.
     this.#containers = new SeriesSet(kubelet('/metrics/cadvisor'));
-    this.#reports = new SeriesSet({}, (name) => metadata(name, aboutMachine(name)));
+    this.#reports = new SeriesSet({}, (name) => metadata(name, hostMetricMetadata(name)));
   }
 
-  get kubeletPlaces(): KnownFigures['kubelet'] {
+  get kubeletPlaces(): KnownMetricSlots['kubelet'] {
     return { own: this.#kubelet.places, probes: this.#probes.places };
   }
 
-  explain({ node, kubelet }: NodeFigures): void {
+  explain({ node, kubelet }: NodeMetricsReport): void {
     for (const { families } of [node, kubelet.own, kubelet.present, kubelet.probes])
       for (const { name, help, type } of families) this.#metadata(name, { help, type });
   }
 
-  take({ node, kubelet, pages }: NodeFigures, seconds: number): Sample[] {
+  take({ node, kubelet, pages }: NodeMetricsReport, seconds: number): MetricSample[] {
     const samples = [...this.node.take(node), ...this.#kubelet.take(kubelet.own), ...this.#probes.take(kubelet.probes)];
     this.#present.begin();
     for (const [i, name] of kubelet.present.names.entries()) {
@@ -232,18 +239,18 @@ class OwnSeries {
     return samples;
   }
 
-  *#kubeletJobs(): Generator<Labels> {
+  *#kubeletJobs(): Generator<SeriesLabels> {
     for (const path of ['/metrics', '/metrics/cadvisor', '/metrics/probes'])
       yield { ...this.#containers.common, metrics_path: path };
   }
 
-  #page(job: string, text: string): Sample[] {
+  #page(job: string, text: string): MetricSample[] {
     if (text === '' && !this.#pages.has(job)) return [];
     const series = this.#pages.get(job) ?? pageSeries(this.#jobs[job] ?? { job });
     this.#pages.set(job, series);
-    const samples: Sample[] = [];
+    const samples: MetricSample[] = [];
     series.begin();
-    readPage(text, false, {
+    parseExposition(text, false, {
       sample(name, value, _time, type) {
         series.type = type;
         const sample = series.take(name, value, false);
@@ -255,18 +262,18 @@ class OwnSeries {
   }
 }
 
-const pageSeries = (labels: Labels): PageSeries =>
-  new PageSeries({ labels, honorLabels: true, relabel: (own) => own, limits: SCRAPE_LIMITS });
+const pageSeries = (labels: SeriesLabels): ScrapedSeriesCache =>
+  new ScrapedSeriesCache({ labels, honorLabels: true, relabel: (own) => own, limits: SCRAPE_LIMITS });
 
 /** Returns the labels that depend on a series' name, such as its job; undefined when the series is not stored. */
-type Common = (name: string) => Labels | undefined;
+type Common = (name: string) => SeriesLabels | undefined;
 
 /** Kontiki's own metrics, whose names are sent once and whose values arrive in slot order (base/metrics.ts). */
 class Placed {
   readonly #common: Common;
   #first = 0;
   #names: string[] = [];
-  #samples: (Sample | undefined)[] = [];
+  #samples: (MetricSample | undefined)[] = [];
 
   constructor(common: Common) {
     this.#common = common;
@@ -277,7 +284,7 @@ class Placed {
     return this.#first + this.#samples.length;
   }
 
-  take({ first, names, values }: MetricSampleSnapshot): Sample[] {
+  take({ first, names, values }: MetricSampleSnapshot): MetricSample[] {
     // After a removal, all names are sent again. A name that is not among them belongs to a series that has ended.
     const before = new Map(first === this.#first ? [] : this.#names.map((name, at) => [name, this.#samples[at]]));
     if (first !== this.#first) {
@@ -290,7 +297,9 @@ class Placed {
       this.#samples.push(before.get(name) ?? this.#made(name));
       before.delete(name);
     }
-    const samples = [...before.values()].flatMap((ended) => (ended ? { labels: ended.labels, value: STALE } : []));
+    const samples = [...before.values()].flatMap((ended) =>
+      ended ? { labels: ended.labels, value: STALE_MARKER } : [],
+    );
     for (const [at, sample] of this.#samples.entries()) {
       if (sample === undefined) continue;
       sample.value = values[at] ?? 0;
@@ -299,9 +308,9 @@ class Placed {
     return samples;
   }
 
-  #made(text: string): Sample | undefined {
+  #made(text: string): MetricSample | undefined {
     // Among Kontiki's own metrics, only histograms have bucket bounds.
-    const labels = withNumbers(labelsOf(text), 'histogram');
+    const labels = normalizeNumericLabels(parseExpositionLabels(text), 'histogram');
     const common = this.#common(labels['__name__'] ?? '');
     if (common === undefined) return undefined;
     const all = Object.entries({ ...common, ...labels }).filter(([, value]) => value !== '');

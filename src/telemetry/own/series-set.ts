@@ -1,8 +1,8 @@
 /** Series that Kontiki produces directly, without parsing scraped text. Their labels are built only once. */
-import { type Labels, type Sample, STALE } from '../series/series.ts';
+import { type MetricSample, type SeriesLabels, STALE_MARKER } from '../series/series.ts';
 
 interface Known {
-  sample: Sample;
+  sample: MetricSample;
   round: number;
 }
 
@@ -10,22 +10,22 @@ const SEPARATOR = '\u0000';
 
 /** A set of series. A series that gets no new value in a round is marked stale. */
 export class SeriesSet {
-  readonly common: Labels;
+  readonly common: SeriesLabels;
   readonly #begun: (name: string) => void;
   readonly #known = new Map<string, Known>();
-  #samples: Sample[] = [];
+  #samples: MetricSample[] = [];
   #round = 0;
 
   /**
    * `common` has labels for all series. A series' own label of the same name wins, even if it is empty. `begun` is called for each new series.
    */
-  constructor(common: Labels, begun: (name: string) => void = () => undefined) {
+  constructor(common: SeriesLabels, begun: (name: string) => void = () => undefined) {
     this.common = common;
     this.#begun = begun;
   }
 
   /** Adds a sample; an undefined value was not measured and is left out. */
-  add(name: string, labels: Labels, value: number | undefined): void {
+  add(name: string, labels: SeriesLabels, value: number | undefined): void {
     if (value === undefined || !Number.isFinite(value)) return;
     let key = name;
     for (const label in labels) key += SEPARATOR + labels[label];
@@ -43,13 +43,13 @@ export class SeriesSet {
   }
 
   /** Returns all samples since the last call, and staleness markers for the series that had none. */
-  take(): Sample[] {
+  take(): MetricSample[] {
     const samples = this.#samples;
     if (samples.length < this.#known.size)
       for (const [key, { sample, round }] of this.#known) {
         if (round === this.#round) continue;
         this.#known.delete(key);
-        sample.value = STALE;
+        sample.value = STALE_MARKER;
         samples.push(sample);
       }
     this.#samples = [];

@@ -7,49 +7,54 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
-import type { ClusterView } from '#src/telemetry/cluster/watch.ts';
-import { durationText } from '#src/telemetry/durations.ts';
-import type { LogFigures } from '#src/telemetry/logs/logs.ts';
+import type { TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';
+import { formatPrometheusDuration } from '#src/telemetry/durations.ts';
+import type { LogPipelineStats } from '#src/telemetry/logs/logs.ts';
 import { type ReceiverState, emitReceiverStates } from '#src/telemetry/receiver-state.ts';
-import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
+import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { watchClockJumps } from '#src/base/stored-time.ts';
-import { answersToOthers } from '../api/answers.ts';
+import { createSeriesRequestHandlers } from '../api/answers.ts';
 import type { TargetMetadata } from '../api/cluster-views.ts';
 import { packJson } from '../api/pack.ts';
 import { metadataOfTargets } from '../api/status.ts';
 import type { TargetsView } from '../api/views.ts';
-import { aboutMachine } from '../own/about-machine.ts';
-import { collectOwn, machineLabels, type Own, OWN_INTERVAL_MS } from '../own/own.ts';
+import { hostMetricMetadata } from '../own/about-machine.ts';
+import {
+  BUILTIN_METRICS_INTERVAL_MS,
+  type BuiltinMetricsCollector,
+  collectBuiltinMetrics,
+  nodeExporterLabels,
+} from '../own/own.ts';
 import { SeriesSet } from '../own/series-set.ts';
-import type { WriteRequest } from '../remote-write/read-request.ts';
+import type { RemoteWriteRequest } from '../remote-write/read-request.ts';
 import { createRemoteWriter } from '../remote-write/remote-write.ts';
-import { clusterNames } from '../scrape/cluster-names.ts';
-import { createDiscoverer } from '../scrape/discovery.ts';
-import type { Metadata } from '../scrape/exposition.ts';
-import { createPageFetcher } from '../scrape/fetch-page.ts';
-import { createScraper, type TargetState } from '../scrape/scraper.ts';
-import type { Sample, SeriesStore } from '../series/series.ts';
+import { createClusterNameResolver } from '../scrape/cluster-names.ts';
+import { createTargetDiscoverer } from '../scrape/discovery.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
+import { createMetricsPageFetcher } from '../scrape/fetch-page.ts';
+import { createScraper, type ScrapeTargetState } from '../scrape/scraper.ts';
+import type { MetricSample, SeriesStore } from '../series/series.ts';
 import { openSeriesStore } from '../series/store.ts';
 import { MetadataTable } from './metadata-table.ts';
-import { createReceiver } from './receive.ts';
+import { createSampleReceiver } from './receive.ts';
 
 const CHECK_MS = 5000;
 const ASK_MS_MAX = 5000;
 /** How far back to look for a target's current series. */
 const LOOKBACK_MS = 5 * 60_000;
 
-export interface Collecting {
+export interface MetricsCollector {
   store: SeriesStore;
-  append: (timeMs: number, samples: Iterable<Sample>) => void;
+  append: (timeMs: number, samples: Iterable<MetricSample>) => void;
   /** Records the metadata of a metric. */
-  explain: (name: string, change: Partial<Metadata>) => void;
-  metadata: () => ReadonlyMap<string, Metadata>;
+  explain: (name: string, change: Partial<MetricMetadata>) => void;
+  metadata: () => ReadonlyMap<string, MetricMetadata>;
   /** Scrapes the targets of this view from now on, and forwards samples according to its settings. */
-  use(view: ClusterView): void;
+  use(view: TelemetryClusterView): void;
   targets: () => TargetsView;
   targetsMetadata: () => Promise<TargetMetadata[]>;
   /** The metrics request handlers that every node has. */
-  questions: Part['questions'];
+  questions: TelemetrySubsystem['questions'];
   close(): void;
 }
 
@@ -57,10 +62,10 @@ export interface Collecting {
  * Starts collecting. `after` is called once the node's own metrics are stored, for series that are produced at the same
  * interval. `receivers` returns the states of the alert receivers, if this node notifies them.
  */
-export function startCollecting(
-  options: PartOptions,
+export function startMetricsCollector(
+  options: TelemetrySubsystemOptions,
   { after, receivers }: { after?: (atMs: number) => void; receivers?: () => ReceiverState[] } = {},
-): Collecting {
+): MetricsCollector {
   const { directory, nodeName, settings, clock, log, askNode } = options;
   const store = openSeriesStore({
     path: join(directory, 'series.db'),
@@ -70,23 +75,23 @@ export function startCollecting(
   });
   mkdirSync(join(directory, 'remote-write'), { recursive: true });
   const writer = createRemoteWriter({ directory: join(directory, 'remote-write'), clock, log });
-  const append = (timeMs: number, samples: Iterable<Sample>): void => {
-    const all = Array.isArray(samples) ? (samples as Sample[]) : [...samples];
+  const append = (timeMs: number, samples: Iterable<MetricSample>): void => {
+    const all = Array.isArray(samples) ? (samples as MetricSample[]) : [...samples];
     store.append(timeMs, all);
     writer.take(timeMs, all);
   };
   const metadata = new MetadataTable(clock, settings.maxAgeHours * 3_600_000);
   const explain = metadata.setOwn;
-  const names = clusterNames(async () => {
+  const names = createClusterNameResolver(async () => {
     const place = { namespace: 'kube-system', name: 'kube-dns' };
     return ((await askNode('logs.service', place, { timeoutMs: ASK_MS_MAX })) as string | null) ?? undefined;
   });
-  const fetcher = createPageFetcher({ lookup: names.lookup });
+  const fetcher = createMetricsPageFetcher({ lookup: names.lookup });
   const scraper = createScraper({ clock, store: { append }, fetcher, metadata: metadata.setReported });
-  let given: ClusterView['targets'] = [];
+  let given: TelemetryClusterView['targets'] = [];
   const scrape = (): void => scraper.use([...given, ...discoverer.targets()]);
-  const discoverer = createDiscoverer({ clock, log, fetcher, names, changed: scrape });
-  const own = collectOwn({
+  const discoverer = createTargetDiscoverer({ clock, log, fetcher, names, changed: scrape });
+  const own = collectBuiltinMetrics({
     nodeName,
     clock,
     log,
@@ -99,11 +104,11 @@ export function startCollecting(
     },
     ask: (known, how) => askNode('figures', known, how),
   });
-  const { container: _container, ...place } = machineLabels(nodeName);
-  const figures = new SeriesSet({ ...place, job: 'kontiki' }, (name) => explain(name, aboutMachine(name)));
+  const { container: _container, ...place } = nodeExporterLabels(nodeName);
+  const figures = new SeriesSet({ ...place, job: 'kontiki' }, (name) => explain(name, hostMetricMetadata(name)));
   async function sampleReceivers(atMs: number): Promise<void> {
     // The log subsystem may not be open.
-    const logs = (await options.askPart('logs.figures', null).catch(() => undefined)) as LogFigures | undefined;
+    const logs = (await options.askPart('logs.figures', null).catch(() => undefined)) as LogPipelineStats | undefined;
     emitReceiverStates([...(logs?.receivers ?? []), ...writer.states(), ...(receivers?.() ?? [])], figures);
     for (const { run, count } of logs?.gaps ?? []) {
       const { namespace, pod, container } = run;
@@ -112,7 +117,7 @@ export function startCollecting(
     const samples = figures.take();
     if (samples.length > 0) append(atMs, samples);
   }
-  const receiver = createReceiver({
+  const receiver = createSampleReceiver({
     metadata: metadata.setReported,
     nowMs: () => clock.wallMs(),
     ageMsMax: settings.maxAgeHours * 3_600_000,
@@ -125,7 +130,7 @@ export function startCollecting(
       writer.take(timeMs, kept);
     },
   });
-  let dropped: ClusterView['dropped'] = [];
+  let dropped: TelemetryClusterView['dropped'] = [];
   const readClock = watchClockJumps(clock);
   const checking = createLoop({ clock, look: () => store.check(readClock()), pauseMs: CHECK_MS });
   checking.start();
@@ -160,7 +165,7 @@ export function startCollecting(
       if (view.settings !== undefined) writer.use(remoteWrite, externalLabels);
     },
     questions: {
-      ...answersToOthers(store),
+      ...createSeriesRequestHandlers(store),
       'metrics.targets': () => packJson(targets()),
       'metrics.metadata': () => packJson([...metadata.all()]),
       'metrics.targets-metadata': async () => packJson(await targetsMetadata()),
@@ -168,7 +173,7 @@ export function startCollecting(
       'metrics.unanswered': () => discoverer.unanswered(),
       'metrics.write': (body) => receiver.receive(body as Uint8Array),
       /** Stores metrics that another subsystem of this process has received. */
-      'metrics.keep': (body) => receiver.keep(body as WriteRequest),
+      'metrics.keep': (body) => receiver.keep(body as RemoteWriteRequest),
     },
     close() {
       checking.stop();
@@ -189,9 +194,9 @@ function targetsView({
   own,
   nodeName,
 }: {
-  scraper: readonly TargetState[];
+  scraper: readonly ScrapeTargetState[];
   dropped: readonly { pool: string; why: string }[];
-  own: ReturnType<Own['state']>;
+  own: ReturnType<BuiltinMetricsCollector['state']>;
   nodeName: string;
 }): TargetsView {
   const active = scraper.map(({ target, health, lastError, lastScrapeMs, lastDurationSeconds }) => ({
@@ -204,11 +209,11 @@ function targetsView({
     lastScrape: new Date(lastScrapeMs).toISOString(),
     lastScrapeDuration: lastDurationSeconds,
     health,
-    scrapeInterval: durationText(target.intervalMs),
-    scrapeTimeout: durationText(target.timeoutMs),
+    scrapeInterval: formatPrometheusDuration(target.intervalMs),
+    scrapeTimeout: formatPrometheusDuration(target.timeoutMs),
   }));
-  const labels = machineLabels(nodeName);
-  const interval = durationText(OWN_INTERVAL_MS);
+  const labels = nodeExporterLabels(nodeName);
+  const interval = formatPrometheusDuration(BUILTIN_METRICS_INTERVAL_MS);
   return {
     activeTargets: [
       {

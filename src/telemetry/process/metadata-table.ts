@@ -1,18 +1,18 @@
 /** The type, unit and help text of each metric on one node. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Metadata } from '../scrape/exposition.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
 
 /** The cache always keeps the most recent entries that fit into half of each limit. */
 const REPORTED_MAX = 20_000;
 const REPORTED_BYTES_MAX = 16 * MIB;
-const UNKNOWN: Metadata = { type: 'unknown', help: '', unit: '' };
+const UNKNOWN: MetricMetadata = { type: 'unknown', help: '', unit: '' };
 
 export class MetadataTable {
   /** Kontiki's own metrics are a fixed set, and are described only once. */
-  readonly #own = new Map<string, Metadata>();
+  readonly #own = new Map<string, MetricMetadata>();
   /** Targets and senders repeat their metadata, so that of metrics which have gone makes room for new ones. */
-  readonly #reported: BoundedCache<string, [name: string, Metadata]>;
+  readonly #reported: BoundedCache<string, [name: string, MetricMetadata]>;
 
   /** An entry that was not repeated for `idleMs` may be dropped. */
   constructor(clock: Pick<Clock, 'monotonicMs'>, idleMs: number) {
@@ -20,11 +20,11 @@ export class MetadataTable {
     this.#reported = new BoundedCache({ bytesMax: REPORTED_BYTES_MAX, entriesMax: REPORTED_MAX, idle });
   }
 
-  readonly setOwn = (name: string, change: Partial<Metadata>): void => {
+  readonly setOwn = (name: string, change: Partial<MetricMetadata>): void => {
     this.#own.set(name, { ...(this.#own.get(name) ?? UNKNOWN), ...change });
   };
 
-  readonly setReported = (name: string, change: Partial<Metadata>): void => {
+  readonly setReported = (name: string, change: Partial<MetricMetadata>): void => {
     const known = this.#reported.get(name)?.[1];
     const { type, help, unit } = { ...(known ?? UNKNOWN), ...change };
     if (type === known?.type && help === known.help && unit === known.unit) return;
@@ -32,8 +32,8 @@ export class MetadataTable {
     this.#reported.set(name, structuredClone([name, { type, help, unit }]));
   };
 
-  all(): Map<string, Metadata> {
-    const all = new Map<string, Metadata>();
+  all(): Map<string, MetricMetadata> {
+    const all = new Map<string, MetricMetadata>();
     this.#reported.visit(([name, metadata]) => all.set(name, metadata));
     for (const [name, metadata] of this.#own) all.set(name, metadata);
     return all;

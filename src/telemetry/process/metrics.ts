@@ -7,21 +7,21 @@ import { createHash } from 'node:crypto';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
-import type { ClusterView, Problems } from '#src/telemetry/cluster/watch.ts';
-import { everywhere } from '../api/all-nodes-source.ts';
+import type { PrometheusRuleErrors, TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';
+import { createClusterSeriesSource } from '../api/all-nodes-source.ts';
 import { packJson } from '../api/pack.ts';
-import { createApi, type ApiQuestion } from '../api/prometheus.ts';
+import { createPrometheusApi, type PrometheusRequest } from '../api/prometheus.ts';
 import { KubeState, type ObjectChange } from '../kube-state/kube-state.ts';
-import { createDelivery } from '../notify/destinations.ts';
-import { createNotifier } from '../notify/notify.ts';
-import { createRouter } from '../notify/router.ts';
+import { createNotificationDelivery } from '../notify/destinations.ts';
+import { createAlertNotifier } from '../notify/notify.ts';
+import { createAlertRouter } from '../notify/router.ts';
 import { readExpression } from '../promql/promql.ts';
-import { createEvaluator, type Evaluator } from '../rules/evaluator.ts';
-import { groupsOf, RULES_MAX, type RuleSource } from '../rules/groups.ts';
-import { createRequester } from '../scrape/request.ts';
-import { startCollecting } from './collecting.ts';
-import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
-import type { GivenGroup, GivenRule } from '#src/telemetry/settings-object.ts';
+import { createRuleEvaluator, type RuleEvaluator } from '../rules/evaluator.ts';
+import { parseRuleGroups, PROMETHEUS_RULES_MAX, type RuleSource } from '../rules/groups.ts';
+import { createScrapeRequester } from '../scrape/request.ts';
+import { startMetricsCollector } from './collecting.ts';
+import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
+import type { PrometheusRuleSpec, RuleGroupSpec } from '#src/telemetry/settings-object.ts';
 
 const OTHERS_MS_MAX = 15_000;
 const STATE_LABELS = { job: 'kube-state-metrics', instance: 'kontiki' };
@@ -33,19 +33,19 @@ const OBJECTS_OMITTED: ProblemKind = {
   afterMs: 0,
 };
 
-export function createMetricsPart(options: PartOptions): Part {
+export function createMetricsSubsystem(options: TelemetrySubsystemOptions): TelemetrySubsystem {
   const { clock, log, askOthers } = options;
-  let view: ClusterView = { targets: [], dropped: [] };
-  let evaluator: Evaluator | undefined;
-  const notifier = createNotifier({ clock, log });
-  const requester = createRequester();
-  const router = createRouter({
+  let view: TelemetryClusterView = { targets: [], dropped: [] };
+  let evaluator: RuleEvaluator | undefined;
+  const notifier = createAlertNotifier({ clock, log });
+  const requester = createScrapeRequester();
+  const router = createAlertRouter({
     clock,
     log,
-    deliver: createDelivery({ send: (asked) => requester.send(asked) }),
+    deliver: createNotificationDelivery({ send: (asked) => requester.send(asked) }),
     hash: (text) => createHash('sha256').update(text).digest('hex'),
   });
-  const collecting = startCollecting(options, {
+  const collecting = startMetricsCollector(options, {
     after(atMs) {
       reportOrClearProblem(log.problems, OBJECTS_OMITTED, state.omitted());
       if (view.rules !== undefined)
@@ -56,7 +56,7 @@ export function createMetricsPart(options: PartOptions): Part {
   const { store, append, targets } = collecting;
   const state = new KubeState(STATE_LABELS, collecting.explain);
 
-  function use(next: ClusterView): Problems {
+  function use(next: TelemetryClusterView): PrometheusRuleErrors {
     view = next;
     collecting.use(next);
     if (next.rules === undefined) {
@@ -70,10 +70,10 @@ export function createMetricsPart(options: PartOptions): Part {
     const { externalLabels = {}, externalUrl = '', alerts = [] } = next.settings ?? {};
     notifier.use(alerts, externalLabels);
     router.use(next.routings ?? [], { external: externalLabels, externalUrl });
-    evaluator ??= createEvaluator({
+    evaluator ??= createRuleEvaluator({
       clock,
       store: { append },
-      source: everywhere({ store, askOthers, timeoutMs: OTHERS_MS_MAX, onlySilent: true }),
+      source: createClusterSeriesSource({ store, askOthers, timeoutMs: OTHERS_MS_MAX, onlySilent: true }),
       texts: () => {
         const { externalLabels: labels, externalUrl } = view.settings ?? {};
         return { ...(labels && { externalLabels: labels }), ...(externalUrl && { externalUrl }) };
@@ -89,8 +89,8 @@ export function createMetricsPart(options: PartOptions): Part {
     return problems;
   }
 
-  const groups = (): ReturnType<Evaluator['views']> | undefined => evaluator?.views();
-  const api = createApi({
+  const groups = (): ReturnType<RuleEvaluator['views']> | undefined => evaluator?.views();
+  const api = createPrometheusApi({
     clock,
     store,
     askOthers,
@@ -111,10 +111,10 @@ export function createMetricsPart(options: PartOptions): Part {
     questions: {
       ...collecting.questions,
       async 'metrics.api'(question) {
-        const { body, ...answer } = await api(question as ApiQuestion);
+        const { body, ...answer } = await api(question as PrometheusRequest);
         return { ...answer, body: Buffer.from(body) };
       },
-      'metrics.use': (next) => use(next as ClusterView),
+      'metrics.use': (next) => use(next as TelemetryClusterView),
       'metrics.state'(body) {
         const { isFirst, changes } = body as { isFirst: boolean; changes: ObjectChange[] };
         if (isFirst) state.clear();
@@ -134,23 +134,27 @@ export function createMetricsPart(options: PartOptions): Part {
 }
 
 /** Returns the built-in rules and the rules from the settings. */
-function ownRules({ settings = {} }: ClusterView): RuleSource[] {
+function ownRules({ settings = {} }: TelemetryClusterView): RuleSource[] {
   const given = settings.rules ?? [];
   return [
-    ...(settings.ownRules === false ? [] : [{ file: 'kube-system/kontiki', groups: OWN_RULES }]),
+    ...(settings.ownRules === false ? [] : [{ file: 'kube-system/kontiki', groups: BUILTIN_METRIC_RULES }]),
     ...(given.length === 0 ? [] : [{ file: 'kube-system/telemetry', groups: given }]),
   ];
 }
 
-function readRules(objects: readonly RuleSource[]): { groups: ReturnType<typeof groupsFrom>; problems: Problems } {
-  const problems: Problems = {};
+function readRules(objects: readonly RuleSource[]): {
+  groups: ReturnType<typeof groupsFrom>;
+  problems: PrometheusRuleErrors;
+} {
+  const problems: PrometheusRuleErrors = {};
   const groups: ReturnType<typeof groupsFrom> = [];
   let count = 0;
   for (const object of objects)
     try {
       const found = groupsFrom(object);
       count += found.reduce((sum, { rules }) => sum + rules.length, 0);
-      if (count > RULES_MAX) throw new Error(`${object.file}: there are more than ${RULES_MAX} rules in the cluster`);
+      if (count > PROMETHEUS_RULES_MAX)
+        throw new Error(`${object.file}: there are more than ${PROMETHEUS_RULES_MAX} rules in the cluster`);
       groups.push(...found);
     } catch (error) {
       problems[object.file] = errorMessageOf(error);
@@ -158,13 +162,13 @@ function readRules(objects: readonly RuleSource[]): { groups: ReturnType<typeof 
   return { groups, problems };
 }
 
-const groupsFrom = (object: RuleSource) => groupsOf(object, (query) => readExpression(query));
+const groupsFrom = (object: RuleSource) => parseRuleGroups(object, (query) => readExpression(query));
 
 const alert = (
   name: string,
   severity: 'warning' | 'critical',
   rule: { expr: string; for?: string; summary: string; help: string },
-): GivenRule => ({
+): PrometheusRuleSpec => ({
   alert: name,
   expr: rule.expr,
   ...(rule.for !== undefined && { for: rule.for }),
@@ -182,7 +186,7 @@ const BACKUP = 'cluster:kontiki_backup_timestamp_seconds:max';
  * The built-in rules. Their alerts warn an operator of problems before users notice them. They work without
  * kube-prometheus' rules, and do not replace them. docs/reference/metrics.md lists them.
  */
-export const OWN_RULES: GivenGroup[] = [
+export const BUILTIN_METRIC_RULES: RuleGroupSpec[] = [
   {
     name: 'nodes',
     rules: [

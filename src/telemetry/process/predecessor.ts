@@ -13,7 +13,7 @@ const LOOK_MS = 100;
 const WAIT_MS_MAX = 15_000;
 
 /** Resolves when this process has exclusive use of the directory. */
-export async function takeFolder(directory: string, clock: Clock): Promise<void> {
+export async function acquireTelemetryDirectory(directory: string, clock: Clock): Promise<void> {
   const file = join(directory, FILE);
   const endMs = clock.monotonicMs() + WAIT_MS_MAX;
   for (let before = runningIn(directory, file); before !== undefined; before = runningIn(directory, file)) {

@@ -13,11 +13,19 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { createProblemSender } from '#src/base/problem-relay.ts';
-import { answerOf, createDialogue, type Handler } from '#src/telemetry/rpc-channel.ts';
-import type { FromTelemetry, ToTelemetry } from '#src/telemetry/messages.ts';
-import type { Answers, Part, PartOptions } from '#src/telemetry/telemetry.ts';
-import type { PARTS } from './parts.ts';
-import { takeFolder } from './predecessor.ts';
+import {
+  createTelemetryRpcChannel,
+  findTelemetryRpcHandler,
+  type TelemetryRpcHandler,
+} from '#src/telemetry/rpc-channel.ts';
+import type { MessageFromTelemetry, MessageToTelemetry } from '#src/telemetry/messages.ts';
+import type {
+  NodeTelemetryResponses,
+  TelemetrySubsystem,
+  TelemetrySubsystemOptions,
+} from '#src/telemetry/telemetry.ts';
+import type { SERVER_TELEMETRY_SUBSYSTEMS } from './parts.ts';
+import { acquireTelemetryDirectory } from './predecessor.ts';
 
 const PART_CLOSED: ProblemKind = {
   part: 'telemetry',
@@ -37,43 +45,48 @@ const SELF_TEST_BYTES = 8192;
 const OTHERS_MARGIN_MS = 1000;
 
 export interface TelemetryProcess {
-  take(message: ToTelemetry): Promise<void>;
+  take(message: MessageToTelemetry): Promise<void>;
 }
 
 export function createTelemetryProcess(options: {
   clock: Clock;
   /** The folder of this process. */
   directory: string;
-  send: (message: FromTelemetry) => void;
+  send: (message: MessageFromTelemetry) => void;
   ended: () => void;
   /** The subsystems to host. By default, those for the node's role. */
-  parts?: typeof PARTS;
+  parts?: typeof SERVER_TELEMETRY_SUBSYSTEMS;
 }): TelemetryProcess {
   const { clock, directory, send, ended } = options;
-  const open: Part[] = [];
-  const questions: Record<string, Handler> = { 'self-test': () => testWrite(directory) };
+  const open: TelemetrySubsystem[] = [];
+  const questions: Record<string, TelemetryRpcHandler> = { 'self-test': () => testWrite(directory) };
   /** Resolves when the subsystems are open. Requests that arrive earlier wait for it. */
   const opened = Promise.withResolvers<void>();
   const log = logTo(send);
   let isOver = false;
-  const dialogue = createDialogue({ clock, send, questions: () => questions });
+  const dialogue = createTelemetryRpcChannel({ clock, send, questions: () => questions });
 
-  async function begin({ role, nodeName, version, settings }: Extract<ToTelemetry, { type: 'begin' }>): Promise<void> {
-    const common: Omit<PartOptions, 'directory' | 'log'> = {
+  async function begin({
+    role,
+    nodeName,
+    version,
+    settings,
+  }: Extract<MessageToTelemetry, { type: 'begin' }>): Promise<void> {
+    const common: Omit<TelemetrySubsystemOptions, 'directory' | 'log'> = {
       nodeName,
       version,
       settings,
       clock,
       askNode: (question, body, how) => dialogue.ask(question, body, how),
-      askPart: async (question, body) => await answerOf(questions, question)(body),
+      askPart: async (question, body) => await findTelemetryRpcHandler(questions, question)(body),
       askOthers: async (question, body, { timeoutMs }) =>
         (await dialogue.ask(
           'others',
           { question, body, timeoutMs },
           { timeoutMs: timeoutMs + OTHERS_MARGIN_MS },
-        )) as Answers,
+        )) as NodeTelemetryResponses,
     };
-    await takeFolder(directory, clock);
+    await acquireTelemetryDirectory(directory, clock);
     const parts = options.parts ?? (await partsFor(role));
     for (const [name, create] of Object.entries(parts)) {
       if (isOver) return;
@@ -94,15 +107,15 @@ export function createTelemetryProcess(options: {
       }
     }
     opened.resolve();
-    look();
+    checkMemory();
   }
 
   /** Exits if the process takes too much memory. The node restarts it, without the queries that caused that. */
-  function look(): void {
+  function checkMemory(): void {
     if (isOver) return;
     const bytes = process.memoryUsage.rss();
     if (bytes > MEMORY_BYTES_MAX) throw new Error(`it took ${bytes >> 20} MB of memory`);
-    clock.after(MEMORY_LOOK_MS, look);
+    clock.after(MEMORY_LOOK_MS, checkMemory);
   }
 
   async function end(): Promise<void> {
@@ -142,13 +155,13 @@ function testWrite(directory: string): null {
 }
 
 /** Loads only the code that the node's role needs. */
-async function partsFor(role: 'agent' | undefined): Promise<typeof PARTS> {
-  if (role === 'agent') return (await import('./parts.ts')).AGENT_PARTS;
-  return (await import('./parts.ts')).PARTS;
+async function partsFor(role: 'agent' | undefined): Promise<typeof SERVER_TELEMETRY_SUBSYSTEMS> {
+  if (role === 'agent') return (await import('./parts.ts')).AGENT_TELEMETRY_SUBSYSTEMS;
+  return (await import('./parts.ts')).SERVER_TELEMETRY_SUBSYSTEMS;
 }
 
 /** Creates a log whose lines go to the node's log. */
-function logTo(send: (message: FromTelemetry) => void): Log {
+function logTo(send: (message: MessageFromTelemetry) => void): Log {
   const problems = createProblemSender(send);
   const prefixed = (prefix: string): Log =>
     createLogFromWriter({

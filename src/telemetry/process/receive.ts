@@ -5,16 +5,16 @@
  */
 import snappy from 'snappyjs';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Rejected } from '../otlp/partial-success.ts';
+import type { RejectedDataPoints } from '../otlp/partial-success.ts';
 import {
-  readWriteRequest,
-  RequestProblem,
-  type WriteRequest,
-  type WrittenSeries,
+  decodeRemoteWriteRequest,
+  type RemoteWriteRequest,
+  RemoteWriteRequestProblem,
+  type RemoteWriteSeries,
 } from '../remote-write/read-request.ts';
-import type { Metadata } from '../scrape/exposition.ts';
+import type { MetricMetadata } from '../scrape/exposition.ts';
 import { SCRAPE_LIMITS } from '../scrape/target.ts';
-import { type Sample, SENT_AHEAD_MS_MAX, type SeriesStore } from '../series/series.ts';
+import { type MetricSample, PUSHED_SAMPLE_AHEAD_MS_MAX, type SeriesStore } from '../series/series.ts';
 
 /** The maximum number of distinct reasons in one response. */
 const REASONS_MAX = 3;
@@ -32,12 +32,12 @@ interface Receiver {
   /** Handles a remote-write request. */
   receive(body: Uint8Array): Receipt;
   /** Stores samples that were received by another protocol. */
-  keep(request: WriteRequest): Rejected;
+  keep(request: RemoteWriteRequest): RejectedDataPoints;
 }
 
-export function createReceiver(options: {
+export function createSampleReceiver(options: {
   append: SeriesStore['appendSent'];
-  metadata: (name: string, change: Partial<Metadata>) => void;
+  metadata: (name: string, change: Partial<MetricMetadata>) => void;
   nowMs: () => number;
   /** The age up to which samples are kept. */
   ageMsMax: number;
@@ -45,16 +45,16 @@ export function createReceiver(options: {
   const { append, metadata, nowMs, ageMsMax } = options;
 
   /** Stores the samples, and returns the number of rejected ones with the reasons. */
-  function store({ series, metadata: told }: WriteRequest): { refused: number; reasons: Set<string> } {
+  function store({ series, metadata: told }: RemoteWriteRequest): { refused: number; reasons: Set<string> } {
     const reasons = new Set<string>();
     let refused = 0;
     const refuse = (count: number, why: string): void => {
       refused += count;
       if (reasons.size < REASONS_MAX) reasons.add(why);
     };
-    const latestMs = nowMs() + SENT_AHEAD_MS_MAX;
+    const latestMs = nowMs() + PUSHED_SAMPLE_AHEAD_MS_MAX;
     const earliestMs = nowMs() - ageMsMax;
-    const byTime = new Map<number, Sample[]>();
+    const byTime = new Map<number, MetricSample[]>();
     for (const one of series) {
       const { labels, samples } = one;
       const problem = problemOf(one);
@@ -86,7 +86,7 @@ export function createReceiver(options: {
     },
     receive(body) {
       try {
-        const request = readWriteRequest(uncompressed(body));
+        const request = decodeRemoteWriteRequest(uncompressed(body));
         const count = request.series.reduce((sum, { samples }) => sum + samples.length, 0);
         const { samplesMax } = SCRAPE_LIMITS;
         if (count > samplesMax)
@@ -96,14 +96,14 @@ export function createReceiver(options: {
         return { status: 400, message: `${refused} of ${count} samples are not kept: ${[...reasons].join('; ')}` };
       } catch (error) {
         if (error instanceof TooMuch) return { status: 413, message: error.message };
-        if (error instanceof RequestProblem) return { status: 400, message: error.message };
+        if (error instanceof RemoteWriteRequestProblem) return { status: 400, message: error.message };
         throw error;
       }
     },
   };
 }
 
-const AHEAD = `more than ${SENT_AHEAD_MS_MAX / 60_000} minutes ahead; compare the clock of the sender with that of this node`;
+const AHEAD = `more than ${PUSHED_SAMPLE_AHEAD_MS_MAX / 60_000} minutes ahead; compare the clock of the sender with that of this node`;
 
 class TooMuch extends Error {}
 
@@ -113,7 +113,9 @@ function uncompressed(body: Uint8Array): Uint8Array {
   try {
     return snappy.uncompress(body);
   } catch (error) {
-    throw new RequestProblem(`the body must be compressed with Snappy, as a block: ${errorMessageOf(error)}`);
+    throw new RemoteWriteRequestProblem(
+      `the body must be compressed with Snappy, as a block: ${errorMessageOf(error)}`,
+    );
   }
 }
 
@@ -133,7 +135,7 @@ function lengthOf(body: Uint8Array): number {
  * Returns a user-facing description of what is wrong with a series. Names may contain any characters, as in Prometheus
  * 3.
  */
-function problemOf({ labels, problem }: WrittenSeries): string | undefined {
+function problemOf({ labels, problem }: RemoteWriteSeries): string | undefined {
   const { labelsMax, labelNameLengthMax, labelValueLengthMax } = SCRAPE_LIMITS;
   const { __name__: metric = '' } = labels;
   const shown = metric.slice(0, 100);

@@ -1,21 +1,21 @@
 /** The aggregations that can consume their input one series at a time, each with its values for all steps. */
-import { ABSENT, absentRow } from './rows.ts';
-import { Totals } from './totals.ts';
+import { ABSENT_VALUE, absentRow } from './rows.ts';
+import { StepTotals } from './totals.ts';
 
-export interface Accumulator {
+export interface AggregationAccumulator {
   /** Adds a series, with one value per step. The caller may reuse the array afterwards. */
   add(values: Float64Array): void;
   /** The result so far. */
   row(): Float64Array;
 }
 
-export const ACCUMULATORS: ReadonlyMap<string, (steps: number) => Accumulator> = new Map([
-  ['sum', (steps) => accumulating(new Totals(steps), (totals) => totals.sum())],
-  ['avg', (steps) => accumulating(new Totals(steps), (totals) => totals.mean())],
+export const AGGREGATION_ACCUMULATORS: ReadonlyMap<string, (steps: number) => AggregationAccumulator> = new Map([
+  ['sum', (steps) => accumulating(new StepTotals(steps), (totals) => totals.sum())],
+  ['avg', (steps) => accumulating(new StepTotals(steps), (totals) => totals.mean())],
   ['count', (steps) => accumulating(new Counts(steps), ({ counts }) => counts)],
   [
     'group',
-    (steps) => accumulating(new Counts(steps), ({ counts }) => counts.map((one) => (one === ABSENT ? one : 1))),
+    (steps) => accumulating(new Counts(steps), ({ counts }) => counts.map((one) => (one === ABSENT_VALUE ? one : 1))),
   ],
   ['max', (steps) => accumulating(new Extremes(steps, 1), ({ best }) => best)],
   ['min', (steps) => accumulating(new Extremes(steps, -1), ({ best }) => best)],
@@ -24,7 +24,7 @@ export const ACCUMULATORS: ReadonlyMap<string, (steps: number) => Accumulator> =
 function accumulating<T extends { add(values: Float64Array): void }>(
   all: T,
   row: (all: T) => Float64Array,
-): Accumulator {
+): AggregationAccumulator {
   return { add: (values) => all.add(values), row: () => row(all) };
 }
 
@@ -38,8 +38,8 @@ class Counts {
   add(values: Float64Array): void {
     const { counts } = this;
     for (let step = 0; step < counts.length; step++) {
-      if (values[step] === ABSENT) continue;
-      counts[step] = counts[step] === ABSENT ? 1 : (counts[step] ?? 0) + 1;
+      if (values[step] === ABSENT_VALUE) continue;
+      counts[step] = counts[step] === ABSENT_VALUE ? 1 : (counts[step] ?? 0) + 1;
     }
   }
 }
@@ -58,10 +58,10 @@ class Extremes {
     const { best } = this;
     const sign = this.#sign;
     for (let step = 0; step < best.length; step++) {
-      const value = values[step] ?? ABSENT;
-      const known = best[step] ?? ABSENT;
-      if (value === ABSENT) continue;
-      if (known === ABSENT || value * sign > known * sign || Number.isNaN(known)) best[step] = value;
+      const value = values[step] ?? ABSENT_VALUE;
+      const known = best[step] ?? ABSENT_VALUE;
+      if (value === ABSENT_VALUE) continue;
+      if (known === ABSENT_VALUE || value * sign > known * sign || Number.isNaN(known)) best[step] = value;
     }
   }
 }

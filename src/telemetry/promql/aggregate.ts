@@ -1,56 +1,60 @@
 /** Aggregations, such as `sum by (pod) (x)`. */
-import { type Accumulator, ACCUMULATORS } from './accumulators.ts';
-import { eachRange, isOverRange } from './call.ts';
-import type { Context } from './context.ts';
-import { plainValueText } from './literals.ts';
+import { AGGREGATION_ACCUMULATORS, type AggregationAccumulator } from './accumulators.ts';
+import { isRangeFunction, streamRangeFunction } from './call.ts';
+import type { PromqlContext } from './context.ts';
+import { formatValueWithoutExponent } from './literals.ts';
 import { QueryProblem } from './problems.ts';
-import { NAME_KEEPERS } from './range-functions.ts';
-import { eachNewest, type Taking } from './read-series.ts';
+import { NAME_PRESERVING_FUNCTIONS } from './range-functions.ts';
+import { type SeriesConsumer, streamInstantVector } from './read-series.ts';
 import {
-  ABSENT,
+  ABSENT_VALUE,
   absentRow,
-  isEmpty,
+  isAllAbsent,
   keyOf,
-  keyWith,
-  NAME,
-  only,
-  refuseSameUnnamed,
-  type Row,
+  labelKeyWith,
+  METRIC_NAME_LABEL,
+  omitSeriesLabels,
+  pickSeriesLabels,
+  type PromqlRow,
+  requireDistinctWithoutName,
   withLabel,
-  without,
 } from './rows.ts';
 import { quantileOf } from './sums.ts';
-import { Totals } from './totals.ts';
-import { type Aggregate, bare } from './tree.ts';
-import type { Grid } from './windows.ts';
+import { StepTotals } from './totals.ts';
+import { type AggregateExpression, stripParentheses } from './tree.ts';
+import type { QueryStepGrid } from './windows.ts';
 
 /** Evaluates an aggregation one series at a time. Returns undefined if the expression cannot be evaluated that way. */
-export async function streamed(node: Aggregate, grid: Grid, context: Context): Promise<Row[] | undefined> {
+export async function aggregateStreaming(
+  node: AggregateExpression,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[] | undefined> {
   const { operator, without, labels } = node;
-  const create = ACCUMULATORS.get(operator);
-  const body = bare(node.body);
+  const create = AGGREGATION_ACCUMULATORS.get(operator);
+  const body = stripParentheses(node.body);
   if (create === undefined || without) return undefined;
-  const groups = new Map<string, { labels: Row['labels']; values: Accumulator }>();
-  const seen: Parameters<Taking['take']>[0][] = [];
-  const take: Taking['take'] = (series, values) => {
-    const key = keyWith(series.labels, labels);
+  const groups = new Map<string, { labels: PromqlRow['labels']; values: AggregationAccumulator }>();
+  const seen: Parameters<SeriesConsumer['take']>[0][] = [];
+  const take: SeriesConsumer['take'] = (series, values) => {
+    const key = labelKeyWith(series.labels, labels);
     let group = groups.get(key);
     if (group === undefined) {
       context.budget.hold(grid.steps);
-      groups.set(key, (group = { labels: only(series.labels, labels), values: create(grid.steps) }));
+      groups.set(key, (group = { labels: pickSeriesLabels(series.labels, labels), values: create(grid.steps) }));
     }
     group.values.add(values);
     seen.push(series);
   };
   const room = new Float64Array(grid.steps);
-  if (body.type === 'selector') await eachNewest(body, grid, context, { take, room });
-  else if (body.type === 'call' && isOverRange(body.name) && !labels.includes(NAME)) {
-    await eachRange(body, grid, context, { take, room });
-    if (!NAME_KEEPERS.has(body.name)) refuseSameUnnamed(seen);
+  if (body.type === 'selector') await streamInstantVector(body, grid, context, { take, room });
+  else if (body.type === 'call' && isRangeFunction(body.name) && !labels.includes(METRIC_NAME_LABEL)) {
+    await streamRangeFunction(body, grid, context, { take, room });
+    if (!NAME_PRESERVING_FUNCTIONS.has(body.name)) requireDistinctWithoutName(seen);
   } else return undefined;
   context.budget.release(groups.size * grid.steps);
   return Array.from(groups.values(), (group) => ({ labels: group.labels, values: group.values.row() })).filter(
-    ({ values }) => !isEmpty(values),
+    ({ values }) => !isAllAbsent(values),
   );
 }
 
@@ -60,15 +64,15 @@ interface Grouping {
 }
 
 interface Group {
-  labels: Row['labels'];
-  rows: Row[];
+  labels: PromqlRow['labels'];
+  rows: PromqlRow[];
 }
 
 /** Computes one value per step from all rows of a group. */
-type Fold = (rows: readonly Row[], steps: number, parameter: Float64Array) => Float64Array;
+type Fold = (rows: readonly PromqlRow[], steps: number, parameter: Float64Array) => Float64Array;
 
 const FOLDS: ReadonlyMap<string, Fold> = new Map<string, Fold>([
-  ...Array.from(ACCUMULATORS, ([operator, create]): [string, Fold] => [
+  ...Array.from(AGGREGATION_ACCUMULATORS, ([operator, create]): [string, Fold] => [
     operator,
     (rows, steps) => {
       const all = create(steps);
@@ -77,65 +81,69 @@ const FOLDS: ReadonlyMap<string, Fold> = new Map<string, Fold>([
     },
   ]),
   ['stdvar', variance],
-  ['stddev', (rows, steps) => variance(rows, steps).map((value) => (value === ABSENT ? ABSENT : Math.sqrt(value)))],
+  [
+    'stddev',
+    (rows, steps) => variance(rows, steps).map((value) => (value === ABSENT_VALUE ? ABSENT_VALUE : Math.sqrt(value))),
+  ],
   ['quantile', quantile],
 ]);
 
 /** Evaluates `sum by (job) (…)` and the other operators that combine many elements into one, or select some of them. */
-export function aggregate(
+export function aggregateRows(
   { operator, grouping, steps }: { operator: string; grouping: Grouping; steps: number },
-  rows: readonly Row[],
+  rows: readonly PromqlRow[],
   parameter: Float64Array,
-): Row[] {
+): PromqlRow[] {
   const groups = groupsOf(rows, grouping);
   const fold = FOLDS.get(operator);
   if (fold === undefined) return choose(operator, groups, parameter);
   return groups
     .map((group) => ({ labels: group.labels, values: fold(group.rows, steps, parameter) }))
-    .filter((row) => !isEmpty(row.values));
+    .filter((row) => !isAllAbsent(row.values));
 }
 
-function groupsOf(rows: readonly Row[], grouping: Grouping): Group[] {
-  const excluded = new Set([...grouping.labels, NAME]);
+function groupsOf(rows: readonly PromqlRow[], grouping: Grouping): Group[] {
+  const excluded = new Set([...grouping.labels, METRIC_NAME_LABEL]);
   const groups = new Map<string, Group>();
   for (const row of rows) {
-    const left = grouping.without ? without(row.labels, excluded) : undefined;
-    const key = left === undefined ? keyWith(row.labels, grouping.labels) : keyOf(left);
+    const left = grouping.without ? omitSeriesLabels(row.labels, excluded) : undefined;
+    const key = left === undefined ? labelKeyWith(row.labels, grouping.labels) : keyOf(left);
     const group = groups.get(key);
-    if (group === undefined) groups.set(key, { labels: left ?? only(row.labels, grouping.labels), rows: [row] });
+    if (group === undefined)
+      groups.set(key, { labels: left ?? pickSeriesLabels(row.labels, grouping.labels), rows: [row] });
     else group.rows.push(row);
   }
   return [...groups.values()];
 }
 
-function totalsOf(rows: readonly Row[], steps: number): Totals {
-  const totals = new Totals(steps);
+function totalsOf(rows: readonly PromqlRow[], steps: number): StepTotals {
+  const totals = new StepTotals(steps);
   for (const { values } of rows) totals.add(values);
   return totals;
 }
 
-function variance(rows: readonly Row[], steps: number): Float64Array {
+function variance(rows: readonly PromqlRow[], steps: number): Float64Array {
   const means = totalsOf(rows, steps).mean();
   const squares = rows.map(({ labels, values }) => ({
     labels,
-    values: values.map((value, step) => (value === ABSENT ? ABSENT : (value - (means[step] ?? 0)) ** 2)),
+    values: values.map((value, step) => (value === ABSENT_VALUE ? ABSENT_VALUE : (value - (means[step] ?? 0)) ** 2)),
   }));
   return totalsOf(squares, steps).mean();
 }
 
-function quantile(rows: readonly Row[], steps: number, parameter: Float64Array): Float64Array {
+function quantile(rows: readonly PromqlRow[], steps: number, parameter: Float64Array): Float64Array {
   const result = absentRow(steps);
   for (let step = 0; step < steps; step++) {
-    const present = rows.map(({ values }) => values[step] ?? ABSENT).filter((value) => value !== ABSENT);
+    const present = rows.map(({ values }) => values[step] ?? ABSENT_VALUE).filter((value) => value !== ABSENT_VALUE);
     if (present.length > 0) result[step] = quantileOf(parameter[step] ?? NaN, Float64Array.from(present));
   }
   return result;
 }
 
 /** Computes topk, bottomk and limitk: at each step they choose some rows of each group. An instant query gets them in order. */
-function choose(operator: string, groups: readonly Group[], parameter: Float64Array): Row[] {
+function choose(operator: string, groups: readonly Group[], parameter: Float64Array): PromqlRow[] {
   const steps = parameter.length;
-  const chosen = new Map<Row, Float64Array>();
+  const chosen = new Map<PromqlRow, Float64Array>();
   const sign = operator === 'limitk' ? 0 : operator === 'topk' ? 1 : -1;
   for (let step = 0; step < steps; step++) {
     const limit = parameter[step] ?? NaN;
@@ -143,7 +151,7 @@ function choose(operator: string, groups: readonly Group[], parameter: Float64Ar
     for (const group of groups)
       for (const row of best(group.rows, step, Math.trunc(limit), sign)) {
         const values = chosen.get(row) ?? absentRow(steps);
-        values[step] = row.values[step] ?? ABSENT;
+        values[step] = row.values[step] ?? ABSENT_VALUE;
         chosen.set(row, values);
       }
   }
@@ -154,13 +162,13 @@ function choose(operator: string, groups: readonly Group[], parameter: Float64Ar
 const INSERTED_MAX = 64;
 
 /** Returns the top-ranked rows at one step. NaN ranks below every number. */
-function best(rows: readonly Row[], step: number, limit: number, sign: number): Row[] {
+function best(rows: readonly PromqlRow[], step: number, limit: number, sign: number): PromqlRow[] {
   if (limit < 1) return [];
-  const rank = (row: Row): number => {
-    const value = (row.values[step] ?? ABSENT) * sign;
+  const rank = (row: PromqlRow): number => {
+    const value = (row.values[step] ?? ABSENT_VALUE) * sign;
     return Number.isNaN(value) ? -Infinity : value;
   };
-  const present = rows.filter(({ values }) => values[step] !== ABSENT);
+  const present = rows.filter(({ values }) => values[step] !== ABSENT_VALUE);
   if (sign === 0) return present.slice(0, limit);
   if (limit > INSERTED_MAX)
     return present
@@ -168,7 +176,7 @@ function best(rows: readonly Row[], step: number, limit: number, sign: number): 
       .toSorted((a, b) => (a.rank === b.rank ? 0 : b.rank - a.rank))
       .slice(0, limit)
       .map(({ row }) => row);
-  const found: Row[] = [];
+  const found: PromqlRow[] = [];
   const ranks: number[] = [];
   for (const row of present) {
     const own = rank(row);
@@ -188,20 +196,22 @@ function best(rows: readonly Row[], step: number, limit: number, sign: number): 
 /** Counts the elements that have each value; the value becomes a label. */
 export function countValues(
   { label, grouping, steps }: { label: string; grouping: Grouping; steps: number },
-  rows: readonly Row[],
-): Row[] {
-  const counts = new Map<string, Row>();
-  const excluded = new Set([...grouping.labels, NAME]);
+  rows: readonly PromqlRow[],
+): PromqlRow[] {
+  const counts = new Map<string, PromqlRow>();
+  const excluded = new Set([...grouping.labels, METRIC_NAME_LABEL]);
   for (const row of rows)
     for (let step = 0; step < steps; step++) {
-      const value = row.values[step] ?? ABSENT;
-      if (value === ABSENT) continue;
-      const all = withLabel(row.labels, label, plainValueText(value));
-      const labels = grouping.without ? without(all, excluded) : only(all, [...grouping.labels, label]);
+      const value = row.values[step] ?? ABSENT_VALUE;
+      if (value === ABSENT_VALUE) continue;
+      const all = withLabel(row.labels, label, formatValueWithoutExponent(value));
+      const labels = grouping.without
+        ? omitSeriesLabels(all, excluded)
+        : pickSeriesLabels(all, [...grouping.labels, label]);
       const key = keyOf(labels);
       const counter = counts.get(key) ?? { labels, values: absentRow(steps) };
       counts.set(key, counter);
-      counter.values[step] = counter.values[step] === ABSENT ? 1 : (counter.values[step] ?? 0) + 1;
+      counter.values[step] = counter.values[step] === ABSENT_VALUE ? 1 : (counter.values[step] ?? 0) + 1;
     }
   return [...counts.values()];
 }

@@ -1,33 +1,50 @@
 /** Evaluates calls of the PromQL functions that return a vector. */
-import { type Context, warnOfQuantile } from './context.ts';
-import { EXTRAPOLATED, extrapolator, type SeriesFunction } from './extrapolate.ts';
-import { bucketFraction, bucketQuantile, ofHistograms } from './histogram.ts';
+import { type PromqlContext, warnIfInvalidQuantile } from './context.ts';
+import { createRateExtrapolator, EXTRAPOLATED_FUNCTIONS, type SeriesFunction } from './extrapolate.ts';
+import { bucketFraction, bucketQuantile, mapHistograms } from './histogram.ts';
 import { labelJoin, labelReplace, sortByLabels } from './label-functions.ts';
-import { NAME_KEEPERS, OF_EDGES, RANGE_FUNCTIONS, type RangeFunction, type Window } from './range-functions.ts';
-import { rangeReading, readRanges, readTimestamps, type Taking } from './read-series.ts';
-import { ABSENT, absentRow, isEmpty, NAME, type Row, unnamed } from './rows.ts';
-import { bare, type Call, type Expression, type Selector, type Subquery } from './tree.ts';
-import { type Grid, type Reading, rememberingWindows, secondsOf } from './windows.ts';
+import {
+  EDGE_ONLY_FUNCTIONS,
+  NAME_PRESERVING_FUNCTIONS,
+  RANGE_FUNCTIONS,
+  type RangeFunction,
+  type SampleWindow,
+} from './range-functions.ts';
+import { rangeReadWindows, readRanges, readTimestamps, type SeriesConsumer } from './read-series.ts';
+import { ABSENT_VALUE, absentRow, dropMetricName, isAllAbsent, METRIC_NAME_LABEL, type PromqlRow } from './rows.ts';
+import {
+  type PromqlCall,
+  type PromqlExpression,
+  type PromqlSelector,
+  stripParentheses,
+  type Subquery,
+} from './tree.ts';
+import { memoizeWindowRanges, type QueryStepGrid, type SelectorWindows, stepTimesInSeconds } from './windows.ts';
 
-export async function callFunction(node: Call, grid: Grid, context: Context): Promise<Row[]> {
+export async function callPromqlFunction(
+  node: PromqlCall,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[]> {
   const { name, args } = node;
   const first = args[0];
-  if (isOverRange(name)) return overRange(node, grid, context);
+  if (isRangeFunction(name)) return overRange(node, grid, context);
   const valueFunction = VALUE_FUNCTIONS.get(name);
   if (valueFunction !== undefined) {
     // Without an argument, functions such as `hour()` take the time of the step.
-    const input = first === undefined ? [{ labels: {}, values: secondsOf(grid) }] : await context.vector(first, grid);
+    const input =
+      first === undefined ? [{ labels: {}, values: stepTimesInSeconds(grid) }] : await context.vector(first, grid);
     const scalars = await scalarsOf(args.slice(1), grid, context);
     const atStep: number[] = [];
     const rows = input.map(({ labels, values }) => ({
       labels,
       values: values.map((value, step) => {
-        if (value === ABSENT) return ABSENT;
+        if (value === ABSENT_VALUE) return ABSENT_VALUE;
         for (let index = 0; index < scalars.length; index++) atStep[index] = scalars[index]?.[step] ?? NaN;
         return valueFunction(value, atStep);
       }),
     }));
-    return unnamed(rows.filter(({ values }) => !isEmpty(values)));
+    return dropMetricName(rows.filter(({ values }) => !isAllAbsent(values)));
   }
   if (first === undefined) return [];
   const strings = args.slice(1).map((arg) => textOf(arg));
@@ -59,56 +76,65 @@ export async function callFunction(node: Call, grid: Grid, context: Context): Pr
 }
 
 /** Whether a function computes one number from the samples of each window. */
-export function isOverRange(name: string): boolean {
-  return EXTRAPOLATED.has(name) || RANGE_FUNCTIONS.has(name);
+export function isRangeFunction(name: string): boolean {
+  return EXTRAPOLATED_FUNCTIONS.has(name) || RANGE_FUNCTIONS.has(name);
 }
 
-function textOf(arg: Expression): string {
-  const inner = bare(arg);
+function textOf(arg: PromqlExpression): string {
+  const inner = stripParentheses(arg);
   return inner.type === 'string' ? inner.value : '';
 }
 
-function scalarsOf(args: readonly Expression[], grid: Grid, context: Context): Promise<Float64Array[]> {
+function scalarsOf(
+  args: readonly PromqlExpression[],
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<Float64Array[]> {
   return Promise.all(args.map((arg) => context.scalar(arg, grid)));
 }
 
-function matrixOf(args: readonly Expression[]): { range: Selector | Subquery; others: Expression[] } {
-  const inner = args.map((arg) => bare(arg));
+function matrixOf(args: readonly PromqlExpression[]): { range: PromqlSelector | Subquery; others: PromqlExpression[] } {
+  const inner = args.map((arg) => stripParentheses(arg));
   const range = inner.find((arg) => arg.type === 'subquery' || (arg.type === 'selector' && arg.rangeMs !== undefined));
   if (range?.type !== 'subquery' && range?.type !== 'selector') throw new Error('no range vector among the arguments');
   return { range, others: inner.filter((arg) => arg !== range) };
 }
 
-async function overRange(node: Call, grid: Grid, context: Context): Promise<Row[]> {
-  const rows: Row[] = [];
+async function overRange(node: PromqlCall, grid: QueryStepGrid, context: PromqlContext): Promise<PromqlRow[]> {
+  const rows: PromqlRow[] = [];
   const { steps } = grid;
-  await eachRange(node, grid, context, {
+  await streamRangeFunction(node, grid, context, {
     take({ labels }, values) {
       context.budget.hold(steps);
       rows.push({ labels, values });
     },
   });
   context.budget.release(rows.length * steps);
-  if (NAME_KEEPERS.has(node.name)) return rows;
-  return unnamed(rows, true);
+  if (NAME_PRESERVING_FUNCTIONS.has(node.name)) return rows;
+  return dropMetricName(rows, true);
 }
 
 /** Evaluates a range function one series at a time, so that only one is in memory. */
-export async function eachRange(node: Call, grid: Grid, context: Context, { take, room }: Taking): Promise<void> {
+export async function streamRangeFunction(
+  node: PromqlCall,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+  { take, room }: SeriesConsumer,
+): Promise<void> {
   const { range, others } = matrixOf(node.args);
   const scalars = await scalarsOf(others, grid, context);
-  if (node.name === 'quantile_over_time' && scalars[0] !== undefined) warnOfQuantile(scalars[0], context);
-  const reading = rangeReading(range, grid, context);
-  const windowsOf = rememberingWindows(reading);
-  const extrapolation = EXTRAPOLATED.get(node.name);
+  if (node.name === 'quantile_over_time' && scalars[0] !== undefined) warnIfInvalidQuantile(scalars[0], context);
+  const reading = rangeReadWindows(range, grid, context);
+  const windowsOf = memoizeWindowRanges(reading);
+  const extrapolation = EXTRAPOLATED_FUNCTIONS.get(node.name);
   const compute =
     extrapolation === undefined
       ? byWindow(RANGE_FUNCTIONS.get(node.name)!, { reading, grid, scalars })
-      : extrapolator(extrapolation, reading);
-  const needs = extrapolation !== undefined || OF_EDGES.has(node.name) ? 'edges' : 'all';
+      : createRateExtrapolator(extrapolation, reading);
+  const needs = extrapolation !== undefined || EDGE_ONLY_FUNCTIONS.has(node.name) ? 'edges' : 'all';
   for (const series of await readRanges(range, grid, context, needs)) {
     const values = compute(series, windowsOf(series.times), room);
-    if (!isEmpty(values)) take(series, values);
+    if (!isAllAbsent(values)) take(series, values);
     const pause = context.budget.pause(series.times.length + grid.steps);
     if (pause !== undefined) await pause;
   }
@@ -117,11 +143,11 @@ export async function eachRange(node: Call, grid: Grid, context: Context, { take
 /** Calls a function for each window that has samples. */
 function byWindow(
   compute: RangeFunction,
-  { reading, grid, scalars }: { reading: Reading; grid: Grid; scalars: readonly Float64Array[] },
+  { reading, grid, scalars }: { reading: SelectorWindows; grid: QueryStepGrid; scalars: readonly Float64Array[] },
 ): SeriesFunction {
   const { startMs, stepMs } = grid;
   const none = new Float64Array();
-  const window: Window = {
+  const window: SampleWindow = {
     times: none,
     values: none,
     from: 0,
@@ -141,7 +167,7 @@ function byWindow(
       window.from = from[step] ?? 0;
       window.to = to[step] ?? 0;
       if (window.from === window.to) {
-        result[step] = ABSENT;
+        result[step] = ABSENT_VALUE;
         continue;
       }
       window.endMs = reading.firstMs + step * reading.stepMs;
@@ -154,37 +180,37 @@ function byWindow(
   };
 }
 
-async function timestamps(arg: Expression, grid: Grid, context: Context): Promise<Row[]> {
-  const inner = bare(arg);
-  if (inner.type === 'selector') return unnamed(await readTimestamps(inner, grid, context));
-  const seconds = secondsOf(grid);
+async function timestamps(arg: PromqlExpression, grid: QueryStepGrid, context: PromqlContext): Promise<PromqlRow[]> {
+  const inner = stripParentheses(arg);
+  if (inner.type === 'selector') return dropMetricName(await readTimestamps(inner, grid, context));
+  const seconds = stepTimesInSeconds(grid);
   const rows = await context.vector(inner, grid);
-  return unnamed(
+  return dropMetricName(
     rows.map(({ labels, values }) => ({
       labels,
-      values: values.map((value, step) => (value === ABSENT ? ABSENT : (seconds[step] ?? 0))),
+      values: values.map((value, step) => (value === ABSENT_VALUE ? ABSENT_VALUE : (seconds[step] ?? 0))),
     })),
   );
 }
 
-function presence(rows: readonly Row[], steps: number): Uint8Array {
+function presence(rows: readonly PromqlRow[], steps: number): Uint8Array {
   const present = new Uint8Array(steps);
   for (const { values } of rows)
-    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT) present[step] = 1;
+    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT_VALUE) present[step] = 1;
   return present;
 }
 
 /** Implements absent(): 1 at the steps where no series is present, with the labels of the selector's `=` matchers. */
-function absent(arg: Expression, present: Uint8Array): Row[] {
+function absent(arg: PromqlExpression, present: Uint8Array): PromqlRow[] {
   const values = absentRow(present.length);
   for (const [step, isThere] of present.entries()) if (isThere === 0) values[step] = 1;
-  if (isEmpty(values)) return [];
-  const inner = bare(arg);
+  if (isAllAbsent(values)) return [];
+  const inner = stripParentheses(arg);
   const labels: Record<string, string> = {};
   if (inner.type === 'selector') {
     const seen = new Set<string>();
     for (const { name, type, value } of inner.matchers.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-      if (name === NAME) continue;
+      if (name === METRIC_NAME_LABEL) continue;
       // A label that the selector names twice has no unambiguous value.
       if (type === '=' && !seen.has(name)) {
         seen.add(name);
@@ -195,9 +221,13 @@ function absent(arg: Expression, present: Uint8Array): Row[] {
   return [{ labels, values }];
 }
 
-async function absentOverTime(arg: Expression, grid: Grid, context: Context): Promise<Row[]> {
+async function absentOverTime(
+  arg: PromqlExpression,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[]> {
   const { range } = matrixOf([arg]);
-  const windowsOf = rememberingWindows(rangeReading(range, grid, context));
+  const windowsOf = memoizeWindowRanges(rangeReadWindows(range, grid, context));
   const present = new Uint8Array(grid.steps);
   for (const { times } of await readRanges(range, grid, context)) {
     const { from, to } = windowsOf(times);
@@ -207,8 +237,8 @@ async function absentOverTime(arg: Expression, grid: Grid, context: Context): Pr
 }
 
 /** Sorts the rows by value, with NaN last in both directions. Range query results are later sorted by labels anyway. */
-function sorted(rows: readonly Row[], sign: 1 | -1): Row[] {
-  const rank = ({ values }: Row): number => {
+function sorted(rows: readonly PromqlRow[], sign: 1 | -1): PromqlRow[] {
+  const rank = ({ values }: PromqlRow): number => {
     const value = (values[0] ?? NaN) * sign;
     return Number.isNaN(value) ? Infinity : value;
   };
@@ -220,7 +250,11 @@ function sorted(rows: readonly Row[], sign: 1 | -1): Row[] {
   });
 }
 
-async function ofBuckets({ name, args }: Call, grid: Grid, context: Context): Promise<Row[]> {
+async function ofBuckets(
+  { name, args }: PromqlCall,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[]> {
   const buckets = args.at(-1);
   if (buckets === undefined) return [];
   const [[first, second], rows] = await Promise.all([
@@ -228,12 +262,12 @@ async function ofBuckets({ name, args }: Call, grid: Grid, context: Context): Pr
     context.vector(buckets, grid),
   ]);
   if (name === 'histogram_quantile') {
-    if (first !== undefined) warnOfQuantile(first, context);
-    return ofHistograms(rows, grid.steps, (step, bounds, counts) =>
+    if (first !== undefined) warnIfInvalidQuantile(first, context);
+    return mapHistograms(rows, grid.steps, (step, bounds, counts) =>
       bucketQuantile(first?.[step] ?? NaN, bounds, counts),
     );
   }
-  return ofHistograms(rows, grid.steps, (step, bounds, counts) =>
+  return mapHistograms(rows, grid.steps, (step, bounds, counts) =>
     bucketFraction({ lower: first?.[step] ?? NaN, upper: second?.[step] ?? NaN }, bounds, counts),
   );
 }
@@ -296,7 +330,7 @@ const VALUE_FUNCTIONS: ReadonlyMap<string, ValueFunction> = new Map<string, Valu
   ['sgn', (value) => (value === 0 ? value : Math.sign(value))],
   ['rad', (value) => (value * Math.PI) / 180],
   ['deg', (value) => (value * 180) / Math.PI],
-  ['clamp', (value, [min = NaN, max = NaN]) => (max < min ? ABSENT : Math.max(min, Math.min(max, value)))],
+  ['clamp', (value, [min = NaN, max = NaN]) => (max < min ? ABSENT_VALUE : Math.max(min, Math.min(max, value)))],
   ['clamp_min', (value, [min = NaN]) => Math.max(min, value)],
   ['clamp_max', (value, [max = NaN]) => Math.min(max, value)],
   ['round', round],

@@ -1,17 +1,24 @@
 /** Type-checks an expression: operand types, argument counts and vector matching clauses. */
 import { ExpressionProblem } from './problems.ts';
-import { SIGNATURES } from './signatures.ts';
-import { bare, COMPARISONS, type Expression, isOneOf, SET_OPERATORS, type ValueType } from './tree.ts';
+import { PROMQL_FUNCTION_SIGNATURES } from './signatures.ts';
+import {
+  COMPARISON_OPERATORS,
+  isOperatorIn,
+  type PromqlExpression,
+  type PromqlValueType,
+  SET_OPERATORS,
+  stripParentheses,
+} from './tree.ts';
 
-const NAMES: Record<ValueType, string> = {
+const NAMES: Record<PromqlValueType, string> = {
   scalar: 'scalar',
   vector: 'instant vector',
   matrix: 'range vector',
   string: 'string',
 };
 
-export function typeOf(expression: Expression): ValueType {
-  const inner = bare(expression);
+export function promqlTypeOf(expression: PromqlExpression): PromqlValueType {
+  const inner = stripParentheses(expression);
   switch (inner.type) {
     case 'number':
       return 'scalar';
@@ -22,31 +29,31 @@ export function typeOf(expression: Expression): ValueType {
     case 'subquery':
       return 'matrix';
     case 'unary':
-      return typeOf(inner.body);
+      return promqlTypeOf(inner.body);
     case 'binary':
-      return typeOf(inner.left) === 'scalar' && typeOf(inner.right) === 'scalar' ? 'scalar' : 'vector';
+      return promqlTypeOf(inner.left) === 'scalar' && promqlTypeOf(inner.right) === 'scalar' ? 'scalar' : 'vector';
     case 'aggregate':
       return 'vector';
     case 'call':
-      return SIGNATURES.get(inner.name)?.gives ?? 'vector';
+      return PROMQL_FUNCTION_SIGNATURES.get(inner.name)?.gives ?? 'vector';
   }
 }
 
 /** Checks one node whose children have already been checked. @throws ExpressionProblem */
-export function check(node: Expression, text: string): void {
-  const fail = (part: Expression, message: string): never => {
+export function checkPromqlNode(node: PromqlExpression, text: string): void {
+  const fail = (part: PromqlExpression, message: string): never => {
     throw new ExpressionProblem(text, part.from, message);
   };
-  const expect = (part: Expression, type: ValueType, place: string): void => {
-    const got = typeOf(part);
+  const expect = (part: PromqlExpression, type: PromqlValueType, place: string): void => {
+    const got = promqlTypeOf(part);
     if (got !== type) fail(part, `expected type ${NAMES[type]} in ${place}, got ${NAMES[got]}`);
   };
   if (node.type === 'unary') {
-    const type = typeOf(node.body);
+    const type = promqlTypeOf(node.body);
     if (type === 'matrix' || type === 'string')
       fail(node, `unary expression only allowed on expressions of type scalar or instant vector, got "${NAMES[type]}"`);
   } else if (node.type === 'subquery') {
-    const type = typeOf(node.body);
+    const type = promqlTypeOf(node.body);
     if (type !== 'vector') fail(node, `subquery is only allowed on instant vector, got ${NAMES[type]} instead`);
   } else if (node.type === 'aggregate') {
     expect(node.body, 'vector', 'aggregation expression');
@@ -59,14 +66,14 @@ export function check(node: Expression, text: string): void {
   }
 }
 
-type Fail = (part: Expression, message: string) => never;
+type Fail = (part: PromqlExpression, message: string) => never;
 
 function checkCall(
-  node: Extract<Expression, { type: 'call' }>,
+  node: Extract<PromqlExpression, { type: 'call' }>,
   fail: Fail,
-  expect: (part: Expression, type: ValueType, place: string) => void,
+  expect: (part: PromqlExpression, type: PromqlValueType, place: string) => void,
 ): void {
-  const signature = SIGNATURES.get(node.name);
+  const signature = PROMQL_FUNCTION_SIGNATURES.get(node.name);
   if (signature === undefined) return fail(node, `unknown function with name "${node.name}"`);
   const { args, optional = 0, repeats } = signature;
   const got = node.args.length;
@@ -79,12 +86,12 @@ function checkCall(
     expect(arg, args[Math.min(index, args.length - 1)] ?? 'vector', `call to function "${node.name}"`);
 }
 
-function checkBinary(node: Extract<Expression, { type: 'binary' }>, fail: Fail): void {
+function checkBinary(node: Extract<PromqlExpression, { type: 'binary' }>, fail: Fail): void {
   const { operator, matching } = node;
-  const left = typeOf(node.left);
-  const right = typeOf(node.right);
-  const compares = isOneOf(COMPARISONS, operator);
-  const isSet = isOneOf(SET_OPERATORS, operator);
+  const left = promqlTypeOf(node.left);
+  const right = promqlTypeOf(node.right);
+  const compares = isOperatorIn(COMPARISON_OPERATORS, operator);
+  const isSet = isOperatorIn(SET_OPERATORS, operator);
   if (node.bool && !compares) fail(node, 'bool modifier can only be used on comparison operators');
   for (const [part, type] of [
     [node.left, left],

@@ -1,33 +1,33 @@
 /** The context that all parts of an evaluation share. */
-import type { Source } from '../series/series.ts';
-import type { Row } from './rows.ts';
+import type { SeriesSource } from '../series/series.ts';
+import type { PromqlRow } from './rows.ts';
 import { QueryProblem } from './problems.ts';
-import type { Expression } from './tree.ts';
-import type { Grid } from './windows.ts';
+import type { PromqlExpression } from './tree.ts';
+import type { QueryStepGrid } from './windows.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
-export interface Times {
+export interface QueryBounds {
   readonly startMs: number;
   readonly endMs: number;
 }
 
-export interface Context {
-  readonly source: Source;
+export interface PromqlContext {
+  readonly source: SeriesSource;
   readonly limits: QueryLimits;
-  readonly budget: Budget;
+  readonly budget: QueryBudget;
   /** The time range of the whole query, for `@ start()` and `@ end()`. */
-  readonly times: Times;
+  readonly times: QueryBounds;
   /** The cluster nodes that did not respond. */
   readonly missing: Set<string>;
   readonly warnings: Set<string>;
   /** Evaluates an expression of type instant vector. */
-  vector(expression: Expression, grid: Grid): Promise<Row[]>;
+  vector(expression: PromqlExpression, grid: QueryStepGrid): Promise<PromqlRow[]>;
   /** Evaluates an expression of type scalar, giving one value per step. */
-  scalar(expression: Expression, grid: Grid): Promise<Float64Array>;
+  scalar(expression: PromqlExpression, grid: QueryStepGrid): Promise<Float64Array>;
 }
 
-export function warnOfQuantile(values: Float64Array, context: Context): void {
+export function warnIfInvalidQuantile(values: Float64Array, context: PromqlContext): void {
   const wrong = values.find((value) => !(value >= 0 && value <= 1));
   if (wrong !== undefined)
     context.warnings.add(`PromQL warning: quantile value should be between 0 and 1, got ${wrong}`);
@@ -40,7 +40,7 @@ const CELLS_A_SLICE = 200_000;
  * Enforces the limits of a running query: how many values it holds at once, how long it runs, and how long it may block
  * the event loop.
  */
-export class Budget {
+export class QueryBudget {
   readonly #limits: QueryLimits;
   readonly #slices: TimeSlicer;
   readonly #beganMs: number;

@@ -4,41 +4,41 @@
  * Owns: the tree traversal.
  * Read next: read-series.ts (reads the series), operators.ts (operators between vectors), call.ts (functions).
  */
-import { aggregate, countValues, streamed } from './aggregate.ts';
-import { callFunction } from './call.ts';
-import { typeOf } from './check.ts';
-import { type Context, warnOfQuantile } from './context.ts';
+import { aggregateRows, aggregateStreaming, countValues } from './aggregate.ts';
+import { callPromqlFunction } from './call.ts';
+import { promqlTypeOf } from './check.ts';
+import { type PromqlContext, warnIfInvalidQuantile } from './context.ts';
 import { combineSets, combineVectors } from './matching.ts';
-import { combine, withScalar } from './operators.ts';
-import { readVector } from './read-series.ts';
-import { ABSENT, type Row, unnamed } from './rows.ts';
-import { summedRanges } from './summed.ts';
+import { binaryOperatorFunction, combineVectorAndScalar } from './operators.ts';
+import { readInstantVector } from './read-series.ts';
+import { ABSENT_VALUE, dropMetricName, type PromqlRow } from './rows.ts';
+import { aggregateSummedCounters } from './summed.ts';
 import {
-  type Aggregate,
-  type Arithmetic,
-  ARITHMETIC,
-  bare,
-  type Binary,
-  type Comparison,
-  COMPARISONS,
-  type Expression,
-  isOneOf,
+  type AggregateExpression,
+  ARITHMETIC_OPERATORS,
+  type ArithmeticOperator,
+  COMPARISON_OPERATORS,
+  type ComparisonOperator,
+  isOperatorIn,
+  type PromqlBinaryExpression,
+  type PromqlExpression,
   SET_OPERATORS,
+  stripParentheses,
 } from './tree.ts';
-import { type Grid, secondsOf } from './windows.ts';
+import { type QueryStepGrid, stepTimesInSeconds } from './windows.ts';
 
 /** The evaluation context without its `vector` and `scalar` functions. */
-export type Shared = Omit<Context, 'vector' | 'scalar'>;
+export type SharedQueryState = Omit<PromqlContext, 'vector' | 'scalar'>;
 
 /** Creates the context of a whole query. */
-export function createContext(shared: Shared): Context {
+export function createPromqlContext(shared: SharedQueryState): PromqlContext {
   return partsOf(shared).context;
 }
 
 /** Creates the context for evaluating the children of one node. `done` releases the budget that their results hold. */
-function partsOf(shared: Shared): { context: Context; done: () => void } {
+function partsOf(shared: SharedQueryState): { context: PromqlContext; done: () => void } {
   let cells = 0;
-  const context: Context = {
+  const context: PromqlContext = {
     ...shared,
     async vector(expression, grid) {
       const rows = await vectorOf(expression, grid, shared);
@@ -51,9 +51,13 @@ function partsOf(shared: Shared): { context: Context; done: () => void } {
 }
 
 /** Evaluates an expression of type instant vector. Its rows stay counted in the budget until the caller releases them. */
-async function vectorOf(expression: Expression, grid: Grid, shared: Shared): Promise<Row[]> {
+async function vectorOf(
+  expression: PromqlExpression,
+  grid: QueryStepGrid,
+  shared: SharedQueryState,
+): Promise<PromqlRow[]> {
   const { context, done } = partsOf(shared);
-  const rows = await vectorNode(bare(expression), grid, context);
+  const rows = await vectorNode(stripParentheses(expression), grid, context);
   const cells = rows.length * grid.steps;
   shared.budget.hold(cells);
   done();
@@ -61,30 +65,34 @@ async function vectorOf(expression: Expression, grid: Grid, shared: Shared): Pro
   return rows;
 }
 
-async function vectorNode(node: Expression, grid: Grid, context: Context): Promise<Row[]> {
+async function vectorNode(node: PromqlExpression, grid: QueryStepGrid, context: PromqlContext): Promise<PromqlRow[]> {
   switch (node.type) {
     case 'selector':
-      return readVector(node, grid, context);
+      return readInstantVector(node, grid, context);
     case 'unary': {
       const rows = await context.vector(node.body, grid);
       if (node.operator === '+') return rows;
-      return unnamed(rows.map(({ labels, values }) => ({ labels, values: values.map(negative) })));
+      return dropMetricName(rows.map(({ labels, values }) => ({ labels, values: values.map(negative) })));
     }
     case 'binary':
       return binary(node, grid, context);
     case 'aggregate':
       return aggregated(node, grid, context);
     case 'call':
-      return callFunction(node, grid, context);
+      return callPromqlFunction(node, grid, context);
     default:
       throw new Error(`${node.type} is no vector`);
   }
 }
 
-const negative = (value: number): number => (value === ABSENT ? ABSENT : -value);
+const negative = (value: number): number => (value === ABSENT_VALUE ? ABSENT_VALUE : -value);
 
-async function scalarOf(expression: Expression, grid: Grid, context: Context): Promise<Float64Array> {
-  const node = bare(expression);
+async function scalarOf(
+  expression: PromqlExpression,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<Float64Array> {
+  const node = stripParentheses(expression);
   switch (node.type) {
     case 'number':
       return new Float64Array(grid.steps).fill(node.value);
@@ -94,7 +102,7 @@ async function scalarOf(expression: Expression, grid: Grid, context: Context): P
     }
     case 'binary': {
       const [left, right] = await Promise.all([context.scalar(node.left, grid), context.scalar(node.right, grid)]);
-      const compute = combine(node.operator as Arithmetic | Comparison, node.bool);
+      const compute = binaryOperatorFunction(node.operator as ArithmeticOperator | ComparisonOperator, node.bool);
       return left.map((value, step) => compute(value, right[step] ?? NaN));
     }
     case 'call':
@@ -106,54 +114,62 @@ async function scalarOf(expression: Expression, grid: Grid, context: Context): P
 
 async function scalarCall(
   name: string,
-  arg: Expression | undefined,
-  grid: Grid,
-  context: Context,
+  arg: PromqlExpression | undefined,
+  grid: QueryStepGrid,
+  context: PromqlContext,
 ): Promise<Float64Array> {
   if (name === 'pi') return new Float64Array(grid.steps).fill(Math.PI);
-  if (name === 'time' || arg === undefined) return secondsOf(grid);
+  if (name === 'time' || arg === undefined) return stepTimesInSeconds(grid);
   // scalar() gives the value of the only element, or NaN when there is not exactly one.
-  const result = new Float64Array(grid.steps).fill(ABSENT);
+  const result = new Float64Array(grid.steps).fill(ABSENT_VALUE);
   for (const { values } of await context.vector(arg, grid))
     for (const [step, value] of values.entries())
-      if (value !== ABSENT) result[step] = result[step] === ABSENT ? value : NaN;
-  return result.map((value) => (value === ABSENT ? NaN : value));
+      if (value !== ABSENT_VALUE) result[step] = result[step] === ABSENT_VALUE ? value : NaN;
+  return result.map((value) => (value === ABSENT_VALUE ? NaN : value));
 }
 
-async function binary(node: Binary, grid: Grid, context: Context): Promise<Row[]> {
+async function binary(node: PromqlBinaryExpression, grid: QueryStepGrid, context: PromqlContext): Promise<PromqlRow[]> {
   const { operator, bool, matching } = node;
   const { steps } = grid;
   // Both sides are evaluated concurrently, so that the requests to other nodes run in parallel.
-  if (typeOf(node.left) === 'scalar' || typeOf(node.right) === 'scalar') {
-    const vector = typeOf(node.left) === 'scalar' ? 'right' : 'left';
+  if (promqlTypeOf(node.left) === 'scalar' || promqlTypeOf(node.right) === 'scalar') {
+    const vector = promqlTypeOf(node.left) === 'scalar' ? 'right' : 'left';
     const [rows, scalar] = await Promise.all([
       context.vector(vector === 'left' ? node.left : node.right, grid),
       context.scalar(vector === 'left' ? node.right : node.left, grid),
     ]);
-    return withScalar({ operator: operator as Arithmetic | Comparison, bool, scalar, vector }, rows);
+    return combineVectorAndScalar(
+      { operator: operator as ArithmeticOperator | ComparisonOperator, bool, scalar, vector },
+      rows,
+    );
   }
   const [left, right] = await Promise.all([context.vector(node.left, grid), context.vector(node.right, grid)]);
-  if (isOneOf(SET_OPERATORS, operator)) return combineSets({ operator, matching, steps }, left, right);
-  if (isOneOf(ARITHMETIC, operator) || isOneOf(COMPARISONS, operator))
+  if (isOperatorIn(SET_OPERATORS, operator)) return combineSets({ operator, matching, steps }, left, right);
+  if (isOperatorIn(ARITHMETIC_OPERATORS, operator) || isOperatorIn(COMPARISON_OPERATORS, operator))
     return combineVectors({ operator, bool, matching, steps }, left, right);
   throw new Error(`unknown operator ${String(operator)}`);
 }
 
-async function aggregated(node: Aggregate, grid: Grid, context: Context): Promise<Row[]> {
+async function aggregated(
+  node: AggregateExpression,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[]> {
   const { operator, parameter } = node;
   const { steps } = grid;
   const grouping = { without: node.without, labels: node.labels };
   if (operator === 'count_values') {
-    const label = parameter === undefined ? undefined : bare(parameter);
+    const label = parameter === undefined ? undefined : stripParentheses(parameter);
     const name = label?.type === 'string' ? label.value : '';
     return countValues({ label: name, grouping, steps }, await context.vector(node.body, grid));
   }
-  const summed = (await summedRanges(node, grid, context)) ?? (await streamed(node, grid, context));
+  const summed =
+    (await aggregateSummedCounters(node, grid, context)) ?? (await aggregateStreaming(node, grid, context));
   if (summed !== undefined) return summed;
   const [rows, values] = await Promise.all([
     context.vector(node.body, grid),
     parameter === undefined ? new Float64Array(steps) : context.scalar(parameter, grid),
   ]);
-  if (operator === 'quantile') warnOfQuantile(values, context);
-  return aggregate({ operator, grouping, steps }, rows, values);
+  if (operator === 'quantile') warnIfInvalidQuantile(values, context);
+  return aggregateRows({ operator, grouping, steps }, rows, values);
 }

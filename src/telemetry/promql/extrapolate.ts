@@ -3,15 +3,15 @@
  * timestamps, which many series share, so a step costs two values of the series and a few operations.
  * Source: promql/functions.go (extrapolatedRate) of Prometheus 3.
  */
-import type { Samples } from './read-series.ts';
-import { ABSENT } from './rows.ts';
-import type { Reading, Windows } from './windows.ts';
+import type { SeriesSamples } from './read-series.ts';
+import { ABSENT_VALUE } from './rows.ts';
+import type { SelectorWindows, WindowIndexRanges } from './windows.ts';
 
 /**
  * The factors by which the increase in each window is extrapolated to the window's boundaries. Series with the same
  * timestamps share one instance.
  */
-export class Stretch {
+export class ExtrapolationFactors {
   /** The factor for each window when both gaps are extrapolated. For a rate, it is divided by the window length. */
   readonly whole: Float64Array;
   /** The largest number of samples in a window. */
@@ -32,9 +32,9 @@ export class Stretch {
    * larger gap is extrapolated by only half an interval, because the series probably starts or ends there.
    */
   constructor(
-    { times, counts }: Pick<Samples, 'times' | 'counts'>,
-    { from, to }: Windows,
-    { firstMs, stepMs, rangeMs, seconds }: Reading & { seconds: number },
+    { times, counts }: Pick<SeriesSamples, 'times' | 'counts'>,
+    { from, to }: WindowIndexRanges,
+    { firstMs, stepMs, rangeMs, seconds }: SelectorWindows & { seconds: number },
   ) {
     const steps = from.length;
     this.#seconds = seconds;
@@ -81,29 +81,29 @@ function sumAfter(numbers: Float64Array, from: number, last: number): number {
 }
 
 /**
- * Computes all steps of one series. A step without a result is `ABSENT`. The result is written to the buffer `room` if
+ * Computes all steps of one series. A step without a result is `ABSENT_VALUE`. The result is written to the buffer `room` if
  * one is given.
  */
-export type SeriesFunction = (series: Samples, windows: Windows, room?: Float64Array) => Float64Array;
+export type SeriesFunction = (series: SeriesSamples, windows: WindowIndexRanges, room?: Float64Array) => Float64Array;
 
 export interface Extrapolation {
   isCounter: boolean;
   isRate: boolean;
 }
 
-export const EXTRAPOLATED: ReadonlyMap<string, Extrapolation> = new Map([
+export const EXTRAPOLATED_FUNCTIONS: ReadonlyMap<string, Extrapolation> = new Map([
   ['rate', { isCounter: true, isRate: true }],
   ['increase', { isCounter: true, isRate: false }],
   ['delta', { isCounter: false, isRate: false }],
 ]);
 
 /** Returns a function that computes all steps of a series, to be called for one series after another. */
-export function extrapolator({ isCounter, isRate }: Extrapolation, reading: Reading): SeriesFunction {
-  let known: { windows: Windows; stretch: Stretch } | undefined;
+export function createRateExtrapolator({ isCounter, isRate }: Extrapolation, reading: SelectorWindows): SeriesFunction {
+  let known: { windows: WindowIndexRanges; stretch: ExtrapolationFactors } | undefined;
   const seconds = isRate ? reading.rangeMs / 1000 : 1;
   return ({ times, values, counts, losses = NONE }, windows, room) => {
     if (known?.windows !== windows)
-      known = { windows, stretch: new Stretch({ times, counts }, windows, { ...reading, seconds }) };
+      known = { windows, stretch: new ExtrapolationFactors({ times, counts }, windows, { ...reading, seconds }) };
     const result = room ?? new Float64Array(windows.from.length);
     if (isCounter) increases({ values, losses }, windows, known.stretch, result);
     else differences(values, windows, known.stretch, result);
@@ -115,8 +115,8 @@ const NONE = new Float64Array();
 
 function increases(
   { values, losses }: { values: Float64Array; losses: Float64Array },
-  { from, to }: Windows,
-  stretch: Stretch,
+  { from, to }: WindowIndexRanges,
+  stretch: ExtrapolationFactors,
   result: Float64Array,
 ): void {
   const falls = losses.length > 0;
@@ -124,7 +124,7 @@ function increases(
     const at = from[step] ?? 0;
     const last = (to[step] ?? 0) - 1;
     if (last <= at) {
-      result[step] = ABSENT;
+      result[step] = ABSENT_VALUE;
       continue;
     }
     const first = values[at] ?? 0;
@@ -134,10 +134,15 @@ function increases(
   }
 }
 
-function differences(values: Float64Array, { from, to }: Windows, { whole }: Stretch, result: Float64Array): void {
+function differences(
+  values: Float64Array,
+  { from, to }: WindowIndexRanges,
+  { whole }: ExtrapolationFactors,
+  result: Float64Array,
+): void {
   for (let step = 0; step < result.length; step++) {
     const at = from[step] ?? 0;
     const last = (to[step] ?? 0) - 1;
-    result[step] = last <= at ? ABSENT : ((values[last] ?? 0) - (values[at] ?? 0)) * (whole[step] ?? 1);
+    result[step] = last <= at ? ABSENT_VALUE : ((values[last] ?? 0) - (values[at] ?? 0)) * (whole[step] ?? 1);
   }
 }

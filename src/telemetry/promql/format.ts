@@ -1,18 +1,24 @@
 /** Pretty-prints an expression as `/api/v1/format_query` does: on one line if it fits, otherwise indented. */
-import { durationText, valueText } from './literals.ts';
-import type { Aggregate, Binary, Expression, Selector, Shift } from './tree.ts';
-import { readExpression } from './read.ts';
-import type { Matcher } from '../series/series.ts';
+import { formatPromqlDuration, formatSampleValue } from './literals.ts';
+import type {
+  AggregateExpression,
+  PromqlBinaryExpression,
+  PromqlExpression,
+  PromqlSelector,
+  TimeShiftModifiers,
+} from './tree.ts';
+import { parsePromql } from './read.ts';
+import type { SeriesLabelMatcher } from '../series/series.ts';
 
 const WIDTH_MAX = 100;
 const INDENT = '  ';
 
 /** Formats a query. Its comments are lost. @throws ExpressionProblem */
-export function formatQuery(query: string | Expression): string {
-  return write(typeof query === 'string' ? readExpression(query) : query, '');
+export function formatQuery(query: string | PromqlExpression): string {
+  return write(typeof query === 'string' ? parsePromql(query) : query, '');
 }
 
-function write(node: Expression, indent: string): string {
+function write(node: PromqlExpression, indent: string): string {
   const line = onOneLine(node);
   if (indent.length + line.length <= WIDTH_MAX) return indent + line;
   const inner = indent + INDENT;
@@ -36,10 +42,10 @@ function write(node: Expression, indent: string): string {
   }
 }
 
-function onOneLine(node: Expression): string {
+function onOneLine(node: PromqlExpression): string {
   switch (node.type) {
     case 'number':
-      return /[a-z]$/i.test(node.text) && Number.isFinite(node.value) ? node.text : valueText(node.value);
+      return /[a-z]$/i.test(node.text) && Number.isFinite(node.value) ? node.text : formatSampleValue(node.value);
     case 'string':
       return JSON.stringify(node.value);
     case 'selector':
@@ -59,15 +65,15 @@ function onOneLine(node: Expression): string {
   }
 }
 
-function argsOf({ parameter, body }: Aggregate): Expression[] {
+function argsOf({ parameter, body }: AggregateExpression): PromqlExpression[] {
   return parameter === undefined ? [body] : [parameter, body];
 }
 
-function groupingText({ grouped, without, labels }: Aggregate): string {
+function groupingText({ grouped, without, labels }: AggregateExpression): string {
   return grouped ? ` ${without ? 'without' : 'by'} (${labels.map(nameText).join(', ')}) ` : '';
 }
 
-function operatorText({ operator, bool, matching }: Binary): string {
+function operatorText({ operator, bool, matching }: PromqlBinaryExpression): string {
   let text: string = bool ? `${operator} bool` : operator;
   if (matching === undefined) return text;
   const { on, labels, many, include } = matching;
@@ -78,19 +84,21 @@ function operatorText({ operator, bool, matching }: Binary): string {
 const isPlain = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
 const nameText = (name: string): string => (isPlain(name) ? name : JSON.stringify(name));
 
-function selectorText({ metric, matchers, rangeMs, shift }: Selector): string {
+function selectorText({ metric, matchers, rangeMs, shift }: PromqlSelector): string {
   const others = matchers.filter(({ name }) => metric === undefined || name !== '__name__');
-  const list = others.map(({ name, type, value }: Matcher) => `${nameText(name)}${type}${JSON.stringify(value)}`);
+  const list = others.map(
+    ({ name, type, value }: SeriesLabelMatcher) => `${nameText(name)}${type}${JSON.stringify(value)}`,
+  );
   const braces = list.length > 0 || metric === undefined ? `{${list.join(', ')}}` : '';
-  const range = rangeMs === undefined ? '' : `[${durationText(rangeMs)}]`;
+  const range = rangeMs === undefined ? '' : `[${formatPromqlDuration(rangeMs)}]`;
   return `${metric ?? ''}${braces}${range}${shiftText(shift)}`;
 }
 
 function rangeText({ rangeMs, stepMs }: { rangeMs: number; stepMs: number | undefined }): string {
-  return `[${durationText(rangeMs)}:${stepMs === undefined ? '' : durationText(stepMs)}]`;
+  return `[${formatPromqlDuration(rangeMs)}:${stepMs === undefined ? '' : formatPromqlDuration(stepMs)}]`;
 }
 
-function shiftText({ at, offsetMs }: Shift): string {
+function shiftText({ at, offsetMs }: TimeShiftModifiers): string {
   const time = at === undefined ? '' : ` @ ${at.type === 'time' ? (at.ms / 1000).toFixed(3) : `${at.type}()`}`;
-  return `${time}${offsetMs === 0 ? '' : ` offset ${durationText(offsetMs)}`}`;
+  return `${time}${offsetMs === 0 ? '' : ` offset ${formatPromqlDuration(offsetMs)}`}`;
 }

@@ -1,14 +1,22 @@
 /** Quantiles and fractions of classic histograms: one series for each upper bound, in the label `le`, with cumulative counts. */
-import { ABSENT, absentRow, isEmpty, keyOf, NAME, type Row, without } from './rows.ts';
+import {
+  ABSENT_VALUE,
+  absentRow,
+  isAllAbsent,
+  keyOf,
+  METRIC_NAME_LABEL,
+  omitSeriesLabels,
+  type PromqlRow,
+} from './rows.ts';
 
 interface Buckets {
-  labels: Row['labels'];
+  labels: PromqlRow['labels'];
   /** The upper bounds, in ascending order. */
   bounds: number[];
   rows: Float64Array[];
 }
 
-const NOT_OF_HISTOGRAM: ReadonlySet<string> = new Set([NAME, 'le']);
+const NOT_OF_HISTOGRAM: ReadonlySet<string> = new Set([METRIC_NAME_LABEL, 'le']);
 /** Counts that differ by less than this, relative to their sum, differ by rounding only. */
 const ROUNDING = 1e-12;
 
@@ -16,20 +24,20 @@ const ROUNDING = 1e-12;
  * Calls `compute` with the bounds and counts of each histogram at each step. The counts never decrease, and no bound
  * occurs twice.
  */
-export function ofHistograms(
-  rows: readonly Row[],
+export function mapHistograms(
+  rows: readonly PromqlRow[],
   steps: number,
   compute: (step: number, bounds: readonly number[], counts: readonly number[]) => number,
-): Row[] {
-  const result: Row[] = [];
+): PromqlRow[] {
+  const result: PromqlRow[] = [];
   for (const { labels, bounds, rows: counted } of histogramsIn(rows)) {
     const values = absentRow(steps);
     for (let step = 0; step < steps; step++) {
       const stepBounds: number[] = [];
       const counts: number[] = [];
       for (const [index, bound] of bounds.entries()) {
-        const count = counted[index]?.[step] ?? ABSENT;
-        if (count === ABSENT) continue;
+        const count = counted[index]?.[step] ?? ABSENT_VALUE;
+        if (count === ABSENT_VALUE) continue;
         // The same bound may be written as 1 and as 1.0, for instance by two versions of a program.
         if (stepBounds.at(-1) === bound) counts[counts.length - 1] = (counts.at(-1) ?? 0) + count;
         else {
@@ -41,17 +49,17 @@ export function ofHistograms(
       rising(counts);
       values[step] = compute(step, stepBounds, counts);
     }
-    if (!isEmpty(values)) result.push({ labels, values });
+    if (!isAllAbsent(values)) result.push({ labels, values });
   }
   return result;
 }
 
-function histogramsIn(rows: readonly Row[]): Buckets[] {
-  const found = new Map<string, { labels: Row['labels']; buckets: { bound: number; values: Float64Array }[] }>();
+function histogramsIn(rows: readonly PromqlRow[]): Buckets[] {
+  const found = new Map<string, { labels: PromqlRow['labels']; buckets: { bound: number; values: Float64Array }[] }>();
   for (const row of rows) {
     const bound = boundOf(row.labels['le'] ?? '');
     if (bound === undefined) continue;
-    const labels = without(row.labels, NOT_OF_HISTOGRAM);
+    const labels = omitSeriesLabels(row.labels, NOT_OF_HISTOGRAM);
     const key = keyOf(labels);
     const histogram = found.get(key) ?? { labels, buckets: [] };
     histogram.buckets.push({ bound, values: row.values });

@@ -1,16 +1,16 @@
 /** The functions label_replace, label_join and sorting by labels, which read no values. */
 import { compileRegexp, type Regexp, RegexpError } from '#src/base/re2.ts';
 import { QueryProblem } from './problems.ts';
-import { joined, keyOf, type Row, withLabel } from './rows.ts';
+import { keyOf, mergeRowsByLabels, type PromqlRow, withLabel } from './rows.ts';
 
 /**
  * Sets the target label if the whole source value matches. In the replacement, `$1` and `$name` refer to capture
  * groups.
  */
 export function labelReplace(
-  rows: readonly Row[],
+  rows: readonly PromqlRow[],
   [target = '', replacement = '', source = '', pattern = '']: readonly string[],
-): Row[] {
+): PromqlRow[] {
   refuseName(target, 'destination', 'label_replace');
   let regexp: Regexp;
   try {
@@ -26,7 +26,7 @@ export function labelReplace(
     if (!known.has(value)) known.set(value, expand(replacement, regexp.groups(value), names));
     return known.get(value);
   };
-  return joined(
+  return mergeRowsByLabels(
     rows.map(({ labels, values }) => {
       const text = replaced(labels[source] ?? '');
       return { labels: text === undefined ? labels : withLabel(labels, target, text), values };
@@ -65,10 +65,13 @@ function groupNames(pattern: string): string[] {
   return names;
 }
 
-export function labelJoin(rows: readonly Row[], [target = '', separator = '', ...sources]: readonly string[]): Row[] {
+export function labelJoin(
+  rows: readonly PromqlRow[],
+  [target = '', separator = '', ...sources]: readonly string[],
+): PromqlRow[] {
   refuseName(target, 'destination', 'label_join');
   for (const source of sources) refuseName(source, 'source', 'label_join');
-  return joined(
+  return mergeRowsByLabels(
     rows.map(({ labels, values }) => ({
       labels: withLabel(labels, target, sources.map((source) => labels[source] ?? '').join(separator)),
       values,
@@ -81,7 +84,7 @@ function refuseName(name: string, which: string, call: string): void {
 }
 
 /** Sorts rows by labels. Numbers inside of labels count as numbers: n2 comes before n10. */
-export function sortByLabels(rows: readonly Row[], names: readonly string[], sign: 1 | -1): Row[] {
+export function sortByLabels(rows: readonly PromqlRow[], names: readonly string[], sign: 1 | -1): PromqlRow[] {
   return rows.toSorted((a, b) => {
     for (const name of names) {
       const order = natural(a.labels[name] ?? '', b.labels[name] ?? '');

@@ -11,7 +11,7 @@ const UNIT_MS: Record<string, number> = {
 };
 
 /** Parses a duration such as `1h30m` into milliseconds. Returns undefined if the text is not a duration with units. */
-export function durationMs(text: string): number | undefined {
+export function parsePromqlDuration(text: string): number | undefined {
   if (!/^(\d+y)?(\d+w)?(\d+d)?(\d+h)?(\d+m)?(\d+s)?(\d+ms)?$/.test(text) || text === '') return undefined;
   let ms = 0;
   for (const [, count, unit] of text.matchAll(/(\d+)(ms|[ywdhms])/g)) ms += Number(count) * (UNIT_MS[unit ?? ''] ?? 0);
@@ -19,12 +19,12 @@ export function durationMs(text: string): number | undefined {
 }
 
 /** Reads a number, or a duration as seconds; the result is undefined when the text is neither. */
-export function numberOf(text: string): number | undefined {
+export function parsePromqlNumber(text: string): number | undefined {
   const sign = text.startsWith('-') ? -1 : 1;
   const digits = text.replace(/^[+-]\s*/, '').toLowerCase();
   if (digits === 'inf') return sign * Infinity;
   if (digits === 'nan') return NaN;
-  const duration = durationMs(digits);
+  const duration = parsePromqlDuration(digits);
   if (duration !== undefined) return (sign * duration) / 1000;
   const plain = digits.replaceAll('_', '');
   // As in Go, a leading zero means octal.
@@ -33,7 +33,7 @@ export function numberOf(text: string): number | undefined {
 }
 
 /** Formats a value as the HTTP API does: `NaN`, `+Inf`, and two-digit exponents as in Go. */
-export function valueText(value: number): string {
+export function formatSampleValue(value: number): string {
   if (value === Infinity) return '+Inf';
   if (value === -Infinity) return '-Inf';
   if (value === 0) return Object.is(value, -0) ? '-0' : '0';
@@ -44,8 +44,8 @@ export function valueText(value: number): string {
 }
 
 /** Writes a value as `count_values` does in its label: never with an exponent. */
-export function plainValueText(value: number): string {
-  const text = valueText(value);
+export function formatValueWithoutExponent(value: number): string {
+  const text = formatSampleValue(value);
   const [, sign = '', whole = '', fraction = '', exponent] = /^(-?)(\d+)(?:\.(\d+))?e([+-]\d+)$/.exec(text) ?? [];
   if (exponent === undefined) return text;
   const digits = whole + fraction;
@@ -55,7 +55,7 @@ export function plainValueText(value: number): string {
 }
 
 /** Writes a duration in its shortest form with units: `1h30m`. */
-export function durationText(ms: number): string {
+export function formatPromqlDuration(ms: number): string {
   if (ms === 0) return '0s';
   let rest = Math.abs(ms);
   let text = ms < 0 ? '-' : '';

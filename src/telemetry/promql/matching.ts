@@ -1,36 +1,36 @@
 /** Operators between two vectors. They pair up matching elements, and report ambiguous matches. */
-import { combine, dropsName } from './operators.ts';
+import { binaryOperatorFunction, dropsMetricName } from './operators.ts';
 import { QueryProblem } from './problems.ts';
 import {
-  ABSENT,
+  ABSENT_VALUE,
   absentRow,
-  isEmpty,
-  joined,
+  duplicateLabelsetError,
+  formatSeriesLabels,
+  isAllAbsent,
   keyOf,
-  keyWith,
-  keyWithout,
-  labelsText,
-  NAME,
-  only,
-  type Row,
-  sameLabels,
+  labelKeyWith,
+  labelKeyWithout,
+  mergeRowsByLabels,
+  METRIC_NAME_LABEL,
+  omitSeriesLabels,
+  pickSeriesLabels,
+  type PromqlRow,
   withLabel,
-  without,
 } from './rows.ts';
-import type { Arithmetic, Comparison, Matching, SetOperator } from './tree.ts';
+import type { ArithmeticOperator, ComparisonOperator, SetOperator, VectorMatching } from './tree.ts';
 
-const EQUAL: Matching = { on: false, labels: [], many: undefined, include: [] };
+const EQUAL: VectorMatching = { on: false, labels: [], many: undefined, include: [] };
 
 /** Returns the function that computes a row's matching key. Elements match when their keys are equal. */
-function signature(matching: Matching): (row: Row) => string {
-  if (matching.on) return ({ labels }) => keyWith(labels, matching.labels);
-  const ignored = new Set([...matching.labels, NAME]);
-  return ({ labels }) => keyWithout(labels, ignored);
+function signature(matching: VectorMatching): (row: PromqlRow) => string {
+  if (matching.on) return ({ labels }) => labelKeyWith(labels, matching.labels);
+  const ignored = new Set([...matching.labels, METRIC_NAME_LABEL]);
+  return ({ labels }) => labelKeyWithout(labels, ignored);
 }
 
-function bySignature(rows: readonly Row[], matching: Matching): Map<string, Row[]> {
+function bySignature(rows: readonly PromqlRow[], matching: VectorMatching): Map<string, PromqlRow[]> {
   const sign = signature(matching);
-  const groups = new Map<string, Row[]>();
+  const groups = new Map<string, PromqlRow[]>();
   for (const row of rows) {
     const key = sign(row);
     const group = groups.get(key);
@@ -41,43 +41,47 @@ function bySignature(rows: readonly Row[], matching: Matching): Map<string, Row[
 }
 
 /** Marks the steps at which one of the rows has a value. */
-function presence(rows: readonly Row[], steps: number): Uint8Array {
+function presence(rows: readonly PromqlRow[], steps: number): Uint8Array {
   const present = new Uint8Array(steps);
   for (const { values } of rows)
-    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT) present[step] = 1;
+    for (let step = 0; step < steps; step++) if (values[step] !== ABSENT_VALUE) present[step] = 1;
   return present;
 }
 
 export function combineSets(
-  { operator, matching = EQUAL, steps }: { operator: SetOperator; matching: Matching | undefined; steps: number },
-  left: readonly Row[],
-  right: readonly Row[],
-): Row[] {
-  const keep = (rows: readonly Row[], others: readonly Row[], wanted: 0 | 1): Row[] => {
+  { operator, matching = EQUAL, steps }: { operator: SetOperator; matching: VectorMatching | undefined; steps: number },
+  left: readonly PromqlRow[],
+  right: readonly PromqlRow[],
+): PromqlRow[] {
+  const keep = (rows: readonly PromqlRow[], others: readonly PromqlRow[], wanted: 0 | 1): PromqlRow[] => {
     const groups = bySignature(others, matching);
     const presences = new Map(Array.from(groups, ([key, group]) => [key, presence(group, steps)]));
     const sign = signature(matching);
     return rows.flatMap((row) => {
       const present = presences.get(sign(row));
       if (present === undefined) return wanted === 0 ? [row] : [];
-      const values = row.values.map((value, step) => (present[step] === wanted ? value : ABSENT));
-      return isEmpty(values) ? [] : [{ labels: row.labels, values }];
+      const values = row.values.map((value, step) => (present[step] === wanted ? value : ABSENT_VALUE));
+      return isAllAbsent(values) ? [] : [{ labels: row.labels, values }];
     });
   };
   if (operator === 'and') return keep(left, right, 1);
   if (operator === 'unless') return keep(left, right, 0);
-  return joined([...left, ...keep(right, left, 0)]);
+  return mergeRowsByLabels([...left, ...keep(right, left, 0)]);
 }
 
 export interface VectorOperation {
-  readonly operator: Arithmetic | Comparison;
+  readonly operator: ArithmeticOperator | ComparisonOperator;
   readonly bool: boolean;
-  readonly matching: Matching | undefined;
+  readonly matching: VectorMatching | undefined;
   readonly steps: number;
 }
 
 /** Combines the matching elements of two vectors. @throws QueryProblem if an element has several matches */
-export function combineVectors(operation: VectorOperation, left: readonly Row[], right: readonly Row[]): Row[] {
+export function combineVectors(
+  operation: VectorOperation,
+  left: readonly PromqlRow[],
+  right: readonly PromqlRow[],
+): PromqlRow[] {
   const { matching = EQUAL, steps } = operation;
   if (left.length === 0 || right.length === 0) return [];
   const swapped = matching.many === 'right';
@@ -98,44 +102,44 @@ export function combineVectors(operation: VectorOperation, left: readonly Row[],
 }
 
 /** Rejects duplicates: the "one" side of the match may have at most one element for each signature and step. */
-function refuseTwins(group: readonly Row[], both: Uint8Array, matching: Matching): void {
+function refuseTwins(group: readonly PromqlRow[], both: Uint8Array, matching: VectorMatching): void {
   if (group.length < 2) return;
-  const seen: (Row | undefined)[] = [];
+  const seen: (PromqlRow | undefined)[] = [];
   for (const row of group)
     for (const [step, value] of row.values.entries()) {
-      if (value === ABSENT || both[step] === 0) continue;
+      if (value === ABSENT_VALUE || both[step] === 0) continue;
       const other = seen[step];
       if (other === undefined) {
         seen[step] = row;
         continue;
       }
       const labels = matching.on
-        ? only(row.labels, matching.labels)
-        : without(row.labels, new Set([...matching.labels, NAME]));
+        ? pickSeriesLabels(row.labels, matching.labels)
+        : omitSeriesLabels(row.labels, new Set([...matching.labels, METRIC_NAME_LABEL]));
       const side = matching.many === 'right' ? 'left' : 'right';
       throw new QueryProblem(
         'execution',
-        `found duplicate series for the match group ${labelsText(labels)} on the ${side} hand-side of the operation: ` +
-          `[${labelsText(row.labels)}, ${labelsText(other.labels)}];many-to-many matching not allowed: matching labels must be unique on one side`,
+        `found duplicate series for the match group ${formatSeriesLabels(labels)} on the ${side} hand-side of the operation: ` +
+          `[${formatSeriesLabels(row.labels)}, ${formatSeriesLabels(other.labels)}];many-to-many matching not allowed: matching labels must be unique on one side`,
       );
     }
 }
 
 class Results {
   readonly #operation: VectorOperation;
-  readonly #matching: Matching;
+  readonly #matching: VectorMatching;
   readonly #compute: (left: number, right: number) => number;
-  readonly #byKey = new Map<string, Row & { signatures: string[] }>();
+  readonly #byKey = new Map<string, PromqlRow & { signatures: string[] }>();
   /** For one-to-one matching, the steps at which a left element has already been matched, keyed by signature. */
   readonly #met = new Map<string, Uint8Array>();
 
-  constructor(operation: VectorOperation, matching: Matching) {
+  constructor(operation: VectorOperation, matching: VectorMatching) {
     this.#operation = operation;
     this.#matching = matching;
-    this.#compute = combine(operation.operator, operation.bool);
+    this.#compute = binaryOperatorFunction(operation.operator, operation.bool);
   }
 
-  add(signature: string, many: Row, one: Row): void {
+  add(signature: string, many: PromqlRow, one: PromqlRow): void {
     const { steps } = this.#operation;
     const swapped = this.#matching.many === 'right';
     const met = this.#matching.many === undefined ? this.#metAt(signature) : undefined;
@@ -143,27 +147,27 @@ class Results {
     const key = keyOf(labels);
     const result = this.#byKey.get(key) ?? { labels, values: absentRow(steps), signatures: [] };
     for (let step = 0; step < steps; step++) {
-      const from = many.values[step] ?? ABSENT;
-      const to = one.values[step] ?? ABSENT;
-      if (from === ABSENT || to === ABSENT) continue;
+      const from = many.values[step] ?? ABSENT_VALUE;
+      const to = one.values[step] ?? ABSENT_VALUE;
+      if (from === ABSENT_VALUE || to === ABSENT_VALUE) continue;
       if (met !== undefined) {
         if (met[step] === 1) throw multiple('many-to-one matching must be explicit (group_left/group_right)');
         met[step] = 1;
       }
       const value = swapped ? this.#compute(to, from) : this.#compute(from, to);
-      if (value === ABSENT) continue;
-      if (result.values[step] !== ABSENT)
+      if (value === ABSENT_VALUE) continue;
+      if (result.values[step] !== ABSENT_VALUE)
         throw result.signatures.includes(signature)
           ? multiple('grouping labels must ensure unique matches')
-          : sameLabels();
+          : duplicateLabelsetError();
       result.values[step] = value;
     }
     result.signatures.push(signature);
     this.#byKey.set(key, result);
   }
 
-  rows(): Row[] {
-    return [...this.#byKey.values()].filter(({ values }) => !isEmpty(values));
+  rows(): PromqlRow[] {
+    return [...this.#byKey.values()].filter(({ values }) => !isAllAbsent(values));
   }
 
   #metAt(signature: string): Uint8Array {
@@ -172,11 +176,12 @@ class Results {
     return met;
   }
 
-  #labels(many: Row, one: Row): Row['labels'] {
+  #labels(many: PromqlRow, one: PromqlRow): PromqlRow['labels'] {
     const { on, labels: names, many: side, include } = this.#matching;
     let labels = many.labels;
-    if (dropsName(this.#operation.operator, this.#operation.bool)) labels = without(labels, new Set([NAME]));
-    if (side === undefined) labels = on ? only(labels, names) : without(labels, new Set(names));
+    if (dropsMetricName(this.#operation.operator, this.#operation.bool))
+      labels = omitSeriesLabels(labels, new Set([METRIC_NAME_LABEL]));
+    if (side === undefined) labels = on ? pickSeriesLabels(labels, names) : omitSeriesLabels(labels, new Set(names));
     for (const name of include) labels = withLabel(labels, name, one.labels[name] ?? '');
     return labels;
   }

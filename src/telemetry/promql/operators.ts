@@ -1,12 +1,12 @@
 /**
  * Operators between two numbers, and between a vector and a scalar.
  */
-import { ABSENT, type Row, unnamed } from './rows.ts';
-import { type Arithmetic, type Comparison, COMPARISONS, isOneOf } from './tree.ts';
+import { ABSENT_VALUE, dropMetricName, type PromqlRow } from './rows.ts';
+import { type ArithmeticOperator, COMPARISON_OPERATORS, type ComparisonOperator, isOperatorIn } from './tree.ts';
 
 type Compute = (left: number, right: number) => number;
 
-export const COMPUTE: Record<Arithmetic, Compute> = {
+export const ARITHMETIC_FUNCTIONS: Record<ArithmeticOperator, Compute> = {
   '+': (left, right) => left + right,
   '-': (left, right) => left - right,
   '*': (left, right) => left * right,
@@ -17,7 +17,7 @@ export const COMPUTE: Record<Arithmetic, Compute> = {
   atan2: Math.atan2,
 };
 
-export const COMPARE: Record<Comparison, (left: number, right: number) => boolean> = {
+export const COMPARISON_FUNCTIONS: Record<ComparisonOperator, (left: number, right: number) => boolean> = {
   '==': (left, right) => left === right,
   '!=': (left, right) => left !== right,
   '>': (left, right) => left > right,
@@ -27,20 +27,20 @@ export const COMPARE: Record<Comparison, (left: number, right: number) => boolea
 };
 
 /** Returns the function that combines two values. A comparison without `bool` gives the left value, or ABSENT where it is false. */
-export function combine(operator: Arithmetic | Comparison, bool: boolean): Compute {
-  if (!isOneOf(COMPARISONS, operator)) return COMPUTE[operator];
-  const holds = COMPARE[operator];
+export function binaryOperatorFunction(operator: ArithmeticOperator | ComparisonOperator, bool: boolean): Compute {
+  if (!isOperatorIn(COMPARISON_OPERATORS, operator)) return ARITHMETIC_FUNCTIONS[operator];
+  const holds = COMPARISON_FUNCTIONS[operator];
   if (bool) return (left, right) => (holds(left, right) ? 1 : 0);
-  return (left, right) => (holds(left, right) ? left : ABSENT);
+  return (left, right) => (holds(left, right) ? left : ABSENT_VALUE);
 }
 
 /** Whether an operator drops the metric name, because its result is a different metric than the operand. */
-export function dropsName(operator: Arithmetic | Comparison, bool: boolean): boolean {
-  return bool || !isOneOf(COMPARISONS, operator);
+export function dropsMetricName(operator: ArithmeticOperator | ComparisonOperator, bool: boolean): boolean {
+  return bool || !isOperatorIn(COMPARISON_OPERATORS, operator);
 }
 
 export interface ScalarOperation {
-  readonly operator: Arithmetic | Comparison;
+  readonly operator: ArithmeticOperator | ComparisonOperator;
   readonly bool: boolean;
   readonly scalar: Float64Array;
   /** The side of the operator that the vector is on. */
@@ -51,18 +51,21 @@ export interface ScalarOperation {
  * Applies an operator between a vector and a scalar. A comparison keeps the vector's value, whichever side the vector
  * is on.
  */
-export function withScalar({ operator, bool, scalar, vector }: ScalarOperation, rows: readonly Row[]): Row[] {
-  const compute = combine(operator, bool);
-  const filters = !bool && isOneOf(COMPARISONS, operator);
+export function combineVectorAndScalar(
+  { operator, bool, scalar, vector }: ScalarOperation,
+  rows: readonly PromqlRow[],
+): PromqlRow[] {
+  const compute = binaryOperatorFunction(operator, bool);
+  const filters = !bool && isOperatorIn(COMPARISON_OPERATORS, operator);
   const computed = rows.map(({ labels, values }) => ({
     labels,
     values: values.map((value, step) => {
-      if (value === ABSENT) return ABSENT;
+      if (value === ABSENT_VALUE) return ABSENT_VALUE;
       const other = scalar[step] ?? NaN;
       if (vector === 'left') return compute(value, other);
       const result = compute(other, value);
-      return filters && result !== ABSENT ? value : result;
+      return filters && result !== ABSENT_VALUE ? value : result;
     }),
   }));
-  return dropsName(operator, bool) ? unnamed(computed) : computed;
+  return dropsMetricName(operator, bool) ? dropMetricName(computed) : computed;
 }

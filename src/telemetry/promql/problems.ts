@@ -4,13 +4,13 @@
  * bad_data: the query or a parameter is wrong. execution: the query cannot be evaluated on these series. timeout and canceled: the query
  * was stopped. internal: the store failed.
  */
-export type ErrorType = 'bad_data' | 'execution' | 'timeout' | 'canceled' | 'internal';
+export type QueryErrorType = 'bad_data' | 'execution' | 'timeout' | 'canceled' | 'internal';
 
 export class QueryProblem extends Error {
   override readonly name = 'QueryProblem';
-  readonly errorType: ErrorType;
+  readonly errorType: QueryErrorType;
 
-  constructor(errorType: ErrorType, message: string) {
+  constructor(errorType: QueryErrorType, message: string) {
     super(message);
     this.errorType = errorType;
   }

@@ -2,31 +2,31 @@
  * PromQL, the query language of Prometheus, for float series. The semantics are those of Prometheus 3, in which a range
  * excludes its left boundary.
  * Owns: parsing, evaluation and formatting of expressions.
- * Never: the store; samples are read only through a `Source`.
+ * Never: the store; samples are read only through a `SeriesSource`.
  * Read next: read.ts (text → tree), evaluate.ts (tree → rows), call.ts (functions).
  */
 import { RegexpError } from '#src/base/re2.ts';
 import { SelectorProblem } from '../series/matchers.ts';
-import type { Source } from '../series/series.ts';
-import { matrixAnswer, pointAt, type QueryResult, vectorAnswer } from './answer.ts';
-import { typeOf } from './check.ts';
-import { Budget, type Context, type QueryLimits } from './context.ts';
-import { createContext } from './evaluate.ts';
+import type { SeriesSource } from '../series/series.ts';
+import { type QueryResult, toMatrixResult, toQueryResultPoint, toVectorResult } from './answer.ts';
+import { promqlTypeOf } from './check.ts';
+import { type PromqlContext, QueryBudget, type QueryLimits } from './context.ts';
+import { createPromqlContext } from './evaluate.ts';
 import { QueryProblem } from './problems.ts';
-import { rangeReading, readRanges } from './read-series.ts';
-import { readExpression } from './read.ts';
-import { bare, type Expression } from './tree.ts';
-import { type Grid, windowsOf } from './windows.ts';
+import { rangeReadWindows, readRanges } from './read-series.ts';
+import { parsePromql } from './read.ts';
+import { type PromqlExpression, stripParentheses } from './tree.ts';
+import { findWindowIndexRanges, type QueryStepGrid } from './windows.ts';
 
 export { formatQuery } from './format.ts';
 export { QUERY_LIMITS, type QueryLimits } from './context.ts';
 export { QueryProblem } from './problems.ts';
-export { readExpression, type Expression };
+export { parsePromql as readExpression, type PromqlExpression as Expression };
 
 /** The time of an instant query, or of a range query with both ends included. */
 export type QueryTime = { timeMs: number } | { startMs: number; endMs: number; stepMs: number };
 
-export type Answer = QueryResult & {
+export type PromqlResult = QueryResult & {
   warnings: string[];
   /** The nodes that did not respond, whose series may be missing. */
   missing: string[];
@@ -36,18 +36,18 @@ export type Answer = QueryResult & {
  * Evaluates a query, given as text or, as for rules, already parsed.
  * @throws QueryProblem with the error type of Prometheus' HTTP API
  */
-export async function evaluate(
-  query: string | Expression,
+export async function evaluatePromql(
+  query: string | PromqlExpression,
   time: QueryTime,
-  source: Source,
+  source: SeriesSource,
   limits: QueryLimits,
-): Promise<Answer> {
+): Promise<PromqlResult> {
   const grid = gridOf(time, limits);
-  const expression = typeof query === 'string' ? readExpression(query) : query;
-  const context = createContext({
+  const expression = typeof query === 'string' ? parsePromql(query) : query;
+  const context = createPromqlContext({
     source,
     limits,
-    budget: new Budget(limits),
+    budget: new QueryBudget(limits),
     times: 'timeMs' in time ? { startMs: time.timeMs, endMs: time.timeMs } : time,
     missing: new Set<string>(),
     warnings: new Set<string>(),
@@ -63,7 +63,7 @@ export async function evaluate(
   }
 }
 
-function gridOf(time: QueryTime, { stepsMax }: QueryLimits): Grid {
+function gridOf(time: QueryTime, { stepsMax }: QueryLimits): QueryStepGrid {
   if ('timeMs' in time) return { startMs: time.timeMs, stepMs: 0, steps: 1 };
   const { startMs, endMs, stepMs } = time;
   if (!(endMs >= startMs)) throw new QueryProblem('bad_data', 'end timestamp must not be before start time');
@@ -82,28 +82,29 @@ function gridOf(time: QueryTime, { stepsMax }: QueryLimits): Grid {
 }
 
 async function resultOf(
-  expression: Expression,
-  grid: Grid,
-  { context, isRange }: { context: Context; isRange: boolean },
+  expression: PromqlExpression,
+  grid: QueryStepGrid,
+  { context, isRange }: { context: PromqlContext; isRange: boolean },
 ): Promise<QueryResult> {
-  const type = typeOf(expression);
+  const type = promqlTypeOf(expression);
   if (isRange) {
-    if (type === 'vector') return matrixAnswer(await context.vector(expression, grid), grid);
-    if (type === 'scalar') return matrixAnswer([{ labels: {}, values: await context.scalar(expression, grid) }], grid);
+    if (type === 'vector') return toMatrixResult(await context.vector(expression, grid), grid);
+    if (type === 'scalar')
+      return toMatrixResult([{ labels: {}, values: await context.scalar(expression, grid) }], grid);
     const name = type === 'matrix' ? 'range vector' : type;
     throw new QueryProblem(
       'bad_data',
       `invalid expression type "${name}" for range query, must be Scalar or instant Vector`,
     );
   }
-  const node = bare(expression);
+  const node = stripParentheses(expression);
   switch (type) {
     case 'vector':
-      return vectorAnswer(await context.vector(expression, grid), grid);
+      return toVectorResult(await context.vector(expression, grid), grid);
     case 'scalar':
       return {
         resultType: 'scalar',
-        result: pointAt(grid.startMs, (await context.scalar(expression, grid))[0] ?? NaN),
+        result: toQueryResultPoint(grid.startMs, (await context.scalar(expression, grid))[0] ?? NaN),
       };
     case 'string':
       return { resultType: 'string', result: [grid.startMs / 1000, node.type === 'string' ? node.value : ''] };
@@ -113,15 +114,17 @@ async function resultOf(
 }
 
 /** Returns the raw samples, as an instant query for `x[5m]` does. */
-async function samplesOf(node: Expression, grid: Grid, context: Context): Promise<QueryResult> {
+async function samplesOf(node: PromqlExpression, grid: QueryStepGrid, context: PromqlContext): Promise<QueryResult> {
   if (node.type !== 'selector' && node.type !== 'subquery') throw new Error(`${node.type} is no range`);
-  const reading = rangeReading(node, grid, context);
+  const reading = rangeReadWindows(node, grid, context);
   const result: Extract<QueryResult, { resultType: 'matrix' }>['result'] = [];
   for (const { labels, times, values } of await readRanges(node, grid, context)) {
     context.budget.hold(times.length);
-    const { from, to } = windowsOf(times, reading);
+    const { from, to } = findWindowIndexRanges(times, reading);
     const first = from[0] ?? 0;
-    const points = Array.from(times.subarray(first, to[0]), (ms, at) => pointAt(ms, values[first + at] ?? NaN));
+    const points = Array.from(times.subarray(first, to[0]), (ms, at) =>
+      toQueryResultPoint(ms, values[first + at] ?? NaN),
+    );
     if (points.length > 0) result.push({ metric: labels, values: points });
   }
   return { resultType: 'matrix', result };

@@ -1,16 +1,16 @@
 /**
- * Functions of the samples in a window, such as `max_over_time(x[1h])`. Each returns one number, or `ABSENT`.
+ * Functions of the samples in a window, such as `max_over_time(x[1h])`. Each returns one number, or `ABSENT_VALUE`.
  * Read next: extrapolate.ts (rate, increase and delta).
  */
 import { QueryProblem } from './problems.ts';
-import { ABSENT } from './rows.ts';
-import { meanOf, quantileOf, Sum, varianceOf } from './sums.ts';
+import { ABSENT_VALUE } from './rows.ts';
+import { KahanSum, meanOf, quantileOf, varianceOf } from './sums.ts';
 
 /**
  * The samples of one window, from index `from` up to but excluding `to`. There is at least one. The object is reused
  * for the next window.
  */
-export interface Window {
+export interface SampleWindow {
   times: Float64Array;
   values: Float64Array;
   from: number;
@@ -25,7 +25,7 @@ export interface Window {
   args: number[];
 }
 
-export type RangeFunction = (window: Window) => number;
+export type RangeFunction = (window: SampleWindow) => number;
 
 export const RANGE_FUNCTIONS: ReadonlyMap<string, RangeFunction> = new Map<string, RangeFunction>([
   ['irate', (window) => lastDifference(window, true)],
@@ -48,22 +48,25 @@ export const RANGE_FUNCTIONS: ReadonlyMap<string, RangeFunction> = new Map<strin
   ['mad_over_time', medianDeviation],
   ['changes', changes],
   ['resets', resets],
-  ['deriv', (window) => (window.to - window.from < 2 ? ABSENT : line(window, window.times[window.from] ?? 0).slope)],
+  [
+    'deriv',
+    (window) => (window.to - window.from < 2 ? ABSENT_VALUE : line(window, window.times[window.from] ?? 0).slope),
+  ],
   ['predict_linear', predict],
   ['double_exponential_smoothing', smoothed],
 ]);
 
 /** The functions that read only the first or the last sample of a window. */
-export const OF_EDGES: ReadonlySet<string> = new Set([
+export const EDGE_ONLY_FUNCTIONS: ReadonlySet<string> = new Set([
   ...['first_over_time', 'last_over_time', 'present_over_time', 'ts_of_first_over_time', 'ts_of_last_over_time'],
 ]);
 
 /** The functions that keep the metric's name. */
-export const NAME_KEEPERS: ReadonlySet<string> = new Set(['first_over_time', 'last_over_time']);
+export const NAME_PRESERVING_FUNCTIONS: ReadonlySet<string> = new Set(['first_over_time', 'last_over_time']);
 
 /** Returns the difference between the last two samples: per second for a counter, otherwise absolute. */
-function lastDifference({ times, values, from, to }: Window, isCounter: boolean): number {
-  if (to - from < 2) return ABSENT;
+function lastDifference({ times, values, from, to }: SampleWindow, isCounter: boolean): number {
+  if (to - from < 2) return ABSENT_VALUE;
   const last = values[to - 1] ?? 0;
   const before = values[to - 2] ?? 0;
   if (!isCounter) return last - before;
@@ -71,8 +74,8 @@ function lastDifference({ times, values, from, to }: Window, isCounter: boolean)
   return (last < before ? last : last - before) / seconds;
 }
 
-function sum({ values, from, to }: Window): number {
-  const total = new Sum();
+function sum({ values, from, to }: SampleWindow): number {
+  const total = new KahanSum();
   for (let at = from; at < to; at++) total.add(values[at] ?? 0);
   return total.total;
 }
@@ -88,13 +91,13 @@ function extreme(values: Float64Array, from: number, to: number, sign: 1 | -1): 
 }
 
 /** The time in seconds of the last sample with this value. */
-function timeOf({ times, values, from, to }: Window, value: number): number {
+function timeOf({ times, values, from, to }: SampleWindow, value: number): number {
   for (let at = to - 1; at >= from; at--)
     if (values[at] === value || (Number.isNaN(value) && at === to - 1)) return (times[at] ?? NaN) / 1000;
   return (times[from] ?? NaN) / 1000;
 }
 
-function medianDeviation({ values, from, to }: Window): number {
+function medianDeviation({ values, from, to }: SampleWindow): number {
   const own = values.slice(from, to);
   if (own.some(Number.isNaN)) return NaN;
   const median = quantileOf(0.5, own);
@@ -104,7 +107,7 @@ function medianDeviation({ values, from, to }: Window): number {
   );
 }
 
-function changes({ values, from, to }: Window): number {
+function changes({ values, from, to }: SampleWindow): number {
   let count = 0;
   for (let at = from + 1; at < to; at++) {
     const before = values[at - 1] ?? 0;
@@ -114,22 +117,22 @@ function changes({ values, from, to }: Window): number {
   return count;
 }
 
-function resets({ values, from, to, falls }: Window): number {
+function resets({ values, from, to, falls }: SampleWindow): number {
   let count = 0;
   if (falls) for (let at = from + 1; at < to; at++) if ((values[at] ?? 0) < (values[at - 1] ?? 0)) count++;
   return count;
 }
 
 /** Fits a least-squares line through the samples, and returns its slope per second and its value at `zeroMs`. */
-function line({ times, values, from, to }: Window, zeroMs: number): { slope: number; value: number } {
+function line({ times, values, from, to }: SampleWindow, zeroMs: number): { slope: number; value: number } {
   const first = values[from] ?? 0;
   if (values.subarray(from, to).every((value) => value === first))
     return Number.isFinite(first) ? { slope: 0, value: first } : { slope: NaN, value: NaN };
   const count = to - from;
-  const x = new Sum();
-  const y = new Sum();
-  const xy = new Sum();
-  const xx = new Sum();
+  const x = new KahanSum();
+  const y = new KahanSum();
+  const xy = new KahanSum();
+  const xx = new KahanSum();
   for (let at = from; at < to; at++) {
     const seconds = ((times[at] ?? 0) - zeroMs) / 1000;
     const value = values[at] ?? 0;
@@ -142,13 +145,13 @@ function line({ times, values, from, to }: Window, zeroMs: number): { slope: num
   return { slope, value: y.total / count - (slope * x.total) / count };
 }
 
-function predict(window: Window): number {
-  if (window.to - window.from < 2) return ABSENT;
+function predict(window: SampleWindow): number {
+  if (window.to - window.from < 2) return ABSENT_VALUE;
   const { slope, value } = line(window, window.stepMs);
   return slope * (window.args[0] ?? NaN) + value;
 }
 
-function smoothed({ values, from, to, args }: Window): number {
+function smoothed({ values, from, to, args }: SampleWindow): number {
   const [smoothing = NaN, trend = NaN] = args;
   for (const [name, factor] of [
     ['smoothing', smoothing],
@@ -156,7 +159,7 @@ function smoothed({ values, from, to, args }: Window): number {
   ] as const)
     if (!(factor > 0 && factor < 1))
       throw new QueryProblem('execution', `invalid ${name} factor. Expected: 0 < factor < 1, got: ${factor}`);
-  if (to - from < 2) return ABSENT;
+  if (to - from < 2) return ABSENT_VALUE;
   let before = 0;
   let now = values[from] ?? 0;
   let slope = (values[from + 1] ?? 0) - now;

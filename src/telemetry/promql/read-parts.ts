@@ -1,10 +1,10 @@
 /** Parser helpers that need no syntax tree of Kontiki's own: parsing durations, and rejecting experimental syntax. */
 import type { SyntaxNode } from '@lezer/common';
-import { numberOf } from './literals.ts';
+import { parsePromqlNumber } from './literals.ts';
 import { ExpressionProblem } from './problems.ts';
 
 /** The children of a node without comments. */
-export function parts(node: SyntaxNode): SyntaxNode[] {
+export function syntaxChildren(node: SyntaxNode): SyntaxNode[] {
   const found: SyntaxNode[] = [];
   for (let child = node.firstChild; child !== null; child = child.nextSibling)
     if (child.name !== 'LineComment') found.push(child);
@@ -24,30 +24,31 @@ const UNSUPPORTED: Record<string, string> = {
 };
 
 /** Refuses syntax that only Prometheus' feature flags allow. @throws ExpressionProblem */
-export function refuseExperiment(text: string, node: SyntaxNode): void {
+export function rejectExperimentalSyntax(text: string, node: SyntaxNode): void {
   const name = UNSUPPORTED[node.name];
   if (name !== undefined)
     throw new ExpressionProblem(text, node.from, `"${name}" is an experiment of Prometheus and not supported here`);
 }
 
 /** Reads a duration in milliseconds. @throws ExpressionProblem unless it is positive */
-export function positiveMs(text: string, node: SyntaxNode): number {
-  const ms = Math.round(secondsIn(text, node) * 1000);
+export function parsePositiveDurationMs(text: string, node: SyntaxNode): number {
+  const ms = Math.round(parseDurationNodeSeconds(text, node) * 1000);
   if (!(ms > 0)) throw new ExpressionProblem(text, node.from, 'duration must be greater than 0');
   if (!Number.isSafeInteger(ms)) throw new ExpressionProblem(text, node.from, 'duration out of range');
   return ms;
 }
 
 /** Reads a duration in seconds, such as `5m`, `300`, `-(5m)` or `5m * 2`. */
-export function secondsIn(text: string, node: SyntaxNode): number {
-  refuseExperiment(text, node);
-  const [first, second, third] = parts(node);
+export function parseDurationNodeSeconds(text: string, node: SyntaxNode): number {
+  rejectExperimentalSyntax(text, node);
+  const [first, second, third] = syntaxChildren(node);
   const words = (part: SyntaxNode): string => text.slice(part.from, part.to);
-  if (first === undefined) return numberOf(words(node)) ?? NaN;
-  if (first.name === 'UnaryOp') return (words(first) === '-' ? -1 : 1) * secondsIn(text, second ?? first);
-  const left = secondsIn(text, first);
+  if (first === undefined) return parsePromqlNumber(words(node)) ?? NaN;
+  if (first.name === 'UnaryOp')
+    return (words(first) === '-' ? -1 : 1) * parseDurationNodeSeconds(text, second ?? first);
+  const left = parseDurationNodeSeconds(text, first);
   if (second === undefined || third === undefined) return left;
-  const right = secondsIn(text, third);
+  const right = parseDurationNodeSeconds(text, third);
   switch (words(second)) {
     case '+':
       return left + right;

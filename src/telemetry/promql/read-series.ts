@@ -1,15 +1,15 @@
 /** Reads selectors and subqueries: finds the samples that each step sees. */
-import { lossesBetween } from '../series/losses.ts';
-import { type Labels, Room, type Series, STALE } from '../series/series.ts';
-import type { Context, Times } from './context.ts';
+import { counterResetLosses } from '../series/losses.ts';
+import { ScratchBuffer, type SeriesLabels, STALE_MARKER, type TimeSeries } from '../series/series.ts';
+import type { PromqlContext, QueryBounds } from './context.ts';
 import { QueryProblem } from './problems.ts';
-import { ABSENT, isEmpty, type Row } from './rows.ts';
-import type { Selector, Shift, Subquery } from './tree.ts';
-import { type Grid, type Reading, rememberingWindows } from './windows.ts';
+import { ABSENT_VALUE, isAllAbsent, type PromqlRow } from './rows.ts';
+import type { PromqlSelector, Subquery, TimeShiftModifiers } from './tree.ts';
+import { memoizeWindowRanges, type QueryStepGrid, type SelectorWindows } from './windows.ts';
 
 /** The samples of one series, without stale markers. */
-export interface Samples {
-  readonly labels: Labels;
+export interface SeriesSamples {
+  readonly labels: SeriesLabels;
   readonly unnamed?: number | undefined;
   readonly times: Float64Array;
   readonly values: Float64Array;
@@ -27,7 +27,12 @@ export interface Samples {
   readonly losses?: Float64Array | undefined;
 }
 
-function readingOf(shift: Shift, rangeMs: number, grid: Grid, times: Times): Reading {
+function readingOf(
+  shift: TimeShiftModifiers,
+  rangeMs: number,
+  grid: QueryStepGrid,
+  times: QueryBounds,
+): SelectorWindows {
   const { at, offsetMs } = shift;
   const fixedMs =
     at === undefined ? undefined : at.type === 'time' ? at.ms : at.type === 'start' ? times.startMs : times.endMs;
@@ -40,12 +45,12 @@ function readingOf(shift: Shift, rangeMs: number, grid: Grid, times: Times): Rea
 }
 
 /** Selects the series of a selector over the time range that all steps together read. */
-export async function select(
-  selector: Selector,
-  reading: Reading,
-  context: Context,
+export async function selectPromqlSeries(
+  selector: PromqlSelector,
+  reading: SelectorWindows,
+  context: PromqlContext,
   needs: 'all' | 'edges',
-): Promise<Series[]> {
+): Promise<TimeSeries[]> {
   const { firstMs, stepMs, steps, rangeMs } = reading;
   const { series, missing } = await context.source.select(
     selector.matchers,
@@ -64,22 +69,35 @@ export async function select(
 }
 
 /** Reads the newest sample of each step, if it is not too old and the series has not ended. */
-export async function readVector(selector: Selector, grid: Grid, context: Context): Promise<Row[]> {
+export async function readInstantVector(
+  selector: PromqlSelector,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[]> {
   return newest(selector, grid, context, 'value');
 }
 
 /** Reads the time at which the newest sample of each step was taken, as `timestamp(x)` gives it. */
-export async function readTimestamps(selector: Selector, grid: Grid, context: Context): Promise<Row[]> {
+export async function readTimestamps(
+  selector: PromqlSelector,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[]> {
   return newest(selector, grid, context, 'seconds');
 }
 
-async function newest(selector: Selector, grid: Grid, context: Context, what: 'value' | 'seconds'): Promise<Row[]> {
-  const rows: Row[] = [];
-  const take: Taking['take'] = ({ labels }, values) => {
+async function newest(
+  selector: PromqlSelector,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+  what: 'value' | 'seconds',
+): Promise<PromqlRow[]> {
+  const rows: PromqlRow[] = [];
+  const take: SeriesConsumer['take'] = ({ labels }, values) => {
     context.budget.hold(grid.steps);
     rows.push({ labels, values });
   };
-  await eachNewest(selector, grid, context, { take }, what);
+  await streamInstantVector(selector, grid, context, { take }, what);
   context.budget.release(rows.length * grid.steps);
   return rows;
 }
@@ -88,32 +106,32 @@ async function newest(selector: Selector, grid: Grid, context: Context, what: 'v
  * A consumer of series, called once for each series that has a value at any step. If the buffer `room` is given, the
  * values are overwritten when the next series is read.
  */
-export interface Taking {
-  take: (series: { labels: Labels; unnamed?: number | undefined }, values: Float64Array) => void;
+export interface SeriesConsumer {
+  take: (series: { labels: SeriesLabels; unnamed?: number | undefined }, values: Float64Array) => void;
   room?: Float64Array;
 }
 
-export async function eachNewest(
-  selector: Selector,
-  grid: Grid,
-  context: Context,
-  { take, room }: Taking,
+export async function streamInstantVector(
+  selector: PromqlSelector,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+  { take, room }: SeriesConsumer,
   what: 'value' | 'seconds' = 'value',
 ): Promise<void> {
   const reading = readingOf(selector.shift, context.limits.lookbackMs, grid, context.times);
-  const windowsOf = rememberingWindows(reading);
-  const valuesRoom = new Room();
-  for (const series of await select(selector, reading, context, 'edges')) {
+  const windowsOf = memoizeWindowRanges(reading);
+  const valuesRoom = new ScratchBuffer();
+  for (const series of await selectPromqlSeries(selector, reading, context, 'edges')) {
     const { times } = series;
     const values = series.valuesIn?.(valuesRoom) ?? series.values;
     const { from, to } = windowsOf(times);
     const found = room ?? new Float64Array(grid.steps);
     for (let step = 0; step < grid.steps; step++) {
       const last = (to[step] ?? 0) - 1;
-      const value = last < (from[step] ?? 0) ? ABSENT : (values[last] ?? ABSENT);
-      found[step] = what === 'value' || value === ABSENT ? value : (times[last] ?? 0) / 1000;
+      const value = last < (from[step] ?? 0) ? ABSENT_VALUE : (values[last] ?? ABSENT_VALUE);
+      found[step] = what === 'value' || value === ABSENT_VALUE ? value : (times[last] ?? 0) / 1000;
     }
-    if (!isEmpty(found)) take(series, found);
+    if (!isAllAbsent(found)) take(series, found);
     const pause = context.budget.pause(times.length + grid.steps);
     if (pause !== undefined) await pause;
   }
@@ -124,13 +142,13 @@ export async function eachNewest(
  * only the window edges may get series without their other samples.
  */
 export async function readRanges(
-  node: Selector | Subquery,
-  grid: Grid,
-  context: Context,
+  node: PromqlSelector | Subquery,
+  grid: QueryStepGrid,
+  context: PromqlContext,
   needs: 'all' | 'edges' = 'all',
-): Promise<Iterable<Samples>> {
-  const reading = rangeReading(node, grid, context);
-  if (node.type === 'selector') return samplesOf(await select(node, reading, context, needs), needs);
+): Promise<Iterable<SeriesSamples>> {
+  const reading = rangeReadWindows(node, grid, context);
+  if (node.type === 'selector') return samplesOf(await selectPromqlSeries(node, reading, context, needs), needs);
   const inner = innerGrid(reading, node.stepMs ?? context.limits.subqueryStepMs);
   if (inner.steps < 1) return [];
   if (inner.steps > context.limits.samplesMax)
@@ -143,43 +161,52 @@ export async function readRanges(
   );
 }
 
-export function rangeReading(node: Selector | Subquery, grid: Grid, context: Context): Reading {
+export function rangeReadWindows(
+  node: PromqlSelector | Subquery,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): SelectorWindows {
   return readingOf(node.shift, node.rangeMs ?? 0, grid, context.times);
 }
 
 /** Returns the steps of a subquery. They are multiples of its step since 1970, regardless of when the query starts. */
-function innerGrid({ firstMs, stepMs, steps, rangeMs }: Reading, innerMs: number): Grid {
+function innerGrid({ firstMs, stepMs, steps, rangeMs }: SelectorWindows, innerMs: number): QueryStepGrid {
   const startMs = (Math.floor((firstMs - rangeMs) / innerMs) + 1) * innerMs;
   const endMs = firstMs + (steps - 1) * stepMs;
   return { startMs, stepMs: innerMs, steps: Math.floor((endMs - startMs) / innerMs) + 1 };
 }
 
-function* samplesOf(all: readonly Series[], needs: 'all' | 'edges'): Generator<Samples, void> {
-  const rooms = [new Room(), new Room()] as const;
-  for (const series of all) yield samplesIn(series, needs, rooms);
+function* samplesOf(all: readonly TimeSeries[], needs: 'all' | 'edges'): Generator<SeriesSamples, void> {
+  const rooms = [new ScratchBuffer(), new ScratchBuffer()] as const;
+  for (const series of all) yield decodeSeriesSamples(series, needs, rooms);
 }
 
 /** Reads one series. The two buffers hold its values and losses until they are reused. */
-export function samplesIn(series: Series, needs: 'all' | 'edges', [room, lossesRoom]: readonly [Room, Room]): Samples {
+export function decodeSeriesSamples(
+  series: TimeSeries,
+  needs: 'all' | 'edges',
+  [room, lossesRoom]: readonly [ScratchBuffer, ScratchBuffer],
+): SeriesSamples {
   const { labels, unnamed, times, counts } = series;
   const values = series.valuesIn?.(room) ?? series.values;
   if (series.rises === true) return { labels, unnamed, times, values, counts, falls: false };
-  const { falls, markers } = lookAt(values);
+  const { falls, markers } = scanValues(values);
   const losses =
     needs === 'all' || !(falls || counts !== undefined)
       ? undefined
-      : ((counts && series.lossesIn?.(values, lossesRoom)) ?? lossesBetween(values, lossesRoom.take(values.length)));
+      : ((counts && series.lossesIn?.(values, lossesRoom)) ??
+        counterResetLosses(values, lossesRoom.take(values.length)));
   const samples = { labels, unnamed, times, values, falls, counts, losses };
   return markers ? withoutMarkers(samples) : samples;
 }
 
-function lookAt(values: Float64Array): { falls: boolean; markers: boolean } {
+function scanValues(values: Float64Array): { falls: boolean; markers: boolean } {
   let falls = false;
   let markers = false;
   let before = -Infinity;
   for (let at = 0; at < values.length; at++) {
     const value = values[at] ?? 0;
-    if (value === STALE) markers = true;
+    if (value === STALE_MARKER) markers = true;
     else {
       if (value < before) falls = true;
       before = value;
@@ -188,8 +215,8 @@ function lookAt(values: Float64Array): { falls: boolean; markers: boolean } {
   return { falls, markers };
 }
 
-function withoutMarkers({ labels, unnamed, times, values, falls, counts, losses }: Samples): Samples {
-  const isKept = (_: number, at: number): boolean => values[at] !== STALE;
+function withoutMarkers({ labels, unnamed, times, values, falls, counts, losses }: SeriesSamples): SeriesSamples {
+  const isKept = (_: number, at: number): boolean => values[at] !== STALE_MARKER;
   return {
     labels,
     unnamed,

@@ -8,14 +8,26 @@ import type { SyntaxNode, Tree } from '@lezer/common';
 import { parser } from '@prometheus-io/lezer-promql';
 import { unquote } from '#src/base/go-template/quoted.ts';
 import { compileMatcher, SelectorProblem } from '../series/matchers.ts';
-import type { Matcher } from '../series/series.ts';
-import { check } from './check.ts';
-import { numberOf } from './literals.ts';
+import type { SeriesLabelMatcher } from '../series/series.ts';
+import { checkPromqlNode } from './check.ts';
+import { parsePromqlNumber } from './literals.ts';
 import { ExpressionProblem } from './problems.ts';
-import { parts, positiveMs, refuseExperiment, secondsIn } from './read-parts.ts';
-import { MISSING } from './signatures.ts';
-import { syntaxMessage } from './syntax-message.ts';
-import type { Expression, Matching, Operator, Selector, Shift, Subquery } from './tree.ts';
+import {
+  parseDurationNodeSeconds,
+  parsePositiveDurationMs,
+  rejectExperimentalSyntax,
+  syntaxChildren,
+} from './read-parts.ts';
+import { UNSUPPORTED_PROMQL_FUNCTIONS } from './signatures.ts';
+import { describePromqlSyntaxError } from './syntax-message.ts';
+import type {
+  PromqlBinaryOperator,
+  PromqlExpression,
+  PromqlSelector,
+  Subquery,
+  TimeShiftModifiers,
+  VectorMatching,
+} from './tree.ts';
 
 /** The longest expression, in UTF-16 units. The longest rules in use have a few thousand. */
 const LENGTH_MAX = 200_000;
@@ -23,12 +35,12 @@ const LENGTH_MAX = 200_000;
 const DEPTH_MAX = 500;
 
 /** Reads and checks an expression. @throws ExpressionProblem, whose message begins with line and column */
-export function readExpression(text: string): Expression {
+export function parsePromql(text: string): PromqlExpression {
   if (text.length > LENGTH_MAX)
     throw new ExpressionProblem(text, 0, `the expression has ${text.length} characters, more than ${LENGTH_MAX}`);
   const tree = parser.parse(text);
   refuseErrors(tree, text);
-  const top = parts(tree.topNode)[0];
+  const top = syntaxChildren(tree.topNode)[0];
   if (top === undefined) throw new ExpressionProblem(text, 0, 'no expression found in input');
   return new Reader(text).expression(top, 0);
 }
@@ -37,7 +49,7 @@ function refuseErrors(tree: Tree, text: string): void {
   const cursor = tree.cursor();
   do {
     if (!cursor.type.isError) continue;
-    const { at, message } = syntaxMessage(text, cursor.from);
+    const { at, message } = describePromqlSyntaxError(text, cursor.from);
     throw new ExpressionProblem(text, at, message);
   } while (cursor.next());
 }
@@ -58,17 +70,17 @@ class Reader {
     throw new ExpressionProblem(this.#text, node.from, message);
   }
 
-  expression(node: SyntaxNode, depth: number): Expression {
+  expression(node: SyntaxNode, depth: number): PromqlExpression {
     if (depth > DEPTH_MAX) this.#fail(node, `the expression is nested deeper than ${DEPTH_MAX} levels`);
-    refuseExperiment(this.#text, node);
+    rejectExperimentalSyntax(this.#text, node);
     const made = this.#node(node, depth + 1);
-    check(made, this.#text);
+    checkPromqlNode(made, this.#text);
     return made;
   }
 
-  #node(node: SyntaxNode, depth: number): Expression {
+  #node(node: SyntaxNode, depth: number): PromqlExpression {
     const place = { from: node.from, to: node.to };
-    const [first, ...rest] = parts(node);
+    const [first, ...rest] = syntaxChildren(node);
     switch (node.name) {
       case 'NumberDurationLiteral':
         return { type: 'number', ...place, value: this.#number(node), text: this.#of(node) };
@@ -97,9 +109,9 @@ class Reader {
       }
       case 'FunctionCall': {
         const name = this.#of(first);
-        const reason = MISSING.get(name);
+        const reason = UNSUPPORTED_PROMQL_FUNCTIONS.get(name);
         if (reason !== undefined) this.#fail(first, `${name}() ${reason}`);
-        const args = parts(rest[0] ?? first).map((arg) => this.expression(arg, depth));
+        const args = syntaxChildren(rest[0] ?? first).map((arg) => this.expression(arg, depth));
         return { type: 'call', ...place, name, args };
       }
       case 'MatrixSelector': {
@@ -108,7 +120,7 @@ class Reader {
           return this.#fail(node, 'ranges only allowed for vector selectors');
         if (body.shift.offsetMs !== 0) this.#fail(node, 'no offset modifiers allowed before range');
         if (body.shift.at !== undefined) this.#fail(node, 'no @ modifiers allowed before range');
-        return { ...body, ...place, rangeMs: positiveMs(this.#text, rest[0] ?? first) };
+        return { ...body, ...place, rangeMs: parsePositiveDurationMs(this.#text, rest[0] ?? first) };
       }
       case 'SubqueryExpr': {
         const [range, step] = rest;
@@ -116,15 +128,15 @@ class Reader {
           type: 'subquery',
           ...place,
           body: this.expression(first, depth),
-          rangeMs: positiveMs(this.#text, range ?? first),
-          stepMs: step === undefined ? undefined : positiveMs(this.#text, step),
+          rangeMs: parsePositiveDurationMs(this.#text, range ?? first),
+          stepMs: step === undefined ? undefined : parsePositiveDurationMs(this.#text, step),
           shift: { offsetMs: 0 },
         };
       }
       case 'OffsetExpr': {
         const body = this.#shifted(first, depth, 'offset modifier');
         if (body.shift.offsetMs !== 0) this.#fail(node, 'offset may not be set multiple times');
-        const offsetMs = secondsIn(this.#text, rest.at(-1) ?? first) * 1000;
+        const offsetMs = parseDurationNodeSeconds(this.#text, rest.at(-1) ?? first) * 1000;
         return { ...body, ...place, shift: { ...body.shift, offsetMs: Math.round(offsetMs) } };
       }
       case 'StepInvariantExpr': {
@@ -137,7 +149,7 @@ class Reader {
     }
   }
 
-  #shifted(node: SyntaxNode, depth: number, what: string): Selector | Subquery {
+  #shifted(node: SyntaxNode, depth: number, what: string): PromqlSelector | Subquery {
     const body = this.expression(node, depth);
     if (body.type === 'selector' || body.type === 'subquery') return body;
     return this.#fail(
@@ -146,7 +158,7 @@ class Reader {
     );
   }
 
-  #fixedTime(node: SyntaxNode): NonNullable<Shift['at']> {
+  #fixedTime(node: SyntaxNode): NonNullable<TimeShiftModifiers['at']> {
     if (node.name === 'AtModifierPreprocessors')
       return { type: this.#of(node).toLowerCase().startsWith('start') ? 'start' : 'end' };
     const ms = Math.round(this.#number(node) * 1000);
@@ -155,7 +167,7 @@ class Reader {
   }
 
   #number(node: SyntaxNode): number {
-    const value = numberOf(this.#of(node));
+    const value = parsePromqlNumber(this.#of(node));
     return value ?? this.#fail(node, `"${this.#of(node)}" is no number`);
   }
 
@@ -166,12 +178,12 @@ class Reader {
     );
   }
 
-  #selector(node: SyntaxNode): Selector {
+  #selector(node: SyntaxNode): PromqlSelector {
     let metric: string | undefined;
-    const matchers: Matcher[] = [];
-    for (const part of parts(node)) {
+    const matchers: SeriesLabelMatcher[] = [];
+    for (const part of syntaxChildren(node)) {
       if (part.name === 'Identifier') metric = this.#of(part);
-      else for (const matcher of parts(part)) matchers.push(this.#matcher(matcher));
+      else for (const matcher of syntaxChildren(part)) matchers.push(this.#matcher(matcher));
     }
     const named = matchers.find((matcher) => matcher.name === '__name__');
     if (metric !== undefined) {
@@ -183,15 +195,15 @@ class Reader {
     return { type: 'selector', from: node.from, to: node.to, metric, matchers, shift: { offsetMs: 0 } };
   }
 
-  #matcher(node: SyntaxNode): Matcher {
+  #matcher(node: SyntaxNode): SeriesLabelMatcher {
     // `{"a metric.name"}` has the name in quotes among the matchers.
     if (node.name === 'QuotedLabelName') return { name: '__name__', type: '=', value: this.#labelName(node) };
-    const [label, operator, value] = parts(node);
+    const [label, operator, value] = syntaxChildren(node);
     if (label === undefined || operator === undefined || value === undefined)
       return this.#fail(node, 'unexpected matcher');
     const made = {
       name: this.#labelName(label),
-      type: this.#of(operator) as Matcher['type'],
+      type: this.#of(operator) as SeriesLabelMatcher['type'],
       value: this.#string(value),
     };
     try {
@@ -208,18 +220,18 @@ class Reader {
   }
 
   #labelNames(node: SyntaxNode | undefined): string[] {
-    return node === undefined ? [] : parts(node).map((label) => this.#labelName(label));
+    return node === undefined ? [] : syntaxChildren(node).map((label) => this.#labelName(label));
   }
 
-  #aggregate(node: SyntaxNode, depth: number): Expression {
-    const all = parts(node);
+  #aggregate(node: SyntaxNode, depth: number): PromqlExpression {
+    const all = syntaxChildren(node);
     const find = (name: string): SyntaxNode | undefined => all.find((part) => part.name === name);
     const operator = this.#of(find('AggregateOp') ?? node).toLowerCase();
     if (operator === 'limit_ratio')
       this.#fail(node, `${operator} is an experiment of Prometheus and not supported here`);
     const modifier = find('AggregateModifier');
-    const [how, labels] = modifier === undefined ? [] : parts(modifier);
-    const args = parts(find('FunctionCallBody') ?? node).map((arg) => this.expression(arg, depth));
+    const [how, labels] = modifier === undefined ? [] : syntaxChildren(modifier);
+    const args = syntaxChildren(find('FunctionCallBody') ?? node).map((arg) => this.expression(arg, depth));
     const wanted = ['topk', 'bottomk', 'quantile', 'count_values', 'limitk'].includes(operator) ? 2 : 1;
     if (args.length !== wanted)
       this.#fail(
@@ -232,16 +244,16 @@ class Reader {
       to: node.to,
       operator,
       parameter: wanted === 2 ? args[0] : undefined,
-      body: args.at(-1) as Expression,
+      body: args.at(-1) as PromqlExpression,
       without: how?.name === 'Without',
       labels: this.#labelNames(labels),
       grouped: modifier !== undefined,
     };
   }
 
-  #binary(node: SyntaxNode, depth: number): Expression {
-    const all = parts(node);
-    for (const part of all) refuseExperiment(this.#text, part);
+  #binary(node: SyntaxNode, depth: number): PromqlExpression {
+    const all = syntaxChildren(node);
+    for (const part of all) rejectExperimentalSyntax(this.#text, part);
     const [left, sign, right] = all.filter((part) => !MODIFIERS.has(part.name));
     if (left === undefined || sign === undefined || right === undefined) return this.#fail(node, 'unexpected operator');
     const clause = all.find((part) => part.name === 'MatchingModifierClause');
@@ -249,7 +261,7 @@ class Reader {
     const made = {
       type: 'binary' as const,
       ...place,
-      operator: this.#of(sign).toLowerCase() as Operator,
+      operator: this.#of(sign).toLowerCase() as PromqlBinaryOperator,
       left: this.expression(left, depth),
       right: this.expression(right, depth),
       bool: all.some((part) => part.name === 'BoolModifier'),
@@ -259,14 +271,14 @@ class Reader {
     if (made.operator === '^' && made.left.type === 'number' && /^[+-]/.test(made.left.text)) {
       const { text, from, to } = made.left;
       const plain = text.slice(1).trimStart();
-      const positive = { type: 'number' as const, from, to, value: numberOf(plain) ?? NaN, text: plain };
+      const positive = { type: 'number' as const, from, to, value: parsePromqlNumber(plain) ?? NaN, text: plain };
       return { type: 'unary', ...place, operator: text.startsWith('-') ? '-' : '+', body: { ...made, left: positive } };
     }
     return made;
   }
 
-  #matching(node: SyntaxNode): Matching {
-    const [how, labels, grouping, include] = parts(node);
+  #matching(node: SyntaxNode): VectorMatching {
+    const [how, labels, grouping, include] = syntaxChildren(node);
     return {
       on: how?.name === 'On',
       labels: this.#labelNames(labels),

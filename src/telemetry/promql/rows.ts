@@ -1,42 +1,42 @@
 /**
  * The rows that a query computes with: one row per series, with one value per step. A step without a sample holds
- * `ABSENT`. Label sets are compared by keys, which list names and values sorted by name.
+ * `ABSENT_VALUE`. Label sets are compared by keys, which list names and values sorted by name.
  */
-import { keyOf } from '../series/labels.ts';
-import { type Labels, STALE } from '../series/series.ts';
+import { seriesKeyOf } from '../series/labels.ts';
+import { type SeriesLabels, STALE_MARKER } from '../series/series.ts';
 import { QueryProblem } from './problems.ts';
 
 /**
  * The value of a step that has no sample. It is the staleness marker, which has the same meaning and which no
  * computation produces.
  */
-export const ABSENT = STALE;
+export const ABSENT_VALUE = STALE_MARKER;
 
-export interface Row {
-  labels: Labels;
+export interface PromqlRow {
+  labels: SeriesLabels;
   values: Float64Array;
 }
 
-export { keyOf };
-export const NAME = '__name__';
+export { seriesKeyOf as keyOf };
+export const METRIC_NAME_LABEL = '__name__';
 const VALUE_END = '\u0001';
 
 /**
  * Returns a key built from only the given labels. A missing label counts as empty. `names` must be the same list for
  * all keys that are compared.
  */
-export function keyWith(labels: Labels, names: readonly string[]): string {
+export function labelKeyWith(labels: SeriesLabels, names: readonly string[]): string {
   let key = '';
   for (const name of names) key += (labels[name] ?? '') + VALUE_END;
   return key;
 }
 
 /** Returns a key built from all labels except the given ones. */
-export function keyWithout(labels: Labels, names: ReadonlySet<string>): string {
-  return keyOf(without(labels, names));
+export function labelKeyWithout(labels: SeriesLabels, names: ReadonlySet<string>): string {
+  return seriesKeyOf(omitSeriesLabels(labels, names));
 }
 
-export function only(labels: Labels, names: readonly string[]): Labels {
+export function pickSeriesLabels(labels: SeriesLabels, names: readonly string[]): SeriesLabels {
   const kept: Record<string, string> = {};
   for (const name of names.toSorted()) {
     const value = labels[name];
@@ -45,42 +45,42 @@ export function only(labels: Labels, names: readonly string[]): Labels {
   return kept;
 }
 
-export function without(labels: Labels, names: ReadonlySet<string>): Labels {
+export function omitSeriesLabels(labels: SeriesLabels, names: ReadonlySet<string>): SeriesLabels {
   const kept: Record<string, string> = {};
   for (const name in labels) if (!names.has(name)) kept[name] = labels[name] ?? '';
   return kept;
 }
 
 /** Returns the labels with another value for one of them; an empty value removes the label. */
-export function withLabel(labels: Labels, name: string, value: string): Labels {
+export function withLabel(labels: SeriesLabels, name: string, value: string): SeriesLabels {
   const changed: Record<string, string> = { ...labels };
   if (value === '') delete changed[name];
   else changed[name] = value;
   return changed;
 }
 
-export function labelsText(labels: Labels): string {
-  const { [NAME]: name = '', ...others } = labels;
+export function formatSeriesLabels(labels: SeriesLabels): string {
+  const { [METRIC_NAME_LABEL]: name = '', ...others } = labels;
   const list = Object.keys(others)
     .toSorted()
     .map((label) => `${label}=${JSON.stringify(others[label])}`);
   return list.length === 0 && name !== '' ? name : `${name}{${list.join(', ')}}`;
 }
 
-const NAME_ONLY: ReadonlySet<string> = new Set([NAME]);
+const NAME_ONLY: ReadonlySet<string> = new Set([METRIC_NAME_LABEL]);
 
 /**
  * Removes the metric name, as most functions do.
  * @param apart if true, two series that become identical are an error even if they never have a value at the same step
  * @throws QueryProblem if two series become identical
  */
-export function unnamed(rows: readonly Row[], apart = false): Row[] {
-  const name = rows[0]?.labels[NAME];
-  const differ = rows.some((row) => row.labels[NAME] !== name);
-  const bare = rows.map(({ labels, values }) => ({ labels: without(labels, NAME_ONLY), values }));
+export function dropMetricName(rows: readonly PromqlRow[], apart = false): PromqlRow[] {
+  const name = rows[0]?.labels[METRIC_NAME_LABEL];
+  const differ = rows.some((row) => row.labels[METRIC_NAME_LABEL] !== name);
+  const bare = rows.map(({ labels, values }) => ({ labels: omitSeriesLabels(labels, NAME_ONLY), values }));
   if (!differ) return bare;
-  const merged = joined(bare);
-  if (apart && merged.length < bare.length) throw sameLabels();
+  const merged = mergeRowsByLabels(bare);
+  if (apart && merged.length < bare.length) throw duplicateLabelsetError();
   return merged;
 }
 
@@ -88,23 +88,25 @@ export function unnamed(rows: readonly Row[], apart = false): Row[] {
  * Checks that series stay distinct without their metric name, which the result drops. @throws QueryProblem if two
  * differ only by name
  */
-export function refuseSameUnnamed(all: readonly { labels: Labels; unnamed?: number | undefined }[]): void {
-  const name = all[0]?.labels[NAME];
-  if (all.every(({ labels }) => labels[NAME] === name)) return;
+export function requireDistinctWithoutName(
+  all: readonly { labels: SeriesLabels; unnamed?: number | undefined }[],
+): void {
+  const name = all[0]?.labels[METRIC_NAME_LABEL];
+  if (all.every(({ labels }) => labels[METRIC_NAME_LABEL] === name)) return;
   if (all.every(({ unnamed }) => unnamed !== undefined)) {
     const sorted = Float64Array.from(all, ({ unnamed = 0 }) => unnamed).sort();
     if (sorted.every((number, at) => at === 0 || number !== sorted[at - 1])) return;
   }
   const keys = new Set<string>();
-  for (const { labels } of all) keys.add(keyOf(labels, NAME));
-  if (keys.size < all.length) throw sameLabels();
+  for (const { labels } of all) keys.add(seriesKeyOf(labels, METRIC_NAME_LABEL));
+  if (keys.size < all.length) throw duplicateLabelsetError();
 }
 
 /** Merges rows with equal labels. @throws QueryProblem if two of them have a value at the same step */
-export function joined(rows: readonly Row[]): Row[] {
-  const byKey = new Map<string, Row>();
+export function mergeRowsByLabels(rows: readonly PromqlRow[]): PromqlRow[] {
+  const byKey = new Map<string, PromqlRow>();
   for (const row of rows) {
-    const key = keyOf(row.labels);
+    const key = seriesKeyOf(row.labels);
     const other = byKey.get(key);
     if (other === undefined) {
       byKey.set(key, row);
@@ -112,8 +114,8 @@ export function joined(rows: readonly Row[]): Row[] {
     }
     const values = other.values.slice();
     for (const [step, value] of row.values.entries()) {
-      if (value === ABSENT) continue;
-      if (values[step] !== ABSENT) throw sameLabels();
+      if (value === ABSENT_VALUE) continue;
+      if (values[step] !== ABSENT_VALUE) throw duplicateLabelsetError();
       values[step] = value;
     }
     byKey.set(key, { labels: other.labels, values });
@@ -121,15 +123,15 @@ export function joined(rows: readonly Row[]): Row[] {
   return [...byKey.values()];
 }
 
-export function sameLabels(): QueryProblem {
+export function duplicateLabelsetError(): QueryProblem {
   return new QueryProblem('execution', 'vector cannot contain metrics with the same labelset');
 }
 
-export function isEmpty(values: Float64Array): boolean {
-  for (let step = 0; step < values.length; step++) if (values[step] !== ABSENT) return false;
+export function isAllAbsent(values: Float64Array): boolean {
+  for (let step = 0; step < values.length; step++) if (values[step] !== ABSENT_VALUE) return false;
   return true;
 }
 
 export function absentRow(steps: number): Float64Array {
-  return new Float64Array(steps).fill(ABSENT);
+  return new Float64Array(steps).fill(ABSENT_VALUE);
 }

@@ -2,21 +2,21 @@
  * The arguments and results of all functions, and the reasons why some functions are missing.
  * Read next: call.ts (what the functions do).
  */
-import type { ValueType } from './tree.ts';
+import type { PromqlValueType } from './tree.ts';
 
-export interface Signature {
-  readonly args: readonly ValueType[];
+export interface PromqlFunctionSignature {
+  readonly args: readonly PromqlValueType[];
   /** The number of arguments at the end that may be left out. */
   readonly optional?: number;
   /** The last argument may be repeated. */
   readonly repeats?: true;
-  readonly gives: ValueType;
+  readonly gives: PromqlValueType;
 }
 
-const each = (names: string, signature: Signature): [string, Signature][] =>
+const each = (names: string, signature: PromqlFunctionSignature): [string, PromqlFunctionSignature][] =>
   names.split(' ').map((name) => [name, signature]);
 
-export const SIGNATURES: ReadonlyMap<string, Signature> = new Map([
+export const PROMQL_FUNCTION_SIGNATURES: ReadonlyMap<string, PromqlFunctionSignature> = new Map([
   ...each(
     'abs absent acos acosh asin asinh atan atanh ceil cos cosh deg exp floor ln log10 log2 rad sgn sin sinh sort sort_desc sqrt tan tanh timestamp',
     { args: ['vector'], gives: 'vector' },
@@ -61,7 +61,7 @@ const NATIVE =
 const EXPERIMENT = 'is an experiment of Prometheus and not supported here';
 
 /** The reasons why some of Prometheus' functions are not supported, keyed by function name. */
-export const MISSING: ReadonlyMap<string, string> = new Map([
+export const UNSUPPORTED_PROMQL_FUNCTIONS: ReadonlyMap<string, string> = new Map([
   ...['histogram_avg', 'histogram_count', 'histogram_sum', 'histogram_stddev', 'histogram_stdvar'].map(
     (name): [string, string] => [name, NATIVE],
   ),

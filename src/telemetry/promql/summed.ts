@@ -3,14 +3,22 @@
  * sample, and the windows are computed once for the sum. No row is kept per series, and most series are never evaluated
  * individually.
  */
-import { Room, type Counters, type Labels, type Series } from '../series/series.ts';
-import type { Context } from './context.ts';
-import { EXTRAPOLATED, extrapolator, Stretch } from './extrapolate.ts';
-import { rangeReading, samplesIn, select } from './read-series.ts';
-import { ABSENT, isEmpty, keyWith, NAME, only, refuseSameUnnamed, type Row } from './rows.ts';
-import { Totals } from './totals.ts';
-import { bare, type Aggregate } from './tree.ts';
-import { type Grid, type Reading, type Windows, windowsOf } from './windows.ts';
+import { ScratchBuffer, type SummableCounters, type SeriesLabels, type TimeSeries } from '../series/series.ts';
+import type { PromqlContext } from './context.ts';
+import { createRateExtrapolator, EXTRAPOLATED_FUNCTIONS, ExtrapolationFactors } from './extrapolate.ts';
+import { decodeSeriesSamples, rangeReadWindows, selectPromqlSeries } from './read-series.ts';
+import {
+  ABSENT_VALUE,
+  isAllAbsent,
+  labelKeyWith,
+  METRIC_NAME_LABEL,
+  pickSeriesLabels,
+  type PromqlRow,
+  requireDistinctWithoutName,
+} from './rows.ts';
+import { StepTotals } from './totals.ts';
+import { stripParentheses, type AggregateExpression } from './tree.ts';
+import { findWindowIndexRanges, type QueryStepGrid, type SelectorWindows, type WindowIndexRanges } from './windows.ts';
 
 /** How many numbers are read between two clock checks. */
 const CELLS_A_TURN = 200_000;
@@ -18,49 +26,61 @@ const CELLS_A_TURN = 200_000;
 const SUMS_MAX = 2_000_000;
 
 interface Group {
-  readonly labels: Labels;
-  readonly totals: Totals;
+  readonly labels: SeriesLabels;
+  readonly totals: StepTotals;
 }
 
 /**
  * Evaluates an aggregation over a range function by the fast path. Returns undefined for any other form of expression.
  */
-export async function summedRanges(
-  { operator, without, labels, body }: Aggregate,
-  grid: Grid,
-  context: Context,
-): Promise<Row[] | undefined> {
-  const node = bare(body);
-  if ((operator !== 'sum' && operator !== 'avg') || without || labels.includes(NAME) || node.type !== 'call')
+export async function aggregateSummedCounters(
+  { operator, without, labels, body }: AggregateExpression,
+  grid: QueryStepGrid,
+  context: PromqlContext,
+): Promise<PromqlRow[] | undefined> {
+  const node = stripParentheses(body);
+  if (
+    (operator !== 'sum' && operator !== 'avg') ||
+    without ||
+    labels.includes(METRIC_NAME_LABEL) ||
+    node.type !== 'call'
+  )
     return undefined;
-  const extrapolation = EXTRAPOLATED.get(node.name);
-  const range = node.args[0] === undefined ? undefined : bare(node.args[0]);
+  const extrapolation = EXTRAPOLATED_FUNCTIONS.get(node.name);
+  const range = node.args[0] === undefined ? undefined : stripParentheses(node.args[0]);
   if (extrapolation === undefined || range?.type !== 'selector') return undefined;
-  const reading = rangeReading(range, grid, context);
+  const reading = rangeReadWindows(range, grid, context);
   const groups = new Map<string, Group>();
   const byTimes = new Map<Float64Array, Alike>();
-  for (const series of await select(range, reading, context, 'edges')) {
-    const key = keyWith(series.labels, labels);
+  for (const series of await selectPromqlSeries(range, reading, context, 'edges')) {
+    const key = labelKeyWith(series.labels, labels);
     let group = groups.get(key);
     if (group === undefined)
-      groups.set(key, (group = { labels: only(series.labels, labels), totals: new Totals(grid.steps) }));
+      groups.set(
+        key,
+        (group = { labels: pickSeriesLabels(series.labels, labels), totals: new StepTotals(grid.steps) }),
+      );
     let alike = byTimes.get(series.times);
     if (alike === undefined) byTimes.set(series.times, (alike = { series: [], groups: [] }));
     alike.series.push(series);
     alike.groups.push(group);
   }
-  const seen: Series[] = [];
-  const rooms = [new Room(), new Room()] as const;
+  const seen: TimeSeries[] = [];
+  const rooms = [new ScratchBuffer(), new ScratchBuffer()] as const;
   const row = new Float64Array(grid.steps);
   const seconds = extrapolation.isRate ? reading.rangeMs / 1000 : 1;
-  const compute = extrapolator(extrapolation, reading);
+  const compute = createRateExtrapolator(extrapolation, reading);
   for (const [times, alike] of byTimes) {
-    const windows = windowsOf(times, reading);
+    const windows = findWindowIndexRanges(times, reading);
     const left = extrapolation.isCounter ? await addedUp(alike, { reading, seconds, context, seen }) : alike;
     for (const [index, series] of left.series.entries()) {
-      const samples = samplesIn(series, 'edges', rooms);
-      const values = compute(samples, samples.times === times ? windows : windowsOf(samples.times, reading), row);
-      if (!isEmpty(values)) {
+      const samples = decodeSeriesSamples(series, 'edges', rooms);
+      const values = compute(
+        samples,
+        samples.times === times ? windows : findWindowIndexRanges(samples.times, reading),
+        row,
+      );
+      if (!isAllAbsent(values)) {
         seen.push(series);
         left.groups[index]?.totals.add(values);
       }
@@ -68,23 +88,28 @@ export async function summedRanges(
       if (pause !== undefined) await pause;
     }
   }
-  refuseSameUnnamed(seen);
+  requireDistinctWithoutName(seen);
   return Array.from(groups.values(), ({ labels: own, totals }) => ({
     labels: own,
     values: operator === 'sum' ? totals.sum() : totals.mean(),
-  })).filter(({ values }) => !isEmpty(values));
+  })).filter(({ values }) => !isAllAbsent(values));
 }
 
 /** Series with the same timestamps, and the aggregation group of each. */
 interface Alike {
-  readonly series: Series[];
+  readonly series: TimeSeries[];
   readonly groups: Group[];
 }
 
 /** Sums the counters that qualify for the fast path, and returns the remaining series. */
 async function addedUp(
   alike: Alike,
-  { reading, seconds, context, seen }: { reading: Reading; seconds: number; context: Context; seen: Series[] },
+  {
+    reading,
+    seconds,
+    context,
+    seen,
+  }: { reading: SelectorWindows; seconds: number; context: PromqlContext; seen: TimeSeries[] },
 ): Promise<Alike> {
   const { series, groups } = alike;
   const first = series[0];
@@ -95,8 +120,8 @@ async function addedUp(
   // Evaluating a sum costs about as much as evaluating a series, so summing pays off only with few groups.
   if (count * 2 > series.length || count * length > SUMS_MAX) return alike;
   context.budget.hold(count * length);
-  const windows = windowsOf(whole.times, reading);
-  const stretch = new Stretch(whole, windows, { ...reading, seconds });
+  const windows = findWindowIndexRanges(whole.times, reading);
+  const stretch = new ExtrapolationFactors(whole, windows, { ...reading, seconds });
   const sums = new Map<Group, Sums>();
   const sumsOf = (group: Group): Sums => {
     let found = sums.get(group);
@@ -104,7 +129,7 @@ async function addedUp(
     return found;
   };
   const others: Alike = { series: [], groups: [] };
-  const room = new Room();
+  const room = new ScratchBuffer();
   const most = Math.max(1, Math.floor(CELLS_A_TURN / length));
   for (let from = 0; from < series.length;) {
     const { counters } = series[from]!;
@@ -134,10 +159,10 @@ async function addedUp(
 }
 
 function addMembers(
-  counters: Counters | undefined,
-  members: readonly Series[],
+  counters: SummableCounters | undefined,
+  members: readonly TimeSeries[],
   own: readonly Sums[],
-  { ratio, longest }: Stretch,
+  { ratio, longest }: ExtrapolationFactors,
 ): Int32Array | undefined {
   return counters?.addIncreases({
     members: Int32Array.from(members, ({ place = 0 }) => place),
@@ -152,19 +177,19 @@ class Sums {
   /** For each sample, the summed increase since the previous sample. */
   readonly increases: Float64Array;
   members = 0;
-  readonly #stretch: Stretch;
-  readonly #windows: Windows;
+  readonly #stretch: ExtrapolationFactors;
+  readonly #windows: WindowIndexRanges;
   /** For each step, the correction for counters near zero, which are extrapolated less than the others. */
   #less: Float64Array | undefined;
 
-  constructor(length: number, stretch: Stretch, windows: Windows) {
+  constructor(length: number, stretch: ExtrapolationFactors, windows: WindowIndexRanges) {
     this.increases = new Float64Array(length);
     this.#stretch = stretch;
     this.#windows = windows;
   }
 
   /** Call it after the increases of a series were added; its windows that begin before `low` may be near zero. */
-  added(series: Series, low: number, room: Room): void {
+  added(series: TimeSeries, low: number, room: ScratchBuffer): void {
     this.members++;
     if (low === 0) return;
     const { from, to } = this.#windows;
@@ -195,7 +220,7 @@ class Sums {
       const end = to[step] ?? 0;
       let sum = 0;
       for (let next = at + 1; next < end; next++) sum += increases[next] ?? 0;
-      row[step] = end - at < 2 ? ABSENT : sum * (whole[step] ?? 1) - (less?.[step] ?? 0);
+      row[step] = end - at < 2 ? ABSENT_VALUE : sum * (whole[step] ?? 1) - (less?.[step] ?? 0);
     }
     return row;
   }

@@ -4,7 +4,7 @@
  */
 
 /** Adds without losing the low bits of long sums. */
-export class Sum {
+export class KahanSum {
   #sum = 0;
   #lost = 0;
 
@@ -23,7 +23,7 @@ export class Sum {
 }
 
 export function meanOf(values: Float64Array, from: number, to: number): number {
-  const sum = new Sum();
+  const sum = new KahanSum();
   for (let at = from; at < to; at++) sum.add(values[at] ?? 0);
   const count = to - from;
   const total = sum.total;
@@ -36,7 +36,7 @@ export function meanOf(values: Float64Array, from: number, to: number): number {
 
 export function varianceOf(values: Float64Array, from: number, to: number): number {
   const mean = meanOf(values, from, to);
-  const squares = new Sum();
+  const squares = new KahanSum();
   for (let at = from; at < to; at++) squares.add(((values[at] ?? 0) - mean) ** 2);
   return squares.total / (to - from);
 }

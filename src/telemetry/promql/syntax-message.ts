@@ -1,10 +1,10 @@
 /** Builds a readable message for a syntax error. The grammar only marks where parsing stopped. */
-import { MISSING, SIGNATURES } from './signatures.ts';
+import { PROMQL_FUNCTION_SIGNATURES, UNSUPPORTED_PROMQL_FUNCTIONS } from './signatures.ts';
 
 const PAIRS: Record<string, string> = { ')': '(', ']': '[', '}': '{' };
 
 /** Returns the message and its position `at`, which may be before the error marker. */
-export function syntaxMessage(text: string, mark: number): { at: number; message: string } {
+export function describePromqlSyntaxError(text: string, mark: number): { at: number; message: string } {
   const open = unclosed(text);
   const rest = text.slice(mark);
   const skipped = /^(?:\s|#[^\n]*)*/.exec(rest)?.[0].length ?? 0;
@@ -15,8 +15,8 @@ export function syntaxMessage(text: string, mark: number): { at: number; message
   }
   const call = /([A-Za-z_:][\w:]*)\s*$/.exec(text.slice(0, at));
   const name = call?.[1];
-  if (text[at] === '(' && name !== undefined && !SIGNATURES.has(name)) {
-    const reason = MISSING.get(name);
+  if (text[at] === '(' && name !== undefined && !PROMQL_FUNCTION_SIGNATURES.has(name)) {
+    const reason = UNSUPPORTED_PROMQL_FUNCTIONS.get(name);
     return { at: call?.index ?? at, message: reason ? `${name}() ${reason}` : `unknown function with name "${name}"` };
   }
   if (open?.what === 'quoted string') return { at: open.at, message: 'unterminated quoted string' };

@@ -1,7 +1,7 @@
 /** Sums rows step by step, one row at a time, carrying along the rounding error of each addition. */
-import { ABSENT } from './rows.ts';
+import { ABSENT_VALUE } from './rows.ts';
 
-export class Totals {
+export class StepTotals {
   readonly counts: Int32Array;
   readonly #totals: Float64Array;
   readonly #lost: Float64Array;
@@ -19,8 +19,8 @@ export class Totals {
     const totals = this.#totals;
     const lost = this.#lost;
     for (let step = 0; step < counts.length; step++) {
-      const value = values[step] ?? ABSENT;
-      if (value === ABSENT) continue;
+      const value = values[step] ?? ABSENT_VALUE;
+      if (value === ABSENT_VALUE) continue;
       counts[step] = (counts[step] ?? 0) + members;
       // Most counters are constant most of the time.
       if (value === 0 && (counts[step] ?? 0) > members) continue;
@@ -34,7 +34,7 @@ export class Totals {
 
   sum(): Float64Array {
     return this.#totals.map((total, step) => {
-      if (this.counts[step] === 0) return ABSENT;
+      if (this.counts[step] === 0) return ABSENT_VALUE;
       // An infinite sum has lost no low bits.
       const lost = this.#lost[step] ?? 0;
       return lost === 0 || !Number.isFinite(total) ? total : total + lost;
@@ -42,6 +42,6 @@ export class Totals {
   }
 
   mean(): Float64Array {
-    return this.sum().map((total, step) => (total === ABSENT ? ABSENT : total / (this.counts[step] ?? 1)));
+    return this.sum().map((total, step) => (total === ABSENT_VALUE ? ABSENT_VALUE : total / (this.counts[step] ?? 1)));
   }
 }

@@ -2,9 +2,9 @@
  * The syntax tree of a PromQL expression.
  * Read next: read.ts (builds the tree), check.ts (checks its types), evaluate.ts (evaluates it).
  */
-import type { Matcher } from '../series/series.ts';
+import type { SeriesLabelMatcher } from '../series/series.ts';
 
-export type ValueType = 'scalar' | 'vector' | 'matrix' | 'string';
+export type PromqlValueType = 'scalar' | 'vector' | 'matrix' | 'string';
 
 /** The position of a node in the query text, in UTF-16 units. */
 interface Placed {
@@ -13,12 +13,12 @@ interface Placed {
 }
 
 /** The time of `@ 1700000000`, `@ start()` or `@ end()`. */
-export type FixedTime = { type: 'time'; ms: number } | { type: 'start' } | { type: 'end' };
+export type AtModifierTime = { type: 'time'; ms: number } | { type: 'start' } | { type: 'end' };
 
 /** The `offset` and `@` modifiers, which change the time at which series are read. */
-export interface Shift {
+export interface TimeShiftModifiers {
   offsetMs: number;
-  at?: FixedTime;
+  at?: AtModifierTime;
 }
 
 export interface NumberLiteral extends Placed {
@@ -33,45 +33,45 @@ export interface StringLiteral extends Placed {
   readonly value: string;
 }
 
-export interface Selector extends Placed {
+export interface PromqlSelector extends Placed {
   readonly type: 'selector';
   /** The name before the braces; its matcher is among `matchers` as well. */
   readonly metric: string | undefined;
-  readonly matchers: readonly Matcher[];
-  readonly shift: Shift;
+  readonly matchers: readonly SeriesLabelMatcher[];
+  readonly shift: TimeShiftModifiers;
   /** The range of `x[5m]`, which makes the selector a matrix. */
   readonly rangeMs?: number;
 }
 
 export interface Subquery extends Placed {
   readonly type: 'subquery';
-  readonly body: Expression;
+  readonly body: PromqlExpression;
   readonly rangeMs: number;
   /** The step, or undefined for the default rule interval. */
   readonly stepMs: number | undefined;
-  readonly shift: Shift;
+  readonly shift: TimeShiftModifiers;
 }
 
-export interface Group extends Placed {
+export interface ParenExpression extends Placed {
   readonly type: 'group';
-  readonly body: Expression;
+  readonly body: PromqlExpression;
 }
 
-export interface Negation extends Placed {
+export interface PromqlUnaryExpression extends Placed {
   readonly type: 'unary';
   readonly operator: '-' | '+';
-  readonly body: Expression;
+  readonly body: PromqlExpression;
 }
 
-export const ARITHMETIC = ['+', '-', '*', '/', '%', '^', 'atan2'] as const;
-export const COMPARISONS = ['==', '!=', '>', '<', '>=', '<='] as const;
+export const ARITHMETIC_OPERATORS = ['+', '-', '*', '/', '%', '^', 'atan2'] as const;
+export const COMPARISON_OPERATORS = ['==', '!=', '>', '<', '>=', '<='] as const;
 export const SET_OPERATORS = ['and', 'or', 'unless'] as const;
-export type Arithmetic = (typeof ARITHMETIC)[number];
-export type Comparison = (typeof COMPARISONS)[number];
+export type ArithmeticOperator = (typeof ARITHMETIC_OPERATORS)[number];
+export type ComparisonOperator = (typeof COMPARISON_OPERATORS)[number];
 export type SetOperator = (typeof SET_OPERATORS)[number];
-export type Operator = Arithmetic | Comparison | SetOperator;
+export type PromqlBinaryOperator = ArithmeticOperator | ComparisonOperator | SetOperator;
 
-export interface Matching {
+export interface VectorMatching {
   /** True for `on`: only these labels must be equal. False for `ignoring`: all labels but these must be equal. */
   readonly on: boolean;
   readonly labels: readonly string[];
@@ -81,51 +81,51 @@ export interface Matching {
   readonly include: readonly string[];
 }
 
-export interface Binary extends Placed {
+export interface PromqlBinaryExpression extends Placed {
   readonly type: 'binary';
-  readonly operator: Operator;
-  readonly left: Expression;
-  readonly right: Expression;
+  readonly operator: PromqlBinaryOperator;
+  readonly left: PromqlExpression;
+  readonly right: PromqlExpression;
   readonly bool: boolean;
   /** The vector matching clause. Without one, all labels must be equal. */
-  readonly matching: Matching | undefined;
+  readonly matching: VectorMatching | undefined;
 }
 
-export interface Aggregate extends Placed {
+export interface AggregateExpression extends Placed {
   readonly type: 'aggregate';
   readonly operator: string;
-  readonly parameter: Expression | undefined;
-  readonly body: Expression;
+  readonly parameter: PromqlExpression | undefined;
+  readonly body: PromqlExpression;
   readonly without: boolean;
   readonly labels: readonly string[];
   /** True when `by` or `without` was written. */
   readonly grouped: boolean;
 }
 
-export interface Call extends Placed {
+export interface PromqlCall extends Placed {
   readonly type: 'call';
   readonly name: string;
-  readonly args: readonly Expression[];
+  readonly args: readonly PromqlExpression[];
 }
 
-export type Expression =
+export type PromqlExpression =
   | NumberLiteral
   | StringLiteral
-  | Selector
+  | PromqlSelector
   | Subquery
-  | Group
-  | Negation
-  | Binary
-  | Aggregate
-  | Call;
+  | ParenExpression
+  | PromqlUnaryExpression
+  | PromqlBinaryExpression
+  | AggregateExpression
+  | PromqlCall;
 
 /** The expression without the parentheses around it. */
-export function bare(expression: Expression): Exclude<Expression, Group> {
+export function stripParentheses(expression: PromqlExpression): Exclude<PromqlExpression, ParenExpression> {
   let inner = expression;
   while (inner.type === 'group') inner = inner.body;
   return inner;
 }
 
-export function isOneOf<T extends string>(list: readonly T[], text: string): text is T {
+export function isOperatorIn<T extends string>(list: readonly T[], text: string): text is T {
   return (list as readonly string[]).includes(text);
 }

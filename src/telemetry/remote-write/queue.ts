@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-export interface Queue {
+export interface RemoteWriteQueue {
   /**
    * Adds a request with this many samples, and returns the number of requests that were dropped to make space. @throws Error
    * if the disk is full.
@@ -21,7 +21,7 @@ const FILE = /^(\d{12})(?:-(\d+))?\.snappy$/;
 const samplesIn = (name: string): number => Number(FILE.exec(name)?.[2] ?? 0);
 
 /** Opens the on-disk request queue. When it exceeds `bytesMax`, the oldest requests are dropped. */
-export function openQueue(directory: string, { bytesMax }: { bytesMax: number }): Queue {
+export function openRemoteWriteQueue(directory: string, { bytesMax }: { bytesMax: number }): RemoteWriteQueue {
   mkdirSync(directory, { recursive: true });
   const files = new Map<string, number>();
   for (const name of readdirSync(directory).toSorted()) {

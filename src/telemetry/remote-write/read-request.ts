@@ -2,36 +2,36 @@
 import { isUtf8 } from 'node:buffer';
 import { isFault } from '#src/base/fault.ts';
 import { protobufFields, ProtobufReader } from '#src/base/protobuf.ts';
-import { STALE, STALE_NAN_BITS } from '../series/series.ts';
+import { STALE_MARKER, STALE_NAN_BITS } from '../series/series.ts';
 
 /** An error in the sender's request. */
-export class RequestProblem extends Error {}
+export class RemoteWriteRequestProblem extends Error {}
 
-export interface WrittenSeries {
+export interface RemoteWriteSeries {
   labels: Record<string, string>;
   samples: { timeMs: number; value: number }[];
   /** A user-facing description of what is wrong with the series. If set, the series is not stored. */
   problem?: string;
 }
 
-export interface WrittenMetadata {
+export interface RemoteWriteMetadata {
   name: string;
   type: string;
   help: string;
   unit: string;
 }
 
-export interface WriteRequest {
-  series: WrittenSeries[];
-  metadata: WrittenMetadata[];
+export interface RemoteWriteRequest {
+  series: RemoteWriteSeries[];
+  metadata: RemoteWriteMetadata[];
 }
 
 /** The metric types, indexed by their protobuf enum value. */
 const TYPES = ['unknown', 'counter', 'gauge', 'histogram', 'gaugehistogram', 'summary', 'info', 'stateset'];
 
 /** Decodes a remote-write request. @throws RequestProblem if the bytes are not a valid request. */
-export function readWriteRequest(bytes: Uint8Array): WriteRequest {
-  const found: WriteRequest = { series: [], metadata: [] };
+export function decodeRemoteWriteRequest(bytes: Uint8Array): RemoteWriteRequest {
+  const found: RemoteWriteRequest = { series: [], metadata: [] };
   const reader = new ProtobufReader(bytes);
   try {
     while (reader.next()) {
@@ -40,7 +40,8 @@ export function readWriteRequest(bytes: Uint8Array): WriteRequest {
       else reader.skip();
     }
   } catch (error) {
-    if (isFault(error, 'PROTOBUF')) throw new RequestProblem(`the request is no proper protobuf: ${error.message}`);
+    if (isFault(error, 'PROTOBUF'))
+      throw new RemoteWriteRequestProblem(`the request is no proper protobuf: ${error.message}`);
     throw error;
   }
   return found;
@@ -48,8 +49,8 @@ export function readWriteRequest(bytes: Uint8Array): WriteRequest {
 
 const HISTOGRAMS = 4;
 
-function seriesOf(bytes: Uint8Array): WrittenSeries {
-  const series: WrittenSeries = { labels: {}, samples: [] };
+function seriesOf(bytes: Uint8Array): RemoteWriteSeries {
+  const series: RemoteWriteSeries = { labels: {}, samples: [] };
   const reader = new ProtobufReader(bytes);
   while (reader.next()) {
     if (reader.field === 1) labelOf(reader.bytes(), series);
@@ -63,7 +64,7 @@ function seriesOf(bytes: Uint8Array): WrittenSeries {
   return series;
 }
 
-function labelOf(bytes: Uint8Array, series: WrittenSeries): void {
+function labelOf(bytes: Uint8Array, series: RemoteWriteSeries): void {
   let name = '';
   let value = '';
   const reader = new ProtobufReader(bytes);
@@ -84,20 +85,20 @@ function isStale(sample: Uint8Array): boolean {
   return [...protobufFields(sample)].some(({ number, value }) => number === 1 && value === STALE_NAN_BITS);
 }
 
-function sampleOf(bytes: Uint8Array): WrittenSeries['samples'][number] {
-  const sample: WrittenSeries['samples'][number] = { timeMs: 0, value: 0 };
+function sampleOf(bytes: Uint8Array): RemoteWriteSeries['samples'][number] {
+  const sample: RemoteWriteSeries['samples'][number] = { timeMs: 0, value: 0 };
   const reader = new ProtobufReader(bytes);
   while (reader.next()) {
     if (reader.field === 1) {
       const value = reader.double();
-      sample.value = Number.isNaN(value) && isStale(bytes) ? STALE : value;
+      sample.value = Number.isNaN(value) && isStale(bytes) ? STALE_MARKER : value;
     } else if (reader.field === 2) sample.timeMs = reader.number();
     else reader.skip();
   }
   return sample;
 }
 
-function metadataOf(bytes: Uint8Array): WrittenMetadata {
+function metadataOf(bytes: Uint8Array): RemoteWriteMetadata {
   const found = { name: '', type: 'unknown', help: '', unit: '' };
   const reader = new ProtobufReader(bytes);
   while (reader.next()) {

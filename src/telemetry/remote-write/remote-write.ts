@@ -16,11 +16,11 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
-import { headersOf, type RemoteWrite } from '#src/telemetry/settings-object.ts';
-import { post } from '../notify/post.ts';
-import type { Labels, Sample } from '../series/series.ts';
-import { openQueue, type Queue } from './queue.ts';
-import { writeRequest, type Written } from './write-request.ts';
+import { type RemoteWriteSettings, resolvedSettingHeaders } from '#src/telemetry/settings-object.ts';
+import { postToReceiver } from '../notify/post.ts';
+import type { MetricSample, SeriesLabels } from '../series/series.ts';
+import { openRemoteWriteQueue, type RemoteWriteQueue } from './queue.ts';
+import { encodeRemoteWriteRequest, type OutgoingSeries } from './write-request.ts';
 
 const STORE_DOWN: ExpiringProblemKind = {
   part: 'remote-write',
@@ -45,9 +45,9 @@ const RETRY_MS = 1000;
 const RETRY_MS_MAX = 60_000;
 
 export interface RemoteWriter {
-  use(stores: readonly RemoteWrite[], externalLabels: Labels): void;
+  use(stores: readonly RemoteWriteSettings[], externalLabels: SeriesLabels): void;
   /** Accepts samples that are being stored locally. They are consumed before the call returns. */
-  take(timeMs: number, samples: Iterable<Sample>): void;
+  take(timeMs: number, samples: Iterable<MetricSample>): void;
   states(): ReceiverState[];
   /** Stops sending. Waiting requests stay in their files. */
   stop(): void;
@@ -89,12 +89,12 @@ function removeOthers(directory: string, wanted: ReadonlySet<string>): void {
 class Sink {
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #store: RemoteWrite;
-  readonly #external: Labels;
-  readonly #queue: Queue;
+  readonly #store: RemoteWriteSettings;
+  readonly #external: SeriesLabels;
+  readonly #queue: RemoteWriteQueue;
   readonly #keeps: (name: string) => boolean;
   readonly #known = new BoundedCache<string, boolean>({ bytesMax: 8 * MIB });
-  #waiting: Written[] = [];
+  #waiting: OutgoingSeries[] = [];
   #gather: Timer | undefined;
   #retry: Timer | undefined;
   readonly #backoff = new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX }, { below: randomInt });
@@ -106,8 +106,8 @@ class Sink {
 
   constructor(
     { directory, clock, log }: { directory: string; clock: Clock; log: Log },
-    store: RemoteWrite,
-    external: Labels,
+    store: RemoteWriteSettings,
+    external: SeriesLabels,
   ) {
     this.#clock = clock;
     this.#log = log;
@@ -115,11 +115,11 @@ class Sink {
     this.#external = external;
     const wanted = store.keep === undefined ? undefined : compileRegexp(`^(?s:${store.keep})$`);
     this.#keeps = (name) => wanted?.test(name) ?? true;
-    this.#queue = openQueue(join(directory, folderOf(store.url)), { bytesMax: QUEUE_BYTES_MAX });
+    this.#queue = openRemoteWriteQueue(join(directory, folderOf(store.url)), { bytesMax: QUEUE_BYTES_MAX });
     void this.#send();
   }
 
-  take(timeMs: number, labels: Labels, value: number): void {
+  take(timeMs: number, labels: SeriesLabels, value: number): void {
     const name = labels['__name__'] ?? '';
     let isKept = this.#known.get(name);
     if (isKept === undefined) {
@@ -155,7 +155,7 @@ class Sink {
     this.#gather?.cancel();
     this.#gather = undefined;
     if (this.#waiting.length === 0) return;
-    const request = snappy.compress(writeRequest(this.#waiting));
+    const request = snappy.compress(encodeRemoteWriteRequest(this.#waiting));
     const count = this.#waiting.length;
     this.#waiting = [];
     const before = this.#queue.samples;
@@ -220,10 +220,10 @@ class Sink {
       'content-type': 'application/x-protobuf',
       'content-encoding': 'snappy',
       'x-prometheus-remote-write-version': '0.1.0',
-      ...headersOf(headers),
+      ...resolvedSettingHeaders(headers),
     };
     try {
-      const { status, said, retryAfterMs } = await post(url, {
+      const { status, said, retryAfterMs } = await postToReceiver(url, {
         headers: all,
         body,
         timeoutMs: TIMEOUT_MS,

@@ -3,15 +3,15 @@
  * Source: Prometheus 3, prompb/remote.proto and types.proto.
  */
 import { ProtobufWriter } from '#src/base/protobuf.ts';
-import { type Labels, STALE, STALE_NAN_BITS } from '../series/series.ts';
+import { type SeriesLabels, STALE_MARKER, STALE_NAN_BITS } from '../series/series.ts';
 
-export interface Written {
-  labels: Labels;
+export interface OutgoingSeries {
+  labels: SeriesLabels;
   samples: readonly { timeMs: number; value: number }[];
 }
 
 /** Writes a request. Labels are in the order of their names, without empty ones. */
-export function writeRequest(series: readonly Written[]): Uint8Array {
+export function encodeRemoteWriteRequest(series: readonly OutgoingSeries[]): Uint8Array {
   const writer = new ProtobufWriter(16_384);
   for (const { labels, samples } of series)
     writer.message(1, () => {
@@ -21,7 +21,7 @@ export function writeRequest(series: readonly Written[]): Uint8Array {
       }
       for (const { timeMs, value } of samples)
         writer.message(2, () => {
-          if (value === STALE) writer.fixed64(1, STALE_NAN_BITS);
+          if (value === STALE_MARKER) writer.fixed64(1, STALE_NAN_BITS);
           else writer.double(1, value);
           writer.varint(2, Math.max(0, Math.round(timeMs)));
         });

@@ -8,9 +8,9 @@ import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
 import { parseTemplate } from '#src/base/go-template/parse.ts';
 import { runTemplate } from '#src/base/go-template/run.ts';
 import { GoStruct } from '#src/base/go-template/values.ts';
-import { FUNCTIONS } from './template/functions.ts';
+import { ALERT_TEMPLATE_FUNCTIONS } from './template/functions.ts';
 
-export interface TemplateData {
+export interface AlertTemplateData {
   labels: Readonly<Record<string, string>>;
   value: number;
   externalLabels?: Readonly<Record<string, string>>;
@@ -21,7 +21,7 @@ export interface TemplateData {
   query?: (text: string) => readonly TemplateQuerySample[];
 }
 
-export type Template = (data: TemplateData) => string;
+export type AlertTemplate = (data: AlertTemplateData) => string;
 
 /** The variables that Prometheus sets. */
 const GIVEN = ['$labels', '$value', '$externalLabels', '$externalURL'];
@@ -30,9 +30,9 @@ const GIVEN = ['$labels', '$value', '$externalLabels', '$externalURL'];
  * Compiles a template. @throws TemplateProblem for a syntax error. The compiled template throws it for an execution
  * error.
  */
-export function compileTemplate(text: string): Template {
+export function compileAlertTemplate(text: string): AlertTemplate {
   if (!text.includes('{{')) return () => text;
-  const parsed = parseTemplate(text, FUNCTIONS, GIVEN);
+  const parsed = parseTemplate(text, ALERT_TEMPLATE_FUNCTIONS, GIVEN);
   return ({ labels, value, externalLabels = {}, externalUrl = '', nowMs = 0, query = () => [] }) => {
     const data = new GoStruct({
       Labels: labels,

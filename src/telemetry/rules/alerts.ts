@@ -5,14 +5,14 @@
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
-import type { Labels, Sample } from '../series/series.ts';
-import type { TemplateData } from './alert-texts.ts';
-import type { Rule } from './groups.ts';
-import { linkTo } from './template/functions.ts';
+import type { MetricSample, SeriesLabels } from '../series/series.ts';
+import type { AlertTemplateData } from './alert-texts.ts';
+import type { PrometheusRule } from './groups.ts';
+import { prometheusGraphLink } from './template/functions.ts';
 
 export interface Alert {
-  labels: Labels;
-  annotations: Labels;
+  labels: SeriesLabels;
+  annotations: SeriesLabels;
   value: number;
   state: 'pending' | 'firing' | 'resolved';
   activeAtMs: number;
@@ -28,24 +28,24 @@ export interface Alert {
 }
 
 /** The state of an alert under a previous evaluator. */
-export interface Earlier {
+export interface PreviousAlertState {
   activeAtMs: number;
   wasFiring: boolean;
 }
 
-export interface Element {
-  labels: Labels;
+export interface RuleResultElement {
+  labels: SeriesLabels;
   value: number;
 }
 
 /** How long a resolved alert is resent, in case a receiver was down. */
-export const RESOLVED_MS_MAX = 15 * 60_000;
+export const RESOLVED_ALERT_RESEND_MS = 15 * 60_000;
 
 const ALERTS = 'ALERTS';
 /** The name of the series that records since when an alert has been active. */
-export const SINCE = 'ALERTS_FOR_STATE';
+export const ALERTS_FOR_STATE_METRIC = 'ALERTS_FOR_STATE';
 
-export const alertKey = (labels: Labels): string =>
+export const alertKey = (labels: SeriesLabels): string =>
   JSON.stringify(Object.entries(labels).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 
 /**
@@ -54,7 +54,7 @@ export const alertKey = (labels: Labels): string =>
  * @throws Error if two elements map to the same alert
  */
 export function nextAlerts<E>(
-  rule: Pick<Rule<E>, 'name' | 'texts' | 'forMs' | 'keepFiringForMs'> & { query?: string },
+  rule: Pick<PrometheusRule<E>, 'name' | 'texts' | 'forMs' | 'keepFiringForMs'> & { query?: string },
   before: ReadonlyMap<string, Alert>,
   {
     found,
@@ -62,16 +62,17 @@ export function nextAlerts<E>(
     earlier,
     texts,
   }: {
-    found: readonly Element[];
+    found: readonly RuleResultElement[];
     nowMs: number;
-    earlier?: (labels: Labels) => Earlier | undefined;
+    earlier?: (labels: SeriesLabels) => PreviousAlertState | undefined;
     /** The data that templates may use in addition to the element. */
-    texts?: Omit<TemplateData, 'labels' | 'value' | 'nowMs'>;
+    texts?: Omit<AlertTemplateData, 'labels' | 'value' | 'nowMs'>;
   },
 ): Map<string, Alert> {
   const next = new Map<string, Alert>();
   const { externalUrl = '' } = texts ?? {};
-  const source = externalUrl !== '' && rule.query !== undefined && { sourceUrl: externalUrl + linkTo(rule.query, 1) };
+  const source = externalUrl !== '' &&
+    rule.query !== undefined && { sourceUrl: externalUrl + prometheusGraphLink(rule.query, 1) };
   for (const element of found) {
     const { labels, annotations } = described(rule, element, { ...texts, nowMs });
     const key = alertKey(labels);
@@ -100,17 +101,17 @@ export function nextAlerts<E>(
     if (alert.state === 'firing' && !isDueAgain(keepFiringSinceMs, rule.keepFiringForMs, nowMs))
       next.set(key, { ...alert, keepFiringSinceMs });
     else if (alert.state === 'firing') next.set(key, { ...alert, state: 'resolved', resolvedAtMs: nowMs });
-    else if (!isDueAgain(alert.resolvedAtMs ?? 0, RESOLVED_MS_MAX, nowMs)) next.set(key, alert);
+    else if (!isDueAgain(alert.resolvedAtMs ?? 0, RESOLVED_ALERT_RESEND_MS, nowMs)) next.set(key, alert);
   }
   return next;
 }
 
 /** Returns the ALERTS and ALERTS_FOR_STATE samples of pending and firing alerts. */
-export function samplesOf(alerts: ReadonlyMap<string, Alert>): Sample[] {
+export function alertStateSamples(alerts: ReadonlyMap<string, Alert>): MetricSample[] {
   const live = [...alerts.values()].filter(({ state }) => state !== 'resolved');
   return live.flatMap(({ labels, state: alertstate, activeAtMs }) => [
     { labels: { ...labels, __name__: ALERTS, alertstate }, value: 1 },
-    { labels: { ...labels, __name__: SINCE }, value: activeAtMs / 1000 },
+    { labels: { ...labels, __name__: ALERTS_FOR_STATE_METRIC }, value: activeAtMs / 1000 },
   ]);
 }
 
@@ -119,12 +120,12 @@ export function samplesOf(alerts: ReadonlyMap<string, Alert>): Sample[] {
  * alert matters more.
  */
 function described<E>(
-  { name, texts }: Pick<Rule<E>, 'name' | 'texts'>,
-  { labels, value }: Element,
-  around: Omit<TemplateData, 'labels' | 'value'>,
-): { labels: Labels; annotations: Labels } {
+  { name, texts }: Pick<PrometheusRule<E>, 'name' | 'texts'>,
+  { labels, value }: RuleResultElement,
+  around: Omit<AlertTemplateData, 'labels' | 'value'>,
+): { labels: SeriesLabels; annotations: SeriesLabels } {
   const { __name__: _metric, ...own } = labels;
-  const filled = (templates: Rule<E>['texts']['labels']): [string, string][] =>
+  const filled = (templates: PrometheusRule<E>['texts']['labels']): [string, string][] =>
     Object.entries(templates).map(([key, template]) => {
       try {
         return [key, template({ ...around, labels: own, value })];

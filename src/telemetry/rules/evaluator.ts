@@ -6,15 +6,29 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Everywhere, RoundSource } from '../api/all-nodes-source.ts';
-import type { GroupView } from '../api/views.ts';
-import { evaluate, type Expression, QUERY_LIMITS, type QueryLimits } from '../promql/promql.ts';
-import { type Labels, type Sample, type SeriesStore, type Source, STALE } from '../series/series.ts';
-import type { TemplateData } from './alert-texts.ts';
-import { type Alert, alertKey, type Earlier, type Element, nextAlerts, samplesOf, SINCE } from './alerts.ts';
-import type { Group, Rule } from './groups.ts';
+import type { ClusterSeriesSource, PrefetchingSeriesSource } from '../api/all-nodes-source.ts';
+import type { RuleGroupView } from '../api/views.ts';
+import { evaluatePromql, type Expression, QUERY_LIMITS, type QueryLimits } from '../promql/promql.ts';
+import {
+  type MetricSample,
+  type SeriesLabels,
+  type SeriesSource,
+  type SeriesStore,
+  STALE_MARKER,
+} from '../series/series.ts';
+import type { AlertTemplateData } from './alert-texts.ts';
+import {
+  type Alert,
+  alertKey,
+  ALERTS_FOR_STATE_METRIC,
+  alertStateSamples,
+  nextAlerts,
+  type PreviousAlertState,
+  type RuleResultElement,
+} from './alerts.ts';
+import type { PrometheusRule, PrometheusRuleGroup } from './groups.ts';
 import { type RuleHealth, ruleView } from './rule-view.ts';
-import { createTextQueries, elementsOf } from './text-queries.ts';
+import { createTemplateQueries, toRuleResultElements } from './text-queries.ts';
 
 const SAMPLES_MAX = 8_000_000;
 /** An alert keeps its state if another node recorded it within this time. */
@@ -23,15 +37,15 @@ const KNOWN_MS_MAX = 10 * 60_000;
 const UNSURE_MS_MAX = 10 * 60_000;
 
 interface RuleState extends RuleHealth {
-  rule: Rule<Expression>;
+  rule: PrometheusRule<Expression>;
   alerts: Map<string, Alert>;
   /** The samples that were stored last, by labels. */
-  stored: Map<string, Sample>;
+  stored: Map<string, MetricSample>;
 }
 
-export interface Evaluator {
-  use(groups: readonly Group<Expression>[]): void;
-  views(): GroupView[];
+export interface RuleEvaluator {
+  use(groups: readonly PrometheusRuleGroup<Expression>[]): void;
+  views(): RuleGroupView[];
   /** Returns all alerts that are firing or were recently resolved. */
   alerts(): Alert[];
   stop(): void;
@@ -39,15 +53,15 @@ export interface Evaluator {
 
 interface EvaluatorOptions {
   clock: Clock;
-  source: Source & Partial<Pick<Everywhere, 'inRounds'>>;
+  source: SeriesSource & Partial<Pick<ClusterSeriesSource, 'inRounds'>>;
   store: Pick<SeriesStore, 'append'>;
   /** Returns the external labels and URL that alert templates may use. */
-  texts?: () => Pick<TemplateData, 'externalLabels' | 'externalUrl'>;
+  texts?: () => Pick<AlertTemplateData, 'externalLabels' | 'externalUrl'>;
   /** Called after each round of a group with alerts. */
   changed: () => void;
 }
 
-export function createEvaluator(options: EvaluatorOptions): Evaluator {
+export function createRuleEvaluator(options: EvaluatorOptions): RuleEvaluator {
   let groups = new Map<string, GroupLoop>();
   return {
     use(given) {
@@ -72,8 +86,8 @@ export function createEvaluator(options: EvaluatorOptions): Evaluator {
 
 class GroupLoop {
   readonly #options: EvaluatorOptions;
-  readonly #source: Source & Partial<RoundSource>;
-  readonly #group: Group<Expression>;
+  readonly #source: SeriesSource & Partial<PrefetchingSeriesSource>;
+  readonly #group: PrometheusRuleGroup<Expression>;
   readonly #text: string;
   readonly #rules: RuleState[];
   readonly #limits: QueryLimits;
@@ -86,7 +100,7 @@ class GroupLoop {
   #atMs = 0;
   #seconds = 0;
 
-  constructor(options: EvaluatorOptions, group: Group<Expression>, before: GroupLoop | undefined) {
+  constructor(options: EvaluatorOptions, group: PrometheusRuleGroup<Expression>, before: GroupLoop | undefined) {
     this.#options = options;
     this.#source = options.source.inRounds?.() ?? options.source;
     this.#group = group;
@@ -111,7 +125,7 @@ class GroupLoop {
     this.#loop.start(this.#waitMs());
   }
 
-  isLike(group: Group<Expression>): boolean {
+  isLike(group: PrometheusRuleGroup<Expression>): boolean {
     return textOf(group) === this.#text;
   }
 
@@ -123,7 +137,7 @@ class GroupLoop {
     this.#loop.stop();
     if (goesOn) return;
     const ended = this.#rules.flatMap(({ stored }) =>
-      [...stored.values()].map(({ labels }) => ({ labels, value: STALE })),
+      [...stored.values()].map(({ labels }) => ({ labels, value: STALE_MARKER })),
     );
     this.#options.store.append(this.#options.clock.wallMs(), ended);
   }
@@ -169,8 +183,8 @@ class GroupLoop {
     const { rule } = state;
     const { limit, offsetMs } = this.#group;
     const timeMs = nowMs - offsetMs;
-    const answer = await evaluate(rule.expression, { timeMs }, this.#source, this.#limits);
-    const found = elementsOf(answer);
+    const answer = await evaluatePromql(rule.expression, { timeMs }, this.#source, this.#limits);
+    const found = toRuleResultElements(answer);
     if (this.#isOver) return;
     if (limit > 0 && found.length > limit)
       throw new Error(`it yields ${found.length} series, more than the limit of ${limit}`);
@@ -182,13 +196,13 @@ class GroupLoop {
     if (earlier?.lastMs !== undefined) {
       // A receiver that got an alert must also get its resolution, which may have happened while the rule was not being
       // evaluated.
-      const then = await evaluate(rule.expression, { timeMs: earlier.lastMs }, this.#source, this.#limits);
-      const at = { found: elementsOf(then), nowMs: earlier.lastMs, earlier: earlier.of };
+      const then = await evaluatePromql(rule.expression, { timeMs: earlier.lastMs }, this.#source, this.#limits);
+      const at = { found: toRuleResultElements(then), nowMs: earlier.lastMs, earlier: earlier.of };
       const before = await this.#next(rule, new Map(), at);
       state.alerts = new Map([...before, ...state.alerts]);
       // Record the samples of these alerts as stored, so that their series are marked stale when they resolve.
       state.stored = new Map([
-        ...samplesOf(before).map((one) => [alertKey(one.labels), one] as const),
+        ...alertStateSamples(before).map((one) => [alertKey(one.labels), one] as const),
         ...state.stored,
       ]);
     }
@@ -198,18 +212,18 @@ class GroupLoop {
     const next = await this.#next({ ...rule, keepFiringForMs }, state.alerts, at);
     if (this.#isOver) return;
     state.alerts = next;
-    this.#store(state, timeMs, samplesOf(state.alerts));
+    this.#store(state, timeMs, alertStateSamples(state.alerts));
   }
 
   /** Returns the alerts after one evaluation, with the queries in their templates resolved. */
   async #next(
-    rule: Rule<Expression>,
+    rule: PrometheusRule<Expression>,
     before: ReadonlyMap<string, Alert>,
     at: Parameters<typeof nextAlerts>[2],
   ): Promise<Map<string, Alert>> {
     const { texts } = this.#options;
-    const { query, answer } = createTextQueries(async (text) =>
-      elementsOf(await evaluate(text, { timeMs: at.nowMs }, this.#source, this.#limits)),
+    const { query, answer } = createTemplateQueries(async (text) =>
+      toRuleResultElements(await evaluatePromql(text, { timeMs: at.nowMs }, this.#source, this.#limits)),
     );
     for (;;) {
       const next = nextAlerts(rule, before, { ...at, texts: { ...texts?.(), query } });
@@ -222,21 +236,21 @@ class GroupLoop {
    * `lastMs` is the last time at which an unresolved alert was firing.
    */
   async #earlier(
-    { name, forMs }: Rule<Expression>,
+    { name, forMs }: PrometheusRule<Expression>,
     nowMs: number,
-  ): Promise<{ of: (labels: Labels) => Earlier | undefined; lastMs: number | undefined }> {
+  ): Promise<{ of: (labels: SeriesLabels) => PreviousAlertState | undefined; lastMs: number | undefined }> {
     const matchers = [
-      { name: '__name__', type: '=', value: SINCE },
+      { name: '__name__', type: '=', value: ALERTS_FOR_STATE_METRIC },
       { name: 'alertname', type: '=', value: name },
     ] as const;
     const { series, missing } = await this.#source.select(matchers, nowMs - KNOWN_MS_MAX, nowMs);
     // The node that has the state may be unreachable, for example because it failed.
     if (missing.length > 0) this.#asksAgain = true;
-    const known = new Map<string, Earlier>();
+    const known = new Map<string, PreviousAlertState>();
     let lastMs: number | undefined;
     for (const { labels, times, values } of series) {
       const { __name__: _name, ...own } = labels;
-      const last = values.findLastIndex((value) => value !== STALE);
+      const last = values.findLastIndex((value) => value !== STALE_MARKER);
       const activeAtMs = (values[last] ?? 0) * 1000;
       if (last < 0) continue;
       const atMs = times[last] ?? 0;
@@ -248,8 +262,8 @@ class GroupLoop {
   }
 
   /** Stores the samples of a rule, and a staleness marker for each series that the rule no longer yields. */
-  #store(state: RuleState, timeMs: number, samples: readonly Sample[]): void {
-    const next = new Map<string, Sample>();
+  #store(state: RuleState, timeMs: number, samples: readonly MetricSample[]): void {
+    const next = new Map<string, MetricSample>();
     for (const sample of samples) {
       const key = alertKey(sample.labels);
       if (next.has(key)) throw new Error('two results have the same labels after the labels of the rule are applied');
@@ -257,12 +271,14 @@ class GroupLoop {
       known.value = sample.value;
       next.set(key, known);
     }
-    const ended = [...state.stored].flatMap(([key, { labels }]) => (next.has(key) ? [] : { labels, value: STALE }));
+    const ended = [...state.stored].flatMap(([key, { labels }]) =>
+      next.has(key) ? [] : { labels, value: STALE_MARKER },
+    );
     state.stored = next;
     this.#options.store.append(timeMs, [...next.values(), ...ended]);
   }
 
-  view(): GroupView {
+  view(): RuleGroupView {
     const { name, file, intervalMs, limit } = this.#group;
     return {
       name,
@@ -276,13 +292,24 @@ class GroupLoop {
   }
 }
 
-const textOf = ({ rules, ...group }: Group<Expression>): string =>
+const textOf = ({ rules, ...group }: PrometheusRuleGroup<Expression>): string =>
   JSON.stringify([group, rules.map((rule) => ruleText(rule))]);
 
-const ruleText = ({ name, isAlert, query, labels, annotations, forMs, keepFiringForMs }: Rule<Expression>): string =>
+const ruleText = ({
+  name,
+  isAlert,
+  query,
+  labels,
+  annotations,
+  forMs,
+  keepFiringForMs,
+}: PrometheusRule<Expression>): string =>
   JSON.stringify([name, isAlert, query, labels, annotations, forMs, keepFiringForMs]);
 
-const recorded = ({ name, labels: own }: Rule<Expression>, found: readonly Element[]): Sample[] =>
+const recorded = (
+  { name, labels: own }: PrometheusRule<Expression>,
+  found: readonly RuleResultElement[],
+): MetricSample[] =>
   found.map(({ labels, value }) => {
     const all = Object.entries({ ...labels, ...own, __name__: name }).filter(([, text]) => text !== '');
     return { labels: Object.fromEntries(all), value };

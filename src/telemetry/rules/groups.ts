@@ -4,51 +4,51 @@
  * Source: Prometheus 3, model/rulefmt; prometheus-operator 0.93.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { durationMsOf } from '#src/telemetry/durations.ts';
-import type { GivenGroup, GivenRule } from '#src/telemetry/settings-object.ts';
-import type { Labels } from '../series/series.ts';
-import { compileTemplate, type Template } from './alert-texts.ts';
+import { parsePrometheusDuration } from '#src/telemetry/durations.ts';
+import type { PrometheusRuleSpec, RuleGroupSpec } from '#src/telemetry/settings-object.ts';
+import type { SeriesLabels } from '../series/series.ts';
+import { type AlertTemplate, compileAlertTemplate } from './alert-texts.ts';
 
 /** The rules of one object, as the node reads them. */
 export interface RuleSource {
   /** The name of the object as NAMESPACE/NAME. */
   file: string;
-  groups: GivenGroup[];
+  groups: RuleGroupSpec[];
 }
 
 /** A rule with a parsed expression of type `E`. */
-export interface Rule<E> {
+export interface PrometheusRule<E> {
   name: string;
   isAlert: boolean;
   query: string;
   expression: E;
-  labels: Labels;
-  annotations: Labels;
+  labels: SeriesLabels;
+  annotations: SeriesLabels;
   /** The labels and annotations of an alert as templates. */
-  texts: { labels: Record<string, Template>; annotations: Record<string, Template> };
+  texts: { labels: Record<string, AlertTemplate>; annotations: Record<string, AlertTemplate> };
   forMs: number;
   keepFiringForMs: number;
 }
 
-export interface Group<E> {
+export interface PrometheusRuleGroup<E> {
   name: string;
   file: string;
   intervalMs: number;
   /** The maximum number of series that one rule may yield. 0 means no limit. */
   limit: number;
   offsetMs: number;
-  rules: Rule<E>[];
+  rules: PrometheusRule<E>[];
 }
 
-export const INTERVAL_MS = 30_000;
+export const RULE_INTERVAL_MS_DEFAULT = 30_000;
 const INTERVAL_MS_MIN = 5000;
 /** The maximum number of rules across all objects. */
-export const RULES_MAX = 5000;
+export const PROMETHEUS_RULES_MAX = 5000;
 const METRIC = /^[a-zA-Z_:][\w:]*$/;
 const LABEL = /^[a-zA-Z_]\w*$/;
 
 /** Reads the groups of one object. @throws Error that names the group and the rule. */
-export function groupsOf<E>({ file, groups }: RuleSource, read: (query: string) => E): Group<E>[] {
+export function parseRuleGroups<E>({ file, groups }: RuleSource, read: (query: string) => E): PrometheusRuleGroup<E>[] {
   if (!Array.isArray(groups)) throw new Error(`${file}: groups must be a list`);
   const names = new Set<string>();
   return groups.map((group) => {
@@ -61,7 +61,7 @@ export function groupsOf<E>({ file, groups }: RuleSource, read: (query: string) 
       name,
       file,
       limit: group.limit ?? 0,
-      intervalMs: Math.max(INTERVAL_MS_MIN, duration(group.interval, where, 'interval') || INTERVAL_MS),
+      intervalMs: Math.max(INTERVAL_MS_MIN, duration(group.interval, where, 'interval') || RULE_INTERVAL_MS_DEFAULT),
       offsetMs: duration(group.query_offset, where, 'query_offset'),
       rules: rules.map((rule) => ruleOf(rule, { where, common: group.labels ?? {}, read })),
     };
@@ -70,15 +70,15 @@ export function groupsOf<E>({ file, groups }: RuleSource, read: (query: string) 
 
 function duration(text: string | undefined, where: string, field: string): number {
   if (text === undefined || text === '') return 0;
-  const ms = durationMsOf(text);
+  const ms = parsePrometheusDuration(text);
   if (ms === undefined) throw new Error(`${where}: ${field} is '${text}'; it must be a duration such as 5m`);
   return ms;
 }
 
 function ruleOf<E>(
-  rule: GivenRule,
+  rule: PrometheusRuleSpec,
   { where, common, read }: { where: string; common: Record<string, string>; read: (query: string) => E },
-): Rule<E> {
+): PrometheusRule<E> {
   const { record = '', alert = '' } = rule;
   const name = record || alert;
   if ((record === '') === (alert === '')) throw new Error(`${where}: a rule needs either 'record' or 'alert'`);
@@ -112,5 +112,5 @@ function ruleOf<E>(
   }
 }
 
-const templates = (texts: Record<string, string>): Record<string, Template> =>
-  Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, compileTemplate(String(text))]));
+const templates = (texts: Record<string, string>): Record<string, AlertTemplate> =>
+  Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, compileAlertTemplate(String(text))]));

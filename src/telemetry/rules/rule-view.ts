@@ -1,7 +1,7 @@
 /** Writes the state of a rule as Prometheus' API shows it. */
 import type { RuleView } from '../api/views.ts';
 import type { Alert } from './alerts.ts';
-import type { Rule } from './groups.ts';
+import type { PrometheusRule } from './groups.ts';
 
 export interface RuleHealth {
   health: RuleView['health'];
@@ -18,7 +18,7 @@ export function ruleView({
   error,
   seconds,
   atMs,
-}: RuleHealth & { rule: Rule<unknown>; alerts: ReadonlyMap<string, Alert> }): RuleView {
+}: RuleHealth & { rule: PrometheusRule<unknown>; alerts: ReadonlyMap<string, Alert> }): RuleView {
   const { name, isAlert, query, labels, annotations, forMs, keepFiringForMs } = rule;
   const common = {
     name,

@@ -2,15 +2,18 @@
 import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
 import { TemplateProblem } from '#src/base/go-template/values.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Answer } from '../promql/promql.ts';
-import { valueOf } from '../scrape/exposition.ts';
-import type { Element } from './alerts.ts';
+import type { PromqlResult } from '../promql/promql.ts';
+import { parseSampleValue } from '../scrape/exposition.ts';
+import type { RuleResultElement } from './alerts.ts';
 
 /** Converts a vector or scalar result into elements. @throws Error for a range or string result. */
-export function elementsOf(answer: Answer): Element[] {
-  if (answer.resultType === 'scalar') return [{ labels: {}, value: valueOf(answer.result[1]) ?? Number.NaN }];
+export function toRuleResultElements(answer: PromqlResult): RuleResultElement[] {
+  if (answer.resultType === 'scalar') return [{ labels: {}, value: parseSampleValue(answer.result[1]) ?? Number.NaN }];
   if (answer.resultType !== 'vector') throw new Error('a rule needs a vector or a scalar');
-  return answer.result.map(({ metric, value }) => ({ labels: metric, value: valueOf(value[1]) ?? Number.NaN }));
+  return answer.result.map(({ metric, value }) => ({
+    labels: metric,
+    value: parseSampleValue(value[1]) ?? Number.NaN,
+  }));
 }
 
 /** The maximum number of distinct template queries in one evaluation of a rule, which may have one for each alert. */
@@ -27,7 +30,7 @@ interface TextQueries {
  * Resolves the queries in alert templates. Templates are rendered synchronously, so a query without a result is
  * recorded and run afterwards, and the templates are rendered again.
  */
-export function createTextQueries(ask: (text: string) => Promise<readonly Element[]>): TextQueries {
+export function createTemplateQueries(ask: (text: string) => Promise<readonly RuleResultElement[]>): TextQueries {
   const known = new Map<string, readonly TemplateQuerySample[] | TemplateProblem>();
   const noted = new Set<string>();
   return {

@@ -11,7 +11,7 @@ const ASK = { timeout: 5000, tries: 2 };
 const KNOWN_MS = 60_000;
 const INSIDE = /\.svc(\.cluster\.local)?\.?$/;
 
-export interface ClusterNames {
+export interface ClusterNameResolver {
   /**
    * Returns the resolver for a name, and the fully qualified name. @throws Error for a cluster name if the cluster has
    * no DNS server.
@@ -21,10 +21,10 @@ export interface ClusterNames {
 }
 
 /** `findServer` returns the address of the cluster's name server, with a port if it is not 53. */
-export function clusterNames(
+export function createClusterNameResolver(
   findServer: () => Promise<string | undefined>,
   nowMs: () => number = () => performance.now(),
-): ClusterNames {
+): ClusterNameResolver {
   const outside = new Resolver(ASK);
   let inside: { resolver: Resolver; untilMs: number } | undefined;
 

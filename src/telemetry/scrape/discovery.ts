@@ -7,19 +7,19 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { ClusterNames } from './cluster-names.ts';
-import type { PageFetcher } from './fetch-page.ts';
-import { NotScraped, type ScrapeJob, targetMaker } from './job.ts';
-import { type Discovery, resolvedTargets } from './resolve-names.ts';
-import { GROUPS_FORM, isTargetGroups, type TargetGroup } from './target-groups.ts';
+import type { ClusterNameResolver } from './cluster-names.ts';
+import type { MetricsPageFetcher } from './fetch-page.ts';
+import { createScrapeTargetBuilder, type ScrapeJob, TargetDroppedError } from './job.ts';
+import { discoverDnsTargets, type TargetDiscoveryConfig } from './resolve-names.ts';
+import { isTargetGroups, TARGET_GROUPS_EXAMPLE, type TargetGroup } from './target-groups.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from './target.ts';
 
 /** The maximum number of targets, both per source and in total. */
 const FOUND_MAX = 2000;
 const TIMEOUT_MS = 30_000;
 
-export interface Discoverer {
-  use(discoveries: readonly Discovery[]): void;
+export interface TargetDiscoverer {
+  use(discoveries: readonly TargetDiscoveryConfig[]): void;
   targets(): ScrapeTarget[];
   /** Returns the sources that did not respond, and the targets that are not scraped. */
   dropped(): { pool: string; why: string }[];
@@ -29,31 +29,31 @@ export interface Discoverer {
 }
 
 interface Source {
-  discovery: Discovery;
+  discovery: TargetDiscoveryConfig;
   loop: PeriodicLoop;
   targets: ScrapeTarget[];
   dropped: string[];
   problem: string;
 }
 
-export function createDiscoverer(options: {
+export function createTargetDiscoverer(options: {
   clock: Clock;
   log: Log;
-  fetcher: Pick<PageFetcher, 'fetch'>;
-  names: Pick<ClusterNames, 'resolverFor'>;
+  fetcher: Pick<MetricsPageFetcher, 'fetch'>;
+  names: Pick<ClusterNameResolver, 'resolverFor'>;
   /** Called when the set of targets has changed. */
   changed: () => void;
-}): Discoverer {
+}): TargetDiscoverer {
   const { clock, log, fetcher, names, changed } = options;
   let sources = new Map<string, Source>();
 
-  async function look(source: Source): Promise<void> {
+  async function refreshSource(source: Source): Promise<void> {
     const { discovery } = source;
     const { job } = discovery;
     const before = JSON.stringify([source.targets, source.dropped, source.problem]);
     try {
       const found =
-        discovery.type === 'http' ? await asked(discovery, fetcher) : await resolvedTargets(discovery, names);
+        discovery.type === 'http' ? await asked(discovery, fetcher) : await discoverDnsTargets(discovery, names);
       if (found.length > FOUND_MAX) throw new Error(`it names ${found.length} targets, more than ${FOUND_MAX}`);
       const { targetsMax = 0 } = job;
       if (targetsMax > 0 && found.length > targetsMax)
@@ -69,8 +69,8 @@ export function createDiscoverer(options: {
     if (JSON.stringify([source.targets, source.dropped, source.problem]) !== before) changed();
   }
 
-  function begin(discovery: Discovery): Source {
-    const loop = createLoop({ clock, look: () => look(source), pauseMs: discovery.refreshMs });
+  function begin(discovery: TargetDiscoveryConfig): Source {
+    const loop = createLoop({ clock, look: () => refreshSource(source), pauseMs: discovery.refreshMs });
     const source: Source = { discovery, loop, targets: [], dropped: [], problem: '' };
     return source;
   }
@@ -108,19 +108,19 @@ export function createDiscoverer(options: {
 }
 
 /** Names a discovery for error messages. The full URL is left out, because it may contain a password. */
-const nameOf = (discovery: Discovery): string =>
+const nameOf = (discovery: TargetDiscoveryConfig): string =>
   discovery.type === 'http'
     ? `httpSDConfigs, ${new URL(discovery.url).host}`
     : `dnsSDConfigs, ${discovery.names.join(', ')}`;
 
 function targetsFrom(job: ScrapeJob, found: readonly Record<string, string>[]): Pick<Source, 'targets' | 'dropped'> {
-  const make = targetMaker(job);
+  const make = createScrapeTargetBuilder(job);
   const dropped: string[] = [];
   const targets = found.flatMap((labels) => {
     try {
       return make(labels);
     } catch (error) {
-      if (!(error instanceof NotScraped)) throw error;
+      if (!(error instanceof TargetDroppedError)) throw error;
       dropped.push(`${labels['__address__']}: ${error.message}`);
       return [];
     }
@@ -129,8 +129,8 @@ function targetsFrom(job: ScrapeJob, found: readonly Record<string, string>[]): 
 }
 
 async function asked(
-  { url, address, serverName, access }: Extract<Discovery, { type: 'http' }>,
-  fetcher: Pick<PageFetcher, 'fetch'>,
+  { url, address, serverName, access }: Extract<TargetDiscoveryConfig, { type: 'http' }>,
+  fetcher: Pick<MetricsPageFetcher, 'fetch'>,
 ): Promise<Record<string, string>[]> {
   const { text } = await fetcher.fetch({
     url,
@@ -142,7 +142,7 @@ async function asked(
     access: access ?? { isVerified: true },
   });
   const groups = JSON.parse(text) as TargetGroup[];
-  if (!isTargetGroups(groups)) throw new Error(`it must answer with a list such as ${GROUPS_FORM}`);
+  if (!isTargetGroups(groups)) throw new Error(`it must answer with a list such as ${TARGET_GROUPS_EXAMPLE}`);
   return groups.flatMap(({ targets = [], labels = {} }) =>
     targets.map((target) => ({ __meta_url: url, ...labels, __address__: target })),
   );

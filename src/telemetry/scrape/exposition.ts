@@ -6,19 +6,19 @@
 
 export class ExpositionProblem extends Error {}
 
-export interface Metadata {
+export interface MetricMetadata {
   type: string;
   help: string;
   unit: string;
 }
 
-export interface PageReader {
+export interface ExpositionVisitor {
   /**
    * Called for each sample. `series` is the text before the value; `timeMs` is the sample's own time, if it has one; `type` is that of the last
    * line `# TYPE`.
    */
   sample: (series: string, value: number, timeMs: number | undefined, type: string) => void;
-  metadata?: (name: string, change: Partial<Metadata>) => void;
+  metadata?: (name: string, change: Partial<MetricMetadata>) => void;
 }
 
 const HASH = 35;
@@ -28,7 +28,7 @@ const QUOTE = 34;
 const BACKSLASH = 92;
 
 /** Calls `reader` for each sample, in order. @throws ExpositionProblem with the line's number. */
-export function readPage(text: string, isOpenMetrics: boolean, reader: PageReader): void {
+export function parseExposition(text: string, isOpenMetrics: boolean, reader: ExpositionVisitor): void {
   let line = 0;
   let type = '';
   const sample: Take = (series, value, timeMs) => reader.sample(series, value, timeMs, type);
@@ -66,7 +66,7 @@ function readSample(text: string, from: number, end: number, isOpenMetrics: bool
   const valueAt = skipBlanks(text, seriesEnd, end);
   let valueEnd = valueAt;
   while (valueEnd < end && !isBlank(text.charCodeAt(valueEnd)) && text.charCodeAt(valueEnd) !== 13) valueEnd += 1;
-  const value = valueOf(text.slice(valueAt, valueEnd));
+  const value = parseSampleValue(text.slice(valueAt, valueEnd));
   if (value === undefined)
     return `'${shown(text.slice(valueAt, valueEnd))}' is no value for ${shown(text.slice(from, seriesEnd))}`;
   const rest = text.slice(valueEnd, end).trim();
@@ -112,14 +112,14 @@ const SPECIAL: Readonly<Record<string, number>> = {
   nan: Number.NaN,
 };
 
-export function valueOf(text: string): number | undefined {
+export function parseSampleValue(text: string): number | undefined {
   const value = Number(text);
   if (!Number.isNaN(value)) return text === '' ? undefined : value;
   return SPECIAL[text.toLowerCase()];
 }
 
 /** Parses a comment line. Returns the metric type if it is a TYPE line. */
-function readComment(line: string, metadata: PageReader['metadata']): string | undefined {
+function readComment(line: string, metadata: ExpositionVisitor['metadata']): string | undefined {
   const [, what = '', given = '', said = ''] = COMMENT.exec(line) ?? [];
   // A name with special characters is quoted.
   const name = given.startsWith('"') ? unescaped(given.slice(1, -1)) : given;
@@ -136,10 +136,10 @@ const COMMENT = /^#\s*(HELP|TYPE|UNIT)\s+("(?:[^"\\]|\\.)*"|\S+)\s*(.*?)\r?$/;
 const NUMBERS: Readonly<Record<string, string>> = { histogram: 'le', summary: 'quantile' };
 
 /** Normalizes the `le` or `quantile` label as Prometheus 3 does, so that `le="1"` becomes `le="1.0"`. */
-export function withNumbers(labels: Record<string, string>, type: string): Record<string, string> {
+export function normalizeNumericLabels(labels: Record<string, string>, type: string): Record<string, string> {
   const name = NUMBERS[type];
   const text = name === undefined ? undefined : labels[name];
-  const value = text === undefined ? undefined : valueOf(text);
+  const value = text === undefined ? undefined : parseSampleValue(text);
   return name === undefined || value === undefined ? labels : { ...labels, [name]: numberText(value) };
 }
 
@@ -155,7 +155,7 @@ function numberText(value: number): string {
 }
 
 /** Reads the labels from the text of a series, its name as `__name__`. @throws ExpositionProblem. */
-export function labelsOf(series: string): Record<string, string> {
+export function parseExpositionLabels(series: string): Record<string, string> {
   const brace = series.indexOf('{');
   const name = (brace === -1 ? series : series.slice(0, brace)).trim();
   const labels: Record<string, string> = {};

@@ -3,9 +3,9 @@ import type { IncomingMessage } from 'node:http';
 import type { LookupFunction } from 'node:net';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
-import { createRequester, late } from './request.ts';
+import { createScrapeRequester, scrapeTimeoutError } from './request.ts';
 import type { ScrapeTarget } from './target.ts';
-import { createTokens } from './tokens.ts';
+import { createOAuth2TokenCache } from './tokens.ts';
 
 /**
  * The Accept header that Prometheus 3 sends. Without `escaping`, client libraries replace special characters in names
@@ -17,7 +17,7 @@ const ACCEPT = [
 ].join(',');
 const unpack = promisify(gunzip);
 
-export interface Page {
+export interface MetricsPage {
   text: string;
   isOpenMetrics: boolean;
 }
@@ -27,24 +27,24 @@ type FetchedTarget = Pick<ScrapeTarget, 'url' | 'outside' | 'serverName' | 'acce
   accept?: string;
 };
 
-export interface PageFetcher {
+export interface MetricsPageFetcher {
   /** Fetches a page. @throws Error with a user-facing reason. */
-  fetch(target: FetchedTarget): Promise<Page>;
+  fetch(target: FetchedTarget): Promise<MetricsPage>;
   close(): void;
 }
 
 /**
  * Creates the fetcher. `isForbidden` identifies the addresses that a monitor must not reach, by default the node's own.
  */
-export function createPageFetcher({
+export function createMetricsPageFetcher({
   nowMs = () => performance.now(),
   isForbidden,
   lookup,
-}: { nowMs?: () => number; isForbidden?: (ip: string) => boolean; lookup?: LookupFunction } = {}): PageFetcher {
-  const requester = createRequester({ isForbidden, lookup });
-  const tokens = createTokens({ send: (asked) => requester.send(asked), bodyOf, nowMs });
+}: { nowMs?: () => number; isForbidden?: (ip: string) => boolean; lookup?: LookupFunction } = {}): MetricsPageFetcher {
+  const requester = createScrapeRequester({ isForbidden, lookup });
+  const tokens = createOAuth2TokenCache({ send: (asked) => requester.send(asked), bodyOf, nowMs });
 
-  async function fetch(target: FetchedTarget): Promise<Page> {
+  async function fetch(target: FetchedTarget): Promise<MetricsPage> {
     const { url, outside, serverName, access, timeoutMs, limits, accept = ACCEPT } = target;
     const { oauth2, proxy } = access ?? {};
     const authorization = oauth2 ? await tokens.authorizationFor(oauth2, timeoutMs) : access?.authorization;
@@ -92,7 +92,7 @@ async function bodyOf(answer: IncomingMessage, bytesMax: number, timeoutMs: numb
   } catch (error) {
     answer.destroy();
     const { name } = error as Error;
-    throw name === 'AbortError' || name === 'TimeoutError' ? late(timeoutMs) : error;
+    throw name === 'AbortError' || name === 'TimeoutError' ? scrapeTimeoutError(timeoutMs) : error;
   }
   const whole = Buffer.concat(chunks);
   if (answer.headers['content-encoding'] !== 'gzip') return whole;

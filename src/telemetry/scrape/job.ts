@@ -3,7 +3,7 @@
  * with `__` control the scrape. The node does this for the cluster's objects, and the telemetry process for the results
  * of HTTP and DNS discovery. Pure.
  */
-import { relabeler } from '#src/telemetry/relabel.ts';
+import { compileRelabelings } from '#src/telemetry/relabel.ts';
 import type { Relabeling, ScrapeTarget } from './target.ts';
 
 type Labels = Record<string, string>;
@@ -20,32 +20,32 @@ export interface ScrapeJob extends Omit<ScrapeTarget, 'url' | 'labels' | 'outsid
 }
 
 /** Thrown for a target that is not scraped. The message tells users why. */
-export class NotScraped extends Error {}
+export class TargetDroppedError extends Error {}
 /** An invalid address in a configuration. */
-export class WrongAddress extends NotScraped {}
+export class InvalidTargetAddressError extends TargetDroppedError {}
 
 /**
- * Builds a target from discovered labels. `podIp` is the address of the discovered Pod, if any. @throws `NotScraped`.
+ * Builds a target from discovered labels. `podIp` is the address of the discovered Pod, if any. @throws `TargetDroppedError`.
  */
-export type MakeTarget = (found: Labels, podIp?: string) => ScrapeTarget;
+export type BuildScrapeTarget = (found: Labels, podIp?: string) => ScrapeTarget;
 
 /**
  * Compiles a job into a function that builds its targets. @throws RegexpProblem for a relabeling with an invalid
  * pattern.
  */
-export function targetMaker({
+export function createScrapeTargetBuilder({
   common,
   targetRelabelings,
   params = {},
   targetsMax: _max,
   ...settings
-}: ScrapeJob): MakeTarget {
-  const relabel = relabeler(targetRelabelings);
+}: ScrapeJob): BuildScrapeTarget {
+  const relabel = compileRelabelings(targetRelabelings);
   const first = Object.entries(params).map(([name, [value = '']]) => [PARAM + name, value]);
   const before: Labels = { __tmp_prometheus_job_name: settings.pool, ...common, ...Object.fromEntries(first) };
   return (found, podIp) => {
     const now = relabel({ ...before, ...found });
-    if (now === undefined) throw new NotScraped('a relabeling drops it');
+    if (now === undefined) throw new TargetDroppedError('a relabeling drops it');
     const { __address__: address = '', __scheme__: scheme = 'http', __metrics_path__: path = '/metrics' } = now;
     checkAddress(address);
     const query = queryOf(now, params);
@@ -71,10 +71,12 @@ function queryOf(labels: Labels, params: NonNullable<ScrapeJob['params']>): stri
 }
 
 function checkAddress(address: string): void {
-  if (address === '') throw new NotScraped('it has no address (__address__)');
+  if (address === '') throw new TargetDroppedError('it has no address (__address__)');
   const url = URL.parse(`http://${address}`);
   if (url === null || /[/?#@\s\\]/.test(address))
-    throw new WrongAddress(`'${address.slice(0, 200)}' is no address; it must be HOST:PORT, without http:// and path`);
+    throw new InvalidTargetAddressError(
+      `'${address.slice(0, 200)}' is no address; it must be HOST:PORT, without http:// and path`,
+    );
 }
 
 /** Whether an address is that of a Pod, at any port. */

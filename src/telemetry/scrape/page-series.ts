@@ -3,28 +3,28 @@
  * when the series is new. When a series is missing from a scrape, a staleness marker is stored.
  */
 import type { Relabel } from '#src/telemetry/relabel.ts';
-import { type Labels, type Sample, STALE } from '../series/series.ts';
-import { ExpositionProblem, labelsOf, withNumbers } from './exposition.ts';
+import { type MetricSample, type SeriesLabels, STALE_MARKER } from '../series/series.ts';
+import { ExpositionProblem, normalizeNumericLabels, parseExpositionLabels } from './exposition.ts';
 import type { ScrapeLimits } from './target.ts';
 
 interface Known {
   /** The stored sample; undefined when relabelling drops it. */
-  sample: Sample | undefined;
+  sample: MetricSample | undefined;
   /** The sequence numbers of the first and the last scrape that had the series. */
   since: number;
   page: number;
   hasOwnTime: boolean;
 }
 
-export interface PageSeriesOptions {
-  labels: Labels;
+export interface ScrapedSeriesCacheOptions {
+  labels: SeriesLabels;
   honorLabels: boolean;
   relabel: Relabel;
   limits: ScrapeLimits;
 }
 
-export class PageSeries {
-  readonly #options: PageSeriesOptions;
+export class ScrapedSeriesCache {
+  readonly #options: ScrapedSeriesCacheOptions;
   readonly #known = new Map<string, Known>();
   #page = 0;
   /** The type of the metric whose samples are being read. */
@@ -33,7 +33,7 @@ export class PageSeries {
   scraped = 0;
   kept = 0;
 
-  constructor(options: PageSeriesOptions) {
+  constructor(options: ScrapedSeriesCacheOptions) {
     this.#options = options;
   }
 
@@ -44,7 +44,7 @@ export class PageSeries {
   }
 
   /** Returns the stored form of a sample, or undefined when it is dropped. @throws ExpositionProblem beyond a limit. */
-  take(series: string, value: number, hasOwnTime: boolean): Sample | undefined {
+  take(series: string, value: number, hasOwnTime: boolean): MetricSample | undefined {
     let known = this.#known.get(series);
     if (known === undefined) {
       // The key must be a copy, because a substring would keep the whole page in memory.
@@ -74,19 +74,19 @@ export class PageSeries {
    * Yields a staleness marker for each series that the current scrape lacks. Series with their own timestamps get none,
    * and expire by themselves.
    */
-  *gone(): Generator<Sample> {
+  *gone(): Generator<MetricSample> {
     for (const [series, known] of this.#known) {
       if (known.page === this.#page) continue;
       this.#known.delete(series);
       if (known.sample === undefined || known.hasOwnTime) continue;
-      known.sample.value = STALE;
+      known.sample.value = STALE_MARKER;
       yield known.sample;
     }
   }
 
-  #made(series: string): Sample | undefined {
+  #made(series: string): MetricSample | undefined {
     const { labels: ofTarget, honorLabels, relabel, limits } = this.#options;
-    const labels = withNumbers(labelsOf(series), this.type);
+    const labels = normalizeNumericLabels(parseExpositionLabels(series), this.type);
     for (const [name, value] of Object.entries(ofTarget)) {
       const own = labels[name];
       if (own === undefined || own === '') labels[name] = value;
@@ -105,7 +105,7 @@ export class PageSeries {
   }
 }
 
-function checkLimits(labels: Labels, limits: ScrapeLimits): void {
+function checkLimits(labels: SeriesLabels, limits: ScrapeLimits): void {
   const names = Object.keys(labels);
   const fail = (what: string, limit: number, field: string): never => {
     throw new ExpositionProblem(`${labels['__name__']?.slice(0, 100)} has ${what} than ${limit} (${field})`);

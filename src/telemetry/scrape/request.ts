@@ -13,7 +13,7 @@ import type { ScrapeProxy, TlsAccess } from './target.ts';
 
 const KEPT_MS_MAX = 90_000;
 
-export interface Asked {
+export interface ScrapeRequest {
   url: string;
   headers: Record<string, string>;
   /** The body of a POST request; without it, the request is a GET. */
@@ -29,20 +29,20 @@ export interface Asked {
   timeoutMs: number;
 }
 
-export interface Requester {
+export interface ScrapeRequester {
   /** Sends a request. Redirects are not followed. @throws Error if there is no response. */
-  send(asked: Asked): Promise<IncomingMessage>;
+  send(asked: ScrapeRequest): Promise<IncomingMessage>;
   close(): void;
 }
 
-export function createRequester({
+export function createScrapeRequester({
   isForbidden = isLocalAddress,
   lookup: find = lookupByHost as LookupFunction,
 }: {
   isForbidden?: ((ip: string) => boolean) | undefined;
   /** Resolves host names. */
   lookup?: LookupFunction | undefined;
-} = {}): Requester {
+} = {}): ScrapeRequester {
   const { plain, secure } = createEgressAgents({ keepAlive: true, timeout: KEPT_MS_MAX, maxFreeSockets: 1 });
 
   /** The proxy that a monitor's own fields ask for. */
@@ -60,7 +60,7 @@ export function createRequester({
     return { url: at, lookup: outside(address, isForbidden, find), headers, isVerified };
   }
 
-  function routeOf({ server, proxy: wanted }: Asked, url: URL): EgressRoute {
+  function routeOf({ server, proxy: wanted }: ScrapeRequest, url: URL): EgressRoute {
     if (server !== 'pod') refuseForbidden(unbracketedUrlHost(url), isForbidden);
     const proxy = wanted && proxyOf(wanted, url);
     if (server === 'pod') return { isInCluster: true, proxy };
@@ -68,7 +68,7 @@ export function createRequester({
     return { proxy, address: server.address, lookup: find, guard: { refusal, isForbidden } };
   }
 
-  async function send(asked: Asked): Promise<IncomingMessage> {
+  async function send(asked: ScrapeRequest): Promise<IncomingMessage> {
     const { timeoutMs, body, serverName } = asked;
     const url = new URL(asked.url);
     const isSecure = url.protocol === 'https:';
@@ -94,7 +94,7 @@ export function createRequester({
         sent.end(body);
       });
     } catch (error) {
-      throw signal.aborted ? late(timeoutMs) : error;
+      throw signal.aborted ? scrapeTimeoutError(timeoutMs) : error;
     }
   }
 
@@ -107,7 +107,8 @@ export function createRequester({
   };
 }
 
-export const late = (timeoutMs: number): Error => new Error(`it did not answer within ${timeoutMs / 1000} s`);
+export const scrapeTimeoutError = (timeoutMs: number): Error =>
+  new Error(`it did not answer within ${timeoutMs / 1000} s`);
 
 function refuseForbidden(host: string, isForbidden: (ip: string) => boolean): void {
   if (isIP(host) > 0 && isForbidden(host)) throw new Error('its address is one of the node itself');

@@ -3,11 +3,11 @@
  * Source: Prometheus 3, documentation of dns_sd_config.
  */
 import { isIPv6 } from 'node:net';
-import type { ClusterNames } from './cluster-names.ts';
+import type { ClusterNameResolver } from './cluster-names.ts';
 import type { ScrapeJob } from './job.ts';
 import type { ScrapeAccess } from './target.ts';
 
-export type Discovery = {
+export type TargetDiscoveryConfig = {
   refreshMs: number;
   job: ScrapeJob;
 } & (
@@ -26,13 +26,13 @@ export type Discovery = {
     }
 );
 
-type Asked = Pick<Extract<Discovery, { type: 'dns' }>, 'names' | 'record' | 'port'>;
+type Asked = Pick<Extract<TargetDiscoveryConfig, { type: 'dns' }>, 'names' | 'record' | 'port'>;
 type Labels = Record<string, string>;
 
 /** Returns the labels of each target. Faults: those of Node's resolver. */
-export async function resolvedTargets(
+export async function discoverDnsTargets(
   { names, record, port }: Asked,
-  { resolverFor }: Pick<ClusterNames, 'resolverFor'>,
+  { resolverFor }: Pick<ClusterNameResolver, 'resolverFor'>,
 ): Promise<Labels[]> {
   const found: Labels[] = [];
   for (const name of names) {

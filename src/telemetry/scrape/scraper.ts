@@ -6,14 +6,14 @@
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { relabeler } from '#src/telemetry/relabel.ts';
-import { STALE, type Sample, type SeriesStore } from '../series/series.ts';
-import { type Metadata, readPage } from './exposition.ts';
-import type { PageFetcher } from './fetch-page.ts';
-import { PageSeries } from './page-series.ts';
+import { compileRelabelings } from '#src/telemetry/relabel.ts';
+import { STALE_MARKER, type MetricSample, type SeriesStore } from '../series/series.ts';
+import { type MetricMetadata, parseExposition } from './exposition.ts';
+import type { MetricsPageFetcher } from './fetch-page.ts';
+import { ScrapedSeriesCache } from './page-series.ts';
 import type { ScrapeTarget } from './target.ts';
 
-export interface TargetState {
+export interface ScrapeTargetState {
   target: ScrapeTarget;
   health: 'up' | 'down' | 'unknown';
   lastError: string;
@@ -24,7 +24,7 @@ export interface TargetState {
 export interface Scraper {
   /** Scrapes these targets from now on. Targets that stay keep their series. */
   use(targets: readonly ScrapeTarget[]): void;
-  states(): TargetState[];
+  states(): ScrapeTargetState[];
   stop(): void;
 }
 
@@ -45,8 +45,8 @@ const REPORTS = [
 export function createScraper(options: {
   clock: Clock;
   store: Pick<SeriesStore, 'append'>;
-  fetcher: Pick<PageFetcher, 'fetch'>;
-  metadata?: (name: string, change: Partial<Metadata>) => void;
+  fetcher: Pick<MetricsPageFetcher, 'fetch'>;
+  metadata?: (name: string, change: Partial<MetricMetadata>) => void;
 }): Scraper {
   const followed = new Map<string, Followed>();
   return {
@@ -74,10 +74,10 @@ export function createScraper(options: {
 
 /** The scrape loop of one target. */
 class Followed {
-  readonly state: TargetState;
+  readonly state: ScrapeTargetState;
   readonly #options: Parameters<typeof createScraper>[0];
-  readonly #series: PageSeries;
-  readonly #reports: Sample[];
+  readonly #series: ScrapedSeriesCache;
+  readonly #reports: MetricSample[];
   readonly #loop: PeriodicLoop;
   #isOver = false;
 
@@ -85,7 +85,7 @@ class Followed {
     this.#options = options;
     this.state = { target, health: 'unknown', lastError: '', lastScrapeMs: 0, lastDurationSeconds: 0 };
     const { labels, honorLabels, limits, relabelings } = target;
-    this.#series = new PageSeries({ labels, honorLabels, limits, relabel: relabeler(relabelings) });
+    this.#series = new ScrapedSeriesCache({ labels, honorLabels, limits, relabel: compileRelabelings(relabelings) });
     this.#reports = REPORTS.map((name) => ({ labels: { ...labels, __name__: name }, value: 0 }));
     this.#loop = createLoop({
       clock: options.clock,
@@ -104,7 +104,7 @@ class Followed {
     this.#loop.stop();
     if (this.state.health === 'unknown') return;
     this.#series.begin();
-    for (const report of this.#reports) report.value = STALE;
+    for (const report of this.#reports) report.value = STALE_MARKER;
     this.#options.store.append(this.#options.clock.wallMs(), [...this.#series.gone(), ...this.#reports]);
   }
 
@@ -121,7 +121,7 @@ class Followed {
     const { state } = this;
     const atMs = clock.wallMs();
     const beganMs = clock.monotonicMs();
-    let samples: Sample[] = [];
+    let samples: MetricSample[] = [];
     let error = '';
     try {
       const page = await fetcher.fetch(state.target);
@@ -146,13 +146,13 @@ class Followed {
    * Parses a page. Stores the samples that have their own timestamps, and returns the others. @throws
    * ExpositionProblem.
    */
-  #read({ text, isOpenMetrics }: { text: string; isOpenMetrics: boolean }, atMs: number): Sample[] {
+  #read({ text, isOpenMetrics }: { text: string; isOpenMetrics: boolean }, atMs: number): MetricSample[] {
     const { honorTimestamps } = this.state.target;
     const series = this.#series;
-    const now: Sample[] = [];
-    const own = new Map<number, Sample[]>();
+    const now: MetricSample[] = [];
+    const own = new Map<number, MetricSample[]>();
     series.begin();
-    readPage(text, isOpenMetrics, {
+    parseExposition(text, isOpenMetrics, {
       sample(name, value, timeMs, type) {
         const hasOwnTime = honorTimestamps && timeMs !== undefined && timeMs !== atMs && timeMs <= atMs + AHEAD_MS_MAX;
         series.type = type;

@@ -7,11 +7,14 @@ export interface TargetGroup {
 }
 
 /** The maximum number of groups in a list, and of targets in a group. */
-export const GROUPS_MAX = 2000;
+export const TARGET_GROUPS_MAX = 2000;
 
 export const isTargetGroups: ValueCheck = isListOf(
-  matchesShape({ targets: isListOf(isText(1000), GROUPS_MAX), labels: optionalCheck(isMapOf(isText(4096), 100)) }),
-  GROUPS_MAX,
+  matchesShape({
+    targets: isListOf(isText(1000), TARGET_GROUPS_MAX),
+    labels: optionalCheck(isMapOf(isText(4096), 100)),
+  }),
+  TARGET_GROUPS_MAX,
 );
 
-export const GROUPS_FORM = '[{"targets": ["HOST:PORT"], "labels": {"NAME": "VALUE"}}]';
+export const TARGET_GROUPS_EXAMPLE = '[{"targets": ["HOST:PORT"], "labels": {"NAME": "VALUE"}}]';

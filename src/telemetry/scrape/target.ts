@@ -2,7 +2,7 @@
  * Scrape targets: where metrics are fetched, and which labels their series get. The node builds them
  * (../cluster/reader.ts), and the telemetry process scrapes them.
  */
-import type { Labels } from '../series/series.ts';
+import type { SeriesLabels } from '../series/series.ts';
 
 /** A rule that changes or drops labels, as Prometheus has them (`relabel_config`). All fields are filled in. */
 export interface Relabeling {
@@ -96,7 +96,7 @@ export interface ScrapeTarget {
   serverName?: string;
   access?: ScrapeAccess;
   /** The labels of all its series: job, instance and others. */
-  labels: Labels;
+  labels: SeriesLabels;
   intervalMs: number;
   timeoutMs: number;
   /** True when a sample's own label wins over that of the target. Otherwise the sample's label is renamed exported_NAME. */

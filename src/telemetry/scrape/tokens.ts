@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { Requester } from './request.ts';
+import type { ScrapeRequester } from './request.ts';
 import type { OAuth2Access } from './target.ts';
 
 /** A token is replaced this long before it expires, since a scrape takes time. */
@@ -18,7 +18,7 @@ interface Token {
   untilMs: number;
 }
 
-export interface Tokens {
+export interface OAuth2TokenCache {
   /**
    * Returns the value of the `authorization` header. @throws Error if no token can be obtained. The error contains no
    * secret.
@@ -28,15 +28,15 @@ export interface Tokens {
   forget(access: OAuth2Access): void;
 }
 
-export function createTokens(options: {
-  send: Requester['send'];
+export function createOAuth2TokenCache(options: {
+  send: ScrapeRequester['send'];
   bodyOf: (answer: IncomingMessage, bytesMax: number, timeoutMs: number) => Promise<Buffer>;
   nowMs: () => number;
-}): Tokens {
+}): OAuth2TokenCache {
   const { nowMs } = options;
   const known = new BoundedCache<string, Promise<Token>>({ bytesMax: 16 * MIB });
 
-  async function ask(access: OAuth2Access, timeoutMs: number): Promise<Token> {
+  async function requestToken(access: OAuth2Access, timeoutMs: number): Promise<Token> {
     // Most servers read the client from the header; some only from the body.
     const first = await answerOf(access, 'header', timeoutMs);
     const { status, fields } = first.status < 400 ? first : await answerOf(access, 'body', timeoutMs);
@@ -92,7 +92,7 @@ export function createTokens(options: {
         token = known.get(key);
       }
       if (token === undefined) {
-        token = ask(access, timeoutMs);
+        token = requestToken(access, timeoutMs);
         known.set(key, token, TOKEN_BYTES);
         const asked = token;
         asked.catch(() => known.get(key) === asked && known.delete(key));

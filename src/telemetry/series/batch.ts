@@ -3,17 +3,17 @@
  * be summed while they are decoded, so `sum(rate(x[5m]))` computes its windows once for the sum rather than for each
  * series.
  */
-import { COLUMN, COUNTS_UP, ENTRY, type Places, RISES, VALUES_AT } from './block.ts';
-import { addIncreases, ends } from './increases.ts';
-import type { Counters, CountersAsked, Room } from './series.ts';
+import { COLUMN, OFFSET_ENTRY_LENGTH, RISES, RISES_AS_DECIMALS, type SeriesOffsets, VALUES_AT } from './block.ts';
+import { addCounterIncreases, columnEndValues } from './increases.ts';
+import type { CounterSumRequest, ScratchBuffer, SummableCounters } from './series.ts';
 import type { StoredSeries } from './stored-series.ts';
 
-export class Batch implements Counters {
-  readonly blocks: readonly Places[];
+export class SeriesBatch implements SummableCounters {
+  readonly blocks: readonly SeriesOffsets[];
   /** The series, in the order of their entries in the blocks. */
   readonly series: StoredSeries[] = [];
 
-  constructor(blocks: readonly Places[]) {
+  constructor(blocks: readonly SeriesOffsets[]) {
     this.blocks = blocks;
   }
 
@@ -21,11 +21,11 @@ export class Batch implements Counters {
     return this.series[place]!.joined.whole;
   }
 
-  firstValues(place: number, count: number, room: Room): Float64Array {
+  firstValues(place: number, count: number, room: ScratchBuffer): Float64Array {
     return this.series[place]!.decode(room, count);
   }
 
-  addIncreases(asked: CountersAsked): Int32Array {
+  addIncreases(asked: CounterSumRequest): Int32Array {
     const addition = new Addition(this, asked);
     for (const block of this.blocks) addition.addBlock(block);
     addition.addOpen();
@@ -35,8 +35,8 @@ export class Batch implements Counters {
 
 /** Sums several series that have the same timestamps, block by block. */
 class Addition {
-  readonly #batch: Batch;
-  readonly #asked: CountersAsked;
+  readonly #batch: SeriesBatch;
+  readonly #asked: CounterSumRequest;
   /** The result for each series, or -1 for a series that is not added. */
   readonly #until: Int32Array;
   /** The last value of each series so far. */
@@ -48,7 +48,7 @@ class Addition {
   /** The index of the next sample. */
   #at = 0;
 
-  constructor(batch: Batch, asked: CountersAsked) {
+  constructor(batch: SeriesBatch, asked: CounterSumRequest) {
     this.#batch = batch;
     this.#asked = asked;
     const { members } = asked;
@@ -66,18 +66,18 @@ class Addition {
   #countsUp(place: number): boolean {
     const { series, blocks } = this.#batch;
     if (series[place]?.openRises !== true) return false;
-    const entry = place * ENTRY;
+    const entry = place * OFFSET_ENTRY_LENGTH;
     for (const { entries } of blocks)
-      if (entries[entry + RISES] !== COUNTS_UP && (entries[entry + VALUES_AT] ?? -1) >= 0) return false;
+      if (entries[entry + RISES] !== RISES_AS_DECIMALS && (entries[entry + VALUES_AT] ?? -1) >= 0) return false;
     return true;
   }
 
-  addBlock({ data, entries, columns }: Places): void {
+  addBlock({ data, entries, columns }: SeriesOffsets): void {
     const { members, sums } = this.#asked;
     const until = this.#until;
     const last = this.#last;
     const at = this.#at;
-    const any = (members[0] ?? 0) * ENTRY;
+    const any = (members[0] ?? 0) * OFFSET_ENTRY_LENGTH;
     // The series have the same timestamps, and therefore the same time columns.
     if ((entries[any + VALUES_AT] ?? -1) < 0) return;
     const length = columns[entries[any + COLUMN] ?? 0]?.times.length ?? 0;
@@ -85,17 +85,17 @@ class Addition {
     for (let member = 0; member < members.length; member++) {
       if ((until[member] ?? 0) < 0) continue;
       const own = sums[member]!;
-      const place = entries[(members[member] ?? 0) * ENTRY + VALUES_AT] ?? 0;
-      addIncreases(data, place, length, own, at, 1);
-      const first = ends[0] ?? 0;
+      const place = entries[(members[member] ?? 0) * OFFSET_ENTRY_LENGTH + VALUES_AT] ?? 0;
+      addCounterIncreases(data, place, length, own, at, 1);
+      const first = columnEndValues[0] ?? 0;
       if (at > 0 && first < (last[member] ?? 0)) {
-        addIncreases(data, place, length, own, at, -1);
+        addCounterIncreases(data, place, length, own, at, -1);
         this.#takeAway(member);
         continue;
       }
       if (at > 0) own[at] = (own[at] ?? 0) + first - (last[member] ?? 0);
       this.#firsts[row + member] = first;
-      last[member] = ends[1] ?? 0;
+      last[member] = columnEndValues[1] ?? 0;
     }
     this.#starts.push(at);
     this.#at = at + length;
@@ -133,7 +133,7 @@ class Addition {
 
   /** Subtracts a counter from the sums again, because it was reset between two blocks. */
   #takeAway(member: number): void {
-    const entry = (this.#asked.members[member] ?? 0) * ENTRY;
+    const entry = (this.#asked.members[member] ?? 0) * OFFSET_ENTRY_LENGTH;
     const own = this.#asked.sums[member]!;
     let at = 0;
     let last = 0;
@@ -142,9 +142,9 @@ class Addition {
       if (place < 0) continue;
       if (at === this.#at) break;
       const length = columns[entries[entry + COLUMN] ?? 0]?.times.length ?? 0;
-      addIncreases(data, place, length, own, at, -1);
-      if (at > 0) own[at] = (own[at] ?? 0) - ((ends[0] ?? 0) - last);
-      last = ends[1] ?? 0;
+      addCounterIncreases(data, place, length, own, at, -1);
+      if (at > 0) own[at] = (own[at] ?? 0) - ((columnEndValues[0] ?? 0) - last);
+      last = columnEndValues[1] ?? 0;
       at += length;
     }
     this.#until[member] = -1;

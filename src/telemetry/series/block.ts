@@ -7,9 +7,9 @@
  *   series  = count; for each: id (difference to the previous one), column, length in bytes × 2 + 1 if the values only rise;
  *             then all their values (numbers.ts)
  */
-import { Bytes, Cursor, DamagedBlock } from './bytes.ts';
-import { isDecimal, readNumbers, writeNumbers } from './numbers.ts';
-import { STALE } from './series.ts';
+import { BlockByteCursor, BlockByteWriter, DamagedBlock } from './bytes.ts';
+import { isDecimalColumnForm, readNumberColumn, writeNumberColumn } from './numbers.ts';
+import { STALE_MARKER } from './series.ts';
 
 /** The block format version. Version 1, which had fewer column encodings, can still be read. */
 const VERSION = 2;
@@ -23,7 +23,7 @@ const TIMES_MAX = 2 ** 24;
  * The samples of a series from index `from` up to but excluding `to`. Ranges with equal timestamps should share one
  * array.
  */
-export interface Part {
+export interface SeriesSampleRange {
   readonly id: number;
   readonly times: Float64Array;
   readonly values: Float64Array;
@@ -32,20 +32,20 @@ export interface Part {
 }
 
 /** Encodes a block. `parts` must be sorted by id, and each must have at least one sample. */
-export function encodeBlock(parts: readonly Part[]): Uint8Array {
+export function encodeSeriesBlock(parts: readonly SeriesSampleRange[]): Uint8Array {
   const columns = new Columns();
-  const directory = new Bytes();
-  const all = new Bytes();
+  const directory = new BlockByteWriter();
+  const all = new BlockByteWriter();
   let lastId = 0;
   for (const { id, times, values, from, to } of parts) {
     const start = all.length;
-    writeNumbers(all, values, from, to);
+    writeNumberColumn(all, values, from, to);
     directory.varint(id - lastId);
     directory.varint(columns.indexOf(times, from, to));
     directory.varint((all.length - start) * 2 + Number(onlyRises(values, from, to)));
     lastId = id;
   }
-  const block = new Bytes();
+  const block = new BlockByteWriter();
   block.octet(VERSION);
   columns.write(block);
   block.varint(parts.length);
@@ -59,7 +59,7 @@ export function onlyRises(values: Float64Array, from: number, to: number): boole
   let before = -Infinity;
   for (let at = from; at < to; at++) {
     const value = values[at] ?? 0;
-    if (value < before || value === STALE) return false;
+    if (value < before || value === STALE_MARKER) return false;
     before = value;
   }
   return true;
@@ -83,14 +83,14 @@ class Columns {
     return index;
   }
 
-  write(block: Bytes): void {
+  write(block: BlockByteWriter): void {
     block.varint(this.#list.length);
-    const numbers = new Bytes();
+    const numbers = new BlockByteWriter();
     for (const { times, from, to } of this.#list) {
       const differences = new Float64Array(to - from - 1);
       for (let at = from + 1; at < to; at++) differences[at - from - 1] = (times[at] ?? 0) - (times[at - 1] ?? 0);
       numbers.length = 0;
-      writeNumbers(numbers, differences, 0, differences.length);
+      writeNumberColumn(numbers, differences, 0, differences.length);
       block.varint(to - from);
       block.varint(times[from] ?? 0);
       block.varint(numbers.length);
@@ -100,7 +100,7 @@ class Columns {
 }
 
 /** One series of a block that has been read. Its values are still encoded. */
-export interface Stored {
+export interface EncodedSeries {
   readonly id: number;
   readonly times: Float64Array;
   readonly data: Uint8Array;
@@ -119,7 +119,7 @@ export class ColumnPool<Column> {
    * Returns the column at the cursor, from the cache if possible. Its encoding starts with the count, the first
    * timestamp and the length of the rest.
    */
-  read(cursor: Cursor, decode: (cursor: Cursor) => Column): Column {
+  read(cursor: BlockByteCursor, decode: (cursor: BlockByteCursor) => Column): Column {
     const start = cursor.at;
     const count = cursor.varint();
     const first = cursor.varint();
@@ -139,17 +139,17 @@ export class ColumnPool<Column> {
 }
 
 /** The times that some series of a block share. */
-export interface Column {
+export interface BlockTimeColumn {
   readonly times: Float64Array;
   /** Only in an outline: for each entry, the number of samples since the previous entry, including this one. */
   readonly counts?: Float64Array;
 }
 
 /** The locations in a block of the values of some series, indexed by each series' position in a list of ids. */
-export interface Places<C extends Column = Column> {
+export interface SeriesOffsets<C extends BlockTimeColumn = BlockTimeColumn> {
   readonly data: Uint8Array;
   readonly columns: readonly C[];
-  /** `ENTRY` numbers for each series. */
+  /** `OFFSET_ENTRY_LENGTH` numbers for each series. */
   readonly entries: Int32Array;
   /** The column shared by all series, if every series is in the block and uses the same one. */
   readonly only: C | undefined;
@@ -161,13 +161,13 @@ export interface Places<C extends Column = Column> {
  * The number of fields in an entry: the offset of the values (-1 if the series is not in the block), the column index,
  * whether the values rise, and the offset of the losses.
  */
-export const ENTRY = 4;
+export const OFFSET_ENTRY_LENGTH = 4;
 export const [VALUES_AT, COLUMN, RISES, LOSSES_AT] = [0, 1, 2, 3] as const;
 /**
  * The value of the `RISES` field for values that only rise and are integers or decimals, and therefore finite. It is 1
  * for other rising values, and 0 for values that fall.
  */
-export const COUNTS_UP = 2;
+export const RISES_AS_DECIMALS = 2;
 
 /** The number of distinct lengths that can be combined with a millisecond timestamp in one safe integer. */
 const COUNTS = 4096;
@@ -179,11 +179,14 @@ function isEqual(code: Uint8Array, data: Uint8Array, from: number, to: number): 
 }
 
 /** Reads all series. @throws DamagedBlock */
-export function readBlock(data: Uint8Array, pool: ColumnPool<Column> = new ColumnPool()): Stored[] {
-  const cursor = new Cursor(data);
+export function readSeriesBlock(
+  data: Uint8Array,
+  pool: ColumnPool<BlockTimeColumn> = new ColumnPool(),
+): EncodedSeries[] {
+  const cursor = new BlockByteCursor(data);
   const columns = readColumns(cursor, pool);
-  const count = bounded(cursor, data.length);
-  const found: { -readonly [K in keyof Stored]: Stored[K] }[] = [];
+  const count = readBoundedCount(cursor, data.length);
+  const found: { -readonly [K in keyof EncodedSeries]: EncodedSeries[K] }[] = [];
   let id = 0;
   let offset = 0;
   for (let index = 0; index < count; index++) {
@@ -200,19 +203,23 @@ export function readBlock(data: Uint8Array, pool: ColumnPool<Column> = new Colum
 }
 
 /** Finds the series with these ids, which must be in ascending order. @throws DamagedBlock */
-export function findInBlock(data: Uint8Array, ids: readonly number[], pool: ColumnPool<Column>): Places {
-  const cursor = new Cursor(data);
-  return findPlaces(cursor, { ids, columns: readColumns(cursor, pool), hasLosses: false });
+export function findInBlock(
+  data: Uint8Array,
+  ids: readonly number[],
+  pool: ColumnPool<BlockTimeColumn>,
+): SeriesOffsets {
+  const cursor = new BlockByteCursor(data);
+  return findSeriesOffsets(cursor, { ids, columns: readColumns(cursor, pool), hasLosses: false });
 }
 
 /** Reads the list of series that follows the columns. @throws DamagedBlock */
-export function findPlaces<C extends Column>(
-  cursor: Cursor,
+export function findSeriesOffsets<C extends BlockTimeColumn>(
+  cursor: BlockByteCursor,
   { ids, columns, hasLosses }: { ids: readonly number[]; columns: readonly C[]; hasLosses: boolean },
-): Places<C> {
+): SeriesOffsets<C> {
   const { data } = cursor;
-  const entries = new Int32Array(ids.length * ENTRY).fill(-1);
-  const count = bounded(cursor, data.length);
+  const entries = new Int32Array(ids.length * OFFSET_ENTRY_LENGTH).fill(-1);
+  const count = readBoundedCount(cursor, data.length);
   let id = 0;
   let offset = 0;
   let next = 0;
@@ -227,7 +234,7 @@ export function findPlaces<C extends Column>(
     while ((ids[next] ?? Infinity) < id) next++;
     const length = code >>> 1;
     if (ids[next] === id) {
-      const entry = next * ENTRY;
+      const entry = next * OFFSET_ENTRY_LENGTH;
       entries[entry + VALUES_AT] = offset;
       entries[entry + COLUMN] = column;
       entries[entry + RISES] = code & 1;
@@ -240,11 +247,12 @@ export function findPlaces<C extends Column>(
   }
   const start = cursor.at;
   if (start + offset > data.length) throw new DamagedBlock('a block ends too early');
-  for (let entry = 0; entry < entries.length; entry += ENTRY) {
+  for (let entry = 0; entry < entries.length; entry += OFFSET_ENTRY_LENGTH) {
     const place = entries[entry + VALUES_AT] ?? 0;
     if (place < 0) continue;
     entries[entry + VALUES_AT] = place + start;
-    if (entries[entry + RISES] === 1 && isDecimal(data[place + start] ?? 0)) entries[entry + RISES] = COUNTS_UP;
+    if (entries[entry + RISES] === 1 && isDecimalColumnForm(data[place + start] ?? 0))
+      entries[entry + RISES] = RISES_AS_DECIMALS;
     entries[entry + LOSSES_AT] = (entries[entry + LOSSES_AT] ?? 0) + start;
   }
   const isUniform = found === ids.length && different === 0;
@@ -252,11 +260,11 @@ export function findPlaces<C extends Column>(
 }
 
 /** Reads the version and the columns of times. */
-function readColumns(cursor: Cursor, pool: ColumnPool<Column>): Column[] {
+function readColumns(cursor: BlockByteCursor, pool: ColumnPool<BlockTimeColumn>): BlockTimeColumn[] {
   const version = cursor.varint();
   if (version < 1 || version > VERSION) throw new DamagedBlock('a block has an unknown version');
   let room = TIMES_MAX;
-  return Array.from({ length: bounded(cursor, cursor.data.length) }, () => {
+  return Array.from({ length: readBoundedCount(cursor, cursor.data.length) }, () => {
     const column = pool.read(cursor, (at) => ({ times: readTimes(at, room) }));
     room -= column.times.length;
     if (room < 0) throw new DamagedBlock('a block has an impossible number of times');
@@ -264,27 +272,27 @@ function readColumns(cursor: Cursor, pool: ColumnPool<Column>): Column[] {
   });
 }
 
-function readTimes(cursor: Cursor, room: number): Float64Array {
+function readTimes(cursor: BlockByteCursor, room: number): Float64Array {
   const count = cursor.varint();
   let time = cursor.varint();
   const length = cursor.varint();
   if (count < 1 || count > room) throw new DamagedBlock('a block has an impossible number of times');
   const times = new Float64Array(count);
-  readNumbers(cursor.data, cursor.at, count - 1, times, 1);
+  readNumberColumn(cursor.data, cursor.at, count - 1, times, 1);
   cursor.at += length;
   times[0] = time;
   for (let at = 1; at < count; at++) times[at] = time += times[at] ?? 0;
   return times;
 }
 
-export function bounded(cursor: Cursor, max: number): number {
+export function readBoundedCount(cursor: BlockByteCursor, max: number): number {
   const count = cursor.varint();
   if (count > max) throw new DamagedBlock('a block has an impossible number of entries');
   return count;
 }
 
-export function valuesOf({ times, data, at }: Stored): Float64Array {
+export function decodeSeriesValues({ times, data, at }: EncodedSeries): Float64Array {
   const values = new Float64Array(times.length);
-  readNumbers(data, at, times.length, values, 0);
+  readNumberColumn(data, at, times.length, values, 0);
   return values;
 }

@@ -1,6 +1,6 @@
 /** A growable byte buffer for writing numbers, and a cursor for reading them back. */
 
-export class Bytes {
+export class BlockByteWriter {
   #data = new Uint8Array(4096);
   length = 0;
 
@@ -26,7 +26,7 @@ export class Bytes {
     this.octet(rest);
   }
 
-  append(other: Bytes): void {
+  append(other: BlockByteWriter): void {
     this.#room(other.length);
     this.#data.set(other.#data.subarray(0, other.length), this.length);
     this.length += other.length;
@@ -40,7 +40,7 @@ export class Bytes {
   }
 }
 
-export class Cursor {
+export class BlockByteCursor {
   readonly data: Uint8Array;
   at = 0;
 

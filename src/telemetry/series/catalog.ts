@@ -1,14 +1,14 @@
 /** The catalog of all series in the store, indexed by labels and by metric. */
-import { labelsOfKey, tidyKeyOf, unnamedHash } from './labels.ts';
+import { hashLabelsWithoutName, labelsOfKey, normalizedSeriesKey } from './labels.ts';
 import { compileMatcher, compileMatchers } from './matchers.ts';
-import type { Labels, Matcher } from './series.ts';
-import { Cut, type OpenSamples } from './open-samples.ts';
+import type { SeriesLabelMatcher, SeriesLabels } from './series.ts';
+import { type OpenSamples, OpenSampleTrimmer } from './open-samples.ts';
 
-export interface KnownSeries {
+export interface CatalogSeries {
   readonly id: number;
   readonly key: string;
-  readonly labels: Labels;
-  /** The hash of the labels without the metric name. See `unnamedHash`. */
+  readonly labels: SeriesLabels;
+  /** The hash of the labels without the metric name. See `hashLabelsWithoutName`. */
   readonly unnamed: number;
   /** The first and the last time with samples, according to the written blocks. */
   sinceMs: number;
@@ -20,40 +20,53 @@ export interface KnownSeries {
 /** The maximum number of distinct label strings that are shared between series. */
 const SHARED_MAX = 1_000_000;
 
-export class Catalog {
-  #byKey = new Map<string, KnownSeries>();
-  #byMetric = new Map<string, Set<KnownSeries>>();
+export class SeriesCatalog {
+  #byKey = new Map<string, CatalogSeries>();
+  #byMetric = new Map<string, Set<CatalogSeries>>();
   /** The series keyed by labels object. A collector that passes the same object again avoids building the key. */
-  #byObject = new WeakMap<Labels, KnownSeries>();
+  #byObject = new WeakMap<SeriesLabels, CatalogSeries>();
   #texts = new Map<string, string>();
   /** The highest series id that was given out. */
   lastId = 0;
   /** Series that are not in the database yet. */
-  unsaved: KnownSeries[] = [];
+  unsaved: CatalogSeries[] = [];
 
   get size(): number {
     return this.#byKey.size;
   }
 
-  find(labels: Labels): KnownSeries | undefined {
+  find(labels: SeriesLabels): CatalogSeries | undefined {
     const known = this.#byObject.get(labels);
     if (known !== undefined) return known;
-    const found = this.#byKey.get(tidyKeyOf(labels));
+    const found = this.#byKey.get(normalizedSeriesKey(labels));
     if (found !== undefined) this.#byObject.set(labels, found);
     return found;
   }
 
-  create(labels: Labels, timeMs: number): KnownSeries {
-    const series = this.add({ id: this.lastId + 1, key: tidyKeyOf(labels), sinceMs: timeMs, untilMs: timeMs });
+  create(labels: SeriesLabels, timeMs: number): CatalogSeries {
+    const series = this.add({
+      id: this.lastId + 1,
+      key: normalizedSeriesKey(labels),
+      sinceMs: timeMs,
+      untilMs: timeMs,
+    });
     this.#byObject.set(labels, series);
     this.unsaved.push(series);
     return series;
   }
 
   /** Adds a series that was read from the database. */
-  add({ id, key, sinceMs, untilMs }: Pick<KnownSeries, 'id' | 'key' | 'sinceMs' | 'untilMs'>): KnownSeries {
+  add({ id, key, sinceMs, untilMs }: Pick<CatalogSeries, 'id' | 'key' | 'sinceMs' | 'untilMs'>): CatalogSeries {
     const labels = labelsOfKey(key, (text) => this.#shared(text));
-    const series: KnownSeries = { id, key, labels, unnamed: unnamedHash(key), sinceMs, untilMs, open: undefined };
+    const series: CatalogSeries = {
+      id,
+      key,
+      labels,
+      unnamed: hashLabelsWithoutName(key),
+      sinceMs,
+      untilMs,
+      open: undefined,
+    };
     this.lastId = Math.max(this.lastId, id);
     this.#byKey.set(key, series);
     const metric = labels['__name__'] ?? '';
@@ -63,7 +76,7 @@ export class Catalog {
     return series;
   }
 
-  remove(series: KnownSeries): void {
+  remove(series: CatalogSeries): void {
     this.#byKey.delete(series.key);
     const metric = series.labels['__name__'] ?? '';
     const group = this.#byMetric.get(metric);
@@ -87,18 +100,18 @@ export class Catalog {
   }
 
   /** All series in the order of their ids. */
-  all(): IterableIterator<KnownSeries> {
+  all(): IterableIterator<CatalogSeries> {
     return this.#byKey.values();
   }
 
   /** Yields the matching series, grouped by metric and sorted by id. @throws SelectorProblem */
-  *select(matchers: readonly Matcher[], fromMs: number, toMs: number): Generator<[string, KnownSeries[]]> {
+  *select(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Generator<[string, CatalogSeries[]]> {
     const names = matchers.filter(({ name }) => name === '__name__').map((matcher) => compileMatcher(matcher));
     const exact = matchers.find(({ name, type }) => name === '__name__' && type === '=');
     const fits = compileMatchers(matchers.filter(({ name }) => name !== '__name__'));
     for (const metric of exact === undefined ? this.#byMetric.keys() : [exact.value]) {
       if (!names.every((name) => name(metric))) continue;
-      const found: KnownSeries[] = [];
+      const found: CatalogSeries[] = [];
       for (const series of this.#byMetric.get(metric) ?? [])
         if (series.untilMs >= fromMs && series.sinceMs <= toMs && fits(series.labels)) found.push(series);
       if (found.length > 0) yield [metric, found.toSorted((a, b) => a.id - b.id)];
@@ -107,7 +120,7 @@ export class Catalog {
 
   /** Trims the samples in memory, keeping those from index `from` up to but excluding `to`. */
   cut(keep: (times: Float64Array, count: number) => [from: number, to: number]): void {
-    const cut = new Cut();
+    const cut = new OpenSampleTrimmer();
     for (const series of this.all()) {
       const { open } = series;
       if (open === undefined) continue;

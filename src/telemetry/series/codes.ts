@@ -6,18 +6,18 @@
  *           whose codes have all bits set
  *   whole = the number of low bytes omitted because they are 0 in all values (0, 2 or 4), then the other bytes of each double
  */
-import type { Bytes } from './bytes.ts';
+import type { BlockByteWriter } from './bytes.ts';
 
 /** The form byte for fixed-width integers. For decimal values, the number of decimals is added to it. */
-export const FORM_CODES = 16;
+export const FORM_FIXED_WIDTH = 16;
 /** Precomputed powers of ten, because `**` costs as much as reading a short column. */
-export const POWERS: readonly number[] = Array.from({ length: 10 }, (_, exponent) => 10 ** exponent);
+export const POWERS_OF_TEN: readonly number[] = Array.from({ length: 10 }, (_, exponent) => 10 ** exponent);
 const WIDTHS = [1, 2, 3] as const;
 /** A fixed-width column may be larger than a varint column by this factor, because it is read several times faster. */
 const LARGER_MAX = 1.2;
 
 /** The differences between consecutive integers, collected before their encoding is chosen. */
-export class Differences {
+export class IntegerDeltas {
   codes = new Float64Array(256);
   count = 0;
 
@@ -58,7 +58,7 @@ export class Differences {
     return best;
   }
 
-  write(bytes: Bytes, width: number): void {
+  write(bytes: BlockByteWriter, width: number): void {
     const limit = limitOf(width);
     bytes.octet(width);
     for (let at = 0; at < this.count; at++) {
@@ -99,8 +99,14 @@ function nextDifference(data: Uint8Array): number {
 }
 
 /** Decodes `count` values of the column at `at`, which starts with its form byte, into `target` from index `to`. */
-export function readCodes(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
-  const scale = POWERS[(data[at] ?? 0) - FORM_CODES] ?? 1;
+export function readFixedWidthColumn(
+  data: Uint8Array,
+  at: number,
+  count: number,
+  target: Float64Array,
+  to: number,
+): void {
+  const scale = POWERS_OF_TEN[(data[at] ?? 0) - FORM_FIXED_WIDTH] ?? 1;
   const width = data[at + 1] ?? 0;
   const end = to + count;
   const first = at + 2;
@@ -134,7 +140,7 @@ export function readCodes(data: Uint8Array, at: number, count: number, target: F
 }
 
 /** Reads a varint: 7 bits per byte, least significant first. */
-export function readLong(data: Uint8Array, at: number): { value: number; end: number } {
+export function readColumnVarint(data: Uint8Array, at: number): { value: number; end: number } {
   let value = 0;
   let factor = 1;
   let end = at;
@@ -146,7 +152,7 @@ export function readLong(data: Uint8Array, at: number): { value: number; end: nu
   }
 }
 
-export function writeWhole(bytes: Bytes, values: Float64Array, from: number, to: number): void {
+export function writeRawDoubles(bytes: BlockByteWriter, values: Float64Array, from: number, to: number): void {
   const halves = new Uint32Array(values.slice(from, to).buffer);
   let low = 0;
   for (let at = 0; at < halves.length; at += 2) low |= halves[at] ?? 0;
@@ -160,7 +166,7 @@ export function writeWhole(bytes: Bytes, values: Float64Array, from: number, to:
 const doubles = new Float64Array(256);
 const halves = new Uint32Array(doubles.buffer);
 
-export function readWhole(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
+export function readRawDoubles(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
   const left = data[at] ?? 0;
   let position = at + 1;
   // Many doubles are assembled before the first is read, because reading a double right after writing its halves would

@@ -8,7 +8,7 @@ import { existsSync, renameSync, rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { encodeBlock, type Part } from './block.ts';
+import { encodeSeriesBlock, type SeriesSampleRange } from './block.ts';
 import { encodeOutline } from './outline.ts';
 
 /** The schema version, incremented with every schema change. A file of another version is moved aside. */
@@ -81,7 +81,7 @@ const STATEMENTS = {
   journal: 'SELECT data FROM journal ORDER BY id',
 } as const;
 
-export class Database {
+export class SeriesDatabase {
   readonly #database: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
   readonly #metrics = new Map<string, number>();
@@ -121,9 +121,12 @@ export class Database {
   }
 
   /** Writes a block and its outline. Call it inside a transaction. */
-  putBlock({ metric, window, level }: Pick<BlockRow, 'metric' | 'window' | 'level'>, parts: readonly Part[]): void {
+  putBlock(
+    { metric, window, level }: Pick<BlockRow, 'metric' | 'window' | 'level'>,
+    parts: readonly SeriesSampleRange[],
+  ): void {
     const samples = parts.reduce((sum, { from, to }) => sum + to - from, 0);
-    this.run('putBlock', metric, window, level, samples, encodeBlock(parts));
+    this.run('putBlock', metric, window, level, samples, encodeSeriesBlock(parts));
     this.run('putOutline', metric, window, encodeOutline(parts));
   }
 
@@ -191,7 +194,7 @@ const BESIDE = ['', '-wal', '-shm'];
 const DAMAGED = '.damaged';
 
 /** Renames a damaged file. It overwrites any earlier one, so the disk holds at most one damaged file. */
-export function putAside(path: string): string {
+export function setAsideSeriesDatabase(path: string): string {
   for (const end of BESIDE) {
     rmSync(path + DAMAGED + end, { force: true });
     if (existsSync(path + end)) renameSync(path + end, path + DAMAGED + end);
@@ -200,7 +203,7 @@ export function putAside(path: string): string {
 }
 
 /** Returns the free space in MB on the disk that holds this file. */
-export function freeMb(path: string): number | 'an unknown number of' {
+export function freeDiskMb(path: string): number | 'an unknown number of' {
   try {
     const { bavail, bsize } = statfsSync(dirname(path));
     return Math.floor((bavail * bsize) / 2 ** 20);
@@ -211,7 +214,7 @@ export function freeMb(path: string): number | 'an unknown number of' {
 }
 
 /** Classifies a SQLite error as a damaged file, a lack of space or a bug. */
-export function failureOf(error: unknown): { kind: 'damaged' | 'no room' | 'mistake'; message: string } {
+export function classifySeriesDbError(error: unknown): { kind: 'damaged' | 'no room' | 'mistake'; message: string } {
   const code = Number((error as { errcode?: number }).errcode ?? 0) & 255;
   const message = errorMessageOf(error);
   // SQLITE_CORRUPT, SQLITE_NOTADB

@@ -1,5 +1,5 @@
 /** Downsamples old data by choosing the few samples that are kept. */
-import { STALE } from './series.ts';
+import { STALE_MARKER } from './series.ts';
 
 /** Matches the name suffixes of counters. Series with other names are classified by their values. */
 const COUNTER = /_(total|count|sum|bucket)$/;
@@ -20,7 +20,7 @@ const FALLS_OF_ANY_COUNTER = 10;
  * increase; the samples just before and after a counter reset; and staleness markers with the sample before them.
  * Intervals are aligned to 1970, so that series of one scrape keep the same timestamps.
  */
-export function keptSamples(
+export function selectDownsampledIndices(
   { name, times, values }: { name: string; times: Float64Array; values: Float64Array },
   intervalMs: number,
 ): Uint32Array {
@@ -31,7 +31,7 @@ export function keptSamples(
     const value = values[at] ?? 0;
     const next = values[at + 1] ?? 0;
     const endsInterval = at === last || slot(times[at], intervalMs) !== slot(times[at + 1], intervalMs);
-    const borders = value === STALE || (at < last && next === STALE) || values[at - 1] === STALE;
+    const borders = value === STALE_MARKER || (at < last && next === STALE_MARKER) || values[at - 1] === STALE_MARKER;
     const resets = keepsFalls && ((at < last && next < value) || (at > 0 && value < (values[at - 1] ?? 0)));
     if (endsInterval || borders || resets) kept.push(at);
   }

@@ -6,17 +6,17 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import { CLOCK_TRUSTED_AFTER_MS, type ClockReading } from '#src/base/stored-time.ts';
-import type { BlockReader } from './block-reader.ts';
-import { encodeBlock, type Part, type Places, readBlock } from './block.ts';
+import type { SeriesBlockReader } from './block-reader.ts';
+import { encodeSeriesBlock, readSeriesBlock, type SeriesOffsets, type SeriesSampleRange } from './block.ts';
 import { DamagedBlock } from './bytes.ts';
-import type { Catalog, KnownSeries } from './catalog.ts';
-import { Database, failureOf, freeMb, putAside } from './database.ts';
-import { replay, unwritten } from './journal.ts';
+import type { CatalogSeries, SeriesCatalog } from './catalog.ts';
+import { classifySeriesDbError, freeDiskMb, SeriesDatabase, setAsideSeriesDatabase } from './database.ts';
+import { replaySampleJournal, unjournaledSamples } from './journal.ts';
 import type { LateSamples } from './late-samples.ts';
-import { Scrape } from './open-samples.ts';
-import { SENT_AHEAD_MS_MAX } from './series.ts';
-import { Upkeep, type UpkeepLimits } from './retention.ts';
-import { indexAfter, SPAN_WINDOWS, spanOf, WINDOW_MS, windowOf } from './window.ts';
+import { ScrapeAppender } from './open-samples.ts';
+import { PUSHED_SAMPLE_AHEAD_MS_MAX } from './series.ts';
+import { SeriesRetention, type SeriesRetentionLimits } from './retention.ts';
+import { BLOCK_WINDOW_MS, blockWindowAt, firstWindowOfSpan, sampleIndexAfter, WINDOWS_PER_SPAN } from './window.ts';
 
 const NOT_WRITTEN: ProblemKind = {
   part: 'metric-history',
@@ -51,11 +51,11 @@ const OPEN_WINDOWS_MAX = 4;
  * Samples that are further ahead of the clock than this were taken before the clock was set back. Such samples are
  * never accepted from senders.
  */
-const AHEAD_MS = SENT_AHEAD_MS_MAX + 60_000;
+const AHEAD_MS = PUSHED_SAMPLE_AHEAD_MS_MAX + 60_000;
 /** How long the clock must stay behind before future-dated samples are deleted. It may be wrong only briefly. */
 const BEHIND_MS = 600_000;
 
-export interface HistoryOptions extends UpkeepLimits {
+export interface SampleHistoryOptions extends SeriesRetentionLimits {
   path: string;
   log: Log;
 }
@@ -63,14 +63,14 @@ export interface HistoryOptions extends UpkeepLimits {
 interface BlocksAsked {
   fromMs: number;
   toMs: number;
-  reader: BlockReader;
+  reader: SeriesBlockReader;
 }
 
-export class History {
-  readonly #options: HistoryOptions;
-  readonly #catalog: Catalog;
-  readonly #upkeep: Upkeep;
-  #database: Database | undefined;
+export class SampleHistory {
+  readonly #options: SampleHistoryOptions;
+  readonly #catalog: SeriesCatalog;
+  readonly #upkeep: SeriesRetention;
+  #database: SeriesDatabase | undefined;
   #problem: string | undefined;
   #isClosed = false;
   #journalMs = -Infinity;
@@ -82,10 +82,10 @@ export class History {
   /** The first window that is not closed. */
   #openWindow = -Infinity;
 
-  constructor(options: HistoryOptions, catalog: Catalog) {
+  constructor(options: SampleHistoryOptions, catalog: SeriesCatalog) {
     this.#options = options;
     this.#catalog = catalog;
-    this.#upkeep = new Upkeep(options, catalog);
+    this.#upkeep = new SeriesRetention(options, catalog);
     this.#open();
     // The clock may have jumped while the process was down.
     if (Number.isFinite(this.#newestMs)) this.#checkedMs = this.#newestMs;
@@ -93,7 +93,7 @@ export class History {
 
   /** The start of the first open window. Older samples belong to a window that is closed. */
   get openFromMs(): number {
-    return this.#openWindow * WINDOW_MS;
+    return this.#openWindow * BLOCK_WINDOW_MS;
   }
 
   saw(timeMs: number): void {
@@ -111,18 +111,18 @@ export class History {
   /**
    * Opens the database. Returns undefined if the file is temporarily unusable, or was damaged and has been moved aside.
    */
-  #opened(): Database | undefined {
+  #opened(): SeriesDatabase | undefined {
     const { path } = this.#options;
-    let database: Database | undefined;
+    let database: SeriesDatabase | undefined;
     try {
-      database = new Database(path);
+      database = new SeriesDatabase(path);
       this.#load(database);
       return database;
     } catch (error) {
       database?.close();
       // The catalog may have been partly loaded from the file.
       this.#catalog.clear();
-      const { kind, message } = failureOf(error);
+      const { kind, message } = classifySeriesDbError(error);
       if (kind === 'no room') this.#complain(message);
       else this.#putAside(message);
       return undefined;
@@ -132,7 +132,7 @@ export class History {
   #putAside(reason: string): void {
     const { path, log } = this.#options;
     try {
-      const file = putAside(path);
+      const file = setAsideSeriesDatabase(path);
       log.error(
         'the history of metrics is damaged: it was moved aside, and a new one was started',
         { file, reason },
@@ -144,7 +144,7 @@ export class History {
   }
 
   /** Carries over a series whose samples were collected before the file was opened. */
-  #adopt({ labels, open, sinceMs, untilMs }: KnownSeries): void {
+  #adopt({ labels, open, sinceMs, untilMs }: CatalogSeries): void {
     const series = this.#catalog.find(labels) ?? this.#catalog.create(labels, sinceMs);
     series.untilMs = Math.max(series.untilMs, untilMs);
     if (open === undefined) return;
@@ -154,19 +154,19 @@ export class History {
       return;
     }
     for (let at = 0; at < open.count; at++)
-      new Scrape(open.column.times[at] ?? 0).add(series.open, open.values[at] ?? 0);
+      new ScrapeAppender(open.column.times[at] ?? 0).add(series.open, open.values[at] ?? 0);
   }
 
-  #load(database: Database): void {
-    const byId = new Map<number, KnownSeries>();
+  #load(database: SeriesDatabase): void {
+    const byId = new Map<number, CatalogSeries>();
     for (const { id, key, since, until } of database.allSeries())
       byId.set(id, this.#catalog.add({ id, key, sinceMs: since, untilMs: until }));
     this.#openWindow = -Infinity;
     for (const { level, window } of database.rows<{ level: number; window: number }>('newest'))
-      this.#openWindow = Math.max(this.#openWindow, window + (level === 0 ? 1 : SPAN_WINDOWS));
+      this.#openWindow = Math.max(this.#openWindow, window + (level === 0 ? 1 : WINDOWS_PER_SPAN));
     this.saw(this.openFromMs);
     for (const { data } of database.rows<{ data: Uint8Array }>('journal'))
-      replay(readBlock(data), byId, this.openFromMs);
+      replaySampleJournal(readSeriesBlock(data), byId, this.openFromMs);
     for (const series of byId.values()) {
       if (series.open === undefined) continue;
       series.open.written = series.open.count;
@@ -177,7 +177,7 @@ export class History {
 
   #complain(message: string): void {
     // SQLite reports a full disk through several different errors, so the free space is included.
-    const problem = `${message}; the disk has ${freeMb(this.#options.path)} MB free`;
+    const problem = `${message}; the disk has ${freeDiskMb(this.#options.path)} MB free`;
     if (this.#problem === undefined)
       this.#options.log.warn('the history of metrics cannot be written; the newest samples stay in memory', {
         problem,
@@ -187,7 +187,7 @@ export class History {
   }
 
   /** Runs a write transaction. Returns false if nothing was written. */
-  #write(work: (database: Database) => void): boolean {
+  #write(work: (database: SeriesDatabase) => void): boolean {
     const database = this.#database;
     if (database === undefined) {
       // Series get new ids when the file is opened, so the data that was prepared for this write is useless.
@@ -212,7 +212,7 @@ export class History {
   }
 
   #failed(error: unknown): void {
-    const { kind, message } = failureOf(error);
+    const { kind, message } = classifySeriesDbError(error);
     if (kind === 'no room') this.#complain(message);
     else if (kind === 'damaged' || error instanceof DamagedBlock) this.#startAnew(message);
     else throw error;
@@ -226,12 +226,12 @@ export class History {
   }
 
   /** Finds the series of one metric in its blocks, the oldest first. */
-  blocksOf(metric: string, group: readonly KnownSeries[], { fromMs, toMs, reader }: BlocksAsked): Places[] {
+  blocksOf(metric: string, group: readonly CatalogSeries[], { fromMs, toMs, reader }: BlocksAsked): SeriesOffsets[] {
     const id = this.#database?.metricId(metric);
     if (this.#database === undefined || id === undefined || fromMs >= this.openFromMs) return [];
     try {
       const ids = group.map((series) => series.id);
-      return reader.read(this.#database, { metric: id, ids, first: windowOf(fromMs), last: windowOf(toMs) });
+      return reader.read(this.#database, { metric: id, ids, first: blockWindowAt(fromMs), last: blockWindowAt(toMs) });
     } catch (error) {
       this.#failed(error);
       return [];
@@ -255,7 +255,7 @@ export class History {
     if (nowMs - this.#journalMs >= JOURNAL_MS || nowMs < this.#journalMs) this.#writeJournal(nowMs);
     // A closed window accepts no more samples, so after a forward jump, closing waits for one window length. If the
     // clock jumps back later than that, it is already past the window that it left.
-    if (this.#jumpedFromMs === undefined || steadyMs >= WINDOW_MS) this.#closeWindows(nowMs);
+    if (this.#jumpedFromMs === undefined || steadyMs >= BLOCK_WINDOW_MS) this.#closeWindows(nowMs);
     if (this.#problem === undefined && this.#database !== undefined)
       try {
         this.#upkeep.work(this.#database, now);
@@ -265,9 +265,9 @@ export class History {
   }
 
   #writeJournal(nowMs: number): void {
-    const { parts, untilMs } = unwritten(this.#catalog);
+    const { parts, untilMs } = unjournaledSamples(this.#catalog);
     if (parts.length > 0) {
-      const data = encodeBlock(parts);
+      const data = encodeSeriesBlock(parts);
       if (!this.#write((database) => database.run('addJournal', Math.ceil(untilMs), data))) return;
     }
     for (const { open } of this.#catalog.all()) if (open !== undefined) open.written = open.count;
@@ -275,12 +275,12 @@ export class History {
   }
 
   #closeWindows(nowMs: number): void {
-    const current = windowOf(nowMs - LATE_MS);
+    const current = blockWindowAt(nowMs - LATE_MS);
     if (current <= this.#openWindow) return;
     for (let window = this.#oldestWindow(); window < current; window = this.#oldestWindow()) {
       const isWritten = this.#closeWindow(window);
       if (!isWritten && window > current - OPEN_WINDOWS_MAX) return;
-      this.#catalog.cut((times, count) => [indexAfter(times, count, (window + 1) * WINDOW_MS - 1), count]);
+      this.#catalog.cut((times, count) => [sampleIndexAfter(times, count, (window + 1) * BLOCK_WINDOW_MS - 1), count]);
       this.#openWindow = window + 1;
     }
     this.#openWindow = current;
@@ -291,17 +291,17 @@ export class History {
     let first = Infinity;
     for (const { open } of this.#catalog.all())
       if (open !== undefined && open.count > 0) first = Math.min(first, open.column.times[0] ?? Infinity);
-    return windowOf(first);
+    return blockWindowAt(first);
   }
 
   #closeWindow(window: number): boolean {
-    const endMs = (window + 1) * WINDOW_MS;
-    const byMetric = new Map<string, Part[]>();
-    const seen: KnownSeries[] = [];
+    const endMs = (window + 1) * BLOCK_WINDOW_MS;
+    const byMetric = new Map<string, SeriesSampleRange[]>();
+    const seen: CatalogSeries[] = [];
     for (const series of this.#catalog.all()) {
       const { id, labels, open } = series;
       if (open === undefined || !((open.column.times[0] ?? 0) < endMs)) continue;
-      const to = indexAfter(open.column.times, open.count, endMs - 1);
+      const to = sampleIndexAfter(open.column.times, open.count, endMs - 1);
       if (to === 0) continue;
       seen.push(series);
       const metric = labels['__name__'] ?? '';
@@ -338,13 +338,13 @@ export class History {
       },
       CLOCK_SET_BACK,
     );
-    const window = windowOf(nowMs);
+    const window = blockWindowAt(nowMs);
     const isWritten = this.#write((database) => {
-      database.run('removeFrom', window, spanOf(window));
+      database.run('removeFrom', window, firstWindowOfSpan(window));
       database.run('clearJournal');
     });
     if (!isWritten) return;
-    this.#catalog.cut((times, count) => [0, indexAfter(times, count, nowMs)]);
+    this.#catalog.cut((times, count) => [0, sampleIndexAfter(times, count, nowMs)]);
     for (const series of this.#catalog.all()) {
       if (series.open !== undefined) series.open.written = 0;
       series.untilMs = Math.min(series.untilMs, nowMs);
@@ -365,7 +365,7 @@ export class History {
       samples: samples + stored,
       bytes: this.#database?.bytes() ?? 0,
       problem: this.#problem,
-      sinceMs: Math.max(0, Math.min(oldest?.window ?? Infinity, this.#openWindow)) * WINDOW_MS,
+      sinceMs: Math.max(0, Math.min(oldest?.window ?? Infinity, this.#openWindow)) * BLOCK_WINDOW_MS,
     };
   }
 

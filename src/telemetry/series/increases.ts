@@ -1,17 +1,17 @@
 /** Decodes only the increases of counter columns, and adds them to the increases of other counters. */
-import { FORM_CODES, POWERS } from './codes.ts';
+import { FORM_FIXED_WIDTH, POWERS_OF_TEN } from './codes.ts';
 
 /**
  * The first and the last value of the most recently read column. Returning an object for each column would cost as much
  * as reading it.
  */
-export const ends = new Float64Array(2);
+export const columnEndValues = new Float64Array(2);
 
 /**
  * Adds the increases of a column that only rises to `sums`, starting at index `to`. The first value has no increase. A
  * `sign` of -1 subtracts them again.
  */
-export function addIncreases(
+export function addCounterIncreases(
   data: Uint8Array,
   at: number,
   count: number,
@@ -20,7 +20,7 @@ export function addIncreases(
   sign: number,
 ): void {
   const form = data[at] ?? 0;
-  if (form >= FORM_CODES) addCodes(data, at, count, sums, to, sign);
+  if (form >= FORM_FIXED_WIDTH) addCodes(data, at, count, sums, to, sign);
   else addVarints(data, at, count, sums, to, sign);
 }
 
@@ -46,7 +46,7 @@ function varint(data: Uint8Array): number {
 const doubled = (code: number): number => (code % 2 === 0 ? code : -1 - code);
 
 function addVarints(data: Uint8Array, at: number, count: number, sums: Float64Array, to: number, sign: number): void {
-  const scale = POWERS[data[at] ?? 0] ?? 1;
+  const scale = POWERS_OF_TEN[data[at] ?? 0] ?? 1;
   // For rising numbers, the zigzag codes are twice the differences.
   const unit = (0.5 / scale) * sign;
   const end = to + count;
@@ -55,7 +55,7 @@ function addVarints(data: Uint8Array, at: number, count: number, sums: Float64Ar
   let total = varint(data);
   if (total === 0) next += varint(data);
   else total = doubled(total);
-  ends[0] = total / 2 / scale;
+  columnEndValues[0] = total / 2 / scale;
   while (next < end) {
     const code = varint(data);
     if (code === 0) {
@@ -66,11 +66,11 @@ function addVarints(data: Uint8Array, at: number, count: number, sums: Float64Ar
     sums[next] = (sums[next] ?? 0) + code * unit;
     next++;
   }
-  ends[1] = total / 2 / scale;
+  columnEndValues[1] = total / 2 / scale;
 }
 
 function addCodes(data: Uint8Array, at: number, count: number, sums: Float64Array, to: number, sign: number): void {
-  const scale = POWERS[(data[at] ?? 0) - FORM_CODES] ?? 1;
+  const scale = POWERS_OF_TEN[(data[at] ?? 0) - FORM_FIXED_WIDTH] ?? 1;
   const unit = (0.5 / scale) * sign;
   const width = data[at + 1] ?? 0;
   const end = to + count;
@@ -81,7 +81,7 @@ function addCodes(data: Uint8Array, at: number, count: number, sums: Float64Arra
   for (let octet = width - 1; octet >= 0; octet--) first = (first << 8) | (data[place + octet] ?? 0);
   first = doubled(first === limit ? varint(data) : first);
   place += width;
-  ends[0] = first / 2 / scale;
+  columnEndValues[0] = first / 2 / scale;
   // 32-bit integers are summed faster than other numbers.
   let total = 0;
   let long = first;
@@ -108,5 +108,5 @@ function addCodes(data: Uint8Array, at: number, count: number, sums: Float64Arra
       long += code;
       sums[next] = (sums[next] ?? 0) + code * unit;
     }
-  ends[1] = (total + long) / 2 / scale;
+  columnEndValues[1] = (total + long) / 2 / scale;
 }

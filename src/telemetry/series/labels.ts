@@ -1,6 +1,6 @@
 /** Keys for label sets, and the normalized form in which the store keeps labels. */
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
-import type { Labels } from './series.ts';
+import type { SeriesLabels } from './series.ts';
 
 const NAME_END = '\u0000';
 const VALUE_END = '\u0001';
@@ -9,7 +9,7 @@ const VALUE_END = '\u0001';
  * Returns a key that is equal for equal labels, regardless of their order. Keys sort as Prometheus sorts series.
  * @param except the name of a label to ignore
  */
-export function keyOf(labels: Labels, except?: string): string {
+export function seriesKeyOf(labels: SeriesLabels, except?: string): string {
   let key = '';
   let last = '';
   for (const name in labels) {
@@ -24,7 +24,7 @@ export function keyOf(labels: Labels, except?: string): string {
   return key;
 }
 
-function keyOfNames(labels: Labels, names: readonly string[]): string {
+function keyOfNames(labels: SeriesLabels, names: readonly string[]): string {
   let key = '';
   for (const name of names) key += name + NAME_END + (labels[name] ?? '') + VALUE_END;
   return key;
@@ -34,7 +34,7 @@ function keyOfNames(labels: Labels, names: readonly string[]): string {
  * Hashes a label key, ignoring the metric name. The hash is equal for series that differ only by name, and almost never
  * for others.
  */
-export function unnamedHash(key: string): number {
+export function hashLabelsWithoutName(key: string): number {
   const name = `__name__${NAME_END}`;
   const from = key.startsWith(name) ? 0 : key.indexOf(VALUE_END + name) + 1;
   const hasName = from > 0 || key.startsWith(name);
@@ -54,7 +54,7 @@ export function unnamedHash(key: string): number {
  * Converts a label key back into labels, without empty ones. `share` returns the same string instance for equal texts,
  * which saves memory.
  */
-export function labelsOfKey(key: string, share: (text: string) => string): Labels {
+export function labelsOfKey(key: string, share: (text: string) => string): SeriesLabels {
   const labels: Record<string, string> = {};
   for (const pair of key.split(VALUE_END)) {
     const end = pair.indexOf(NAME_END);
@@ -66,10 +66,10 @@ export function labelsOfKey(key: string, share: (text: string) => string): Label
 /**
  * Returns the key under which the store keeps these labels. Empty labels are dropped, because they equal missing ones.
  */
-export function tidyKeyOf(labels: Labels): string {
+export function normalizedSeriesKey(labels: SeriesLabels): string {
   for (const name in labels) {
     if (labels[name] !== '') continue;
-    return keyOf(Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== '')));
+    return seriesKeyOf(Object.fromEntries(Object.entries(labels).filter(([, value]) => value !== '')));
   }
-  return keyOf(labels);
+  return seriesKeyOf(labels);
 }

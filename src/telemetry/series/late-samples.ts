@@ -2,16 +2,22 @@
  * Samples for windows that are already closed, as sent by agents that were disconnected for a while. They are buffered
  * in memory and merged into their blocks together, because each affected block must be rewritten.
  */
-import { encodeBlock, type Part, readBlock, type Stored, valuesOf } from './block.ts';
-import type { Catalog } from './catalog.ts';
-import type { BlockRow, Database } from './database.ts';
-import { tidyKeyOf } from './labels.ts';
-import type { Labels } from './series.ts';
-import { thinned } from './retention.ts';
-import { SPAN_WINDOWS, spanOf, windowOf } from './window.ts';
+import {
+  decodeSeriesValues,
+  type EncodedSeries,
+  encodeSeriesBlock,
+  readSeriesBlock,
+  type SeriesSampleRange,
+} from './block.ts';
+import type { SeriesCatalog } from './catalog.ts';
+import type { BlockRow, SeriesDatabase } from './database.ts';
+import { normalizedSeriesKey } from './labels.ts';
+import type { SeriesLabels } from './series.ts';
+import { downsampleBlocks } from './retention.ts';
+import { blockWindowAt, firstWindowOfSpan, WINDOWS_PER_SPAN } from './window.ts';
 
 interface Waiting {
-  labels: Labels;
+  labels: SeriesLabels;
   /** The sample values, keyed by timestamp. */
   samples: Map<number, number>;
 }
@@ -27,8 +33,8 @@ export class LateSamples {
   #waiting = new Map<string, Waiting>();
   count = 0;
 
-  add(timeMs: number, labels: Labels, value: number): void {
-    const key = tidyKeyOf(labels);
+  add(timeMs: number, labels: SeriesLabels, value: number): void {
+    const key = normalizedSeriesKey(labels);
     const known = this.#waiting.get(key) ?? { labels, samples: new Map<number, number>() };
     this.#waiting.set(key, known);
     if (known.samples.has(timeMs)) return;
@@ -40,7 +46,7 @@ export class LateSamples {
    * Finds the series of the waiting samples, and returns the function that writes them inside a transaction. Series get new ids when a file is
    * opened again, so the function must not be kept.
    */
-  prepare(catalog: Catalog): (database: Database) => void {
+  prepare(catalog: SeriesCatalog): (database: SeriesDatabase) => void {
     const byMetric = new Map<string, Map<number, Late[]>>();
     for (const { labels, samples } of this.#waiting.values()) {
       const times = [...samples.keys()].toSorted((a, b) => a - b);
@@ -54,7 +60,7 @@ export class LateSamples {
       const metric = series.labels['__name__'] ?? '';
       const windows = byMetric.get(metric) ?? new Map<number, Late[]>();
       byMetric.set(metric, windows);
-      for (const [window, own] of Map.groupBy(times, windowOf)) {
+      for (const [window, own] of Map.groupBy(times, blockWindowAt)) {
         const late = { id: series.id, times: own, values: own.map((time) => samples.get(time) ?? 0) };
         const others = windows.get(window);
         if (others === undefined) windows.set(window, [late]);
@@ -76,31 +82,35 @@ export class LateSamples {
 }
 
 function putLate(
-  database: Database,
+  database: SeriesDatabase,
   { metric, name, window }: { metric: number; name: string; window: number },
   late: readonly Late[],
 ): void {
-  const span = spanOf(window);
-  const rows = database.rows<BlockRow>('blocks', metric, span, span + SPAN_WINDOWS - 1);
+  const span = firstWindowOfSpan(window);
+  const rows = database.rows<BlockRow>('blocks', metric, span, span + WINDOWS_PER_SPAN - 1);
   // A downsampled span has a single block, which must remain its only one.
   const whole = rows.find(({ level }) => level > 0);
   const before = whole ?? rows.find((row) => row.window === window);
-  const parts = merged(before === undefined ? [] : readBlock(before.data), late);
+  const parts = merged(before === undefined ? [] : readSeriesBlock(before.data), late);
   if (whole === undefined) database.putBlock({ metric, window, level: 0 }, parts);
-  else database.putBlock({ metric, window: span, level: whole.level }, thinned(readBlock(encodeBlock(parts)), name));
+  else
+    database.putBlock(
+      { metric, window: span, level: whole.level },
+      downsampleBlocks(readSeriesBlock(encodeSeriesBlock(parts)), name),
+    );
 }
 
 /** Merges late samples into those of a block. A timestamp that the block already has keeps its value. */
-function merged(before: readonly Stored[], late: readonly Late[]): Part[] {
+function merged(before: readonly EncodedSeries[], late: readonly Late[]): SeriesSampleRange[] {
   const known = new Map(before.map((stored) => [stored.id, stored]));
   // Series of one scrape keep sharing their timestamps.
   const shared = new Map<string, Float64Array>();
   const places = new Map<Float64Array, number>();
-  const parts = new Map<number, Part>();
+  const parts = new Map<number, SeriesSampleRange>();
   for (const stored of before) {
     const { id, times } = stored;
     if (!places.has(times)) places.set(times, places.size);
-    parts.set(id, { id, times, values: valuesOf(stored), from: 0, to: times.length });
+    parts.set(id, { id, times, values: decodeSeriesValues(stored), from: 0, to: times.length });
   }
   for (const { id, times, values } of late) {
     const stored = known.get(id);

@@ -1,6 +1,6 @@
 /** Compiles the matchers of selectors. Regular expressions are RE2's, match whole values, and their dot matches line breaks. */
 import { compileRegexp, RegexpError } from '#src/base/re2.ts';
-import type { Labels, Matcher } from './series.ts';
+import type { SeriesLabelMatcher, SeriesLabels } from './series.ts';
 
 /** The number of values whose match result is cached for each regular expression. */
 const REMEMBERED_MAX = 100_000;
@@ -9,7 +9,7 @@ const REMEMBERED_MAX = 100_000;
 export class SelectorProblem extends Error {}
 
 /** Returns a predicate for the value of one label, where '' means a missing label. @throws SelectorProblem */
-export function compileMatcher({ name, type, value }: Matcher): (text: string) => boolean {
+export function compileMatcher({ name, type, value }: SeriesLabelMatcher): (text: string) => boolean {
   if (type === '=') return (text) => text === value;
   if (type === '!=') return (text) => text !== value;
   const fits = compilePattern(name, value);
@@ -17,7 +17,7 @@ export function compileMatcher({ name, type, value }: Matcher): (text: string) =
 }
 
 /** Returns a predicate that is true if labels satisfy all matchers. @throws SelectorProblem */
-export function compileMatchers(matchers: readonly Matcher[]): (labels: Labels) => boolean {
+export function compileMatchers(matchers: readonly SeriesLabelMatcher[]): (labels: SeriesLabels) => boolean {
   const tests = matchers.map((matcher) => ({ name: matcher.name, fits: compileMatcher(matcher) }));
   return (labels) => {
     for (const { name, fits } of tests) if (!fits(labels[name] ?? '')) return false;

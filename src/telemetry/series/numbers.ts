@@ -10,8 +10,16 @@
  *   form 15: one byte per value, with the count of trailing zero bytes (high half) and of the bytes that follow (low half); 0 as above.
  *   form 16…25: value × 10^(form - 16) is an integer, with fixed-width codes; form 26: the raw values
  */
-import type { Bytes } from './bytes.ts';
-import { Differences, FORM_CODES, POWERS, readCodes, readLong, readWhole, writeWhole } from './codes.ts';
+import type { BlockByteWriter } from './bytes.ts';
+import {
+  FORM_FIXED_WIDTH,
+  IntegerDeltas,
+  POWERS_OF_TEN,
+  readColumnVarint,
+  readFixedWidthColumn,
+  readRawDoubles,
+  writeRawDoubles,
+} from './codes.ts';
 
 const DECIMALS_MAX = 9;
 const FORM_XOR = 15;
@@ -27,7 +35,7 @@ const double = new Float64Array(1);
 const halvesOf = new Uint32Array(double.buffer);
 const octets = new Uint8Array(double.buffer);
 
-export function writeNumbers(bytes: Bytes, values: Float64Array, from: number, to: number): void {
+export function writeNumberColumn(bytes: BlockByteWriter, values: Float64Array, from: number, to: number): void {
   if (to - from <= BRIEF_MAX) return writeChangedBytes(bytes, values, from, to);
   const decimals = decimalsOf(values, from, to);
   if (decimals === undefined) return writeChangedBytes(bytes, values, from, to);
@@ -41,7 +49,7 @@ export function writeNumbers(bytes: Bytes, values: Float64Array, from: number, t
   }
   const width = differences.width();
   if (width !== undefined) {
-    bytes.octet(FORM_CODES + decimals);
+    bytes.octet(FORM_FIXED_WIDTH + decimals);
     return differences.write(bytes, width);
   }
   bytes.octet(decimals);
@@ -59,9 +67,9 @@ export function writeNumbers(bytes: Bytes, values: Float64Array, from: number, t
   if (zeros > 0) writeZeros(bytes, zeros);
 }
 
-const differences = new Differences();
+const differences = new IntegerDeltas();
 
-function writeZeros(bytes: Bytes, count: number): void {
+function writeZeros(bytes: BlockByteWriter, count: number): void {
   bytes.octet(0);
   bytes.varint(count - 1);
 }
@@ -87,10 +95,10 @@ function decimalsOf(values: Float64Array, from: number, to: number): number | un
   return largest * scale < INTEGER_MAX ? decimals : undefined;
 }
 
-function writeChangedBytes(bytes: Bytes, values: Float64Array, from: number, to: number): void {
+function writeChangedBytes(bytes: BlockByteWriter, values: Float64Array, from: number, to: number): void {
   if (to - from > BRIEF_MAX && changesMostly(values, from, to)) {
     bytes.octet(FORM_WHOLE);
-    return writeWhole(bytes, values, from, to);
+    return writeRawDoubles(bytes, values, from, to);
   }
   bytes.octet(FORM_XOR);
   // The journal calls this for each series, but too rarely for V8 to optimize it, so patterns such as `[a, b] = c`
@@ -132,17 +140,17 @@ function changesMostly(values: Float64Array, from: number, to: number): boolean 
  * Whether a column's form byte means integers or decimals, so that all values are finite and none is a staleness
  * marker.
  */
-export function isDecimal(form: number): boolean {
-  return form <= DECIMALS_MAX || (form >= FORM_CODES && form <= FORM_CODES + DECIMALS_MAX);
+export function isDecimalColumnForm(form: number): boolean {
+  return form <= DECIMALS_MAX || (form >= FORM_FIXED_WIDTH && form <= FORM_FIXED_WIDTH + DECIMALS_MAX);
 }
 
 /** Reads `count` values from `at` on into `target`, from index `to` on. */
-export function readNumbers(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
+export function readNumberColumn(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
   const form = data[at] ?? 0;
   if (form === FORM_XOR) return readChangedBytes(data, at + 1, count, target, to);
-  if (form === FORM_WHOLE) return readWhole(data, at + 1, count, target, to);
-  if (form >= FORM_CODES) return readCodes(data, at, count, target, to);
-  const scale = POWERS[form] ?? 1;
+  if (form === FORM_WHOLE) return readRawDoubles(data, at + 1, count, target, to);
+  if (form >= FORM_FIXED_WIDTH) return readFixedWidthColumn(data, at, count, target, to);
+  const scale = POWERS_OF_TEN[form] ?? 1;
   let position = at + 1;
   let integer = 0;
   let value = 0;
@@ -153,7 +161,7 @@ export function readNumbers(data: Uint8Array, at: number, count: number, target:
     if (first === 0) {
       let count = data[position++] ?? 0;
       if (count >= 128) {
-        const run = readLong(data, position - 1);
+        const run = readColumnVarint(data, position - 1);
         position = run.end;
         count = run.value;
       }
@@ -174,7 +182,7 @@ export function readNumbers(data: Uint8Array, at: number, count: number, target:
         const code = (first & 127) | (second << 7);
         integer += (code >>> 1) ^ -(code & 1);
       } else {
-        const long = readLong(data, position - 1);
+        const long = readColumnVarint(data, position - 1);
         position = long.end;
         integer += long.value % 2 === 0 ? long.value / 2 : (long.value + 1) / -2;
       }
@@ -193,7 +201,7 @@ function readChangedBytes(data: Uint8Array, at: number, count: number, target: F
   while (next < end) {
     const code = data[position++] ?? 0;
     if (code === 0) {
-      const run = readLong(data, position);
+      const run = readColumnVarint(data, position);
       position = run.end;
       halvesOf[0] = low;
       halvesOf[1] = high;

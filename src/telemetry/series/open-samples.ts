@@ -4,7 +4,7 @@
  * far. A series that misses a sample continues with a copy.
  */
 
-import { STALE } from './series.ts';
+import { STALE_MARKER } from './series.ts';
 
 const FIRST_ROOM = 8;
 
@@ -59,7 +59,7 @@ export class OpenSamples {
 
 /** Whether a value can follow another in a counter without a reset. */
 function follows(value: number, before = -Infinity): boolean {
-  return value >= before && Number.isFinite(value) && value !== STALE;
+  return value >= before && Number.isFinite(value) && value !== STALE_MARKER;
 }
 
 function enlarged(numbers: Float64Array): Float64Array<ArrayBuffer> {
@@ -69,7 +69,7 @@ function enlarged(numbers: Float64Array): Float64Array<ArrayBuffer> {
 }
 
 /** Appends the samples of one timestamp. */
-export class Scrape {
+export class ScrapeAppender {
   readonly #timeMs: number;
   /** The time column for series that start with this scrape. */
   #fresh: TimeColumn | undefined;
@@ -114,7 +114,7 @@ export class Scrape {
 }
 
 /** Trims samples from the start or end of many series, while keeping their time columns shared. */
-export class Cut {
+export class OpenSampleTrimmer {
   readonly #columns = new Map<TimeColumn, Map<number, TimeColumn>>();
 
   /** Keeps the samples from index `from` up to but excluding `to`. */

@@ -9,29 +9,37 @@
  *   series  = count; for each: id (difference to the previous one), column, length in bytes × 2 + 1 if the values only rise,
  *             otherwise also the length of the losses; then all their values and losses
  */
-import { bounded, findPlaces, onlyRises, type Column, type ColumnPool, type Part, type Places } from './block.ts';
-import { Bytes, Cursor, DamagedBlock } from './bytes.ts';
-import { readNumbers, writeNumbers } from './numbers.ts';
-import { STALE, type Edges } from './series.ts';
+import {
+  readBoundedCount,
+  findSeriesOffsets,
+  onlyRises,
+  type BlockTimeColumn,
+  type ColumnPool,
+  type SeriesSampleRange,
+  type SeriesOffsets,
+} from './block.ts';
+import { BlockByteCursor, BlockByteWriter, DamagedBlock } from './bytes.ts';
+import { readNumberColumn, writeNumberColumn } from './numbers.ts';
+import { STALE_MARKER, type QueryWindowEdges } from './series.ts';
 
 const VERSION = 1;
-export const SLOT_MS = 300_000;
+export const OUTLINE_SLOT_MS = 300_000;
 const ENTRIES_MAX = 2 ** 20;
 
-export interface OutlineColumn extends Column {
+export interface OutlineColumn extends BlockTimeColumn {
   readonly counts: Float64Array;
   /** For each entry, the time since the last omitted sample, or 0 if none was omitted since the previous entry. */
   readonly gapsMs: Float64Array;
 }
 
 /** Encodes the outline of a block. `parts` must be sorted by id. */
-export function encodeOutline(parts: readonly Part[]): Uint8Array {
+export function encodeOutline(parts: readonly SeriesSampleRange[]): Uint8Array {
   const columns: OutlineColumn[] = [];
-  const directory = new Bytes();
-  const all = new Bytes();
-  const numbers = new Bytes();
+  const directory = new BlockByteWriter();
+  const all = new BlockByteWriter();
+  const numbers = new BlockByteWriter();
   let lastId = 0;
-  let last: { part: Part; kept: Int32Array } | undefined;
+  let last: { part: SeriesSampleRange; kept: Int32Array } | undefined;
   for (const part of parts) {
     const { id, times, values, from, to } = part;
     const rises = onlyRises(values, from, to);
@@ -46,7 +54,7 @@ export function encodeOutline(parts: readonly Part[]): Uint8Array {
     lastId = id;
     directory.varint(columns.length - 1);
     numbers.length = 0;
-    writeNumbers(
+    writeNumberColumn(
       numbers,
       Float64Array.from(kept, (at) => values[at] ?? 0),
       0,
@@ -56,13 +64,13 @@ export function encodeOutline(parts: readonly Part[]): Uint8Array {
     all.append(numbers);
     if (rises) continue;
     numbers.length = 0;
-    writeNumbers(numbers, lossesOf(part, kept), 0, kept.length);
+    writeNumberColumn(numbers, lossesOf(part, kept), 0, kept.length);
     directory.varint(numbers.length);
     all.append(numbers);
     // The next series cannot reuse this selection, because it may not have markers at the same positions.
     if (markers) last = undefined;
   }
-  const outline = new Bytes();
+  const outline = new BlockByteWriter();
   outline.octet(VERSION);
   outline.varint(columns.length);
   for (const column of columns) writeColumn(outline, column);
@@ -72,16 +80,16 @@ export function encodeOutline(parts: readonly Part[]): Uint8Array {
   return outline.take();
 }
 
-function hasMarker({ values, from, to }: Part): boolean {
-  for (let at = from; at < to; at++) if (values[at] === STALE) return true;
+function hasMarker({ values, from, to }: SeriesSampleRange): boolean {
+  for (let at = from; at < to; at++) if (values[at] === STALE_MARKER) return true;
   return false;
 }
 
-function keptOf({ times, values, from, to }: Part): Int32Array {
+function keptOf({ times, values, from, to }: SeriesSampleRange): Int32Array {
   const kept: number[] = [];
   // A sample exactly at the end of a slot belongs to it, because query windows include their right edge.
-  const slotAt = (at: number): number => Math.ceil((times[at] ?? 0) / SLOT_MS);
-  const isMarker = (at: number): boolean => at >= from && at < to && values[at] === STALE;
+  const slotAt = (at: number): number => Math.ceil((times[at] ?? 0) / OUTLINE_SLOT_MS);
+  const isMarker = (at: number): boolean => at >= from && at < to && values[at] === STALE_MARKER;
   for (let at = from; at < to; at++) {
     const isEdge = at === from || at === to - 1 || slotAt(at) !== slotAt(at - 1) || slotAt(at) !== slotAt(at + 1);
     if (isEdge || isMarker(at - 1) || isMarker(at) || isMarker(at + 1)) kept.push(at);
@@ -99,26 +107,26 @@ function columnOf(times: Float64Array, from: number, kept: Int32Array): OutlineC
 }
 
 /** Returns, for each entry, the sum of the values that the counter lost to resets since the previous entry. */
-function lossesOf({ values, from }: Part, kept: Int32Array): Float64Array {
+function lossesOf({ values, from }: SeriesSampleRange, kept: Int32Array): Float64Array {
   const losses = new Float64Array(kept.length);
   let before = -Infinity;
   let at = from;
   for (let index = 0; index < kept.length; index++)
     for (; at <= (kept[index] ?? 0); at++) {
       const value = values[at] ?? 0;
-      if (value === STALE) continue;
+      if (value === STALE_MARKER) continue;
       if (value < before) losses[index] = (losses[index] ?? 0) + before;
       before = value;
     }
   return losses;
 }
 
-function writeColumn(outline: Bytes, { times, counts, gapsMs }: OutlineColumn): void {
-  const content = new Bytes();
-  const numbers = new Bytes();
+function writeColumn(outline: BlockByteWriter, { times, counts, gapsMs }: OutlineColumn): void {
+  const content = new BlockByteWriter();
+  const numbers = new BlockByteWriter();
   for (const column of [times, counts, gapsMs]) {
     numbers.length = 0;
-    writeNumbers(numbers, column, 0, column.length);
+    writeNumberColumn(numbers, column, 0, column.length);
     content.varint(numbers.length);
     content.append(numbers);
   }
@@ -128,7 +136,7 @@ function writeColumn(outline: Bytes, { times, counts, gapsMs }: OutlineColumn): 
   outline.append(content);
 }
 
-function readColumn(cursor: Cursor): OutlineColumn {
+function readColumn(cursor: BlockByteCursor): OutlineColumn {
   const count = cursor.varint();
   cursor.varint();
   const end = cursor.varint() + cursor.at;
@@ -136,7 +144,7 @@ function readColumn(cursor: Cursor): OutlineColumn {
   const [times, counts, gapsMs] = [0, 1, 2].map(() => {
     const length = cursor.varint();
     const numbers = new Float64Array(count);
-    readNumbers(cursor.data, cursor.at, count, numbers, 0);
+    readNumberColumn(cursor.data, cursor.at, count, numbers, 0);
     cursor.at += length;
     return numbers;
   }) as [Float64Array, Float64Array, Float64Array];
@@ -149,18 +157,18 @@ export function findInOutline(
   data: Uint8Array,
   ids: readonly number[],
   pool: ColumnPool<OutlineColumn>,
-): Places<OutlineColumn> {
-  const cursor = new Cursor(data);
+): SeriesOffsets<OutlineColumn> {
+  const cursor = new BlockByteCursor(data);
   if (cursor.varint() !== VERSION) throw new DamagedBlock('an outline has an unknown version');
-  const columns = Array.from({ length: bounded(cursor, data.length) }, () => pool.read(cursor, readColumn));
-  return findPlaces(cursor, { ids, columns, hasLosses: true });
+  const columns = Array.from({ length: readBoundedCount(cursor, data.length) }, () => pool.read(cursor, readColumn));
+  return findSeriesOffsets(cursor, { ids, columns, hasLosses: true });
 }
 
 /**
  * Whether the outline has the first and the last sample of every query window, meaning that no omitted sample is next
  * to a window edge.
  */
-export function hasEdges({ times, counts, gapsMs }: OutlineColumn, edges: Edges): boolean {
+export function outlineCoversEdges({ times, counts, gapsMs }: OutlineColumn, edges: QueryWindowEdges): boolean {
   const { firstMs, stepMs, steps, rangeMs } = edges;
   for (const [offsetMs, isLeft] of [
     [rangeMs, true],

@@ -3,13 +3,13 @@
  */
 import type { Log } from '#src/base/ports/log.ts';
 import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
-import { type Part, readBlock, type Stored, valuesOf } from './block.ts';
-import type { Catalog, KnownSeries } from './catalog.ts';
-import type { BlockRow, Database } from './database.ts';
-import { keptSamples } from './downsample.ts';
-import { SPAN_WINDOWS, spanOf, WINDOW_MS, windowOf } from './window.ts';
+import { decodeSeriesValues, type EncodedSeries, readSeriesBlock, type SeriesSampleRange } from './block.ts';
+import type { CatalogSeries, SeriesCatalog } from './catalog.ts';
+import type { BlockRow, SeriesDatabase } from './database.ts';
+import { selectDownsampledIndices } from './downsample.ts';
+import { BLOCK_WINDOW_MS, blockWindowAt, firstWindowOfSpan, WINDOWS_PER_SPAN } from './window.ts';
 
-export interface UpkeepLimits {
+export interface SeriesRetentionLimits {
   ageMsMax: number;
   bytesMax: number;
   seriesMax: number;
@@ -35,31 +35,31 @@ const FORGOTTEN_SHARE = 0.1;
 /** The number of free pages that one check returns to the file system. */
 const PAGES_A_CHECK = 512;
 
-export class Upkeep {
-  readonly #limits: UpkeepLimits;
-  readonly #catalog: Catalog;
+export class SeriesRetention {
+  readonly #limits: SeriesRetentionLimits;
+  readonly #catalog: SeriesCatalog;
 
-  constructor(limits: UpkeepLimits, catalog: Catalog) {
+  constructor(limits: SeriesRetentionLimits, catalog: SeriesCatalog) {
     this.#limits = limits;
     this.#catalog = catalog;
   }
 
-  work(database: Database, now: ClockReading): void {
+  work(database: SeriesDatabase, now: ClockReading): void {
     this.#thin(database, now);
     this.#delete(database, now);
     this.#makeRoom(database);
   }
 
-  #thin(database: Database, now: ClockReading): void {
-    const last = spanOf(windowOf(expiredBeforeMs(FULL_MS, now))) - 1;
+  #thin(database: SeriesDatabase, now: ClockReading): void {
+    const last = firstWindowOfSpan(blockWindowAt(expiredBeforeMs(FULL_MS, now))) - 1;
     let samples = 0;
     while (samples === 0 || samples < this.#catalog.size * THINNED_A_SERIES) {
       const [next] = database.rows<{ metric: number; window: number }>('unthinned', last);
       if (next === undefined) return;
-      const span = spanOf(next.window);
-      const rows = database.rows<BlockRow>('blocks', next.metric, span, span + SPAN_WINDOWS - 1);
-      const parts = thinned(
-        rows.flatMap(({ data }) => readBlock(data)),
+      const span = firstWindowOfSpan(next.window);
+      const rows = database.rows<BlockRow>('blocks', next.metric, span, span + WINDOWS_PER_SPAN - 1);
+      const parts = downsampleBlocks(
+        rows.flatMap(({ data }) => readSeriesBlock(data)),
         database.metricName(next.metric),
       );
       database.transaction(() => {
@@ -70,14 +70,14 @@ export class Upkeep {
     }
   }
 
-  #delete(database: Database, now: ClockReading): void {
+  #delete(database: SeriesDatabase, now: ClockReading): void {
     const { ageMsMax, bytesMax, log } = this.#limits;
     const expiredMs = expiredBeforeMs(ageMsMax, now);
     let deleted = 0;
     while (deleted < DELETED_A_CHECK) {
       const [oldest] = database.rows<{ level: number; window: number }>('oldest');
       if (oldest === undefined) break;
-      const endMs = (oldest.window + (oldest.level === 0 ? 1 : SPAN_WINDOWS)) * WINDOW_MS;
+      const endMs = (oldest.window + (oldest.level === 0 ? 1 : WINDOWS_PER_SPAN)) * BLOCK_WINDOW_MS;
       const isTooOld = endMs < expiredMs;
       const isTooMuch = database.bytes() > bytesMax;
       if (!isTooOld && !isTooMuch) break;
@@ -93,9 +93,9 @@ export class Upkeep {
   }
 
   /** Forgets the series whose samples are all deleted. */
-  #forgetSeries(database: Database, nowMs: number): void {
+  #forgetSeries(database: SeriesDatabase, nowMs: number): void {
     const [oldest] = database.rows<{ window: number }>('oldest');
-    const first = oldest === undefined ? nowMs : oldest.window * WINDOW_MS;
+    const first = oldest === undefined ? nowMs : oldest.window * BLOCK_WINDOW_MS;
     this.#forget(
       database,
       [...this.#catalog.all()].filter(({ open, untilMs }) => open === undefined && untilMs < first),
@@ -103,7 +103,7 @@ export class Upkeep {
   }
 
   /** Removes the series that ended longest ago if there are too many. With high Pod churn, new series matter more. */
-  #makeRoom(database: Database): void {
+  #makeRoom(database: SeriesDatabase): void {
     const { seriesMax, log } = this.#limits;
     if (this.#catalog.size < seriesMax) return;
     // The series with the highest id is kept, because that id must not be reused while blocks contain it.
@@ -115,7 +115,7 @@ export class Upkeep {
     this.#forget(database, oldest);
   }
 
-  #forget(database: Database, forgotten: readonly KnownSeries[]): void {
+  #forget(database: SeriesDatabase, forgotten: readonly CatalogSeries[]): void {
     if (forgotten.length === 0) return;
     database.transaction(() => {
       for (const { id } of forgotten) database.run('removeSeries', id);
@@ -126,19 +126,23 @@ export class Upkeep {
 }
 
 /** Downsamples one metric's samples from several windows into the parts of one block. */
-export function thinned(blocks: readonly Stored[], name: string): Part[] {
-  const bySeries = new Map<number, Stored[]>();
+export function downsampleBlocks(blocks: readonly EncodedSeries[], name: string): SeriesSampleRange[] {
+  const bySeries = new Map<number, EncodedSeries[]>();
   for (const stored of blocks) {
     const parts = bySeries.get(stored.id);
     if (parts === undefined) bySeries.set(stored.id, [stored]);
     else parts.push(stored);
   }
-  let last: { stored: readonly Stored[]; kept: Uint32Array; times: Float64Array } | undefined;
+  let last: { stored: readonly EncodedSeries[]; kept: Uint32Array; times: Float64Array } | undefined;
   return Array.from(bySeries)
     .toSorted(([a], [b]) => a - b)
     .map(([id, stored]) => {
-      const all = { name, times: joined(stored.map((part) => part.times)), values: joined(stored.map(valuesOf)) };
-      const kept = keptSamples(all, THINNED_MS);
+      const all = {
+        name,
+        times: joined(stored.map((part) => part.times)),
+        values: joined(stored.map(decodeSeriesValues)),
+      };
+      const kept = selectDownsampledIndices(all, THINNED_MS);
       // Series of one scrape keep sharing their timestamps.
       const isShared =
         last !== undefined &&

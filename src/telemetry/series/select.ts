@@ -1,17 +1,17 @@
 /** Finds the samples of a selector, in blocks and in memory. Values are decoded only when they are read. */
-import { Batch } from './batch.ts';
-import { BlockReader } from './block-reader.ts';
-import { type Column, COLUMN, ENTRY, type Places, VALUES_AT } from './block.ts';
-import type { Catalog, KnownSeries } from './catalog.ts';
-import type { History } from './history.ts';
-import type { Edges, Matcher, Series } from './series.ts';
-import { type Joined, StoredSeries } from './stored-series.ts';
+import { SeriesBatch } from './batch.ts';
+import { SeriesBlockReader } from './block-reader.ts';
+import { type BlockTimeColumn, COLUMN, OFFSET_ENTRY_LENGTH, type SeriesOffsets, VALUES_AT } from './block.ts';
+import type { CatalogSeries, SeriesCatalog } from './catalog.ts';
+import type { SampleHistory } from './history.ts';
+import type { QueryWindowEdges, SeriesLabelMatcher, TimeSeries } from './series.ts';
+import { type JoinedSeriesTimes, StoredSeries } from './stored-series.ts';
 
 interface Wanted {
-  matchers: readonly Matcher[];
+  matchers: readonly SeriesLabelMatcher[];
   fromMs: number;
   toMs: number;
-  edges?: Edges | undefined;
+  edges?: QueryWindowEdges | undefined;
 }
 
 /**
@@ -19,16 +19,16 @@ interface Wanted {
  * consistent with its samples in memory.
  */
 export function* selectSeries(
-  catalog: Catalog,
-  history: History,
+  catalog: SeriesCatalog,
+  history: SampleHistory,
   { matchers, fromMs, toMs, edges }: Wanted,
-): Generator<void, Series[]> {
-  const found: Series[] = [];
-  const reader = new BlockReader(edges);
+): Generator<void, TimeSeries[]> {
+  const found: TimeSeries[] = [];
+  const reader = new SeriesBlockReader(edges);
   const joinedOf = joining(fromMs, toMs);
   for (const [metric, group] of catalog.select(matchers, fromMs, toMs)) {
     const blocks = history.blocksOf(metric, group, { fromMs, toMs, reader });
-    const batch = new Batch(blocks);
+    const batch = new SeriesBatch(blocks);
     for (let index = 0; index < group.length; index++) {
       const series = group[index]!;
       const joined = joinedOf(series, blocks, index);
@@ -48,9 +48,14 @@ export function* selectSeries(
 function joining(
   fromMs: number,
   toMs: number,
-): (series: KnownSeries, blocks: readonly Places[], index: number) => Joined {
+): (series: CatalogSeries, blocks: readonly SeriesOffsets[], index: number) => JoinedSeriesTimes {
   let last:
-    | { joined: Joined; columns: readonly (Column | undefined)[]; open: Float64Array | undefined; count: number }
+    | {
+        joined: JoinedSeriesTimes;
+        columns: readonly (BlockTimeColumn | undefined)[];
+        open: Float64Array | undefined;
+        count: number;
+      }
     | undefined;
   return ({ open: samples }, blocks, index) => {
     const open = samples?.column.times;
@@ -67,17 +72,19 @@ function joining(
   };
 }
 
-function columnIn(block: Places | undefined, index: number): Column | undefined {
+function columnIn(block: SeriesOffsets | undefined, index: number): BlockTimeColumn | undefined {
   if (block === undefined || block.only !== undefined) return block?.only;
   const { entries, columns } = block;
-  return (entries[index * ENTRY + VALUES_AT] ?? -1) < 0 ? undefined : columns[entries[index * ENTRY + COLUMN] ?? 0];
+  return (entries[index * OFFSET_ENTRY_LENGTH + VALUES_AT] ?? -1) < 0
+    ? undefined
+    : columns[entries[index * OFFSET_ENTRY_LENGTH + COLUMN] ?? 0];
 }
 
 function joinedTimes(
-  columns: readonly (Column | undefined)[],
+  columns: readonly (BlockTimeColumn | undefined)[],
   open: Float64Array | undefined,
   { fromMs, toMs }: { fromMs: number; toMs: number },
-): Joined {
+): JoinedSeriesTimes {
   const length = columns.reduce((sum, column) => sum + (column?.times.length ?? 0), open?.length ?? 0);
   const times = new Float64Array(length);
   const isOutline = columns.some((column) => column?.counts !== undefined);

@@ -1,24 +1,24 @@
 /**
  * The time series interfaces that the store, the collectors and the queries share.
- * A staleness marker ("this series ended here") is the ordinary number `STALE`, because JavaScript may lose the bits of
+ * A staleness marker ("this series ended here") is the ordinary number `STALE_MARKER`, because JavaScript may lose the bits of
  * the NaN that Prometheus uses. Code that reads or writes Prometheus' own formats translates it (`STALE_NAN_BITS`).
  * Owns: the interfaces, and no data.
- * Read next: store.ts (the store behind them), ../promql/promql.ts (PromQL, which reads a `Source`).
+ * Read next: store.ts (the store behind them), ../promql/promql.ts (PromQL, which reads a `SeriesSource`).
  */
 import type { ClockReading } from '#src/base/stored-time.ts';
 
 /**
  * All labels of a series, with the metric name as `__name__`. An empty label equals a missing one, and is not stored.
  */
-export type Labels = Readonly<Record<string, string>>;
+export type SeriesLabels = Readonly<Record<string, string>>;
 
 /** The staleness marker: a denormal number whose bits spell "Stale", and which no metric has as its value. */
-export const STALE = 0x5374616c65 * Number.MIN_VALUE;
+export const STALE_MARKER = 0x5374616c65 * Number.MIN_VALUE;
 /** The NaN that stands for a stale marker in Prometheus' exposition, remote write and blocks. */
 export const STALE_NAN_BITS = 0x7ff0000000000002n;
 
-export interface Series {
-  readonly labels: Labels;
+export interface TimeSeries {
+  readonly labels: SeriesLabels;
   /**
    * A hash of the labels without the metric name. It is equal for series that differ only by name, and almost never for
    * others.
@@ -35,7 +35,7 @@ export interface Series {
    * Returns the values in the buffer `room`, which the next series overwrites, for a caller that reads one series at a
    * time. If this function is absent, there is nothing to decode.
    */
-  valuesIn?(room: Room): Float64Array;
+  valuesIn?(room: ScratchBuffer): Float64Array;
   /**
    * True if it is known that no value is below its predecessor or a stale marker, which saves scanning them. A stored series knows
    * this once its values were read.
@@ -50,27 +50,27 @@ export interface Series {
    * Present with `counts` if the series has resets. Returns, for each sample, the sum of the values lost to counter
    * resets since the previous sample. `values` must be those of this series.
    */
-  lossesIn?(values: Float64Array, room: Room): Float64Array;
+  lossesIn?(values: Float64Array, room: ScratchBuffer): Float64Array;
   /** The batch of series that this one can be summed with. `place` is its index in the batch. */
-  readonly counters?: Counters;
+  readonly counters?: SummableCounters;
   readonly place?: number;
 }
 
 /** Series of one metric that can be summed sample by sample while they are decoded. */
-export interface Counters {
+export interface SummableCounters {
   /** Returns all timestamps of the series at this index, including those outside the requested range. */
   wholeTimes(place: number): { times: Float64Array; counts?: Float64Array | undefined };
   /** Returns the values for those timestamps. Only the first `count` are decoded, and the rest are arbitrary. */
-  firstValues(place: number, count: number, room: Room): Float64Array;
+  firstValues(place: number, count: number, room: ScratchBuffer): Float64Array;
   /**
    * Adds the increases between samples to the sums. For each member, returns -1 if it was not added because it has a
    * reset or non-decimal values. Otherwise returns the sample index before which a window may start so low that zero is
    * within `ratio` times its increase.
    */
-  addIncreases(asked: CountersAsked): Int32Array;
+  addIncreases(asked: CounterSumRequest): Int32Array;
 }
 
-export interface CountersAsked {
+export interface CounterSumRequest {
   /** The indices of series that have the same timestamps. */
   members: Int32Array;
   /** For each member, the array of sums that it is added to, indexed by sample. */
@@ -84,7 +84,7 @@ export interface CountersAsked {
  * The windows of a query that needs only the first and the last sample of each. A window covers the time after `end -
  * rangeMs` up to `end`.
  */
-export interface Edges {
+export interface QueryWindowEdges {
   /** The end of the first window. */
   readonly firstMs: number;
   /** The interval between windows, or 0 if all windows are the same. */
@@ -94,7 +94,7 @@ export interface Edges {
 }
 
 /** A reusable buffer for the values of one series at a time. */
-export class Room {
+export class ScratchBuffer {
   #numbers = new Float64Array(0);
   #taken = this.#numbers;
 
@@ -108,44 +108,52 @@ export class Room {
   }
 }
 
-export interface Matcher {
+export interface SeriesLabelMatcher {
   name: string;
   type: '=' | '!=' | '=~' | '!~';
   value: string;
 }
 
-export interface Selection {
-  series: Series[];
+export interface SeriesSelection {
+  series: TimeSeries[];
   /** The nodes that did not respond. */
   missing: string[];
 }
 
 /** The series that a query reads: those of this node's store, or of the stores of all nodes merged. */
-export interface Source {
+export interface SeriesSource {
   /**
    * Selects the samples with `fromMs` ≤ time ≤ `toMs`. With `edges`, samples that the caller does not need may be
    * omitted (see `counts`).
    * @throws SelectorProblem for an invalid regular expression
    */
-  select(matchers: readonly Matcher[], fromMs: number, toMs: number, edges?: Edges): Promise<Selection>;
+  select(
+    matchers: readonly SeriesLabelMatcher[],
+    fromMs: number,
+    toMs: number,
+    edges?: QueryWindowEdges,
+  ): Promise<SeriesSelection>;
 }
 
-export interface Sample {
+export interface MetricSample {
   /**
    * The labels of the series. The store caches by object identity, so a collector that passes the same object on each
    * scrape saves most of the work.
    */
-  labels: Labels;
+  labels: SeriesLabels;
   value: number;
 }
 
 /** The reason why a received sample is rejected. */
-export type Refused = 'older than the last one of its series' | 'one series too many' | 'the disk has no room';
+export type SampleRejectionReason =
+  | 'older than the last one of its series'
+  | 'one series too many'
+  | 'the disk has no room';
 
 /** How far ahead of the local clock the timestamps of pushed samples may be, as in Prometheus. */
-export const SENT_AHEAD_MS_MAX = 600_000;
+export const PUSHED_SAMPLE_AHEAD_MS_MAX = 600_000;
 
-export interface StoreStats {
+export interface SeriesStoreStats {
   series: number;
   samples: number;
   /** The size of the file. */
@@ -160,18 +168,22 @@ export interface StoreStats {
   problem?: string;
 }
 
-export interface SeriesStore extends Source {
+export interface SeriesStore extends SeriesSource {
   /** Adds the samples of one scrape. Samples out of order or too old are dropped and counted. */
-  append(timeMs: number, samples: Iterable<Sample>): void;
+  append(timeMs: number, samples: Iterable<MetricSample>): void;
   /**
    * Adds pushed samples, which may be as old as the retention period. Calls `refused` for each sample that is not
    * stored, except for exact duplicates of stored samples.
    */
-  appendSent(timeMs: number, samples: Iterable<Sample>, refused: (sample: Sample, why: Refused) => void): void;
-  labelNames(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<string[]>;
-  labelValues(name: string, matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<string[]>;
-  seriesOf(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Labels[]>;
-  stats(): StoreStats;
+  appendSent(
+    timeMs: number,
+    samples: Iterable<MetricSample>,
+    refused: (sample: MetricSample, why: SampleRejectionReason) => void,
+  ): void;
+  labelNames(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Promise<string[]>;
+  labelValues(name: string, matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Promise<string[]>;
+  seriesOf(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Promise<SeriesLabels[]>;
+  stats(): SeriesStoreStats;
   /** Runs maintenance: writes new samples, downsamples, and deletes by age and size. Call it every few seconds. */
   check(now: ClockReading): void;
   /** Writes pending samples, and closes the file. */

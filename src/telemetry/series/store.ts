@@ -10,13 +10,22 @@
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ClockReading } from '#src/base/stored-time.ts';
-import { Catalog, type KnownSeries } from './catalog.ts';
-import { History } from './history.ts';
+import { type CatalogSeries, SeriesCatalog } from './catalog.ts';
+import { SampleHistory } from './history.ts';
 import { LateSamples } from './late-samples.ts';
-import { Scrape } from './open-samples.ts';
+import { ScrapeAppender } from './open-samples.ts';
 import { selectSeries } from './select.ts';
-import type { Edges, Labels, Matcher, Refused, Sample, Selection, SeriesStore, StoreStats } from './series.ts';
-import { inTurns } from './time-slices.ts';
+import type {
+  MetricSample,
+  QueryWindowEdges,
+  SampleRejectionReason,
+  SeriesLabelMatcher,
+  SeriesLabels,
+  SeriesSelection,
+  SeriesStore,
+  SeriesStoreStats,
+} from './series.ts';
+import { runWithYields } from './time-slices.ts';
 
 const REPORT_MS = 10_000;
 const TOO_MANY_SERIES: ExpiringProblemKind = {
@@ -27,7 +36,7 @@ const TOO_MANY_SERIES: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-export interface StoreOptions {
+export interface SeriesStoreOptions {
   /** The path of the database file. Its folder must exist. */
   path: string;
   log: Log;
@@ -42,7 +51,7 @@ export interface StoreOptions {
 const HOUR_MS = 3_600_000;
 /** The maximum number of late samples, for closed windows, that are buffered until the next check. */
 const LATE_MAX = 50_000;
-export const STORE_DEFAULTS = { ageMsMax: 24 * HOUR_MS, bytesMax: 512 << 20, seriesMax: 100_000 };
+export const SERIES_STORE_DEFAULTS = { ageMsMax: 24 * HOUR_MS, bytesMax: 512 << 20, seriesMax: 100_000 };
 /** Extra capacity beyond `seriesMax` for essential series, so that Pod churn cannot blind the alerts. */
 const RESERVE_SHARE = 0.1;
 /**
@@ -52,37 +61,41 @@ const RESERVE_SHARE = 0.1;
 const ESSENTIAL =
   /^(up$|ALERTS|kontiki_|node_|kube_(node|deployment|statefulset|daemonset|persistentvolume)|kube_pod_container_status_waiting_reason$)/;
 
-const isEssential = ({ __name__: name = '', reason }: Labels): boolean =>
+const isEssential = ({ __name__: name = '', reason }: SeriesLabels): boolean =>
   ESSENTIAL.test(name) && reason !== 'ContainerCreating' && reason !== 'PodInitializing';
 
-export function openSeriesStore(options: StoreOptions): SeriesStore {
-  return new Store({ ...STORE_DEFAULTS, ...options });
+export function openSeriesStore(options: SeriesStoreOptions): SeriesStore {
+  return new Store({ ...SERIES_STORE_DEFAULTS, ...options });
 }
 
 class Store implements SeriesStore {
-  readonly #options: Required<StoreOptions>;
-  readonly #catalog = new Catalog();
-  readonly #history: History;
+  readonly #options: Required<SeriesStoreOptions>;
+  readonly #catalog = new SeriesCatalog();
+  readonly #history: SampleHistory;
   readonly #late = new LateSamples();
   #outOfOrder = 0;
   #refused = 0;
   #saidRefused = false;
   #refusedMs = -Infinity;
 
-  constructor(options: Required<StoreOptions>) {
+  constructor(options: Required<SeriesStoreOptions>) {
     this.#options = options;
-    this.#history = new History(options, this.#catalog);
+    this.#history = new SampleHistory(options, this.#catalog);
   }
 
-  append(timeMs: number, samples: Iterable<Sample>): void {
+  append(timeMs: number, samples: Iterable<MetricSample>): void {
     if (timeMs >= this.#history.openFromMs) this.#add(timeMs, samples);
     // Old scraped samples are dropped. Otherwise a target with its own timestamps would make old blocks be rewritten
     // again and again.
     else for (const _ of samples) this.#outOfOrder++;
   }
 
-  #add(timeMs: number, samples: Iterable<Sample>, refused?: (sample: Sample, why: Refused) => void): void {
-    const scrape = new Scrape(timeMs);
+  #add(
+    timeMs: number,
+    samples: Iterable<MetricSample>,
+    refused?: (sample: MetricSample, why: SampleRejectionReason) => void,
+  ): void {
+    const scrape = new ScrapeAppender(timeMs);
     this.#history.saw(timeMs);
     for (const sample of samples) {
       const { labels, value } = sample;
@@ -101,7 +114,11 @@ class Store implements SeriesStore {
     }
   }
 
-  appendSent(timeMs: number, samples: Iterable<Sample>, refused: (sample: Sample, why: Refused) => void): void {
+  appendSent(
+    timeMs: number,
+    samples: Iterable<MetricSample>,
+    refused: (sample: MetricSample, why: SampleRejectionReason) => void,
+  ): void {
     if (timeMs >= this.#history.openFromMs) {
       this.#add(timeMs, samples, refused);
       return;
@@ -114,7 +131,7 @@ class Store implements SeriesStore {
     }
   }
 
-  #seriesFor(labels: Labels, timeMs: number): KnownSeries | undefined {
+  #seriesFor(labels: SeriesLabels, timeMs: number): CatalogSeries | undefined {
     const known = this.#catalog.find(labels);
     if (known !== undefined) return known;
     const { seriesMax, log } = this.#options;
@@ -139,24 +156,34 @@ class Store implements SeriesStore {
     return undefined;
   }
 
-  async select(matchers: readonly Matcher[], fromMs: number, toMs: number, edges?: Edges): Promise<Selection> {
+  async select(
+    matchers: readonly SeriesLabelMatcher[],
+    fromMs: number,
+    toMs: number,
+    edges?: QueryWindowEdges,
+  ): Promise<SeriesSelection> {
     const work = selectSeries(this.#catalog, this.#history, { matchers, fromMs, toMs, edges });
-    return { series: await inTurns(work), missing: [] };
+    return { series: await runWithYields(work), missing: [] };
   }
 
-  seriesOf(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Labels[]> {
+  seriesOf(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Promise<SeriesLabels[]> {
     return settled(() =>
       [...this.#catalog.select(matchers, fromMs, toMs)].flatMap(([, found]) => found.map(({ labels }) => labels)),
     );
   }
 
-  async labelNames(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<string[]> {
+  async labelNames(matchers: readonly SeriesLabelMatcher[], fromMs: number, toMs: number): Promise<string[]> {
     const names = new Set<string>();
     for (const labels of await this.seriesOf(matchers, fromMs, toMs)) for (const name in labels) names.add(name);
     return [...names].toSorted();
   }
 
-  async labelValues(name: string, matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<string[]> {
+  async labelValues(
+    name: string,
+    matchers: readonly SeriesLabelMatcher[],
+    fromMs: number,
+    toMs: number,
+  ): Promise<string[]> {
     const values = new Set<string>();
     for (const labels of await this.seriesOf(matchers, fromMs, toMs)) {
       const value = labels[name];
@@ -165,7 +192,7 @@ class Store implements SeriesStore {
     return [...values].toSorted();
   }
 
-  stats(): StoreStats {
+  stats(): SeriesStoreStats {
     const { samples, bytes, sinceMs, problem } = this.#history.stats();
     const stats = {
       series: this.#catalog.size,

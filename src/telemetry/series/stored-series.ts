@@ -1,11 +1,11 @@
 /** A series whose values are still encoded. */
-import { COLUMN, ENTRY, LOSSES_AT, type Places, RISES, VALUES_AT } from './block.ts';
-import type { KnownSeries } from './catalog.ts';
-import { readNumbers } from './numbers.ts';
-import { type Counters, type Labels, Room, type Series, STALE } from './series.ts';
+import { COLUMN, LOSSES_AT, OFFSET_ENTRY_LENGTH, RISES, type SeriesOffsets, VALUES_AT } from './block.ts';
+import type { CatalogSeries } from './catalog.ts';
+import { readNumberColumn } from './numbers.ts';
+import { ScratchBuffer, type SeriesLabels, STALE_MARKER, type SummableCounters, type TimeSeries } from './series.ts';
 
 /** The timestamps of a series across all of its blocks and memory. */
-export interface Joined {
+export interface JoinedSeriesTimes {
   readonly times: Float64Array;
   readonly counts: Float64Array | undefined;
   /** The timestamps and counts before they were trimmed to the queried range. */
@@ -14,11 +14,11 @@ export interface Joined {
   readonly skipped: number;
 }
 
-export class StoredSeries implements Series {
-  readonly labels: Labels;
+export class StoredSeries implements TimeSeries {
+  readonly labels: SeriesLabels;
   readonly unnamed: number;
-  readonly joined: Joined;
-  readonly counters: Counters & { readonly blocks: readonly Places[] };
+  readonly joined: JoinedSeriesTimes;
+  readonly counters: SummableCounters & { readonly blocks: readonly SeriesOffsets[] };
   readonly place: number;
   /** The values in memory. The first `openCount` never change, but more may be appended. */
   readonly open: Float64Array | undefined;
@@ -28,8 +28,8 @@ export class StoredSeries implements Series {
 
   /** `place` is the index of the series' entry in the blocks. */
   constructor(
-    { labels, unnamed, open }: KnownSeries,
-    joined: Joined,
+    { labels, unnamed, open }: CatalogSeries,
+    joined: JoinedSeriesTimes,
     counters: StoredSeries['counters'],
     place: number,
   ) {
@@ -52,10 +52,10 @@ export class StoredSeries implements Series {
   }
 
   get values(): Float64Array {
-    return this.valuesIn(new Room());
+    return this.valuesIn(new ScratchBuffer());
   }
 
-  valuesIn(room: Room): Float64Array {
+  valuesIn(room: ScratchBuffer): Float64Array {
     const { skipped, times } = this.joined;
     const all = this.decode(room);
     return skipped === 0 && times.length === all.length ? all : all.subarray(skipped, skipped + times.length);
@@ -65,18 +65,18 @@ export class StoredSeries implements Series {
    * Decodes all values, including those outside the requested range, and determines whether they only rise. Blocks that
    * start at or after `end` are skipped.
    */
-  decode(room: Room, end = Infinity): Float64Array {
+  decode(room: ScratchBuffer, end = Infinity): Float64Array {
     const all = room.take(this.joined.whole.times.length);
     // Each block records whether its own values rise, so only block boundaries and the samples in memory are checked.
     let rises = true;
     let at = 0;
-    const entry = this.place * ENTRY;
+    const entry = this.place * OFFSET_ENTRY_LENGTH;
     for (const { data, entries, columns } of this.counters.blocks) {
       const place = entries[entry + VALUES_AT] ?? -1;
       if (place < 0) continue;
       if (at >= end) return all;
       const length = columns[entries[entry + COLUMN] ?? 0]?.times.length ?? 0;
-      readNumbers(data, place, length, all, at);
+      readNumberColumn(data, place, length, all, at);
       rises &&= entries[entry + RISES] !== 0 && (at === 0 || (all[at] ?? 0) >= (all[at - 1] ?? 0));
       at += length;
     }
@@ -89,11 +89,11 @@ export class StoredSeries implements Series {
     return all;
   }
 
-  lossesIn(values: Float64Array, room: Room): Float64Array {
+  lossesIn(values: Float64Array, room: ScratchBuffer): Float64Array {
     const { skipped, whole } = this.joined;
     const all = whole.times.length;
     const losses = room.take(all).fill(0);
-    const entry = this.place * ENTRY;
+    const entry = this.place * OFFSET_ENTRY_LENGTH;
     let at = 0;
     for (const { data, entries, columns, hasLosses } of this.counters.blocks) {
       if ((entries[entry + VALUES_AT] ?? -1) < 0) continue;
@@ -101,9 +101,9 @@ export class StoredSeries implements Series {
       if (!hasLosses) addLosses(values, losses, { at, end, skipped });
       else {
         // An outline stores its own losses, except for those before its first sample.
-        if (entries[entry + RISES] === 0) readNumbers(data, entries[entry + LOSSES_AT] ?? 0, end - at, losses, at);
+        if (entries[entry + RISES] === 0) readNumberColumn(data, entries[entry + LOSSES_AT] ?? 0, end - at, losses, at);
         let first = at;
-        while (first < end && values[first - skipped] === STALE) first++;
+        while (first < end && values[first - skipped] === STALE_MARKER) first++;
         addLosses(values, losses, { at: first, end: Math.min(first + 1, end), skipped });
       }
       at = end;
@@ -123,11 +123,11 @@ function addLosses(
   { at, end, skipped }: { at: number; end: number; skipped: number },
 ): void {
   let last = at - skipped - 1;
-  while (last >= 0 && values[last] === STALE) last--;
+  while (last >= 0 && values[last] === STALE_MARKER) last--;
   let before = values[last] ?? -Infinity;
   for (let next = at; next < end; next++) {
-    const value = values[next - skipped] ?? STALE;
-    if (value === STALE) continue;
+    const value = values[next - skipped] ?? STALE_MARKER;
+    if (value === STALE_MARKER) continue;
     if (value < before) losses[next] = (losses[next] ?? 0) + before;
     before = value;
   }

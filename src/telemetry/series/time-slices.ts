@@ -10,4 +10,4 @@ const CLOCK = {
 export const realTimeSlices = (lengthMs = TIME_SLICE_MS): TimeSlicer => new TimeSlicer(CLOCK, Infinity, { lengthMs });
 
 /** Runs all steps of an iterator, yielding to the event loop in between. */
-export const inTurns = <T>(work: Iterator<unknown, T>): Promise<T> => runInTimeSlices(work, realTimeSlices());
+export const runWithYields = <T>(work: Iterator<unknown, T>): Promise<T> => runInTimeSlices(work, realTimeSlices());

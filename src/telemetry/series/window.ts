@@ -1,19 +1,19 @@
 /** Divides time into windows and spans. A block holds one window, and downsampling merges the windows of a span. */
 
-export const WINDOW_MS = 1_800_000;
-export const SPAN_WINDOWS = 4;
+export const BLOCK_WINDOW_MS = 1_800_000;
+export const WINDOWS_PER_SPAN = 4;
 
-export function windowOf(ms: number): number {
-  return Math.floor(ms / WINDOW_MS);
+export function blockWindowAt(ms: number): number {
+  return Math.floor(ms / BLOCK_WINDOW_MS);
 }
 
 /** Returns the first window of the span that contains a window. */
-export function spanOf(window: number): number {
-  return Math.floor(window / SPAN_WINDOWS) * SPAN_WINDOWS;
+export function firstWindowOfSpan(window: number): number {
+  return Math.floor(window / WINDOWS_PER_SPAN) * WINDOWS_PER_SPAN;
 }
 
 /** The index of the first time after `ms`, among the first `count` times. */
-export function indexAfter(times: Float64Array, count: number, ms: number): number {
+export function sampleIndexAfter(times: Float64Array, count: number, ms: number): number {
   let low = 0;
   let high = count;
   while (low < high) {

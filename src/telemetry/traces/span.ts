@@ -1,6 +1,6 @@
 /** A span: one step of a traced request, as OpenTelemetry reports it. */
 
-export interface Span {
+export interface TraceSpan {
   /** The id of the trace: 32 hexadecimal digits. The ids of spans have 16. */
   traceId: string;
   spanId: string;
@@ -19,12 +19,12 @@ export interface Span {
 }
 
 /** A span in a search result, with its Pod. */
-export interface FoundSpan extends Span {
+export interface StoredTraceSpan extends TraceSpan {
   namespace: string;
   pod: string;
 }
 
-export interface TraceQuestion {
+export interface TraceSearchRequest {
   traceId: string;
   /** The namespaces to search. If absent, all are searched. */
   namespaces?: string[] | undefined;

@@ -1,44 +1,46 @@
 /** Reads the requests of OpenTelemetry's exporters to /v1/traces: ExportTraceServiceRequest as protobuf or JSON. */
 import { type ProtobufField, protobufFields } from '#src/base/protobuf.ts';
 import {
-  type Attributes,
-  attributesOf,
-  attributesOfJson,
-  inside,
-  type JsonPair,
-  microsOf,
-  serviceOf,
+  decodeOtlpAttributes,
+  type OtlpAttributes,
+  type OtlpJsonKeyValue,
+  otlpNanosToMicros,
+  otlpServiceName,
+  parseOtlpJsonAttributes,
+  protobufFieldContents,
 } from '#src/telemetry/otlp/values.ts';
-import type { Span } from './span.ts';
+import type { TraceSpan } from './span.ts';
 
 const ERROR = 2;
 
 /** Reads a request in protobuf. @throws Error when the body is no such request. */
-export function spansOfProtobuf(body: Uint8Array): Span[] {
-  return inside(body, 1).flatMap((resourceSpans) => {
-    const resource = inside(resourceSpans, 1).flatMap((one) => inside(one, 1));
-    const common = attributesOf(resource);
-    return inside(resourceSpans, 2).flatMap((scope) => inside(scope, 2).map((span) => spanOf(span, common)));
+export function parseOtlpSpansProtobuf(body: Uint8Array): TraceSpan[] {
+  return protobufFieldContents(body, 1).flatMap((resourceSpans) => {
+    const resource = protobufFieldContents(resourceSpans, 1).flatMap((one) => protobufFieldContents(one, 1));
+    const common = decodeOtlpAttributes(resource);
+    return protobufFieldContents(resourceSpans, 2).flatMap((scope) =>
+      protobufFieldContents(scope, 2).map((span) => spanOf(span, common)),
+    );
   });
 }
 
-function spanOf(message: Uint8Array, common: Attributes): Span {
+function spanOf(message: Uint8Array, common: OtlpAttributes): TraceSpan {
   const fields = new Map<number, ProtobufField>();
   for (const field of protobufFields(message)) fields.set(field.number, field);
   const hex = (field: number): string => fields.get(field)?.bytes.toString('hex') ?? '';
-  const micros = (field: number): number => microsOf(fields.get(field)?.value);
+  const micros = (field: number): number => otlpNanosToMicros(fields.get(field)?.value);
   const status = [...protobufFields(fields.get(15)?.bytes ?? Buffer.alloc(0))];
   return checked({
     traceId: hex(1),
     spanId: hex(2),
     parentId: hex(4),
     name: fields.get(5)?.bytes.toString('utf8') ?? '',
-    service: serviceOf(common),
+    service: otlpServiceName(common),
     beganUs: micros(7),
     endedUs: micros(8),
     isError: status.some(({ number, value }) => number === 3 && Number(value) === ERROR),
     message: status.find(({ number }) => number === 2)?.bytes.toString('utf8') ?? '',
-    attributes: { ...common, ...attributesOf(inside(message, 9)) },
+    attributes: { ...common, ...decodeOtlpAttributes(protobufFieldContents(message, 9)) },
   });
 }
 
@@ -50,17 +52,17 @@ interface JsonSpan {
   startTimeUnixNano?: string | number;
   endTimeUnixNano?: string | number;
   status?: { code?: number; message?: string };
-  attributes?: JsonPair[];
+  attributes?: OtlpJsonKeyValue[];
 }
 interface JsonRequest {
-  resourceSpans?: { resource?: { attributes?: JsonPair[] }; scopeSpans?: { spans?: JsonSpan[] }[] }[];
+  resourceSpans?: { resource?: { attributes?: OtlpJsonKeyValue[] }; scopeSpans?: { spans?: JsonSpan[] }[] }[];
 }
 
 /** Reads a request in JSON. @throws Error when the text is no such request. */
-export function spansOfJson(text: string): Span[] {
+export function parseOtlpSpansJson(text: string): TraceSpan[] {
   const { resourceSpans = [] } = JSON.parse(text) as JsonRequest;
   return resourceSpans.flatMap(({ resource, scopeSpans = [] }) => {
-    const common = attributesOfJson(resource?.attributes);
+    const common = parseOtlpJsonAttributes(resource?.attributes);
     return scopeSpans.flatMap(({ spans = [] }) =>
       spans.map((span) =>
         checked({
@@ -68,19 +70,19 @@ export function spansOfJson(text: string): Span[] {
           spanId: (span.spanId ?? '').toLowerCase(),
           parentId: (span.parentSpanId ?? '').toLowerCase(),
           name: span.name ?? '',
-          service: serviceOf(common),
-          beganUs: microsOf(span.startTimeUnixNano),
-          endedUs: microsOf(span.endTimeUnixNano),
+          service: otlpServiceName(common),
+          beganUs: otlpNanosToMicros(span.startTimeUnixNano),
+          endedUs: otlpNanosToMicros(span.endTimeUnixNano),
           isError: span.status?.code === ERROR,
           message: span.status?.message ?? '',
-          attributes: { ...common, ...attributesOfJson(span.attributes) },
+          attributes: { ...common, ...parseOtlpJsonAttributes(span.attributes) },
         }),
       ),
     );
   });
 }
 
-function checked(span: Span): Span {
+function checked(span: TraceSpan): TraceSpan {
   if (!/^[0-9a-f]{32}$/.test(span.traceId))
     throw new Error(`'${span.traceId}' is no id of a trace: 32 hexadecimal digits`);
   if (!/^[0-9a-f]{16}$/.test(span.spanId))

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { fairShare } from '#src/telemetry/fair-share.ts';
-import type { FoundSpan, Span, TraceQuestion } from './span.ts';
+import type { StoredTraceSpan, TraceSearchRequest, TraceSpan } from './span.ts';
 import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 
 const KEPT_MS = 24 * 3_600_000;
@@ -18,15 +18,18 @@ const PART_KEPT = 0.9;
 const FORMAT = 1;
 
 interface SpanStore {
-  add(spans: readonly Span[], of: { namespace: string; pod: string }): void;
+  add(spans: readonly TraceSpan[], of: { namespace: string; pod: string }): void;
   /** Finds the spans of a trace, sorted by start time. */
-  find(question: TraceQuestion): FoundSpan[];
+  find(question: TraceSearchRequest): StoredTraceSpan[];
   tidy(): void;
   close(): void;
 }
 
 /** Opens the database. A damaged file is removed. */
-export function openSpans(path: string, { bytesMax, now }: { bytesMax: number; now: () => ClockReading }): SpanStore {
+export function openSpanStore(
+  path: string,
+  { bytesMax, now }: { bytesMax: number; now: () => ClockReading },
+): SpanStore {
   const database = opened(path);
   const numberOf = (sql: string): number => Number(Object.values(database.prepare(sql).get() ?? {})[0] ?? 0);
   const add = database.prepare('INSERT OR REPLACE INTO spans VALUES (?, ?, ?, ?, ?, ?)');
@@ -48,7 +51,7 @@ export function openSpans(path: string, { bytesMax, now }: { bytesMax: number; n
         .all(traceId, FOUND_MAX);
       return rows
         .map((row) => ({
-          ...(JSON.parse(String(row['span'])) as Span),
+          ...(JSON.parse(String(row['span'])) as TraceSpan),
           namespace: String(row['namespace']),
           pod: String(row['pod']),
         }))

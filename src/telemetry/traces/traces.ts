@@ -7,65 +7,65 @@
 import { join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import { createListener } from '#src/telemetry/logs/listener.ts';
-import { createPodAt } from '#src/telemetry/logs/pod-at.ts';
-import { watchSettings } from '#src/telemetry/logs/settings-watch.ts';
-import { metricsOfJson, metricsOfProtobuf } from '#src/telemetry/otlp/metrics.ts';
-import type { Rejected } from '#src/telemetry/otlp/partial-success.ts';
-import { recordsOfJson, recordsOfProtobuf } from '#src/telemetry/otlp/records.ts';
-import { seriesOf } from '#src/telemetry/otlp/series.ts';
-import { createOtlpServer, type Signal } from '#src/telemetry/otlp/server.ts';
-import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
+import { createTelemetryListener } from '#src/telemetry/logs/listener.ts';
+import { createPodByIpLookup } from '#src/telemetry/logs/pod-at.ts';
+import { watchLogSettings } from '#src/telemetry/logs/settings-watch.ts';
+import { parseOtlpMetricsJson, parseOtlpMetricsProtobuf } from '#src/telemetry/otlp/metrics.ts';
+import type { RejectedDataPoints } from '#src/telemetry/otlp/partial-success.ts';
+import { parseOtlpLogsJson, parseOtlpLogsProtobuf } from '#src/telemetry/otlp/records.ts';
+import { translateOtlpMetrics } from '#src/telemetry/otlp/series.ts';
+import { createOtlpServer, type OtlpSignalHandler } from '#src/telemetry/otlp/server.ts';
+import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { watchClockJumps } from '#src/base/stored-time.ts';
-import type { TraceQuestion } from './span.ts';
-import { spansOfJson, spansOfProtobuf } from './spans.ts';
-import { openSpans } from './store.ts';
+import type { TraceSearchRequest } from './span.ts';
+import { parseOtlpSpansJson, parseOtlpSpansProtobuf } from './spans.ts';
+import { openSpanStore } from './store.ts';
 
-export const PORT_DEFAULT = 4318;
-export const GRPC_PORT_DEFAULT = 4317;
+export const OTLP_HTTP_PORT_DEFAULT = 4318;
+export const OTLP_GRPC_PORT_DEFAULT = 4317;
 const TIDY_MS = 10 * 60_000;
 /** The share of the logs' disk space that traces may take. */
 const PART_OF_SPACE = 0.125;
 
-export function createTraces(options: PartOptions): Part {
+export function createTraceSubsystem(options: TelemetrySubsystemOptions): TelemetrySubsystem {
   const { directory, settings, clock, log, askNode, askPart } = options;
-  const spans = openSpans(join(directory, 'spans.db'), {
+  const spans = openSpanStore(join(directory, 'spans.db'), {
     bytesMax: settings.maxSizeMb * 1024 * 1024 * PART_OF_SPACE,
     now: watchClockJumps(clock),
   });
-  const podAt = createPodAt(options, 'traces.sender');
-  const signals: Record<string, Signal> = {
+  const podAt = createPodByIpLookup(options, 'traces.sender');
+  const signals: Record<string, OtlpSignalHandler> = {
     '/v1/traces'(body, isJson) {
-      const taken = isJson ? spansOfJson(body.toString('utf8')) : spansOfProtobuf(body);
+      const taken = isJson ? parseOtlpSpansJson(body.toString('utf8')) : parseOtlpSpansProtobuf(body);
       return (pod) => spans.add(taken, placeOf(pod));
     },
     '/v1/logs'(body, isJson) {
-      const records = isJson ? recordsOfJson(body.toString('utf8')) : recordsOfProtobuf(body);
+      const records = isJson ? parseOtlpLogsJson(body.toString('utf8')) : parseOtlpLogsProtobuf(body);
       return (pod) => askPart('logs.keep', { records, pod });
     },
     '/v1/metrics'(body, isJson) {
-      const metrics = isJson ? metricsOfJson(body.toString('utf8')) : metricsOfProtobuf(body);
+      const metrics = isJson ? parseOtlpMetricsJson(body.toString('utf8')) : parseOtlpMetricsProtobuf(body);
       return async (pod) => {
-        const { rejected, ...request } = seriesOf(metrics, { pod, nowMs: clock.wallMs() });
-        const refused = (await askPart('metrics.keep', request)) as Rejected;
+        const { rejected, ...request } = translateOtlpMetrics(metrics, { pod, nowMs: clock.wallMs() });
+        const refused = (await askPart('metrics.keep', request)) as RejectedDataPoints;
         return { points: rejected.points + refused.points, message: rejected.message || refused.message };
       };
     },
   };
-  const server = createListener<{ port: number }>({
+  const server = createTelemetryListener<{ port: number }>({
     clock,
     log,
     what: 'spans, log records and metrics of OpenTelemetry',
     listen: ({ port }) => createOtlpServer({ port, podAt, signals }),
   });
-  const grpcServer = createListener<{ port: number }>({
+  const grpcServer = createTelemetryListener<{ port: number }>({
     clock,
     log,
     what: 'requests of OpenTelemetry over gRPC',
     // The gRPC server is loaded lazily, because few nodes receive anything and HTTP/2 takes memory.
     listen: async ({ port }) => {
-      const { createGrpcServer } = await import('#src/telemetry/otlp/grpc.ts');
-      return await createGrpcServer({ port, podAt, signals });
+      const { createOtlpGrpcServer } = await import('#src/telemetry/otlp/grpc.ts');
+      return await createOtlpGrpcServer({ port, podAt, signals });
     },
   });
   const tidying = createLoop({
@@ -81,18 +81,18 @@ export function createTraces(options: PartOptions): Part {
     },
   });
   tidying.start();
-  const watch = watchSettings({
+  const watch = watchLogSettings({
     askNode,
     clock,
     log,
     changed({ receive }) {
-      server.use(receive?.otlp && { port: receive.otlp.port ?? PORT_DEFAULT });
-      grpcServer.use(receive?.otlp && { port: receive.otlp.grpcPort ?? GRPC_PORT_DEFAULT });
+      server.use(receive?.otlp && { port: receive.otlp.port ?? OTLP_HTTP_PORT_DEFAULT });
+      grpcServer.use(receive?.otlp && { port: receive.otlp.grpcPort ?? OTLP_GRPC_PORT_DEFAULT });
     },
   });
   return {
     questions: {
-      'traces.find': (body) => spans.find(body as TraceQuestion),
+      'traces.find': (body) => spans.find(body as TraceSearchRequest),
       'traces.sender': (body) => askNode('logs.sender', body, { timeoutMs: 5000 }),
     },
     close() {

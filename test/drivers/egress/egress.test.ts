@@ -14,9 +14,9 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { type EgressRoute, openEgressConnection, sendEgressRequest } from '#src/drivers/egress/egress.ts';
 import { sendMail } from '#src/drivers/egress/mail.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { post as postLogs } from '#src/telemetry/logs/send/outcome.ts';
-import { post as postAlert } from '#src/telemetry/notify/post.ts';
-import { createRequester } from '#src/telemetry/scrape/request.ts';
+import { postLogBatch } from '#src/telemetry/logs/send/outcome.ts';
+import { postToReceiver } from '#src/telemetry/notify/post.ts';
+import { createScrapeRequester } from '#src/telemetry/scrape/request.ts';
 import { startForwardProxy } from '#test/support/forward-proxy.ts';
 import { mailServer } from '#test/telemetry/notify/smtp.ts';
 
@@ -83,11 +83,12 @@ const SENDERS: Record<string, (url: string) => Promise<unknown>> = {
   'a streamed request': async (url) =>
     await (await http.open({ ...LIMITS, method: 'GET', url, systemAuthorities: true })).read(),
   'an ACME renewal': (url) => createRenewalInfoReader(http, url, { systemAuthorities: true })(''),
-  'an alert': (url) => postAlert(url, { headers: {}, body: '{}', timeoutMs: LIMITS.timeoutMs }),
-  'a batch of logs': (url) => postLogs({ url, headers: {}, lookup: unresolved }, '', { type: 'text/plain', body: 'a' }),
+  'an alert': (url) => postToReceiver(url, { headers: {}, body: '{}', timeoutMs: LIMITS.timeoutMs }),
+  'a batch of logs': (url) =>
+    postLogBatch({ url, headers: {}, lookup: unresolved }, '', { type: 'text/plain', body: 'a' }),
   "a monitor's request": async (url) => {
     const asked = { url, headers: {}, server: {}, tls: { isVerified: true }, timeoutMs: LIMITS.timeoutMs };
-    return await text(await createRequester({ lookup: unresolved }).send(asked));
+    return await text(await createScrapeRequester({ lookup: unresolved }).send(asked));
   },
 };
 for (const [name, send] of Object.entries(SENDERS))
@@ -158,7 +159,7 @@ test.serial(
 
 test.serial('each kind of connection through an unresponsive proxy fails at its deadline', async (t) => {
   await t.throwsAsync(get('https://silent.test/', 100), { code: 'HTTP_TIMEOUT' });
-  await t.throwsAsync(postAlert('https://silent.test/', { headers: {}, body: '', timeoutMs: 100 }), {
+  await t.throwsAsync(postToReceiver('https://silent.test/', { headers: {}, body: '', timeoutMs: 100 }), {
     message: /through the proxy .* did not answer in time/,
   });
   await t.throwsAsync(openEgressConnection({ host: 'silent.test', port: 25 }, { timeoutMs: 100 }), {

@@ -4,10 +4,10 @@ import { createClock } from '#src/drivers/clock.ts';
 import type { PodStats } from '#src/kubelet/stats/measurements.ts';
 import { usageQueries } from '#src/page/object/usage-queries.ts';
 import { emitCadvisorMetrics, type MetricSampleSink } from '#src/kubelet/stats/text.ts';
-import { emitMachine } from '#src/telemetry/own/machine.ts';
-import { machineLabels } from '#src/telemetry/own/own.ts';
-import { evaluate, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
-import type { Labels, Series } from '#src/telemetry/series/series.ts';
+import { emitHostMetrics } from '#src/telemetry/own/machine.ts';
+import { nodeExporterLabels } from '#src/telemetry/own/own.ts';
+import { evaluatePromql, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
+import type { SeriesLabels, TimeSeries } from '#src/telemetry/series/series.ts';
 import { memorySource } from '#test/telemetry/promql-data.ts';
 
 const MB = 1024 ** 2;
@@ -29,10 +29,10 @@ const podAt =
       ],
     }) as unknown as PodStats;
 
-function seriesOfNode(): Series[] {
-  const found = new Map<string, { labels: Labels; times: number[]; values: number[] }>();
+function seriesOfNode(): TimeSeries[] {
+  const found = new Map<string, { labels: SeriesLabels; times: number[]; values: number[] }>();
   for (const seconds of SECONDS) {
-    const add = (labels: Labels, value: number | undefined): void => {
+    const add = (labels: SeriesLabels, value: number | undefined): void => {
       if (value === undefined) return;
       const key = JSON.stringify(labels);
       const one = found.get(key) ?? { labels, times: [], values: [] };
@@ -52,7 +52,9 @@ function seriesOfNode(): Series[] {
       '/proc/stat': `cpu0 ${ticks / 4} 0 ${ticks / 4} ${ticks / 4} ${ticks / 4} 0 0 0 0 0\n`,
       '/proc/meminfo': 'MemTotal: 102400 kB\nMemAvailable: 81920 kB\n',
     };
-    emitMachine(texts, (name, labels, value) => add({ ...machineLabels('n1'), ...labels, __name__: name }, value));
+    emitHostMetrics(texts, (name, labels, value) =>
+      add({ ...nodeExporterLabels('n1'), ...labels, __name__: name }, value),
+    );
   }
   return [...found.values()].map(({ labels, times, values }) => ({
     labels,
@@ -75,7 +77,10 @@ for (const [kind, name, cores, megabytes] of [
   test(`the usage chart of the ${kind} ${name} shows its CPU and memory use`, async (t) => {
     const queries = usageQueries({ kind, metadata: { name, namespace: 'shop' } });
     const valueOf = async (query: string): Promise<number> => {
-      const answer = await evaluate(query, { timeMs: 120_000 }, source, { ...QUERY_LIMITS, clock: createClock() });
+      const answer = await evaluatePromql(query, { timeMs: 120_000 }, source, {
+        ...QUERY_LIMITS,
+        clock: createClock(),
+      });
       return answer.resultType === 'vector' ? Number(answer.result[0]?.value[1]) : NaN;
     };
     // Rates have floating-point rounding errors, as in Prometheus.

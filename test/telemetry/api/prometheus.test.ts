@@ -3,14 +3,14 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { answersToOthers } from '#src/telemetry/api/answers.ts';
+import { createSeriesRequestHandlers } from '#src/telemetry/api/answers.ts';
 import { packJson, packSeries, unpackSeries } from '#src/telemetry/api/pack.ts';
-import { createApi } from '#src/telemetry/api/prometheus.ts';
+import { createPrometheusApi } from '#src/telemetry/api/prometheus.ts';
 import { metadataOfTargets } from '#src/telemetry/api/status.ts';
-import type { GroupView, RuleView, TargetsView } from '#src/telemetry/api/views.ts';
-import { STALE, type Series } from '#src/telemetry/series/series.ts';
+import type { RuleGroupView, RuleView, TargetsView } from '#src/telemetry/api/views.ts';
+import { STALE_MARKER, type TimeSeries } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
-import type { Answers } from '#src/telemetry/telemetry.ts';
+import type { NodeTelemetryResponses } from '#src/telemetry/telemetry.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -39,8 +39,8 @@ function lab(t: ExecutionContext) {
     rmSync(directory, { recursive: true, force: true });
   });
   const [own, other] = stores as [(typeof stores)[0], (typeof stores)[0]];
-  const away: Answers['away'] = [];
-  const others = answersToOthers(other);
+  const away: NodeTelemetryResponses['away'] = [];
+  const others = createSeriesRequestHandlers(other);
   const alert = {
     labels: { alertname: 'A', namespace: 'shop' },
     annotations: {},
@@ -53,7 +53,7 @@ function lab(t: ExecutionContext) {
     { type: 'alerting', name: 'A', query: 'x', ...common, alerts: [alert] },
     { type: 'recording', name: 'r', query: 'y', ...common },
   ];
-  const group: GroupView = {
+  const group: RuleGroupView = {
     name: 'g',
     file: 'ops/rules',
     interval: 30,
@@ -62,7 +62,7 @@ function lab(t: ExecutionContext) {
     lastEvaluation: '',
     rules,
   };
-  const api = createApi({
+  const api = createPrometheusApi({
     clock: hand.clock,
     store: own,
     version: 'v1',
@@ -295,8 +295,8 @@ for (const [path, params, status, error] of [
 
 test('packSeries and unpackSeries preserve all values, including NaN and stale markers', (t) => {
   const times = new Float64Array([1, 2, 3]);
-  const series: Series[] = [
-    { labels: { a: 'ä' }, times, values: new Float64Array([Number.NaN, STALE, Infinity]) },
+  const series: TimeSeries[] = [
+    { labels: { a: 'ä' }, times, values: new Float64Array([Number.NaN, STALE_MARKER, Infinity]) },
     { labels: { a: 'b' }, times: times.slice(), values: new Float64Array([4, 5, 6]) },
     { labels: {}, times: new Float64Array(0), values: new Float64Array(0) },
   ];

@@ -1,8 +1,14 @@
 /** Tests that range queries with cached earlier steps give the same results as queries evaluated in full. */
 import test from 'ava';
-import { createRangeMemory } from '#src/telemetry/api/query-cache.ts';
-import { evaluate, QUERY_LIMITS, QueryProblem, readExpression, type Answer } from '#src/telemetry/promql/promql.ts';
-import type { Source } from '#src/telemetry/series/series.ts';
+import { createRangeQueryCache } from '#src/telemetry/api/query-cache.ts';
+import {
+  evaluatePromql,
+  QUERY_LIMITS,
+  QueryProblem,
+  readExpression,
+  type PromqlResult,
+} from '#src/telemetry/promql/promql.ts';
+import type { SeriesSource } from '#src/telemetry/series/series.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { END_MS, makeSeries, memorySource, START_MS } from '#test/telemetry/promql-data.ts';
 import { equal } from '#test/support/equal.ts';
@@ -15,15 +21,15 @@ function lab(missing: string[] = []) {
   const hand = byHand();
   const series = memorySource(makeSeries(1), missing);
   const read: number[] = [];
-  const source: Source = {
+  const source: SeriesSource = {
     select(matchers, fromMs, toMs) {
       read.push(toMs - fromMs);
       return series.select(matchers, fromMs, toMs);
     },
   };
-  const memory = createRangeMemory(hand.clock);
+  const memory = createRangeQueryCache(hand.clock);
   const limits = { ...QUERY_LIMITS, clock: { ...hand.clock, soon: (fire: () => void) => void setImmediate(fire) } };
-  const outcome = async (work: Promise<Answer>): Promise<unknown> => {
+  const outcome = async (work: Promise<PromqlResult>): Promise<unknown> => {
     try {
       return await work;
     } catch (error) {
@@ -42,7 +48,7 @@ function lab(missing: string[] = []) {
       const expression = readExpression(query);
       read.length = 0;
       const remembered = await outcome(memory.evaluate({ expression, query, scope: '', time, source, limits }));
-      return { remembered, whole: await outcome(evaluate(expression, time, series, limits)) };
+      return { remembered, whole: await outcome(evaluatePromql(expression, time, series, limits)) };
     },
   };
 }
@@ -85,10 +91,10 @@ test('a cached range query is re-read in full after ten minutes, since old sampl
 test('the range cache serves no steps from the future after the clock is set back', async (t) => {
   const hand = byHand();
   let wallMs = END_MS;
-  const memory = createRangeMemory({ ...hand.clock, wallMs: () => wallMs });
+  const memory = createRangeQueryCache({ ...hand.clock, wallMs: () => wallMs });
   const limits = { ...QUERY_LIMITS, clock: hand.clock };
   const time = { startMs: START_MS, endMs: END_MS, stepMs: STEP_MS };
-  const ask = async (value: number): Promise<Answer> => {
+  const ask = async (value: number): Promise<PromqlResult> => {
     const source = memorySource([
       { labels: { __name__: 'x' }, times: Float64Array.of(START_MS), values: Float64Array.of(value) },
     ]);

@@ -2,10 +2,10 @@
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Client } from '#src/client/client.ts';
-import { wantedAccess, type AccessFields } from '#src/telemetry/cluster/access-fields.ts';
-import { withAccess } from '#src/telemetry/cluster/access.ts';
-import type { Found } from '#src/telemetry/cluster/found-targets.ts';
-import { objectReader, type ReadObject } from '#src/telemetry/cluster/secret-texts.ts';
+import { parseScrapeAccessRefs, type MonitorAccessFields } from '#src/telemetry/cluster/access-fields.ts';
+import { resolveTargetCredentials } from '#src/telemetry/cluster/access.ts';
+import type { DiscoveredTargets } from '#src/telemetry/cluster/found-targets.ts';
+import { createSecretOrConfigMapReader, type ReadSecretOrConfigMap } from '#src/telemetry/cluster/secret-texts.ts';
 
 const OBJECTS: Record<string, Record<string, string>> = {
   'Secret/shop/login': { user: 'ann', password: 'pass:word\n' },
@@ -13,14 +13,14 @@ const OBJECTS: Record<string, Record<string, string>> = {
   'ConfigMap/shop/ca': { 'ca.crt': 'CA' },
 };
 
-async function accessOf(endpoint: AccessFields) {
-  const wants = wantedAccess(endpoint, 'shop');
-  const target = { pool: 'p', ...(wants && { wants }) } as Found['targets'][number];
-  const read = ({ kind, namespace, name }: Parameters<ReadObject>[0]): ReturnType<ReadObject> => {
+async function accessOf(endpoint: MonitorAccessFields) {
+  const wants = parseScrapeAccessRefs(endpoint, 'shop');
+  const target = { pool: 'p', ...(wants && { wants }) } as DiscoveredTargets['targets'][number];
+  const read = ({ kind, namespace, name }: Parameters<ReadSecretOrConfigMap>[0]): ReturnType<ReadSecretOrConfigMap> => {
     const found = OBJECTS[`${kind}/${namespace}/${name}`];
     return Promise.resolve(found && new Map(Object.entries(found)));
   };
-  const { targets, dropped } = await withAccess(
+  const { targets, dropped } = await resolveTargetCredentials(
     { targets: [target], discoveries: [], dropped: [] },
     read,
     (namespace, name) => (`${namespace}/${name}` === 'auth/login' ? '10.96.0.7' : undefined),
@@ -120,15 +120,16 @@ for (const [endpoint, message] of [
   [{ noProxy: 'a' }, /^noProxy needs proxyUrl/],
   [{ proxyConnectHeader: { a: [user] } }, /^proxyConnectHeader needs/],
 ] as const)
-  test(`refused: ${JSON.stringify(endpoint)}`, (t) => t.throws(() => wantedAccess(endpoint, 'shop'), { message }));
+  test(`refused: ${JSON.stringify(endpoint)}`, (t) =>
+    t.throws(() => parseScrapeAccessRefs(endpoint, 'shop'), { message }));
 
 test('an undecryptable Secret drops only its own scrape target, while a temporary read error fails the lookup for a retry', async (t) => {
-  const wants = wantedAccess({ bearerTokenSecret: user }, 'shop');
-  const targets = [{ pool: 'with', ...(wants && { wants }) }, { pool: 'without' }] as Found['targets'];
-  const withError = (error: ApiError): ReturnType<typeof withAccess> =>
-    withAccess(
+  const wants = parseScrapeAccessRefs({ bearerTokenSecret: user }, 'shop');
+  const targets = [{ pool: 'with', ...(wants && { wants }) }, { pool: 'without' }] as DiscoveredTargets['targets'];
+  const withError = (error: ApiError): ReturnType<typeof resolveTargetCredentials> =>
+    resolveTargetCredentials(
       { targets, discoveries: [], dropped: [] },
-      objectReader({ get: () => Promise.reject(error) } as unknown as Client),
+      createSecretOrConfigMapReader({ get: () => Promise.reject(error) } as unknown as Client),
     );
   const found = await withError(new ApiError(500, 'InternalError', 'it is encrypted and cannot be read'));
   t.deepEqual(

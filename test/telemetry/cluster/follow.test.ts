@@ -8,8 +8,8 @@ import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
-import { followCluster } from '#src/telemetry/cluster/follow.ts';
-import type { ClusterView } from '#src/telemetry/cluster/watch.ts';
+import { followClusterForTelemetry } from '#src/telemetry/cluster/follow.ts';
+import type { TelemetryClusterView } from '#src/telemetry/cluster/watch.ts';
 import type { ObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
 import { OBJECTS } from '#test/scripts/settings-kind.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
@@ -21,11 +21,11 @@ async function lab() {
   const { admin, clock, log, registry, run } = plane;
   plane.replica.setTerm(1);
   const random = createSimRandom(createPrng(3));
-  const views: ClusterView[] = [];
+  const views: TelemetryClusterView[] = [];
   const objects = new Map<string, KubeObject>();
   const process = { isBusy: false, wantsAll: false };
   let handle: (term: number | undefined) => void = () => undefined;
-  const follower = followCluster({
+  const follower = followClusterForTelemetry({
     clock,
     log,
     random,
@@ -39,7 +39,7 @@ async function lab() {
     readSettings: (text) => parseYamlBody(new TextEncoder().encode(text)).value,
     ask(question, body) {
       if (process.isBusy) return Promise.reject(new Fault('TELEMETRY_BUSY', 'too many questions wait', 'later'));
-      if (question === 'metrics.use') views.push(body as ClusterView);
+      if (question === 'metrics.use') views.push(body as TelemetryClusterView);
       else {
         const { isFirst, changes } = body as { isFirst: boolean; changes: ObjectChange[] };
         if (isFirst) objects.clear();
@@ -251,7 +251,7 @@ remoteWrite: [{ url: 'http://y', headers: { a: { secret: store, key: key } } }]
   const data = { ...(object as { data?: object }).data, 'logs.yaml': lines };
   await c.run(c.admin.update(core('configmaps'), { ...object, data } as KubeObject));
   await c.pass(2000);
-  const view = (await c.run(c.follower.answerAgent('a1', 'metrics.view'))) as ClusterView;
+  const view = (await c.run(c.follower.answerAgent('a1', 'metrics.view'))) as TelemetryClusterView;
   t.deepEqual(
     view.targets.map(({ labels }) => labels['pod']),
     ['near'],

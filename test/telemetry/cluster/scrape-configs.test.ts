@@ -1,9 +1,9 @@
 /** Tests of the scrape targets of ScrapeConfigs and Probes, written as charts write them. */
 import test from 'ava';
 import { parse } from 'yaml';
-import type { Found } from '#src/telemetry/cluster/found-targets.ts';
+import type { DiscoveredTargets } from '#src/telemetry/cluster/found-targets.ts';
 import { readTargetFiles } from '#src/telemetry/cluster/target-files.ts';
-import { type Surroundings, targetsOf } from '#src/telemetry/cluster/targets.ts';
+import { discoverScrapeTargets, type TargetDiscoveryInputs } from '#src/telemetry/cluster/targets.ts';
 
 const pod = {
   metadata: { name: 'web-1', namespace: 'shop', labels: { app: 'web' } },
@@ -39,7 +39,7 @@ const files: Record<string, string> = {
   'b.json': '{}',
 };
 
-async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = true): Promise<Found> {
+async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = true): Promise<DiscoveredTargets> {
   const object = { metadata: { name: 'x', namespace: 'shop' }, spec: parse(spec) as object };
   const read = ({ name }: { name: string }) =>
     Promise.resolve(name === 'list' ? new Map(Object.entries(files)) : undefined);
@@ -48,7 +48,7 @@ async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = t
     read,
     (text) => parse(text) as unknown,
   );
-  return targetsOf({
+  return discoverScrapeTargets({
     pods: [pod],
     services: [service],
     slices: () => [slice],
@@ -60,10 +60,10 @@ async function find(kind: 'scrapeConfigs' | 'probes', spec: string, isBeyond = t
     readTargets,
     [kind]: [object],
     beyond: isBeyond ? { ingresses: [ingress] } : undefined,
-  } as unknown as Surroundings);
+  } as unknown as TargetDiscoveryInputs);
 }
 
-const urls = ({ targets }: Found): string[] => targets.map(({ url }) => url);
+const urls = ({ targets }: DiscoveredTargets): string[] => targets.map(({ url }) => url);
 
 for (const [role, here, beyond] of [
   ['Pod', ['http://10.1.0.5:80/metrics', 'http://10.1.0.5/metrics'], []],

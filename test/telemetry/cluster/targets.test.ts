@@ -1,9 +1,9 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import type { Monitor, MonitorSpec } from '#src/telemetry/cluster/monitors.ts';
-import type { Found } from '#src/telemetry/cluster/found-targets.ts';
-import { type Surroundings, targetsOf } from '#src/telemetry/cluster/targets.ts';
+import type { MonitorSpec, PrometheusMonitor } from '#src/telemetry/cluster/monitors.ts';
+import type { DiscoveredTargets } from '#src/telemetry/cluster/found-targets.ts';
+import { discoverScrapeTargets, type TargetDiscoveryInputs } from '#src/telemetry/cluster/targets.ts';
 
 const namespace = 'shop';
 const pod = (changes: { annotations?: Record<string, string>; name?: string; podIP?: string } = {}): Pod =>
@@ -42,8 +42,8 @@ const slice = (names: string[]): EndpointSlice =>
     ],
   }) as unknown as EndpointSlice;
 
-const find = (changes: Partial<Surroundings>): Found =>
-  targetsOf({
+const find = (changes: Partial<TargetDiscoveryInputs>): DiscoveredTargets =>
+  discoverScrapeTargets({
     pods: [pod()],
     services: [],
     slices: () => [],
@@ -56,7 +56,8 @@ const find = (changes: Partial<Surroundings>): Found =>
     readTargets: () => [],
     ...changes,
   });
-const monitor = (spec: MonitorSpec): Monitor => ({ metadata: { name: 'm', namespace }, spec }) as unknown as Monitor;
+const monitor = (spec: MonitorSpec): PrometheusMonitor =>
+  ({ metadata: { name: 'm', namespace }, spec }) as unknown as PrometheusMonitor;
 
 test('prometheus.io annotations select port, path and scheme, and without a port every declared port is scraped', (t) => {
   t.deepEqual(find({}).targets, []);
@@ -197,7 +198,7 @@ test('pending Pods, sidecars and containers without ports become targets as they
 });
 
 test("relabelings may change a target's labels, path and address, and a dropped target is reported with the reason", (t) => {
-  const relabeled = (relabelings: object[]): Found =>
+  const relabeled = (relabelings: object[]): DiscoveredTargets =>
     find({ podMonitors: [monitor({ selector: {}, podMetricsEndpoints: [{ port: 'http', relabelings }] })] });
   const kept = relabeled([
     { sourceLabels: ['__meta_kubernetes_pod_label_tier'], targetLabel: 'tier' },
@@ -241,7 +242,7 @@ test('the endpoints of a Service without Pods are scraped by one node, except th
   const node = {
     metadata: { name: 'n1' },
     status: { addresses: [{ address: '192.0.2.7' }], daemonEndpoints: { kubeletEndpoint: { Port: 10_250 } } },
-  } as unknown as Surroundings['nodes'][number];
+  } as unknown as TargetDiscoveryInputs['nodes'][number];
   const around = {
     services: [etcd, api],
     nodes: [node],

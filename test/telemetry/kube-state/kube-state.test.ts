@@ -1,13 +1,13 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { KubeState } from '#src/telemetry/kube-state/kube-state.ts';
-import { STALE } from '#src/telemetry/series/series.ts';
+import { STALE_MARKER } from '#src/telemetry/series/series.ts';
 
 const told = (state: KubeState): Record<string, number | 'stale'> =>
   Object.fromEntries(
     [...state.samples()].map(({ labels, value }) => {
       const { __name__: name, job: _job, ...others } = labels;
-      return [`${name} ${Object.values(others).toSorted().join(' ')}`, value === STALE ? 'stale' : value];
+      return [`${name} ${Object.values(others).toSorted().join(' ')}`, value === STALE_MARKER ? 'stale' : value];
     }),
   );
 

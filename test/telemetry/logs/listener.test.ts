@@ -1,7 +1,7 @@
 /** Tests of the listener for a port that the settings request, with a fake server that the test opens manually. */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
-import { createListener, RETRY_MS } from '#src/telemetry/logs/listener.ts';
+import { createTelemetryListener, TELEMETRY_LISTEN_RETRY_MS } from '#src/telemetry/logs/listener.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -10,7 +10,7 @@ function lab() {
   const log = memoryLog();
   const open = new Set<number>();
   const asked: { port: number; done: () => Promise<void>; fail: () => Promise<void> }[] = [];
-  const listener = createListener<{ port: number }>({
+  const listener = createTelemetryListener<{ port: number }>({
     clock,
     log,
     what: 'spans',
@@ -36,16 +36,16 @@ test('the listener retries a busy port until it is free, and logs the failure on
   const { asked, listener, log, move, open } = lab();
   listener.use({ port: 1 });
   await asked[0]?.fail();
-  move(RETRY_MS);
+  move(TELEMETRY_LISTEN_RETRY_MS);
   await asked[1]?.fail();
-  move(RETRY_MS);
+  move(TELEMETRY_LISTEN_RETRY_MS);
   await asked[2]?.done();
   t.deepEqual([...open], [1]);
   t.deepEqual(
     log.lines.map(({ level }) => level),
     ['warn', 'info'],
   );
-  move(10 * RETRY_MS);
+  move(10 * TELEMETRY_LISTEN_RETRY_MS);
   t.is(asked.length, 3);
 });
 
@@ -70,6 +70,6 @@ test('the listener stops retrying when its port is removed from the settings', a
   listener.use({ port: 1 });
   await asked[0]?.fail();
   listener.use(undefined);
-  move(10 * RETRY_MS);
+  move(10 * TELEMETRY_LISTEN_RETRY_MS);
   t.is(asked.length, 1);
 });

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { LINE_CHARS_MAX, type ReceivedEvent } from '#src/telemetry/logs/line.ts';
-import { keepReceived } from '#src/telemetry/logs/received.ts';
-import { openHistory, type History } from '#src/telemetry/logs/store/history.ts';
-import { searchHistory } from '#src/telemetry/logs/store/search.ts';
+import { LOG_LINE_CHARS_MAX, type ReceivedLogEvent } from '#src/telemetry/logs/line.ts';
+import { storeReceivedLogs } from '#src/telemetry/logs/received.ts';
+import { openLogHistory, type LogHistory } from '#src/telemetry/logs/store/history.ts';
+import { searchLogHistory } from '#src/telemetry/logs/store/search.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
@@ -15,23 +15,23 @@ const LIMITS = { bytesMax: 1 << 30, ageMsMax: 86_400_000 };
 
 test('received events with impossible times or huge texts are stored, and do not block later events', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-received-'));
-  const history = openHistory({ directory, limits: LIMITS, now: () => steadyAt(NOW_MS), log: memoryLog() });
+  const history = openLogHistory({ directory, limits: LIMITS, now: () => steadyAt(NOW_MS), log: memoryLog() });
   t.teardown(() => {
     history.close();
     rmSync(directory, { recursive: true });
   });
   const pod = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: {}, ips: [], restarts: [] };
-  const keep = (events: ReceivedEvent[]): void =>
-    keepReceived(history, events, { protocol: 'otlp', pod, leaveOut: '', nowMs: NOW_MS });
+  const keep = (events: ReceivedLogEvent[]): void =>
+    storeReceivedLogs(history, events, { protocol: 'otlp', pod, leaveOut: '', nowMs: NOW_MS });
   // Timestamps in the wrong unit, such as milliseconds or nanoseconds in place of seconds, and invalid ones.
   const times = [NOW_MS - 5, NOW_MS * 1000, NOW_MS * 1e6, -7, Number.NaN, Infinity];
   for (const atMs of times) keep([{ tag: 'shop', atMs, record: { message: 'strange' } }]);
-  keep([{ tag: 'shop', atMs: 0, record: { message: 'x'.repeat(LINE_CHARS_MAX + 7) } }]);
+  keep([{ tag: 'shop', atMs: 0, record: { message: 'x'.repeat(LOG_LINE_CHARS_MAX + 7) } }]);
   // Add enough lines that the earlier ones are read again to build a block.
   keep(Array.from({ length: 600 }, () => ({ tag: 'shop', atMs: NOW_MS, record: { message: 'usual' } })));
   const find = async (search: string) =>
     (
-      await searchHistory(history, {
+      await searchLogHistory(history, {
         search,
         isSought: () => true,
         sinceUs: 0,
@@ -45,7 +45,7 @@ test('received events with impossible times or huge texts are stored, and do not
     [-5, 0, 0, 0, 0, 0],
   );
   const [long] = await find('xxx');
-  t.is(long?.text.slice(LINE_CHARS_MAX), ' … (7 more bytes were left out)');
+  t.is(long?.text.slice(LOG_LINE_CHARS_MAX), ' … (7 more bytes were left out)');
 });
 
 test('events that a sender retries while the disk is full do not accumulate in memory', (t) => {
@@ -56,10 +56,10 @@ test('events that a sender retries while the disk is full do not accumulate in m
     flush() {
       if (waiting > 0) throw new Error('database or disk is full');
     },
-  } as unknown as History;
+  } as unknown as LogHistory;
   const pod = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: {}, ips: [], restarts: [] };
   const events = [{ tag: 'shop', atMs: NOW_MS, record: { message: 'again' } }];
   for (let i = 0; i < 3; i += 1)
-    t.throws(() => keepReceived(full, events, { protocol: 'otlp', pod, leaveOut: '', nowMs: NOW_MS }));
+    t.throws(() => storeReceivedLogs(full, events, { protocol: 'otlp', pod, leaveOut: '', nowMs: NOW_MS }));
   t.is(waiting, 1);
 });

@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { createNotifier } from '#src/telemetry/notify/notify.ts';
+import { createAlertNotifier } from '#src/telemetry/notify/notify.ts';
 import type { Alert } from '#src/telemetry/rules/alerts.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
@@ -110,7 +110,7 @@ needs(PROGRAM, isThere)('a real Alertmanager forwards firing and resolved alerts
   const url = await startAlertmanager(t, webhook.url);
   const clock = createClock();
   const log = memoryLog();
-  const notifier = createNotifier({ clock, log });
+  const notifier = createAlertNotifier({ clock, log });
   t.teardown(() => notifier.stop());
   notifier.use([{ alertmanager: url }], { cluster: 'shop' });
   const alert = firing(clock.wallMs());
@@ -148,7 +148,7 @@ needs(PROGRAM, isThere)(
       ),
     );
     const clock = createClock();
-    const notifier = createNotifier({ clock, log: memoryLog(), resendMs: RESEND_MS });
+    const notifier = createAlertNotifier({ clock, log: memoryLog(), resendMs: RESEND_MS });
     t.teardown(() => notifier.stop());
     notifier.use(
       urls.map((alertmanager) => ({ alertmanager })),

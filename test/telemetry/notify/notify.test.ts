@@ -2,8 +2,8 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { createNotifier } from '#src/telemetry/notify/notify.ts';
-import type { Receiver } from '#src/telemetry/settings-object.ts';
+import { createAlertNotifier } from '#src/telemetry/notify/notify.ts';
+import type { AlertReceiverSettings } from '#src/telemetry/settings-object.ts';
 import type { Alert } from '#src/telemetry/rules/alerts.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -59,10 +59,10 @@ const alert = (state: Alert['state'], changes: Partial<Alert> = {}): Alert => ({
   ...changes,
 });
 
-function lab(t: ExecutionContext, receivers: Receiver[]) {
+function lab(t: ExecutionContext, receivers: AlertReceiverSettings[]) {
   const hand = byHand();
   const log = memoryLog();
-  const notifier = createNotifier({ clock: hand.clock, log });
+  const notifier = createAlertNotifier({ clock: hand.clock, log });
   notifier.use(receivers, { cluster: 'shop' });
   t.teardown(() => notifier.stop());
   return { hand, log, notifier };
@@ -106,7 +106,7 @@ test('a slow alert receiver gets no second notification while the first is in fl
     answers.push(Promise.withResolvers<void>());
     return answers.at(-1)!.promise;
   };
-  const notifier = createNotifier({ clock: hand.clock, log, sendMail });
+  const notifier = createAlertNotifier({ clock: hand.clock, log, sendMail });
   t.teardown(() => notifier.stop());
   notifier.use([{ mail: ['ops@example.org'], from: 'kontiki@example.org', server: 'smtp://127.0.0.1' }], {});
   notifier.look([alert('firing')]);

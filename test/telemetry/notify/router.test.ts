@@ -6,20 +6,28 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { parse } from 'yaml';
-import { readRoutings, type AlertmanagerConfig, type Routings } from '#src/telemetry/cluster/alertmanager-configs.ts';
-import { createDelivery } from '#src/telemetry/notify/destinations.ts';
-import { createRouter } from '#src/telemetry/notify/router.ts';
-import { type GivenTimes, isWithin, timeSpanOf } from '#src/telemetry/notify/times.ts';
+import {
+  readAlertRoutings,
+  type AlertmanagerConfig,
+  type AlertRoutingsResult,
+} from '#src/telemetry/cluster/alertmanager-configs.ts';
+import { createNotificationDelivery } from '#src/telemetry/notify/destinations.ts';
+import { createAlertRouter } from '#src/telemetry/notify/router.ts';
+import {
+  type AlertTimeIntervalSpec,
+  isInAlertTimeIntervals,
+  parseAlertTimeInterval,
+} from '#src/telemetry/notify/times.ts';
 import type { Alert } from '#src/telemetry/rules/alerts.ts';
-import { createRequester } from '#src/telemetry/scrape/request.ts';
+import { createScrapeRequester } from '#src/telemetry/scrape/request.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { mailServer } from './smtp.ts';
 
 const MINUTE = 60_000;
 
-const read = (spec: string, secrets: Record<string, string> = {}, namespace = 'shop'): Promise<Routings> =>
-  readRoutings(
+const read = (spec: string, secrets: Record<string, string> = {}, namespace = 'shop'): Promise<AlertRoutingsResult> =>
+  readAlertRoutings(
     [{ metadata: { name: 'team', namespace }, spec: parse(spec) as object } as AlertmanagerConfig],
     ({ name }) => Promise.resolve(name === 's' ? new Map(Object.entries(secrets)) : undefined),
     () => undefined,
@@ -50,11 +58,11 @@ async function lab(t: ExecutionContext, spec: string, options: { isGuarded?: boo
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const isForbidden = options.isGuarded === true ? {} : { isForbidden: () => false };
-  const requester = createRequester(isForbidden);
+  const requester = createScrapeRequester(isForbidden);
   const hand = byHand();
   const log = memoryLog();
-  const deliver = createDelivery({ send: (asked) => requester.send(asked), ...isForbidden });
-  const router = createRouter({
+  const deliver = createNotificationDelivery({ send: (asked) => requester.send(asked), ...isForbidden });
+  const router = createAlertRouter({
     clock: hand.clock,
     log,
     hash: (text) => `${text.length}`,
@@ -259,9 +267,9 @@ for (const [given, iso, want] of [
   [{ daysOfMonth: [{ start: -1 }] }, '2028-02-29T00:00Z', true],
   [{ months: ['november:december'], years: ['2026'] }, '2026-12-01T00:00Z', true],
   [{ months: ['11:12'], years: ['2027:2030'] }, '2026-12-01T00:00Z', false],
-] as [GivenTimes, string, boolean][])
+] as [AlertTimeIntervalSpec, string, boolean][])
   test(`${JSON.stringify(given)} ${want ? 'has' : 'does not have'} ${iso}`, (t) => {
-    t.is(isWithin([timeSpanOf(given)], Date.parse(iso)), want);
+    t.is(isInAlertTimeIntervals([parseAlertTimeInterval(given)], Date.parse(iso)), want);
   });
 
 test('a notification sent while the clock was ahead delays neither the next notification nor its repetition', async (t) => {

@@ -5,13 +5,13 @@
 import { connect } from 'node:http2';
 import { gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import { createGrpcServer } from '#src/telemetry/otlp/grpc.ts';
-import { metricsOfJson, metricsOfProtobuf } from '#src/telemetry/otlp/metrics.ts';
-import { metricName } from '#src/telemetry/otlp/names.ts';
-import { seriesOf } from '#src/telemetry/otlp/series.ts';
-import type { Signal } from '#src/telemetry/otlp/server.ts';
+import { createOtlpGrpcServer } from '#src/telemetry/otlp/grpc.ts';
+import { parseOtlpMetricsJson, parseOtlpMetricsProtobuf } from '#src/telemetry/otlp/metrics.ts';
+import { toPrometheusMetricName } from '#src/telemetry/otlp/names.ts';
+import { translateOtlpMetrics } from '#src/telemetry/otlp/series.ts';
+import type { OtlpSignalHandler } from '#src/telemetry/otlp/server.ts';
 import { ProtobufWriter } from '#src/base/protobuf.ts';
-import { STALE } from '#src/telemetry/series/series.ts';
+import { STALE_MARKER } from '#src/telemetry/series/series.ts';
 
 const POD = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: {}, ips: ['127.0.0.1'], restarts: [] };
 const NOW = 1_800_000_000_000;
@@ -112,11 +112,11 @@ const JSON_BODY = {
 };
 
 for (const [form, metrics] of [
-  ['protobuf', () => metricsOfProtobuf(BODY)],
-  ['JSON', () => metricsOfJson(JSON.stringify(JSON_BODY))],
+  ['protobuf', () => parseOtlpMetricsProtobuf(BODY)],
+  ['JSON', () => parseOtlpMetricsJson(JSON.stringify(JSON_BODY))],
 ] as const)
   test(`OTLP metrics in ${form} become series with Prometheus names and the labels of their Pod`, (t) => {
-    const { series, rejected } = seriesOf(metrics(), { pod: POD, nowMs: NOW });
+    const { series, rejected } = translateOtlpMetrics(metrics(), { pod: POD, nowMs: NOW });
     const own = { job: 'eu/shop', namespace: 'shop', pod: 'web-1' };
     const found = series.map(({ labels, samples }) => [labels, samples[0]?.value]);
     t.deepEqual(found, [
@@ -135,15 +135,18 @@ for (const [form, metrics] of [
 
 test("an OTLP gap ends a series, delta points are reported as rejected, and attributes cannot override the Pod's labels", (t) => {
   const metrics = (metric: object) =>
-    seriesOf(metricsOfJson(JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics: [metric] }] }] })), {
-      pod: POD,
-      nowMs: NOW,
-    });
+    translateOtlpMetrics(
+      parseOtlpMetricsJson(JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics: [metric] }] }] })),
+      {
+        pod: POD,
+        nowMs: NOW,
+      },
+    );
   const attributes = [{ key: 'namespace', value: { stringValue: 'bank' } }];
   const gap = metrics({ name: 'a', gauge: { dataPoints: [{ flags: 1, attributes }] } });
   t.deepEqual(gap.series[0], {
     labels: { __name__: 'a', namespace: 'shop', pod: 'web-1', exported_namespace: 'bank' },
-    samples: [{ timeMs: NOW, value: STALE }],
+    samples: [{ timeMs: NOW, value: STALE_MARKER }],
   });
   const { rejected, series } = metrics({ name: 'b', sum: { aggregationTemporality: 1, dataPoints: [{}, {}] } });
   t.deepEqual(series, []);
@@ -160,10 +163,15 @@ for (const [name, unit, kind, isMonotonic, want] of [
   ['active', '{connection}', 'sum', false, 'active'],
 ] as const)
   test(`the OTLP metric ${name} with the unit '${unit}' is named ${want}`, (t) =>
-    t.is(metricName({ name, unit, kind, isMonotonic }), want));
+    t.is(toPrometheusMetricName({ name, unit, kind, isMonotonic }), want));
 
-async function grpc(t: ExecutionContext, signal: Signal, body: Uint8Array, headers: Record<string, string> = {}) {
-  const server = await createGrpcServer({
+async function grpc(
+  t: ExecutionContext,
+  signal: OtlpSignalHandler,
+  body: Uint8Array,
+  headers: Record<string, string> = {},
+) {
+  const server = await createOtlpGrpcServer({
     port: 0,
     host: '127.0.0.1',
     podAt: () => Promise.resolve(POD),
@@ -187,8 +195,8 @@ async function grpc(t: ExecutionContext, signal: Signal, body: Uint8Array, heade
 }
 
 test('an OTLP exporter over gRPC gets the right status for valid, malformed, oversized and unstorable requests', async (t) => {
-  const signal: Signal = (body) => {
-    const found = metricsOfProtobuf(body);
+  const signal: OtlpSignalHandler = (body) => {
+    const found = parseOtlpMetricsProtobuf(body);
     return () => (found.length === 1 ? undefined : { points: 1, message: 'lost' });
   };
   t.deepEqual(await grpc(t, signal, BODY), { answer: Buffer.alloc(5), status: '0' });
@@ -196,6 +204,6 @@ test('an OTLP exporter over gRPC gets the right status for valid, malformed, ove
   t.regex((await grpc(t, signal, Buffer.alloc(0))).answer.toString(), /lost/);
   t.is((await grpc(t, signal, BODY.subarray(0, -1))).status, '3', 'a request that is wrong is not repeated');
   t.is((await grpc(t, signal, Buffer.alloc(17 * 1024 * 1024))).status, '8', 'one that is too large is told so');
-  const busy: Signal = () => () => Promise.reject(new Error('later'));
+  const busy: OtlpSignalHandler = () => () => Promise.reject(new Error('later'));
   t.is((await grpc(t, busy, BODY)).status, '14', 'one that cannot be kept now is');
 });

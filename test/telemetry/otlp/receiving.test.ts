@@ -8,11 +8,11 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import type { LogAnswer } from '#src/telemetry/log-questions.ts';
-import type { FromTelemetry } from '#src/telemetry/messages.ts';
-import { createLogs } from '#src/telemetry/logs/logs.ts';
+import type { LogResponse } from '#src/telemetry/log-questions.ts';
+import type { MessageFromTelemetry } from '#src/telemetry/messages.ts';
+import { createLogSubsystem } from '#src/telemetry/logs/logs.ts';
 import { createTelemetryProcess, type TelemetryProcess } from '#src/telemetry/process/process.ts';
-import { createTraces } from '#src/telemetry/traces/traces.ts';
+import { createTraceSubsystem } from '#src/telemetry/traces/traces.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const POD = {
@@ -50,9 +50,9 @@ test('OTLP log records are found by a log search, except for lines that are conf
   const process: TelemetryProcess = createTelemetryProcess({
     clock: hand.clock,
     directory,
-    parts: { logs: createLogs, traces: createTraces },
+    parts: { logs: createLogSubsystem, traces: createTraceSubsystem },
     ended: ended.resolve,
-    send(message: FromTelemetry) {
+    send(message: MessageFromTelemetry) {
       if (message.type === 'log' && message.message.endsWith('are received')) listening.resolve();
       else if (message.type === 'ask')
         void process.take({ type: 'answer', id: message.id, answer: known[message.question] ?? null });
@@ -87,12 +87,12 @@ test('OTLP log records are found by a log search, except for lines that are conf
   t.is(status, 404);
   t.regex(message, /POST goes to \/v1\/traces, \/v1\/logs, \/v1\/metrics/);
 
-  const search = async (id: number, text: string): Promise<LogAnswer> => {
+  const search = async (id: number, text: string): Promise<LogResponse> => {
     const asked = Promise.withResolvers<unknown>();
     answers.set(id, asked);
     const body = { search: text, sinceUs: 0, untilUs: Number.MAX_SAFE_INTEGER, linesMax: 10 };
     void process.take({ type: 'ask', id, question: 'logs.search', body });
-    return (await asked.promise) as LogAnswer;
+    return (await asked.promise) as LogResponse;
   };
   const { lines, runs } = await search(1, 'READTIMEOUT');
   t.like(runs[0], { namespace: 'shop', pod: 'web-1', container: 'otlp:shop' });

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { recordsOfJson, recordsOfProtobuf } from '#src/telemetry/otlp/records.ts';
-import { microsOf } from '#src/telemetry/otlp/values.ts';
+import { parseOtlpLogsJson, parseOtlpLogsProtobuf } from '#src/telemetry/otlp/records.ts';
+import { otlpNanosToMicros } from '#src/telemetry/otlp/values.ts';
 import { ProtobufWriter } from '#src/base/protobuf.ts';
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
@@ -51,7 +51,7 @@ test('an OTLP log request gives the same records as protobuf and as JSON', (t) =
           ),
       ),
   );
-  const records = recordsOfJson(JSON.stringify(json));
+  const records = parseOtlpLogsJson(JSON.stringify(json));
   t.deepEqual(records, [
     {
       service: 'shop',
@@ -70,12 +70,12 @@ test('an OTLP log request gives the same records as protobuf and as JSON', (t) =
       attributes: { event_name: 'paid' },
     },
   ]);
-  t.deepEqual(recordsOfProtobuf(request.done()), records);
-  t.deepEqual(recordsOfJson('{}'), []);
-  t.throws(() => recordsOfJson('{'));
-  t.throws(() => recordsOfProtobuf(Buffer.from([0x0a, 50, 1])), { message: /field 1 claims 50 bytes, 1 are left/ });
+  t.deepEqual(parseOtlpLogsProtobuf(request.done()), records);
+  t.deepEqual(parseOtlpLogsJson('{}'), []);
+  t.throws(() => parseOtlpLogsJson('{'));
+  t.throws(() => parseOtlpLogsProtobuf(Buffer.from([0x0a, 50, 1])), { message: /field 1 claims 50 bytes, 1 are left/ });
 });
 
 for (const nanos of ['1700000000000001000', '9'.repeat(40), -1])
   test(`the OTLP timestamp ${nanos} converts to a valid date`, (t) =>
-    t.notThrows(() => new Date(microsOf(nanos) / 1000).toISOString()));
+    t.notThrows(() => new Date(otlpNanosToMicros(nanos) / 1000).toISOString()));

@@ -2,7 +2,7 @@
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import { createOtlpServer } from '#src/telemetry/otlp/server.ts';
-import { recordsOfJson } from '#src/telemetry/otlp/records.ts';
+import { parseOtlpLogsJson } from '#src/telemetry/otlp/records.ts';
 
 const POD = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: {}, ips: ['127.0.0.1'], restarts: [] };
 const LARGE = Buffer.alloc(40 * 1024 * 1024);
@@ -25,7 +25,7 @@ for (const [title, body, encoding, want] of [
       port: 0,
       host: '127.0.0.1',
       podAt: () => Promise.resolve(POD),
-      signals: { '/v1/logs': (sent) => (recordsOfJson(sent.toString()), () => undefined) },
+      signals: { '/v1/logs': (sent) => (parseOtlpLogsJson(sent.toString()), () => undefined) },
     });
     t.teardown(() => server.close());
     const headers = { 'content-type': 'application/json', 'content-encoding': encoding };

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { readMachine, readSpaces } from '#src/telemetry/own/machine-files.ts';
-import { emitMachine, emitSpaces, type Texts } from '#src/telemetry/own/machine.ts';
+import { readFilesystemUsage, readKernelStatFiles } from '#src/telemetry/own/machine-files.ts';
+import { emitFilesystemMetrics, emitHostMetrics, type KernelFileContents } from '#src/telemetry/own/machine.ts';
 
-function told(texts: Texts): Record<string, number> {
+function told(texts: KernelFileContents): Record<string, number> {
   const found: Record<string, number> = {};
-  emitMachine(texts, (name, labels, value) => {
+  emitHostMetrics(texts, (name, labels, value) => {
     if (value !== undefined) found[`${name}{${Object.values(labels).join()}}`] = value;
   });
   return found;
@@ -54,10 +54,10 @@ test("the kernel's /proc files are converted to series with node-exporter's name
 });
 
 test("this machine's real CPU, memory and file system metrics are read", async (t) => {
-  const found = told(readMachine());
+  const found = told(readKernelStatFiles());
   t.true((found['node_memory_MemTotal_bytes{}'] ?? 0) > 0);
   t.true((found['node_cpu_seconds_total{0,user}'] ?? 0) > 0);
   const names = new Set<string>();
-  emitSpaces(readSpaces(), (name, { mountpoint }) => names.add(`${name} ${mountpoint}`));
+  emitFilesystemMetrics(readFilesystemUsage(), (name, { mountpoint }) => names.add(`${name} ${mountpoint}`));
   t.true(names.has('node_filesystem_avail_bytes /'));
 });

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { SCRAPE_LIMITS, type ScrapeTarget } from '#src/telemetry/scrape/target.ts';
-import { createMetricsPart } from '#src/telemetry/process/metrics.ts';
+import { createMetricsSubsystem } from '#src/telemetry/process/metrics.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -12,7 +12,7 @@ function lab(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-metrics-'));
   const log = memoryLog();
   const open = (figures?: object) =>
-    createMetricsPart({
+    createMetricsSubsystem({
       directory,
       nodeName: 'n1',
       version: 'v1',

@@ -1,17 +1,17 @@
 import test from 'ava';
 import snappy from 'snappyjs';
-import { createReceiver } from '#src/telemetry/process/receive.ts';
-import type { WriteRequest } from '#src/telemetry/remote-write/read-request.ts';
-import { writeRequest, type Written } from '#src/telemetry/remote-write/write-request.ts';
-import { STALE, type Sample } from '#src/telemetry/series/series.ts';
+import { createSampleReceiver } from '#src/telemetry/process/receive.ts';
+import type { RemoteWriteRequest } from '#src/telemetry/remote-write/read-request.ts';
+import { encodeRemoteWriteRequest, type OutgoingSeries } from '#src/telemetry/remote-write/write-request.ts';
+import { STALE_MARKER, type MetricSample } from '#src/telemetry/series/series.ts';
 
 const NOW_MS = 1_800_000_000_000;
 const DAY_MS = 86_400_000;
 
 function lab() {
   const got: [number, string, number][] = [];
-  const receiver = createReceiver({
-    append(timeMs, samples: Iterable<Sample>, refused) {
+  const receiver = createSampleReceiver({
+    append(timeMs, samples: Iterable<MetricSample>, refused) {
       for (const sample of samples)
         if (sample.labels['__name__'] === 'full') refused(sample, 'one series too many');
         else got.push([timeMs, JSON.stringify(sample.labels), sample.value]);
@@ -24,8 +24,8 @@ function lab() {
   return {
     got,
     receive,
-    keep: (request: WriteRequest) => receiver.keep(request),
-    send: (series: Written[]) => receive(snappy.compress(writeRequest(series))),
+    keep: (request: RemoteWriteRequest) => receiver.keep(request),
+    send: (series: OutgoingSeries[]) => receive(snappy.compress(encodeRemoteWriteRequest(series))),
   };
 }
 
@@ -34,7 +34,7 @@ test('remote write stores samples at their timestamps, oldest first, and keeps s
   const labels = { __name__: 'up', job: 'ä' };
   const at = (timeMs: number, value: number) => ({ timeMs, value });
   const sent = [
-    { labels, samples: [at(NOW_MS, 1), at(NOW_MS + 600_000, STALE)] },
+    { labels, samples: [at(NOW_MS, 1), at(NOW_MS + 600_000, STALE_MARKER)] },
     { labels: { __name__: 'x' }, samples: [at(NOW_MS, -0.5), at(NOW_MS - DAY_MS, Infinity)] },
   ];
   t.deepEqual(send(sent), { status: 204, message: '' });
@@ -42,11 +42,11 @@ test('remote write stores samples at their timestamps, oldest first, and keeps s
     [NOW_MS - DAY_MS, '{"__name__":"x"}', Infinity],
     [NOW_MS, '{"__name__":"up","job":"ä"}', 1],
     [NOW_MS, '{"__name__":"x"}', -0.5],
-    [NOW_MS + 600_000, '{"__name__":"up","job":"ä"}', STALE],
+    [NOW_MS + 600_000, '{"__name__":"up","job":"ä"}', STALE_MARKER],
   ]);
 });
 
-const one = (labels: Record<string, string>, count = 1, timeMs = NOW_MS): Written[] => [
+const one = (labels: Record<string, string>, count = 1, timeMs = NOW_MS): OutgoingSeries[] => [
   { labels, samples: Array.from({ length: count }, (_, i) => ({ timeMs: timeMs - i, value: i })) },
 ];
 for (const [what, series, want] of [
@@ -121,7 +121,7 @@ test('remote write rejects a body that is not Snappy-compressed protobuf or is t
   const { receive } = lab();
   t.regex(receive(Buffer.from('{"a":1}')).message, /must be compressed with Snappy/);
   t.is(receive(Uint8Array.of(255, 255, 255, 255, 127)).status, 413);
-  const whole = writeRequest(one({ __name__: 'x' }));
+  const whole = encodeRemoteWriteRequest(one({ __name__: 'x' }));
   t.regex(
     receive(snappy.compress(whole.subarray(0, -3))).message,
     /no proper protobuf: field 1 claims 33 bytes, 30 are left/,

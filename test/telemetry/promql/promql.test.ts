@@ -5,32 +5,32 @@
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import {
-  evaluate,
+  evaluatePromql,
   formatQuery,
   QUERY_LIMITS,
   QueryProblem,
   readExpression,
-  type Answer,
+  type PromqlResult,
   type QueryTime,
 } from '#src/telemetry/promql/promql.ts';
-import type { Labels, Series } from '#src/telemetry/series/series.ts';
+import type { SeriesLabels, TimeSeries } from '#src/telemetry/series/series.ts';
 import { memorySource, seriesOf } from '#test/telemetry/promql-data.ts';
 
 const limits = { ...QUERY_LIMITS, clock: createClock() };
 
-function ask(series: readonly Series[], text: string, time: QueryTime = { timeMs: 60_000 }): Promise<Answer> {
-  return evaluate(text, time, memorySource(series), limits);
+function ask(series: readonly TimeSeries[], text: string, time: QueryTime = { timeMs: 60_000 }): Promise<PromqlResult> {
+  return evaluatePromql(text, time, memorySource(series), limits);
 }
 
 /** Returns the values of an instant query. */
-async function valuesOf(series: readonly Series[], text: string, time?: QueryTime): Promise<string[]> {
+async function valuesOf(series: readonly TimeSeries[], text: string, time?: QueryTime): Promise<string[]> {
   const answer = await ask(series, text, time);
   if (answer.resultType === 'scalar') return [answer.result[1]];
   return answer.resultType === 'vector' ? answer.result.map(({ value }) => value[1]) : [];
 }
 
 /** Builds a series from text such as `5:100 20:110`, where each pair is seconds and value. */
-function samples(text: string, labels: Labels = { __name__: 'x' }): Series {
+function samples(text: string, labels: SeriesLabels = { __name__: 'x' }): TimeSeries {
   const pairs = text.split(' ').map((pair) => pair.split(':').map(Number));
   return {
     labels,
@@ -66,7 +66,7 @@ test('delta and irate give the expected values, including across a counter reset
 });
 
 test('an aggregation of rates gives the same result on the fast path as when it is computed per series', async (t) => {
-  const of = (name: string, node: string, job: string, text: string): Series =>
+  const of = (name: string, node: string, job: string, text: string): TimeSeries =>
     samples(text, { __name__: name, node, ...(job !== '' && { job }) });
   const all = [
     of('x', 'a', 'web', '15:0 30:10 45:20 60:30'),
@@ -93,7 +93,7 @@ test('a stale marker ends a series at once, and ranges skip it', async (t) => {
   t.deepEqual(await valuesOf(series, 'absent(x)'), ['1']);
 });
 
-const buckets = (text: string): Series[] =>
+const buckets = (text: string): TimeSeries[] =>
   text.split(' ').map((pair) => {
     const [le = '', count = ''] = pair.split(':');
     return seriesOf({ __name__: 'b', le }, count);
@@ -184,7 +184,7 @@ test('PromQL values are formatted as Go formats them', async (t) => {
 });
 
 test('a PromQL result lists the nodes that did not respond', async (t) => {
-  const answer = await evaluate('x + y', { timeMs: 0 }, memorySource([], ['n3', 'n2']), limits);
+  const answer = await evaluatePromql('x + y', { timeMs: 0 }, memorySource([], ['n3', 'n2']), limits);
   t.deepEqual(answer, { resultType: 'vector', result: [], warnings: [], missing: ['n2', 'n3'] });
 });
 
@@ -216,7 +216,7 @@ test('a PromQL query fails when it exceeds the limits on samples, series, steps 
   const range = { startMs: 0, endMs: 60_000, stepMs: 1000 };
   const failing = async (changes: Partial<typeof limits>, time: QueryTime = range): Promise<string> => {
     const error = await t.throwsAsync(
-      evaluate('sum(x + 1) + sum(x + 1)', time, memorySource(many), { ...limits, ...changes }),
+      evaluatePromql('sum(x + 1) + sum(x + 1)', time, memorySource(many), { ...limits, ...changes }),
       {
         instanceOf: QueryProblem,
       },

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { evaluate, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
-import { STALE, type Sample, type Source } from '#src/telemetry/series/series.ts';
+import { evaluatePromql, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { STALE_MARKER, type MetricSample, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
@@ -31,7 +31,7 @@ const KINDS: ((value: number, minute: number, below: (max: number) => number) =>
   // A counter that resets between the last block and the samples in memory.
   (value, minute, below) => (minute === 150 ? 0 : value + below(9)),
   (_, minute, below) => (minute === 40 ? NaN : below(1000) / 7),
-  (value, minute, below) => (minute === 45 ? STALE : value === STALE ? 3 : value + below(4)),
+  (value, minute, below) => (minute === 45 ? STALE_MARKER : value === STALE_MARKER ? 3 : value + below(4)),
   // A counter that is constant for a long time, then jumps to many times its value.
   (value, minute) => (minute === 120 ? value + 100_000 : Math.max(value, 3)),
 ];
@@ -44,7 +44,7 @@ test('summing counters while reading gives the same result as summing their indi
     rmSync(directory, { recursive: true, force: true });
   });
   const prng = createPrng(11);
-  const all: Sample[] = Array.from({ length: KINDS.length * 6 }, (_, at) => ({
+  const all: MetricSample[] = Array.from({ length: KINDS.length * 6 }, (_, at) => ({
     labels: {
       __name__: at % 12 < 6 ? 'x_total' : 'y_total',
       kind: String(at % KINDS.length),
@@ -63,7 +63,7 @@ test('summing counters while reading gives the same result as summing their indi
   }
   let added = 0;
   let single = 0;
-  const adding: Source = {
+  const adding: SeriesSource = {
     async select(...asked) {
       const found = await store.select(...asked);
       for (const counters of new Set(found.series.map((series) => series.counters)))
@@ -79,7 +79,7 @@ test('summing counters while reading gives the same result as summing their indi
       return found;
     },
   };
-  const plain: Source = {
+  const plain: SeriesSource = {
     async select(matchers, fromMs, toMs) {
       const { series, missing } = await store.select(matchers, fromMs, toMs);
       return { series: series.map(({ labels, times, values }) => ({ labels, times, values })), missing };
@@ -105,8 +105,8 @@ test('summing counters while reading gives the same result as summing their indi
     'sum by (kind) (rate(y_total[1h]))',
   ])
     for (const time of times) {
-      const want = await evaluate(text, time, plain, limits);
-      const got = await evaluate(text, time, adding, limits);
+      const want = await evaluatePromql(text, time, plain, limits);
+      const got = await evaluatePromql(text, time, adding, limits);
       t.is(rounded(got), rounded(want), `${text}, ${JSON.stringify(time)}`);
       t.true('result' in want && want.result.length > 0, `${text}: there is an answer`);
     }

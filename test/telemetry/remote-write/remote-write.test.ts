@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import snappy from 'snappyjs';
-import { openQueue } from '#src/telemetry/remote-write/queue.ts';
+import { openRemoteWriteQueue } from '#src/telemetry/remote-write/queue.ts';
 import { createRemoteWriter } from '#src/telemetry/remote-write/remote-write.ts';
-import { STALE, STALE_NAN_BITS } from '#src/telemetry/series/series.ts';
+import { STALE_MARKER, STALE_NAN_BITS } from '#src/telemetry/series/series.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -99,7 +99,7 @@ test('remote write sends samples with sorted labels, and queues undelivered samp
   const writer = start();
   const sample = { labels: { __name__: 'ab', job: 'x' }, value: 1.5 };
   writer.take(1_700_000_000_123, [sample, { labels: { __name__: 'b' }, value: 1 }]);
-  sample.value = STALE;
+  sample.value = STALE_MARKER;
   writer.take(1_700_000_001_000, [sample]);
   hand.move(5000);
   await until(1);
@@ -138,31 +138,31 @@ test('queued remote write samples are kept when the settings change', async (t) 
   take(2);
   writer.stop();
   const [queue = ''] = readdirSync(directory);
-  t.is(openQueue(join(directory, queue), { bytesMax: 1 << 20 }).length, 2);
+  t.is(openRemoteWriteQueue(join(directory, queue), { bytesMax: 1 << 20 }).length, 2);
 });
 
 test('remote write requests queued by an earlier release are sent first', (t) => {
   const directory = folder(t);
   writeFileSync(join(directory, '000000000007.snappy'), 'old');
-  const queue = openQueue(directory, { bytesMax: 100 });
+  const queue = openRemoteWriteQueue(directory, { bytesMax: 100 });
   queue.add(Buffer.from('new'), 5);
   t.like(queue, { length: 2, samples: 5 });
   const first = queue.first();
   t.deepEqual([String(first?.bytes), first?.samples], ['old', 0]);
   queue.remove(first?.name ?? '');
-  t.like(openQueue(directory, { bytesMax: 100 }).first(), { name: '000000000008-5.snappy', samples: 5 });
+  t.like(openRemoteWriteQueue(directory, { bytesMax: 100 }).first(), { name: '000000000008-5.snappy', samples: 5 });
 });
 
 test('a full remote write queue drops its oldest requests', (t) => {
   const directory = folder(t);
-  const queue = openQueue(directory, { bytesMax: 10 });
+  const queue = openRemoteWriteQueue(directory, { bytesMax: 10 });
   const bytes = (value: number): Uint8Array => new Uint8Array(4).fill(value);
   t.deepEqual(
     [1, 2, 3, 4].map((value) => queue.add(bytes(value))),
     [0, 0, 1, 1],
   );
   t.is(queue.first()?.bytes[0], 3);
-  const again = openQueue(directory, { bytesMax: 10 });
+  const again = openRemoteWriteQueue(directory, { bytesMax: 10 });
   t.is(again.length, 2);
   t.is(again.first()?.bytes[0], 3);
   again.remove(again.first()!.name);

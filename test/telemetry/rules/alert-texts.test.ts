@@ -1,11 +1,11 @@
 import test from 'ava';
-import { compileTemplate } from '#src/telemetry/rules/alert-texts.ts';
+import { compileAlertTemplate } from '#src/telemetry/rules/alert-texts.ts';
 import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
 import { TemplateProblem } from '#src/base/go-template/values.ts';
 import { TEXTS } from './template-texts.ts';
 
 const labels = { pod: 'web-1', namespace: 'shop', instance: 'n1:9100', device: 'sda' };
-const show = (text: string, value = 0.123_456): string => compileTemplate(text)({ labels, value });
+const show = (text: string, value = 0.123_456): string => compileAlertTemplate(text)({ labels, value });
 
 for (const [text, want] of [
   ['plain', 'plain'],
@@ -39,7 +39,7 @@ const FREE: TemplateQuerySample[] = [
 
 test('alert templates expand to the same texts as in Prometheus', (t) => {
   for (const [text, want] of TEXTS) {
-    const own = compileTemplate(text)({
+    const own = compileAlertTemplate(text)({
       labels,
       value: 0.123_456,
       externalLabels: { cluster: 'shop' },

@@ -1,20 +1,25 @@
 import test from 'ava';
-import { type Alert, type Element, nextAlerts, RESOLVED_MS_MAX } from '#src/telemetry/rules/alerts.ts';
-import { groupsOf } from '#src/telemetry/rules/groups.ts';
-import type { GivenRule } from '#src/telemetry/settings-object.ts';
+import {
+  type Alert,
+  nextAlerts,
+  RESOLVED_ALERT_RESEND_MS,
+  type RuleResultElement,
+} from '#src/telemetry/rules/alerts.ts';
+import { parseRuleGroups } from '#src/telemetry/rules/groups.ts';
+import type { PrometheusRuleSpec } from '#src/telemetry/settings-object.ts';
 
-const ruleOf = (rule: GivenRule) => {
-  const [group] = groupsOf(
+const ruleOf = (rule: PrometheusRuleSpec) => {
+  const [group] = parseRuleGroups(
     { file: 'shop/rules', groups: [{ name: 'g', rules: [{ expr: 'x', ...rule }] }] },
     (query) => query,
   );
   return group!.rules[0]!;
 };
 const MINUTE = 60_000;
-const one: Element = { labels: { __name__: 'x', pod: 'a' }, value: 2 };
+const one: RuleResultElement = { labels: { __name__: 'x', pod: 'a' }, value: 2 };
 
 /** Returns the alert's state at each minute. `found` says whether the expression has a result in that minute. */
-function states(rule: GivenRule, found: readonly boolean[]): string[] {
+function states(rule: PrometheusRuleSpec, found: readonly boolean[]): string[] {
   let alerts = new Map<string, Alert>();
   return found.map((isFound, minute) => {
     alerts = nextAlerts(ruleOf(rule), alerts, { found: isFound ? [one] : [], nowMs: minute * MINUTE });
@@ -37,11 +42,11 @@ test('an alert is pending for its `for` duration, then fires, and resolves when 
 
 test('a resolved alert is remembered for a while, and counts as new if it fires again', (t) => {
   const rule = ruleOf({ alert: 'A' });
-  const step = (before: Map<string, Alert>, found: Element[], nowMs: number) =>
+  const step = (before: Map<string, Alert>, found: RuleResultElement[], nowMs: number) =>
     nextAlerts(rule, before, { found, nowMs });
   const resolved = step(step(new Map(), [one], 0), [], MINUTE);
-  t.is(step(resolved, [], RESOLVED_MS_MAX).size, 1);
-  t.is(step(resolved, [], MINUTE + RESOLVED_MS_MAX).size, 0);
+  t.is(step(resolved, [], RESOLVED_ALERT_RESEND_MS).size, 1);
+  t.is(step(resolved, [], MINUTE + RESOLVED_ALERT_RESEND_MS).size, 0);
   t.like([...step(resolved, [one], 5 * MINUTE).values()][0], {
     state: 'firing',
     activeAtMs: 5 * MINUTE,
@@ -104,7 +109,7 @@ test('an alert that began or ended while the clock was ahead fires and resolves 
   const rule = ruleOf({ alert: 'A', for: '2m', keep_firing_for: '2m' });
   const aheadMs = 20 * 24 * 60 * MINUTE;
   let alerts = new Map<string, Alert>();
-  const stateAt = (nowMs: number, found: Element[]): string | undefined => {
+  const stateAt = (nowMs: number, found: RuleResultElement[]): string | undefined => {
     alerts = nextAlerts(rule, alerts, { found, nowMs });
     return [...alerts.values()][0]?.state;
   };

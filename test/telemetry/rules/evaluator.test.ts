@@ -3,17 +3,17 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { answersToOthers } from '#src/telemetry/api/answers.ts';
-import { everywhere } from '#src/telemetry/api/all-nodes-source.ts';
+import { createSeriesRequestHandlers } from '#src/telemetry/api/answers.ts';
+import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
 import { readExpression } from '#src/telemetry/promql/promql.ts';
-import { createEvaluator, type Evaluator } from '#src/telemetry/rules/evaluator.ts';
-import { OWN_RULES } from '#src/telemetry/process/metrics.ts';
-import { groupsOf } from '#src/telemetry/rules/groups.ts';
-import { STALE, type Source } from '#src/telemetry/series/series.ts';
+import { createRuleEvaluator, type RuleEvaluator } from '#src/telemetry/rules/evaluator.ts';
+import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
+import { parseRuleGroups } from '#src/telemetry/rules/groups.ts';
+import { STALE_MARKER, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
-import type { GivenRule } from '#src/telemetry/settings-object.ts';
+import type { PrometheusRuleSpec } from '#src/telemetry/settings-object.ts';
 
 const INTERVAL_MS = 30_000;
 
@@ -22,15 +22,15 @@ function lab(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-rules-'));
   const store = openSeriesStore({ path: join(directory, 'series'), log: memoryLog() });
   let round = Promise.withResolvers<void>();
-  const evaluators: Evaluator[] = [];
+  const evaluators: RuleEvaluator[] = [];
   const silent = new Set<string>();
-  const alone: Source = {
+  const alone: SeriesSource = {
     select: async (...asked) => ({ ...(await store.select(...asked)), missing: [...silent] }),
   };
-  const start = (source = alone): Evaluator => {
+  const start = (source = alone): RuleEvaluator => {
     // Queries yield through `soon` now and then, so run it on the real event loop.
     const clock = { ...hand.clock, soon: (fire: () => void) => void setImmediate(fire) };
-    const evaluator = createEvaluator({ clock, source, store, changed: () => round.resolve() });
+    const evaluator = createRuleEvaluator({ clock, source, store, changed: () => round.resolve() });
     evaluators.push(evaluator);
     return evaluator;
   };
@@ -39,8 +39,8 @@ function lab(t: ExecutionContext) {
     store.close();
     rmSync(directory, { recursive: true, force: true });
   });
-  const groups = (rules: GivenRule[]) =>
-    groupsOf({ file: 'a/b', groups: [{ name: 'g', rules }] }, (query) => readExpression(query));
+  const groups = (rules: PrometheusRuleSpec[]) =>
+    parseRuleGroups({ file: 'a/b', groups: [{ name: 'g', rules }] }, (query) => readExpression(query));
   return {
     hand,
     store,
@@ -59,13 +59,13 @@ function lab(t: ExecutionContext) {
       const { series } = await store.select([{ name: '__name__', type: '=', value: name }], 0, hand.clock.wallMs());
       return series.map(({ labels, values }) => ({
         labels,
-        values: [...values].map((value) => (value === STALE ? 'stale' : value)),
+        values: [...values].map((value) => (value === STALE_MARKER ? 'stale' : value)),
       }));
     },
   };
 }
 
-const FULL: GivenRule = { alert: 'Full', expr: 'double > 5', for: '30s', labels: { severity: 'page' } };
+const FULL: PrometheusRuleSpec = { alert: 'Full', expr: 'double > 5', for: '30s', labels: { severity: 'page' } };
 
 test('a recorded series feeds the next rule of its group, and alerts are stored as series', async (t) => {
   const c = lab(t);
@@ -162,7 +162,7 @@ test('a failing rule reports its error, and the other rules are still evaluated'
 test('an unchanged rule keeps its alerts when other rules of its group change', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
-  const rule: GivenRule = { alert: 'A', expr: 'x', for: '1m' };
+  const rule: PrometheusRuleSpec = { alert: 'A', expr: 'x', for: '1m' };
   evaluator.use(c.groups([rule]));
   await c.pass(1);
   await c.pass(1);
@@ -173,7 +173,7 @@ test('an unchanged rule keeps its alerts when other rules of its group change', 
 
 test('CertificateExpires fires when a renewal is overdue, not when a certificate is merely short-lived', async (t) => {
   const c = lab(t);
-  const rule = OWN_RULES.flatMap(({ rules }) => rules).find((one) => one?.alert === 'CertificateExpires')!;
+  const rule = BUILTIN_METRIC_RULES.flatMap(({ rules }) => rules).find((one) => one?.alert === 'CertificateExpires')!;
   const evaluator = c.start();
   evaluator.use(c.groups([{ ...rule, for: '1m' }]));
   const tell = async (overdueSeconds: number, ttlSeconds: number) => {
@@ -194,7 +194,9 @@ test('CertificateExpires fires when a renewal is overdue, not when a certificate
 });
 
 test('the built-in rules parse, and each alert has a summary, a description and a severity', (t) => {
-  for (const { rules } of groupsOf({ file: 'own', groups: OWN_RULES }, (query) => readExpression(query)))
+  for (const { rules } of parseRuleGroups({ file: 'own', groups: BUILTIN_METRIC_RULES }, (query) =>
+    readExpression(query),
+  ))
     for (const { isAlert, annotations, labels } of rules)
       if (isAlert) {
         t.deepEqual(Object.keys(annotations), ['summary', 'description']);
@@ -225,7 +227,7 @@ test('a firing alert does not resolve merely because a node is unresponsive', as
 test('the backup alert ignores an old backup while the next one is not yet due', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
-  const rules = OWN_RULES.flatMap((group) => group.rules ?? []).filter((rule) =>
+  const rules = BUILTIN_METRIC_RULES.flatMap((group) => group.rules ?? []).filter((rule) =>
     JSON.stringify(rule).includes('kontiki_backup'),
   );
   evaluator.use(c.groups(rules));
@@ -252,10 +254,10 @@ test('the evaluator queries each other node once per round, but a node of an ear
     other.close();
     rmSync(directory, { recursive: true });
   });
-  const answers = answersToOthers(other);
+  const answers = createSeriesRequestHandlers(other);
   let asked: string[] = [];
   let isOlder = false;
-  const source = everywhere({
+  const source = createClusterSeriesSource({
     store: c.store,
     timeoutMs: 1000,
     async askOthers(question, body) {

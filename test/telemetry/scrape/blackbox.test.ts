@@ -12,8 +12,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { needs } from '#test/support/needs.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { targetsOf } from '#src/telemetry/cluster/targets.ts';
-import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
+import { discoverScrapeTargets } from '#src/telemetry/cluster/targets.ts';
+import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 
 const PROGRAM = 'prometheus-blackbox-exporter';
 const START_MS_MAX = 30_000;
@@ -55,7 +55,7 @@ needs(PROGRAM, isThere)('a Probe through a real blackbox exporter reports which 
     prober: { url: await startExporter(t) },
     targets: { staticConfig: { static: [up ?? '', down ?? ''] } },
   };
-  const { targets } = targetsOf({
+  const { targets } = discoverScrapeTargets({
     pods: [],
     services: [],
     slices: () => [],
@@ -67,7 +67,7 @@ needs(PROGRAM, isThere)('a Probe through a real blackbox exporter reports which 
     scrapeConfigs: [],
     probes: [{ metadata: { name: 'web', namespace: 'shop' }, spec }],
   });
-  const fetcher = createPageFetcher({ isForbidden: () => false });
+  const fetcher = createMetricsPageFetcher({ isForbidden: () => false });
   t.teardown(() => fetcher.close());
   const told = await Promise.all(
     targets.map(async (target) => {

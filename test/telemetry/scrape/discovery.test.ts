@@ -4,11 +4,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { decode, encode, type Answer } from 'dns-packet';
-import { clusterNames } from '#src/telemetry/scrape/cluster-names.ts';
-import { createDiscoverer } from '#src/telemetry/scrape/discovery.ts';
-import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
+import { createClusterNameResolver } from '#src/telemetry/scrape/cluster-names.ts';
+import { createTargetDiscoverer } from '#src/telemetry/scrape/discovery.ts';
+import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
-import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
+import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.ts';
 import { SCRAPE_LIMITS } from '#src/telemetry/scrape/target.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -42,11 +42,11 @@ async function nameServer(t: ExecutionContext, records: Record<string, Answer[]>
 
 async function lab(t: ExecutionContext, records: Record<string, Answer[]> = {}) {
   const server = await nameServer(t, records);
-  const names = clusterNames(() => Promise.resolve(server));
-  const fetcher = createPageFetcher({ isForbidden: () => false, lookup: names.lookup });
+  const names = createClusterNameResolver(() => Promise.resolve(server));
+  const fetcher = createMetricsPageFetcher({ isForbidden: () => false, lookup: names.lookup });
   const hand = byHand();
   let changes = Promise.withResolvers<void>();
-  const discoverer = createDiscoverer({
+  const discoverer = createTargetDiscoverer({
     clock: hand.clock,
     log: memoryLog(),
     fetcher,
@@ -80,7 +80,7 @@ test('HTTP discovery polls its server, and keeps the last targets while the serv
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/list`;
-  const source: Discovery = { type: 'http', url, refreshMs: 5000, job: JOB };
+  const source: TargetDiscoveryConfig = { type: 'http', url, refreshMs: 5000, job: JOB };
   const c = await lab(t);
   answer.body = '[{"targets": ["a.example:1", "http://b"], "labels": {"team": "a"}}]';
   t.deepEqual(await c.change(() => c.discoverer.use([source])), [['http://a.example:1/metrics', 'a.example:1']]);
@@ -102,12 +102,17 @@ test("DNS discovery resolves SRV and A records, using the cluster's DNS server f
     'A db.shop.svc.cluster.local': [{ type: 'A', name: 'x', data: '10.1.0.9' }],
   });
   const common = { type: 'dns', refreshMs: 5000, job: JOB } as const;
-  const srv: Discovery = { ...common, names: ['_m._tcp.db.shop.svc.cluster.local'], record: 'SRV', port: 0 };
+  const srv: TargetDiscoveryConfig = {
+    ...common,
+    names: ['_m._tcp.db.shop.svc.cluster.local'],
+    record: 'SRV',
+    port: 0,
+  };
   const found = await c.change(() => c.discoverer.use([srv]));
   t.deepEqual(found, [['http://db-0.db.shop.svc.cluster.local:9187/metrics', 'db-0.db.shop.svc.cluster.local:9187']]);
-  const a: Discovery = { ...common, names: ['db.shop.svc'], record: 'A', port: 80 };
+  const a: TargetDiscoveryConfig = { ...common, names: ['db.shop.svc'], record: 'A', port: 80 };
   t.deepEqual(await c.change(() => c.discoverer.use([a])), [['http://10.1.0.9:80/metrics', '10.1.0.9:80']]);
-  const none: Discovery = { ...common, names: ['none.shop.svc'], record: 'A', port: 80 };
+  const none: TargetDiscoveryConfig = { ...common, names: ['none.shop.svc'], record: 'A', port: 80 };
   t.deepEqual(await c.change(() => c.discoverer.use([none])), []);
   t.regex(c.discoverer.dropped()[0]?.why ?? '', /^dnsSDConfigs, none.shop.svc: .*ENOTFOUND/);
 });
@@ -119,11 +124,11 @@ test("a scrape resolves a Pod's DNS name, but never to an address of the node it
   const server = await nameServer(t, {
     'A web-0.web.shop.svc.cluster.local': [{ type: 'A', name: 'x', data: '127.0.0.1' }],
   });
-  const { lookup } = clusterNames(() => Promise.resolve(server));
+  const { lookup } = createClusterNameResolver(() => Promise.resolve(server));
   const url = `http://web-0.web.shop.svc:${(web.address() as AddressInfo).port}/metrics`;
   const target = { url, outside: {}, timeoutMs: 5000, limits: SCRAPE_LIMITS };
-  const open = createPageFetcher({ isForbidden: () => false, lookup });
-  const guarded = createPageFetcher({ lookup });
+  const open = createMetricsPageFetcher({ isForbidden: () => false, lookup });
+  const guarded = createMetricsPageFetcher({ lookup });
   t.teardown(() => {
     open.close();
     guarded.close();

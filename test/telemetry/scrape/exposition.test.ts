@@ -1,11 +1,11 @@
 import test from 'ava';
-import { labelsOf, readPage, withNumbers } from '#src/telemetry/scrape/exposition.ts';
+import { normalizeNumericLabels, parseExposition, parseExpositionLabels } from '#src/telemetry/scrape/exposition.ts';
 
 type Row = [string, number, number | undefined];
 
 function read(text: string, isOpenMetrics = false): Row[] {
   const rows: Row[] = [];
-  readPage(text, isOpenMetrics, { sample: (series, value, timeMs) => void rows.push([series, value, timeMs]) });
+  parseExposition(text, isOpenMetrics, { sample: (series, value, timeMs) => void rows.push([series, value, timeMs]) });
   return rows;
 }
 
@@ -45,10 +45,14 @@ test('OpenMetrics parsing skips exemplars, reads timestamps as seconds, and requ
 });
 
 test('labelsOf parses escapes, blanks and quoted names in a series', (t) => {
-  t.deepEqual(labelsOf(String.raw`x{path="C:\\D\"{,}",e="a\nb",}`), { __name__: 'x', path: 'C:\\D"{,}', e: 'a\nb' });
-  t.deepEqual(labelsOf('blanks  {  a = "b" , }'), { __name__: 'blanks', a: 'b' });
-  t.deepEqual(labelsOf('{"my.metric","a.b"="c"}'), { __name__: 'my.metric', 'a.b': 'c' });
-  t.deepEqual(labelsOf('x{}'), { __name__: 'x' });
+  t.deepEqual(parseExpositionLabels(String.raw`x{path="C:\\D\"{,}",e="a\nb",}`), {
+    __name__: 'x',
+    path: 'C:\\D"{,}',
+    e: 'a\nb',
+  });
+  t.deepEqual(parseExpositionLabels('blanks  {  a = "b" , }'), { __name__: 'blanks', a: 'b' });
+  t.deepEqual(parseExpositionLabels('{"my.metric","a.b"="c"}'), { __name__: 'my.metric', 'a.b': 'c' });
+  t.deepEqual(parseExpositionLabels('x{}'), { __name__: 'x' });
 });
 
 for (const [page, want] of [
@@ -63,14 +67,14 @@ for (const [page, want] of [
 
 for (const series of ['a{b}', 'a{b="c}', 'a{b=c}', 'a{b="c" d="e"}', 'a{b="1",b="2"}', '{a="b"}'])
   test(`labelsOf rejects the malformed series ${series}`, (t) => {
-    t.throws(() => labelsOf(series), { name: 'Error' });
+    t.throws(() => parseExpositionLabels(series), { name: 'Error' });
   });
 
 test('histogram and summary bounds are normalized as Prometheus 3 does', (t) => {
   const types: string[] = [];
   const told: [string, object][] = [];
   const page = '# TYPE h histogram\nh_bucket{le="1"} 1\n# TYPE "a.b" gauge\n{"a.b",le="1"} 1\n';
-  readPage(page, false, {
+  parseExposition(page, false, {
     sample: (_series, _value, _time, type) => void types.push(type),
     metadata: (name, change) => void told.push([name, change]),
   });
@@ -85,8 +89,8 @@ test('histogram and summary bounds are normalized as Prometheus 3 does', (t) => 
     '1234567': '1.234567e+06',
   };
   for (const [given, want] of Object.entries({ ...bounds, '0.00001': '1e-05', '+Inf': '+Inf', x: 'x' })) {
-    t.is(withNumbers({ le: given }, 'histogram')['le'], want);
-    t.is(withNumbers({ quantile: given }, 'summary')['quantile'], want);
-    t.is(withNumbers({ le: given }, 'gauge')['le'], given);
+    t.is(normalizeNumericLabels({ le: given }, 'histogram')['le'], want);
+    t.is(normalizeNumericLabels({ quantile: given }, 'summary')['quantile'], want);
+    t.is(normalizeNumericLabels({ le: given }, 'gauge')['le'], given);
   }
 });

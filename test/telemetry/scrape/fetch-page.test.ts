@@ -3,7 +3,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
+import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import { SCRAPE_LIMITS, type ScrapeAccess } from '#src/telemetry/scrape/target.ts';
 
 test('a scrape sends credentials only to a server with a verified name, unless verification is off, and presents its client certificate', async (t) => {
@@ -24,7 +24,7 @@ test('a scrape sends credentials only to a server with a verified name, unless v
     response.end('up 1\n');
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const fetcher = createPageFetcher();
+  const fetcher = createMetricsPageFetcher();
   t.teardown(() => {
     fetcher.close();
     server.close();

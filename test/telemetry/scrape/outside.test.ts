@@ -2,7 +2,7 @@
 import { createServer, request, type Server } from 'node:http';
 import { connect, createServer as createSocketServer, type AddressInfo, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
+import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import { matchesNoProxyList } from '#src/drivers/egress/machine-proxy.ts';
 import { SCRAPE_LIMITS, type OAuth2Access, type ScrapeAccess, type ScrapeProxy } from '#src/telemetry/scrape/target.ts';
@@ -50,7 +50,7 @@ async function shop(t: ExecutionContext, reads: 'header' | 'body' = 'header') {
 }
 
 const fetchWith = (
-  fetcher: ReturnType<typeof createPageFetcher>,
+  fetcher: ReturnType<typeof createMetricsPageFetcher>,
   url: string,
   access: Partial<ScrapeAccess>,
 ): Promise<string> =>
@@ -61,7 +61,7 @@ const fetchWith = (
 test('an OAuth2 scrape token is fetched once per lifetime, and again after the Pod rejects it', async (t) => {
   const { asked, oauth2, state, url } = await shop(t);
   let nowMs = 0;
-  const fetcher = createPageFetcher({ nowMs: () => nowMs, isForbidden: () => false });
+  const fetcher = createMetricsPageFetcher({ nowMs: () => nowMs, isForbidden: () => false });
   t.teardown(() => fetcher.close());
   const fetch = (): Promise<string> => fetchWith(fetcher, url, { oauth2 });
   t.deepEqual(await Promise.all([fetch(), fetch()]), ['up 1 # Bearer t1', 'up 1 # Bearer t1']);
@@ -79,14 +79,14 @@ test('an OAuth2 scrape token is fetched once per lifetime, and again after the P
 
 test('an OAuth2 server that expects the client credentials in the body also works', async (t) => {
   const { oauth2, url } = await shop(t, 'body');
-  const fetcher = createPageFetcher({ isForbidden: () => false });
+  const fetcher = createMetricsPageFetcher({ isForbidden: () => false });
   t.teardown(() => fetcher.close());
   t.is(await fetchWith(fetcher, url, { oauth2 }), 'up 1 # Bearer t1');
 });
 
 test('no field of a monitor can make the scraper connect to the node itself', async (t) => {
   const { asked, oauth2, url } = await shop(t);
-  const fetcher = createPageFetcher();
+  const fetcher = createMetricsPageFetcher();
   t.teardown(() => fetcher.close());
   const named = { ...oauth2, tokenUrl: oauth2.tokenUrl.replace('127.0.0.1', 'localhost') };
   const proxy: ScrapeProxy = { url: oauth2.tokenUrl, noProxy: '', connectHeaders: {}, isVerified: true };
@@ -141,7 +141,7 @@ function socksProxy(asked: string[]): ReturnType<typeof createSocketServer> {
 
 test("a scrape goes through an HTTP or SOCKS proxy, with the proxy's credentials", async (t) => {
   const { oauth2, url } = await shop(t);
-  const fetcher = createPageFetcher({ isForbidden: () => false });
+  const fetcher = createMetricsPageFetcher({ isForbidden: () => false });
   t.teardown(() => fetcher.close());
   const asked: string[] = [];
   const http = await listening(t, httpProxy(asked));

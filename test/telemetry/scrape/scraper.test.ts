@@ -3,10 +3,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
+import { createMetricsPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import { createScraper } from '#src/telemetry/scrape/scraper.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from '#src/telemetry/scrape/target.ts';
-import { STALE, type Sample } from '#src/telemetry/series/series.ts';
+import { STALE_MARKER, type MetricSample } from '#src/telemetry/series/series.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
 
@@ -25,7 +25,7 @@ async function lab(t: ExecutionContext, changes: Partial<ScrapeTarget> = {}) {
     response.end(page.now.body ?? '');
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const fetcher = createPageFetcher();
+  const fetcher = createMetricsPageFetcher();
   t.teardown(() => {
     fetcher.close();
     server.close();
@@ -34,10 +34,10 @@ async function lab(t: ExecutionContext, changes: Partial<ScrapeTarget> = {}) {
   const stored = Promise.withResolvers<void>();
   const waits = [stored];
   const rows: { atMs: number; name: string; labels: Record<string, string>; value: number | 'stale' }[] = [];
-  const append = (atMs: number, samples: Iterable<Sample>): void => {
+  const append = (atMs: number, samples: Iterable<MetricSample>): void => {
     for (const { labels, value } of samples) {
       const { __name__: name = '', ...others } = labels;
-      rows.push({ atMs, name, labels: others, value: value === STALE ? 'stale' : value });
+      rows.push({ atMs, name, labels: others, value: value === STALE_MARKER ? 'stale' : value });
     }
     waits.shift()?.resolve();
   };

@@ -1,6 +1,11 @@
 /** Tests of the block encoding of samples: it is lossless, and reading a damaged block takes bounded work. */
 import test from 'ava';
-import { encodeBlock, readBlock, valuesOf, type Part } from '#src/telemetry/series/block.ts';
+import {
+  encodeSeriesBlock,
+  readSeriesBlock,
+  decodeSeriesValues,
+  type SeriesSampleRange,
+} from '#src/telemetry/series/block.ts';
 import { DamagedBlock } from '#src/telemetry/series/bytes.ts';
 import fc from '#test/support/fast-check.ts';
 
@@ -16,7 +21,7 @@ const column = fc
   .array(fc.tuple(numbers, fc.integer({ min: 1, max: 200 })), { minLength: 1, maxLength: 20 })
   .map((runs) => Float64Array.from(runs.flatMap(([value, count]) => Array.from({ length: count }, () => value))));
 
-const partsOf = (columns: readonly Float64Array[], distanceMs: number): Part[] => {
+const partsOf = (columns: readonly Float64Array[], distanceMs: number): SeriesSampleRange[] => {
   const longest = Math.max(...columns.map(({ length }) => length));
   const times = Float64Array.from({ length: longest }, (_, at) => 1.7e12 + at * distanceMs + (at % 3));
   return columns.map((values, at) => ({ id: at * 300 + 1, times, values, from: 0, to: values.length }));
@@ -29,14 +34,14 @@ test('readBlock returns the samples that encodeBlock has encoded', (t) => {
       fc.integer({ min: 3, max: 1e9 }),
       (columns, distanceMs) => {
         const parts = partsOf(columns, distanceMs);
-        const found = readBlock(encodeBlock(parts));
+        const found = readSeriesBlock(encodeSeriesBlock(parts));
         for (const [at, { id, times, values, to }] of parts.entries()) {
           const stored = found[at];
           // The encoding does not keep the sign of negative zero.
           if (
             stored === undefined ||
             stored.id !== id ||
-            !valuesOf(stored).every((value, index) => Object.is(value + 0, (values[index] ?? 0) + 0))
+            !decodeSeriesValues(stored).every((value, index) => Object.is(value + 0, (values[index] ?? 0) + 0))
           )
             return false;
           if (!stored.times.every((time, index) => time === times[index]) || stored.times.length !== to) return false;
@@ -49,7 +54,7 @@ test('readBlock returns the samples that encodeBlock has encoded', (t) => {
 });
 
 test('readBlock either rejects or decodes a damaged block, at no higher cost than an intact one', (t) => {
-  const block = encodeBlock(partsOf([Float64Array.from([1, 2, 3]), Float64Array.from([0.1, 1 / 3, 7])], 15_000));
+  const block = encodeSeriesBlock(partsOf([Float64Array.from([1, 2, 3]), Float64Array.from([0.1, 1 / 3, 7])], 15_000));
   fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(block.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 }),
@@ -58,12 +63,12 @@ test('readBlock either rejects or decodes a damaged block, at no higher cost tha
         const damaged = block.slice(0, length);
         for (const [at, octet] of changes) if (at < length) damaged[at] = octet;
         try {
-          for (const stored of readBlock(damaged)) if (stored.times.length < 1e6) valuesOf(stored);
+          for (const stored of readSeriesBlock(damaged)) if (stored.times.length < 1e6) decodeSeriesValues(stored);
         } catch (error) {
           if (!(error instanceof DamagedBlock)) throw error;
         }
       },
     ),
   );
-  t.throws(() => readBlock(new Uint8Array()), { instanceOf: DamagedBlock });
+  t.throws(() => readSeriesBlock(new Uint8Array()), { instanceOf: DamagedBlock });
 });

@@ -1,13 +1,13 @@
 /** Tests of which old samples survive downsampling. */
 import test from 'ava';
-import { keptSamples } from '#src/telemetry/series/downsample.ts';
+import { selectDownsampledIndices } from '#src/telemetry/series/downsample.ts';
 
 const SCRAPE_MS = 15_000;
 
 function keptOf(name: string, valueAt: (at: number) => number): number {
   const at = Array.from({ length: 240 }, (_, index) => index);
   const times = Float64Array.from(at, (index) => (index + 1) * SCRAPE_MS);
-  return keptSamples({ name, times, values: Float64Array.from(at, valueAt) }, 2 * SCRAPE_MS).length;
+  return selectDownsampledIndices({ name, times, values: Float64Array.from(at, valueAt) }, 2 * SCRAPE_MS).length;
 }
 
 for (const [what, name, valueAt, want] of [

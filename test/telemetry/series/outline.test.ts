@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { answersToOthers } from '#src/telemetry/api/answers.ts';
-import { everywhere } from '#src/telemetry/api/all-nodes-source.ts';
+import { createSeriesRequestHandlers } from '#src/telemetry/api/answers.ts';
+import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { evaluate, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
-import { STALE, type Sample, type Source } from '#src/telemetry/series/series.ts';
+import { evaluatePromql, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';
+import { STALE_MARKER, type MetricSample, type SeriesSource } from '#src/telemetry/series/series.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
@@ -29,7 +29,7 @@ function fill(store: ReturnType<typeof openSeriesStore>): void {
     value: at,
   }));
   for (let time = START_MS; time < START_MS + HOURS * 60 * MINUTE_MS; time += 15_000) {
-    const scraped: Sample[] = [];
+    const scraped: MetricSample[] = [];
     for (const [at, sample] of all.entries()) {
       const kind = at % 6;
       if (kind < 2) sample.value += prng.below(50) === 0 ? 1 : 0;
@@ -39,7 +39,7 @@ function fill(store: ReturnType<typeof openSeriesStore>): void {
       const ends = at >= 18 && Math.floor((time + 15_000 - START_MS) / (37 * MINUTE_MS)) % 3 === 2;
       // Some scrapes fail, and some series miss one.
       if (isAway || (at % 5 === 0 && prng.below(40) === 0)) continue;
-      scraped.push({ labels: sample.labels, value: ends ? STALE : sample.value });
+      scraped.push({ labels: sample.labels, value: ends ? STALE_MARKER : sample.value });
     }
     if (prng.below(60) !== 0) store.append(time, scraped);
     store.check(steadyAt(time));
@@ -76,7 +76,7 @@ const TIMES: [string, QueryTime][] = [
  * Returns a source with the samples of two nodes. Some series moved from one node to the other, with or without a
  * period in which both had them.
  */
-function ofTwo(store: ReturnType<typeof openSeriesStore>, overlapMs: number): Source {
+function ofTwo(store: ReturnType<typeof openSeriesStore>, overlapMs: number): SeriesSource {
   const movedMs = START_MS + 2.25 * 60 * MINUTE_MS;
   const part = (isFirst: boolean): ReturnType<typeof openSeriesStore> => ({
     ...store,
@@ -87,8 +87,8 @@ function ofTwo(store: ReturnType<typeof openSeriesStore>, overlapMs: number): So
       return await store.select(matchers, from, to, edges);
     },
   });
-  const answers = answersToOthers(part(true));
-  return everywhere({
+  const answers = createSeriesRequestHandlers(part(true));
+  return createClusterSeriesSource({
     store: part(false),
     timeoutMs: 1000,
     async askOthers(question, body) {
@@ -107,8 +107,8 @@ test('queries that read only the edges of their time windows return the same res
   fill(store);
   let read = 0;
   let spared = 0;
-  const whole: Source = { select: (matchers, fromMs, toMs) => store.select(matchers, fromMs, toMs) };
-  const edges: Source = {
+  const whole: SeriesSource = { select: (matchers, fromMs, toMs) => store.select(matchers, fromMs, toMs) };
+  const edges: SeriesSource = {
     async select(matchers, fromMs, toMs, asked) {
       const found = await store.select(matchers, fromMs, toMs, asked);
       for (const { counts, times } of found.series) {
@@ -130,11 +130,11 @@ test('queries that read only the edges of their time windows return the same res
   };
   for (const text of TEXTS)
     for (const [title, time] of TIMES) {
-      const want = await evaluate(text, time, whole, limits);
-      const got = await evaluate(text, time, edges, limits);
+      const want = await evaluatePromql(text, time, whole, limits);
+      const got = await evaluatePromql(text, time, edges, limits);
       same(got, want, `${text}, ${title}`);
       for (const overlapMs of [0, 10 * MINUTE_MS])
-        same(await evaluate(text, time, ofTwo(store, overlapMs), limits), want, `${text}, ${title}, two nodes`);
+        same(await evaluatePromql(text, time, ofTwo(store, overlapMs), limits), want, `${text}, ${title}, two nodes`);
       t.true('result' in want && want.result.length > 0, `${text}, ${title}: there is an answer`);
     }
   t.true(spared > read / 2, `${spared} samples were not read, ${read} were`);

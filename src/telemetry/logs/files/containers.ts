@@ -7,15 +7,15 @@ import { statSync } from 'node:fs';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { AskedOutput, PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
+import type { ContainerOutputResponse, PodLogIdentity, TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
 import { realTimeSlices } from '#src/telemetry/series/time-slices.ts';
 import type { ContainerRun } from '../line.ts';
-import type { History } from '../store/history.ts';
-import { createAskedFollower } from './engine-follower.ts';
-import { createFolderWatch, type Followed } from './folder.ts';
-import { createFollower, newBuffer, type Taken } from './follower.ts';
-import { createKnownPods, type KnownPods } from './known-pods.ts';
-import { sieveOf } from './leave-out.ts';
+import type { LogHistory } from '../store/history.ts';
+import { createEngineLogFollower } from './engine-follower.ts';
+import { createLogDirectoryWatch, type FollowedLog } from './folder.ts';
+import { allocateLogReadBuffer, createFileLogFollower, type LogReadResult } from './follower.ts';
+import { createLoggedPodCache, type LoggedPodCache } from './known-pods.ts';
+import { compileLogLineFilter } from './leave-out.ts';
 
 const UNREADABLE: ExpiringProblemKind = {
   part: 'log-history',
@@ -41,37 +41,37 @@ const SLICE_MS = 15;
  */
 const LOOK_MS_MAX = 5000;
 
-export interface Containers {
+export interface ContainerLogReader {
   /** Reads new lines, and returns whether there are more. Faults: errors of SQLite. */
   look(): Promise<boolean>;
   /** Returns the containers whose output was rotated away before it was read, with the number of such gaps. */
-  gaps(): readonly Gap[];
+  gaps(): readonly ContainerLogGap[];
   close(): void;
 }
 
-export interface Gap {
+export interface ContainerLogGap {
   run: ContainerRun;
   count: number;
 }
 
-export interface ContainersOptions {
+export interface ContainerLogReaderOptions {
   /** The directory that contains the `containers` directory. */
   directory: string;
-  history: History;
+  history: LogHistory;
   /** Requests information about Pods from the node. Pods that the node does not have are omitted from the response. */
-  factsOf: (pods: readonly PodName[]) => Promise<PodFacts[]>;
+  factsOf: (pods: readonly PodLogIdentity[]) => Promise<TelemetryPodInfo[]>;
   /** Requests a container's output from the container engine, for a log file that cannot be read. */
-  outputOf: (id: string, since: string | undefined) => Promise<AskedOutput>;
+  outputOf: (id: string, since: string | undefined) => Promise<ContainerOutputResponse>;
   /** Returns the regular expressions for lines that are excluded from the logs of all Pods. */
   leaveOut: () => string;
   nowMs: () => number;
   log: Log;
 }
 
-export function createContainers(options: ContainersOptions): Containers {
-  const all = new Map<string, Followed>();
-  const discover = createFolderWatch(all, options);
-  const pods = createKnownPods({ ...options, changed: (facts) => options.history.describe(facts) });
+export function createContainerLogReader(options: ContainerLogReaderOptions): ContainerLogReader {
+  const all = new Map<string, FollowedLog>();
+  const discover = createLogDirectoryWatch(all, options);
+  const pods = createLoggedPodCache({ ...options, changed: (facts) => options.history.describe(facts) });
   const reader = new Reader(options, pods);
 
   /** Reads all logs round-robin, so that one busy log does not starve the others. Faults: SQLite errors. */
@@ -118,18 +118,18 @@ type State = 'more' | 'read' | 'over';
 
 /** Reads individual container logs into the history. */
 class Reader {
-  gaps: Gap[] = [];
-  readonly #options: ContainersOptions;
-  readonly #pods: KnownPods;
-  readonly #buffer = newBuffer();
+  gaps: ContainerLogGap[] = [];
+  readonly #options: ContainerLogReaderOptions;
+  readonly #pods: LoggedPodCache;
+  readonly #buffer = allocateLogReadBuffer();
 
-  constructor(options: ContainersOptions, pods: KnownPods) {
+  constructor(options: ContainerLogReaderOptions, pods: LoggedPodCache) {
     this.#options = options;
     this.#pods = pods;
   }
 
   /** Reads some lines. Faults: errors of SQLite. */
-  read(followed: Followed): State | Promise<State> {
+  read(followed: FollowedLog): State | Promise<State> {
     const isUnexplained = followed.noteUntilMs > this.#options.nowMs();
     if ((followed.follower === undefined || isUnexplained) && !this.#open(followed) && !followed.isOver) return 'read';
     if (!followed.isAsked && !followed.isOver && this.#isMissing(followed)) this.#askEngine(followed);
@@ -137,13 +137,13 @@ class Reader {
     return taken instanceof Promise ? taken.then((lines) => this.#keep(followed, lines)) : this.#keep(followed, taken);
   }
 
-  #keep(followed: Followed, read: Taken | undefined): State {
+  #keep(followed: FollowedLog, read: LogReadResult | undefined): State {
     const { history, nowMs } = this.#options;
     const { source, run } = followed;
     const taken = read ?? this.#lastWords(followed);
     if (source === undefined || taken === undefined) return followed.isOver ? end(followed) : 'read';
     followed.hasRead = true;
-    const sieve = this.#pods.get(run.podUid)?.sieve ?? sieveOf('');
+    const sieve = this.#pods.get(run.podUid)?.sieve ?? compileLogLineFilter('');
     const kept = sieve.keep(taken.lines);
     if (taken.hasLost) this.#countGap(run);
     const mark = taken.hasLost
@@ -155,7 +155,7 @@ class Reader {
   }
 
   /** An unterminated line is complete once its container has exited. Docker's lines show that themselves; those of CRI do not. */
-  #lastWords({ run, follower, isOver }: Followed): Taken | undefined {
+  #lastWords({ run, follower, isOver }: FollowedLog): LogReadResult | undefined {
     if (follower?.isWithinLine !== true || isOver === true) return undefined;
     const restarts = this.#pods.get(run.podUid)?.facts.restarts ?? [];
     const hasEnded = restarts.some(({ container, attempt }) => container === run.container && attempt > run.attempt);
@@ -173,7 +173,7 @@ class Reader {
   }
 
   /** Opens the log for reading. Returns false if there is no information about its Pod yet. */
-  #open(followed: Followed): boolean {
+  #open(followed: FollowedLog): boolean {
     const { history } = this.#options;
     const { run, path } = followed;
     const pod = this.#pods.get(run.podUid);
@@ -187,25 +187,25 @@ class Reader {
       followed.noteUntilMs = 0;
     }
     followed.source = source;
-    followed.follower ??= createFollower(path, source.position);
+    followed.follower ??= createFileLogFollower(path, source.position);
     return true;
   }
 
   /** Whether a log still has no file after the grace period. A container that has just started has none yet. */
-  #isMissing({ path, foundMs, hasRead }: Followed): boolean {
+  #isMissing({ path, foundMs, hasRead }: FollowedLog): boolean {
     return !hasRead && this.#options.nowMs() - foundMs > ABSENT_MS && birthOf(path) === undefined;
   }
 
   /** Switches to reading through the container engine, because this process cannot see the file or may not read it. */
-  #askEngine(followed: Followed): void {
+  #askEngine(followed: FollowedLog): void {
     const { outputOf, nowMs } = this.#options;
-    const ask = (since: string | undefined): Promise<AskedOutput> => outputOf(followed.id, since);
+    const ask = (since: string | undefined): Promise<ContainerOutputResponse> => outputOf(followed.id, since);
     followed.follower?.close();
-    followed.follower = createAskedFollower({ ask, known: followed.source?.position, nowMs });
+    followed.follower = createEngineLogFollower({ ask, known: followed.source?.position, nowMs });
     followed.isAsked = true;
   }
 
-  #take(followed: Followed): Taken | undefined | Promise<Taken | undefined> {
+  #take(followed: FollowedLog): LogReadResult | undefined | Promise<LogReadResult | undefined> {
     const failed = (error: unknown): undefined => this.#failed(followed, error);
     try {
       const taken = followed.follower?.read(this.#buffer);
@@ -215,7 +215,7 @@ class Reader {
     }
   }
 
-  #failed(followed: Followed, error: unknown): undefined {
+  #failed(followed: FollowedLog, error: unknown): undefined {
     const { run } = followed;
     // The container was removed between two polls, as every container is in the end.
     if (isFault(error, 'RUNTIME_NOT_FOUND')) return undefined;
@@ -235,7 +235,7 @@ class Reader {
   }
 }
 
-function end({ source, follower }: Followed): 'over' {
+function end({ source, follower }: FollowedLog): 'over' {
   if (source !== undefined) source.isGone = true;
   follower?.close();
   return 'over';

@@ -3,10 +3,10 @@
  * as root. The node requests the output from the container engine. Output from the last seconds before the container's
  * removal may be missing.
  */
-import type { AskedOutput } from '#src/telemetry/pod-facts.ts';
-import { type Line, LINE_CHARS_MAX } from '../line.ts';
-import type { Follower } from './follower.ts';
-import { createTimes } from './raw-lines.ts';
+import type { ContainerOutputResponse } from '#src/telemetry/pod-facts.ts';
+import { type ContainerLogLine, LOG_LINE_CHARS_MAX } from '../line.ts';
+import type { LogFollower } from './follower.ts';
+import { createLogTimeParser } from './raw-lines.ts';
 
 /** The polling interval; each poll costs the engine more than checking a file. */
 const ASK_MS = 5000;
@@ -18,14 +18,14 @@ interface Position {
   count: number;
 }
 
-export function createAskedFollower(options: {
+export function createEngineLogFollower(options: {
   /** Requests the lines from the time `since` on, or all lines if `since` is undefined. */
-  ask: (since: string | undefined) => Promise<AskedOutput>;
+  ask: (since: string | undefined) => Promise<ContainerOutputResponse>;
   known: string | undefined;
   nowMs: () => number;
-}): Follower {
+}): LogFollower {
   const { ask, known, nowMs } = options;
-  const timeOf = createTimes();
+  const timeOf = createLogTimeParser();
   // A position saved by a file follower is useless here, so in that case the output is read from the beginning.
   const given = known === undefined ? undefined : (JSON.parse(known) as Partial<Position>);
   let at: Position = { since: given?.since ?? '', count: given?.count ?? 0 };
@@ -35,7 +35,7 @@ export function createAskedFollower(options: {
       if (nowMs() < nextMs) return undefined;
       nextMs = nowMs() + ASK_MS;
       const output = await ask(at.since === '' ? undefined : at.since);
-      const lines: Line[] = [];
+      const lines: ContainerLogLine[] = [];
       let skip = at.count;
       for (const [isError, row] of output.rows) {
         const end = row.indexOf(' ');
@@ -48,7 +48,7 @@ export function createAskedFollower(options: {
         }
         at = time === at.since ? { since: time, count: at.count + 1 } : { since: time, count: 1 };
         skip = 0;
-        const text = end < 0 ? '' : row.slice(end + 1, end + 1 + LINE_CHARS_MAX);
+        const text = end < 0 ? '' : row.slice(end + 1, end + 1 + LOG_LINE_CHARS_MAX);
         lines.push({ atUs, stream: isError ? 'stderr' : 'stdout', text });
       }
       if (lines.length === 0) return undefined;

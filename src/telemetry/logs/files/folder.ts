@@ -6,7 +6,7 @@ import { readdirSync, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerRun } from '../line.ts';
 import type { Source } from '../store/history.ts';
-import type { Follower } from './follower.ts';
+import type { LogFollower } from './follower.ts';
 
 /** Two changes of the directory within this interval may have the same modification time. */
 const STAMP_MS = 50;
@@ -18,13 +18,13 @@ const NOTE_MS_MAX = 60_000;
 const LINK = /^\.\.\/pods\/([^_/]+)_([^_/]+)_([^_/]+)\/([^/]+)\/(\d+)\.log$/;
 
 /** The log of one container run, tracked from its discovery until it has been read completely. */
-export interface Followed {
+export interface FollowedLog {
   run: ContainerRun;
   path: string;
   /** The engine's id of the container. */
   id: string;
   source?: Source;
-  follower?: Follower;
+  follower?: LogFollower;
   /** The time until which the node is polled for the reason why the previous run ended. */
   noteUntilMs: number;
   foundMs: number;
@@ -41,8 +41,8 @@ export interface Followed {
  * Returns a function that adds new logs to `all`, keyed by symlink name, and marks the logs that were removed. It reads
  * the directory only when it has changed. `directory` contains the `containers` directory.
  */
-export function createFolderWatch(
-  all: Map<string, Followed>,
+export function createLogDirectoryWatch(
+  all: Map<string, FollowedLog>,
   { directory, nowMs }: { directory: string; nowMs: () => number },
 ): () => void {
   const folder = join(directory, 'containers');
@@ -61,7 +61,7 @@ export function createFolderWatch(
   };
 }
 
-function followedOf(directory: string, name: string, nowMs: number): Followed | undefined {
+function followedOf(directory: string, name: string, nowMs: number): FollowedLog | undefined {
   const [, namespace, pod, podUid, container, attempt] = LINK.exec(linkOf(join(directory, 'containers', name))) ?? [];
   if (!namespace || !pod || !podUid || !container) return undefined;
   return {

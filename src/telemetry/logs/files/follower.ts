@@ -5,8 +5,14 @@
 import { closeSync, fstatSync, lstatSync, openSync, readlinkSync, readSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { ROTATED } from '#src/base/rotate-log.js';
-import type { Line } from '../line.ts';
-import { createJoiner, createTimes, isLastOfDocker, type Parts, rawLineOf } from './raw-lines.ts';
+import type { ContainerLogLine } from '../line.ts';
+import {
+  createLogLineJoiner,
+  createLogTimeParser,
+  isFinalDockerFragment,
+  parseRawLogLine,
+  type PartialLogLines,
+} from './raw-lines.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 /** How many bytes before the position are remembered, to recognize the same file; inodes are reused. */
@@ -18,11 +24,11 @@ interface Position {
   offset: number;
   /** The bytes before the position, in base64. */
   tail: string;
-  parts: Parts;
+  parts: PartialLogLines;
 }
 
-export interface Taken {
-  lines: Line[];
+export interface LogReadResult {
+  lines: ContainerLogLine[];
   /** The position where reading continues. */
   position: string;
   /** True when more can be read at once. */
@@ -33,29 +39,29 @@ export interface Taken {
   hasLost: boolean;
 }
 
-export interface Follower {
+export interface LogFollower {
   /** Reads some new lines; the result is undefined when there are none. Faults: those of reading files. */
-  read(buffer: Buffer): Taken | undefined | Promise<Taken | undefined>;
+  read(buffer: Buffer): LogReadResult | undefined | Promise<LogReadResult | undefined>;
   /** True while the last line that was read is incomplete. */
   readonly isWithinLine?: boolean;
   /** Returns the incomplete lines. Call it when the container has exited and there is nothing more to read. */
-  finish?(): Taken;
+  finish?(): LogReadResult;
   close(): void;
 }
 
-export const newBuffer = (): Buffer => Buffer.allocUnsafe(CHUNK_BYTES);
+export const allocateLogReadBuffer = (): Buffer => Buffer.allocUnsafe(CHUNK_BYTES);
 
 /** A follower that reads from a file, synchronously. */
-export interface FileFollower extends Follower {
-  read(buffer: Buffer): Taken | undefined;
+export interface FileLogFollower extends LogFollower {
+  read(buffer: Buffer): LogReadResult | undefined;
   readonly isWithinLine: boolean;
-  finish(): Taken;
+  finish(): LogReadResult;
 }
 
-export function createFollower(path: string, known: string | undefined): FileFollower {
+export function createFileLogFollower(path: string, known: string | undefined): FileLogFollower {
   let position = known === undefined ? undefined : (JSON.parse(known) as Position);
-  const joiner = createJoiner(position?.parts);
-  const timeOf = createTimes();
+  const joiner = createLogLineJoiner(position?.parts);
+  const timeOf = createLogTimeParser();
   let file: { descriptor: number; inode: number } | undefined;
   let offset = 0;
   let tail: Buffer = Buffer.alloc(0);
@@ -105,7 +111,7 @@ export function createFollower(path: string, known: string | undefined): FileFol
     return 'next';
   }
 
-  const resultOf = (lines: Line[], isGone: boolean, hasMore: boolean): Taken => {
+  const resultOf = (lines: ContainerLogLine[], isGone: boolean, hasMore: boolean): LogReadResult => {
     const at: Position = { inode: file?.inode ?? 0, offset, tail: tail.toString('base64'), parts: joiner.parts };
     // A gap is reported together with the next line, because its marker goes before that line.
     const isReported = lines.length > 0 || isGone;
@@ -132,14 +138,14 @@ export function createFollower(path: string, known: string | undefined): FileFol
         if (then === 'next') return resultOf([], false, true);
         return then === 'gone' ? resultOf(joiner.rest(), true, false) : undefined;
       }
-      const lines: Line[] = [];
+      const lines: ContainerLogLine[] = [];
       // Engines never write a line as long as the buffer, so a buffer without a line feed is skipped.
       const used = end === 0 ? length : end;
       for (let from = 0; from < end;) {
         const to = buffer.indexOf(LINE_FEED, from);
         const row = buffer.subarray(from, to);
-        const raw = rawLineOf(row, timeOf);
-        const line = raw && joiner.take(isLastOfDocker(row, raw) ? { ...raw, isPart: false } : raw);
+        const raw = parseRawLogLine(row, timeOf);
+        const line = raw && joiner.take(isFinalDockerFragment(row, raw) ? { ...raw, isPart: false } : raw);
         if (line !== undefined) lines.push(line);
         from = to + 1;
       }

@@ -2,9 +2,9 @@
  * Caches the node's information about the Pods whose logs are read: their labels, how their containers exited, and
  * which lines to exclude.
  */
-import type { PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
-import type { Followed } from './folder.ts';
-import { type Sieve, sieveOf } from './leave-out.ts';
+import type { PodLogIdentity, TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
+import type { FollowedLog } from './folder.ts';
+import { compileLogLineFilter, type LogLineFilter } from './leave-out.ts';
 
 /**
  * The interval at which information about running Pods is refreshed, because their labels and annotations may change.
@@ -14,48 +14,48 @@ const REFRESH_MS = 60_000;
 const RESTARTS_MAX = 50;
 
 interface KnownPod {
-  facts: PodFacts;
-  sieve: Sieve;
+  facts: TelemetryPodInfo;
+  sieve: LogLineFilter;
   /** The regular expressions that `sieve` was built from. */
   patterns: string;
 }
 
-export interface KnownPods {
+export interface LoggedPodCache {
   get(uid: string): KnownPod | undefined;
   /** Requests information from the node about the Pods of new logs, and periodically about all Pods. */
-  learn(logs: Iterable<Followed>): Promise<void>;
+  learn(logs: Iterable<FollowedLog>): Promise<void>;
 }
 
 /** The interval at which the node is asked whether a container with an incomplete line has exited. */
 const END_MS = 5000;
 
-function asksForEnd(log: Followed, nowMs: number): boolean {
+function asksForEnd(log: FollowedLog, nowMs: number): boolean {
   if (log.follower?.isWithinLine !== true || nowMs < (log.askEndMs ?? 0)) return false;
   log.askEndMs = nowMs + END_MS;
   return true;
 }
 
-export function createKnownPods(options: {
+export function createLoggedPodCache(options: {
   /** Requests information about Pods from the node. Pods that the node does not have are omitted from the response. */
-  factsOf: (pods: readonly PodName[]) => Promise<PodFacts[]>;
+  factsOf: (pods: readonly PodLogIdentity[]) => Promise<TelemetryPodInfo[]>;
   /** Returns the regular expressions for lines that are excluded from the logs of all Pods. */
   leaveOut: () => string;
   /** Called when the labels of a Pod have changed. */
-  changed: (facts: PodFacts) => void;
+  changed: (facts: TelemetryPodInfo) => void;
   nowMs: () => number;
-}): KnownPods {
+}): LoggedPodCache {
   const { factsOf, leaveOut, changed, nowMs } = options;
   const pods = new Map<string, KnownPod>();
   let refreshedMs = nowMs();
   let usedForAll = leaveOut();
 
-  function take(now: PodFacts): void {
+  function take(now: TelemetryPodInfo): void {
     const known = pods.get(now.uid);
     // A container may have exited more than once between two polls.
     const restarts = [...now.restarts, ...(known?.facts.restarts ?? [])].slice(0, RESTARTS_MAX);
     const facts = { ...now, restarts };
     const patterns = `${usedForAll}\n${facts.leaveOut ?? ''}`;
-    const sieve = known?.patterns === patterns ? known.sieve : sieveOf(patterns);
+    const sieve = known?.patterns === patterns ? known.sieve : compileLogLineFilter(patterns);
     pods.set(facts.uid, { facts, patterns, sieve });
     if (known !== undefined && JSON.stringify(known.facts.labels) !== JSON.stringify(facts.labels)) changed(facts);
   }
@@ -67,7 +67,7 @@ export function createKnownPods(options: {
       const isDue = nowMs() - refreshedMs >= REFRESH_MS || forAll !== usedForAll;
       usedForAll = forAll;
       const here = new Set<string>();
-      const asked = new Map<string, PodName>();
+      const asked = new Map<string, PodLogIdentity>();
       for (const log of logs) {
         const { run, noteUntilMs } = log;
         here.add(run.podUid);

@@ -1,31 +1,31 @@
 /** Filters out lines that must not be kept, such as lines with passwords, before anything is stored or sent. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Line } from '../line.ts';
-import { expressionOf } from '../store/line-match.ts';
+import type { ContainerLogLine } from '../line.ts';
+import { compileTimeLimitedRegexp } from '../store/line-match.ts';
 
 const PATTERNS_MAX = 50;
 
-export interface Sieve {
+export interface LogLineFilter {
   /** Returns the lines that may be kept. */
-  keep(lines: readonly Line[]): readonly Line[];
+  keep(lines: readonly ContainerLogLine[]): readonly ContainerLogLine[];
 }
 
-const EVERYTHING: Sieve = { keep: (lines) => lines };
+const EVERYTHING: LogLineFilter = { keep: (lines) => lines };
 
 /**
  * Builds a filter from a text with one regular expression per line. If any expression is unusable, all lines are
  * dropped and each batch gets one line that explains why, because a typo must not expose a password.
  */
-export function sieveOf(text: string | undefined): Sieve {
+export function compileLogLineFilter(text: string | undefined): LogLineFilter {
   const patterns = (text ?? '')
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '');
   if (patterns.length === 0) return EVERYTHING;
   if (patterns.length > PATTERNS_MAX) return nothing(`there are more than ${PATTERNS_MAX} expressions`);
-  let tests: ReturnType<typeof expressionOf>[];
+  let tests: ReturnType<typeof compileTimeLimitedRegexp>[];
   try {
-    tests = patterns.map(expressionOf);
+    tests = patterns.map(compileTimeLimitedRegexp);
   } catch (error) {
     return nothing(errorMessageOf(error));
   }
@@ -42,7 +42,7 @@ export function sieveOf(text: string | undefined): Sieve {
   };
 }
 
-const nothing = (why: string): Sieve => ({
+const nothing = (why: string): LogLineFilter => ({
   keep([first, ...more]) {
     if (first === undefined) return [];
     const count = more.length === 0 ? 'a line was' : `${more.length + 1} lines were`;

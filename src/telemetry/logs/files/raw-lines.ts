@@ -7,17 +7,23 @@
  *
  * A long line is split into parts. A part has no trailing line feed (Docker), or has P in place of F (CRI).
  */
-import { cutMark, LINE_CHARS_MAX, type Line, type Micros, type Stream } from '../line.ts';
+import {
+  truncationMarker,
+  LOG_LINE_CHARS_MAX,
+  type ContainerLogLine,
+  type EpochMicros,
+  type LogStreamName,
+} from '../line.ts';
 
-export interface RawLine {
-  atUs: Micros;
-  stream: Stream;
+export interface RawLogLine {
+  atUs: EpochMicros;
+  stream: LogStreamName;
   isPart: boolean;
   text: string;
 }
 
 /** Creates a timestamp parser for one file. It caches the last second, which most consecutive timestamps share. */
-export function createTimes(): (text: string) => Micros {
+export function createLogTimeParser(): (text: string) => EpochMicros {
   let second = '';
   let secondMs = 0;
   return (text) => {
@@ -36,12 +42,12 @@ export function createTimes(): (text: string) => Micros {
 const BRACE = 123;
 
 /** Parses one line. Returns undefined if it is malformed, as after a crash in the middle of a line. */
-export function rawLineOf(bytes: Buffer, timeOf: (text: string) => Micros): RawLine | undefined {
+export function parseRawLogLine(bytes: Buffer, timeOf: (text: string) => EpochMicros): RawLogLine | undefined {
   const line = bytes[0] === BRACE ? ofDocker(bytes.toString('utf8'), timeOf) : ofCri(bytes, timeOf);
   return line === undefined || Number.isNaN(line.atUs) ? undefined : line;
 }
 
-function ofDocker(json: string, timeOf: (text: string) => Micros): RawLine | undefined {
+function ofDocker(json: string, timeOf: (text: string) => EpochMicros): RawLogLine | undefined {
   let value: { log?: unknown; stream?: unknown; time?: unknown };
   try {
     value = JSON.parse(json) as typeof value;
@@ -66,10 +72,10 @@ const DOCKER_PART_BYTES = 16 * 1024;
  * Whether a part without a line feed is a container's final output. Docker buffers shorter parts until more output
  * arrives or the container exits.
  */
-export const isLastOfDocker = (row: Buffer, { isPart, text }: RawLine): boolean =>
+export const isFinalDockerFragment = (row: Buffer, { isPart, text }: RawLogLine): boolean =>
   isPart && row[0] === BRACE && Buffer.byteLength(text) < DOCKER_PART_BYTES;
 
-function ofCri(bytes: Buffer, timeOf: (text: string) => Micros): RawLine | undefined {
+function ofCri(bytes: Buffer, timeOf: (text: string) => EpochMicros): RawLogLine | undefined {
   const first = bytes.indexOf(32);
   const second = bytes.indexOf(32, first + 1);
   if (first < 0 || second < 0) return undefined;
@@ -84,24 +90,24 @@ function ofCri(bytes: Buffer, timeOf: (text: string) => Micros): RawLine | undef
 
 /** The start of a line whose remaining parts have not arrived yet. */
 interface Begun {
-  atUs: Micros;
+  atUs: EpochMicros;
   text: string;
   leftOut: number;
 }
-export type Parts = Partial<Record<Stream, Begun>>;
+export type PartialLogLines = Partial<Record<LogStreamName, Begun>>;
 
 /** Joins the parts of long lines. `parts` holds the incomplete lines, and is saved together with the file position. */
-export function createJoiner(parts: Parts = {}): {
-  parts: Parts;
-  take(raw: RawLine): Line | undefined;
+export function createLogLineJoiner(parts: PartialLogLines = {}): {
+  parts: PartialLogLines;
+  take(raw: RawLogLine): ContainerLogLine | undefined;
   /** Returns the unfinished lines, when no more parts will come. */
-  rest(): Line[];
+  rest(): ContainerLogLine[];
 } {
-  function take({ atUs, stream, isPart, text }: RawLine): Line | undefined {
+  function take({ atUs, stream, isPart, text }: RawLogLine): ContainerLogLine | undefined {
     const begun = parts[stream];
-    if (begun === undefined && !isPart && text.length <= LINE_CHARS_MAX) return { atUs, stream, text };
+    if (begun === undefined && !isPart && text.length <= LOG_LINE_CHARS_MAX) return { atUs, stream, text };
     const all = begun ?? { atUs, text: '', leftOut: 0 };
-    const room = LINE_CHARS_MAX - all.text.length;
+    const room = LOG_LINE_CHARS_MAX - all.text.length;
     all.text += text.slice(0, room);
     all.leftOut += Buffer.byteLength(text.slice(room));
     if (isPart) {
@@ -125,8 +131,8 @@ export function createJoiner(parts: Parts = {}): {
   };
 }
 
-const lineOf = (stream: Stream, { atUs, text, leftOut }: Begun): Line => ({
+const lineOf = (stream: LogStreamName, { atUs, text, leftOut }: Begun): ContainerLogLine => ({
   atUs,
   stream,
-  text: leftOut === 0 ? text : text + cutMark(leftOut),
+  text: leftOut === 0 ? text : text + truncationMarker(leftOut),
 });

@@ -3,7 +3,7 @@
  * server.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { pack, type Unpacked } from './msgpack.ts';
+import { encodeMsgpack, type MsgpackValue } from './msgpack.ts';
 
 const digestOf = (...parts: (string | Uint8Array)[]): string => {
   const hash = createHash('sha512');
@@ -11,22 +11,26 @@ const digestOf = (...parts: (string | Uint8Array)[]): string => {
   return hash.digest('hex');
 };
 
-const bytesOf = (value: Unpacked | undefined): Buffer => (Buffer.isBuffer(value) ? value : Buffer.alloc(0));
+const bytesOf = (value: MsgpackValue | undefined): Buffer => (Buffer.isBuffer(value) ? value : Buffer.alloc(0));
 
-export const helloOf = (nonce: Uint8Array): Buffer => pack(['HELO', { nonce, auth: '', keepalive: true }]);
+export const buildForwardHelo = (nonce: Uint8Array): Buffer =>
+  encodeMsgpack(['HELO', { nonce, auth: '', keepalive: true }]);
 
 /**
  * Builds the client's PING in response to HELO. The salt is sent as a string, because some servers accept nothing else.
  */
-export function pingOf(hello: Unpacked[], { host, salt, key }: { host: string; salt: string; key: string }): Buffer {
+export function buildForwardPing(
+  hello: MsgpackValue[],
+  { host, salt, key }: { host: string; salt: string; key: string },
+): Buffer {
   const options = hello[1];
   const nonce = bytesOf(options instanceof Map ? options.get('nonce') : undefined);
-  return pack(['PING', host, salt, digestOf(salt, host, nonce, key), '', '']);
+  return encodeMsgpack(['PING', host, salt, digestOf(salt, host, nonce, key), '', '']);
 }
 
 /** Verifies a PING and builds the server's PONG. */
-export function pongOf(
-  ping: Unpacked[],
+export function buildForwardPong(
+  ping: MsgpackValue[],
   { host, nonce, key }: { host: string; nonce: Uint8Array; key: string },
 ): { isRight: boolean; answer: Buffer } {
   const [, client, salt, digest] = ping;
@@ -34,15 +38,15 @@ export function pongOf(
   const given = bytesOf(digest);
   const isRight = given.length === wanted.length && timingSafeEqual(given, wanted);
   const answer = isRight
-    ? pack(['PONG', true, '', host, digestOf(bytesOf(salt), host, nonce, key)])
-    : pack(['PONG', false, 'shared_key mismatch', '', '']);
+    ? encodeMsgpack(['PONG', true, '', host, digestOf(bytesOf(salt), host, nonce, key)])
+    : encodeMsgpack(['PONG', false, 'shared_key mismatch', '', '']);
   return { isRight, answer };
 }
 
 /** Returns the reason why the server's PONG is rejected, or undefined if it is valid. */
-export function wrongPong(
-  pong: Unpacked[],
-  hello: Unpacked[],
+export function checkForwardPong(
+  pong: MsgpackValue[],
+  hello: MsgpackValue[],
   { salt, key }: { salt: string; key: string },
 ): string | undefined {
   const [, isRight, reason, host, digest] = pong;

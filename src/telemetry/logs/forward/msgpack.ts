@@ -5,7 +5,7 @@
  */
 
 /** A time as seconds and nanoseconds since 1970: extension type 0. */
-export class EventTime {
+export class FluentdEventTime {
   readonly seconds: number;
   readonly nanos: number;
 
@@ -16,23 +16,23 @@ export class EventTime {
 }
 
 /** The values that can be encoded. Strings become `str` and bytes become `bin`. */
-export type Packable =
+export type MsgpackInput =
   | string
   | number
   | boolean
   | null
   | Uint8Array
-  | EventTime
-  | readonly Packable[]
-  | { readonly [name: string]: Packable };
+  | FluentdEventTime
+  | readonly MsgpackInput[]
+  | { readonly [name: string]: MsgpackInput };
 
-export function pack(value: Packable): Buffer {
+export function encodeMsgpack(value: MsgpackInput): Buffer {
   const parts: Uint8Array[] = [];
   put(parts, value);
   return Buffer.concat(parts);
 }
 
-function put(parts: Uint8Array[], value: Packable): void {
+function put(parts: Uint8Array[], value: MsgpackInput): void {
   if (value === null) parts.push(Uint8Array.of(0xc0));
   else if (typeof value === 'boolean') parts.push(Uint8Array.of(value ? 0xc3 : 0xc2));
   else if (typeof value === 'number') parts.push(numberOf(value));
@@ -40,16 +40,16 @@ function put(parts: Uint8Array[], value: Packable): void {
     const bytes = Buffer.from(value);
     parts.push(bytes.length < 32 ? Uint8Array.of(0xa0 + bytes.length) : headOf(0xdb, bytes.length), bytes);
   } else if (value instanceof Uint8Array) parts.push(headOf(0xc6, value.length), value);
-  else if (value instanceof EventTime) {
+  else if (value instanceof FluentdEventTime) {
     const bytes = Buffer.from([0xd7, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
     bytes.writeUInt32BE(value.seconds, 2);
     bytes.writeUInt32BE(value.nanos, 6);
     parts.push(bytes);
   } else if (Array.isArray(value)) {
     parts.push(value.length < 16 ? Uint8Array.of(0x90 + value.length) : headOf(0xdd, value.length));
-    for (const one of value as readonly Packable[]) put(parts, one);
+    for (const one of value as readonly MsgpackInput[]) put(parts, one);
   } else {
-    const pairs = Object.entries(value as Record<string, Packable>);
+    const pairs = Object.entries(value as Record<string, MsgpackInput>);
     parts.push(pairs.length < 16 ? Uint8Array.of(0x80 + pairs.length) : headOf(0xdf, pairs.length));
     for (const [name, one] of pairs) {
       put(parts, name);
@@ -75,7 +75,14 @@ function numberOf(value: number): Uint8Array {
 }
 
 /** The decoded values. Strings are returned as bytes too. */
-export type Unpacked = Buffer | number | boolean | null | EventTime | Unpacked[] | Map<string, Unpacked>;
+export type MsgpackValue =
+  | Buffer
+  | number
+  | boolean
+  | null
+  | FluentdEventTime
+  | MsgpackValue[]
+  | Map<string, MsgpackValue>;
 
 /** The deepest nesting allowed; no sender comes close. */
 const DEPTH_MAX = 50;
@@ -93,10 +100,10 @@ class Short extends Error {
  * Decodes the value at `from` and returns the offset of the next one. If the value is incomplete, `needed` is its
  * minimum size in bytes. @throws Error if the bytes are not valid MessagePack.
  */
-export function unpack(
+export function decodeMsgpack(
   bytes: Buffer,
   from = 0,
-): { value: Unpacked; end: number; needed?: undefined } | { needed: number } {
+): { value: MsgpackValue; end: number; needed?: undefined } | { needed: number } {
   const reader = new Reader(bytes, from);
   try {
     return { value: reader.value(0), end: reader.at };
@@ -125,7 +132,7 @@ class Reader {
     return this.#take(size).readUIntBE(0, size);
   }
 
-  value(depth: number): Unpacked {
+  value(depth: number): MsgpackValue {
     if (depth > DEPTH_MAX) throw new Error(`a value is nested deeper than ${DEPTH_MAX}`);
     const type = this.#take(1)[0] ?? 0;
     if (type < 0x80) return type;
@@ -150,33 +157,36 @@ class Reader {
     throw new Error(`0x${type.toString(16)} is not a MessagePack type`);
   }
 
-  #extension(length: number): Unpacked {
+  #extension(length: number): MsgpackValue {
     const type = this.#take(1)[0];
     const bytes = this.#take(length);
-    return type === 0 && length === 8 ? new EventTime(bytes.readUInt32BE(0), bytes.readUInt32BE(4)) : bytes;
+    return type === 0 && length === 8 ? new FluentdEventTime(bytes.readUInt32BE(0), bytes.readUInt32BE(4)) : bytes;
   }
 
-  #list(length: number, depth: number): Unpacked[] {
-    const list: Unpacked[] = [];
+  #list(length: number, depth: number): MsgpackValue[] {
+    const list: MsgpackValue[] = [];
     for (let i = 0; i < length; i += 1) list.push(this.value(depth + 1));
     return list;
   }
 
-  #map(length: number, depth: number): Map<string, Unpacked> {
-    const map = new Map<string, Unpacked>();
+  #map(length: number, depth: number): Map<string, MsgpackValue> {
+    const map = new Map<string, MsgpackValue>();
     for (let i = 0; i < length; i += 1) {
       const key = this.value(depth + 1);
-      map.set(Buffer.isBuffer(key) ? key.toString('utf8') : JSON.stringify(plainOf(key)), this.value(depth + 1));
+      map.set(
+        Buffer.isBuffer(key) ? key.toString('utf8') : JSON.stringify(msgpackToJsonValue(key)),
+        this.value(depth + 1),
+      );
     }
     return map;
   }
 }
 
 /** Converts a decoded value to one that JSON can hold. Invalid UTF-8 bytes become replacement characters. */
-export function plainOf(value: Unpacked): unknown {
+export function msgpackToJsonValue(value: MsgpackValue): unknown {
   if (Buffer.isBuffer(value)) return value.toString('utf8');
-  if (value instanceof EventTime) return new Date(value.seconds * 1000 + value.nanos / 1e6).toISOString();
-  if (Array.isArray(value)) return value.map(plainOf);
-  if (value instanceof Map) return Object.fromEntries([...value].map(([name, one]) => [name, plainOf(one)]));
+  if (value instanceof FluentdEventTime) return new Date(value.seconds * 1000 + value.nanos / 1e6).toISOString();
+  if (Array.isArray(value)) return value.map(msgpackToJsonValue);
+  if (value instanceof Map) return Object.fromEntries([...value].map(([name, one]) => [name, msgpackToJsonValue(one)]));
   return value;
 }

@@ -9,9 +9,9 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { ReceivedEvent } from '../line.ts';
-import { helloOf, pongOf } from './handshake.ts';
-import { EventTime, pack, plainOf, unpack, type Unpacked } from './msgpack.ts';
+import type { ReceivedLogEvent } from '../line.ts';
+import { buildForwardHelo, buildForwardPong } from './handshake.ts';
+import { decodeMsgpack, encodeMsgpack, FluentdEventTime, msgpackToJsonValue, type MsgpackValue } from './msgpack.ts';
 
 const SENDER_REFUSED: ExpiringProblemKind = {
   part: 'log-receiver',
@@ -33,7 +33,7 @@ export interface ForwardServer {
   close: () => void;
 }
 
-export interface ForwardOptions {
+export interface ForwardServerOptions {
   port: number;
   /** The address to listen at; by default, all addresses of the machine. */
   host?: string;
@@ -42,12 +42,12 @@ export interface ForwardOptions {
   /** Whether a sender is accepted without a key. */
   isKnown: (address: string) => Promise<boolean>;
   /** Stores the events. Resolves once they are safely stored, and rejects if the sender should retry. */
-  take: (events: readonly ReceivedEvent[], address: string) => Promise<void>;
+  take: (events: readonly ReceivedLogEvent[], address: string) => Promise<void>;
   log: Log;
 }
 
 /** Starts listening on the port. Faults: the errors of `listen`. */
-export function createForwardServer(options: ForwardOptions): Promise<ForwardServer> {
+export function createForwardServer(options: ForwardServerOptions): Promise<ForwardServer> {
   const { port, host, log } = options;
   const chunks = new BoundedCache<string, true>({ bytesMax: CHUNK_IDS_BYTES_MAX });
   const sockets = new Set<Socket>();
@@ -81,7 +81,7 @@ export function createForwardServer(options: ForwardOptions): Promise<ForwardSer
 async function serve(
   socket: Socket,
   address: string,
-  options: ForwardOptions,
+  options: ForwardServerOptions,
   chunks: BoundedCache<string, true>,
 ): Promise<void> {
   const { sharedKey: key, nodeName, isKnown, take } = options;
@@ -89,27 +89,27 @@ async function serve(
     throw new Error('its address is that of no Pod; other senders need a shared key (receive.forward.sharedKey)');
   const nonce = randomBytes(16);
   let isGreeted = key === undefined;
-  if (!isGreeted) socket.write(helloOf(nonce));
+  if (!isGreeted) socket.write(buildForwardHelo(nonce));
   for await (const value of valuesOf(socket)) {
     // A sender may send nil between messages to show that it is alive.
     if (value === null) continue;
     if (!Array.isArray(value)) throw new Error('it sends something else than the forward protocol');
     if (!isGreeted && key !== undefined) {
-      const { isRight, answer } = pongOf(value, { host: nodeName, nonce, key });
+      const { isRight, answer } = buildForwardPong(value, { host: nodeName, nonce, key });
       socket.write(answer);
       if (!isRight) throw new Error('it has another shared key');
       isGreeted = true;
       continue;
     }
-    const { events, chunk } = eventsOf(value);
+    const { events, chunk } = parseForwardMessage(value);
     if (chunk === undefined || !chunks.get(chunk)) await take(events, address);
     if (chunk === undefined) continue;
     chunks.set(chunk, true);
-    socket.write(pack({ ack: chunk }));
+    socket.write(encodeMsgpack({ ack: chunk }));
   }
 }
 
-async function* valuesOf(socket: Socket): AsyncGenerator<Unpacked> {
+async function* valuesOf(socket: Socket): AsyncGenerator<MsgpackValue> {
   let parts: Buffer[] = [];
   let bytes = 0;
   /** The minimum number of bytes for the next message to be complete. Decoding is not retried before then. */
@@ -121,8 +121,8 @@ async function* valuesOf(socket: Socket): AsyncGenerator<Unpacked> {
     // All bytes that have arrived already are read together.
     if (bytes < needed || socket.readableLength > 0) continue;
     let rest: Buffer = Buffer.concat(parts);
-    let read = unpack(rest);
-    for (; read.needed === undefined; read = unpack(rest)) {
+    let read = decodeMsgpack(rest);
+    for (; read.needed === undefined; read = decodeMsgpack(rest)) {
       rest = rest.subarray(read.end);
       yield read.value;
     }
@@ -133,30 +133,35 @@ async function* valuesOf(socket: Socket): AsyncGenerator<Unpacked> {
 }
 
 /** Parses a message in any of the protocol's four modes. @throws Error if it matches none of them. */
-export function eventsOf(message: Unpacked[]): { events: ReceivedEvent[]; chunk: string | undefined } {
+export function parseForwardMessage(message: MsgpackValue[]): {
+  events: ReceivedLogEvent[];
+  chunk: string | undefined;
+} {
   const [first, second, third, fourth] = message;
   if (!Buffer.isBuffer(first)) throw new Error('a message begins with its tag');
   const tag = first.toString('utf8');
   const isSingle = !Array.isArray(second) && !Buffer.isBuffer(second);
   const option = isSingle ? fourth : third;
-  const options = option instanceof Map ? option : new Map<string, Unpacked>();
+  const options = option instanceof Map ? option : new Map<string, MsgpackValue>();
   const chunk = options.get('chunk');
-  let entries: Unpacked[];
+  let entries: MsgpackValue[];
   if (isSingle) entries = [[second ?? null, third ?? null]];
   else if (Array.isArray(second)) entries = second;
   else entries = unpackAll(unzipped(second as Buffer, options.get('compressed')));
-  const events = entries.map((entry): ReceivedEvent => {
+  const events = entries.map((entry): ReceivedLogEvent => {
     const [time, record] = Array.isArray(entry) ? entry : [];
     // Fluent Bit puts the time into a list with metadata.
     const at = Array.isArray(time) ? time[0] : time;
     const plain =
-      record instanceof Map ? (plainOf(record) as Record<string, unknown>) : { message: plainOf(record ?? null) };
+      record instanceof Map
+        ? (msgpackToJsonValue(record) as Record<string, unknown>)
+        : { message: msgpackToJsonValue(record ?? null) };
     return { tag, atMs: millisOf(at), record: plain };
   });
   return { events, chunk: Buffer.isBuffer(chunk) ? chunk.toString('utf8') : undefined };
 }
 
-function unzipped(bytes: Buffer, compressed: Unpacked | undefined): Buffer {
+function unzipped(bytes: Buffer, compressed: MsgpackValue | undefined): Buffer {
   const how = Buffer.isBuffer(compressed) ? compressed.toString('utf8') : 'text';
   if (how === 'gzip') return gunzipSync(bytes, { maxOutputLength: MESSAGE_BYTES_MAX });
   if (how === 'zstd') return zstdDecompressSync(bytes, { maxOutputLength: MESSAGE_BYTES_MAX });
@@ -164,10 +169,10 @@ function unzipped(bytes: Buffer, compressed: Unpacked | undefined): Buffer {
   throw new Error(`it compresses with '${how}'; known are gzip and zstd`);
 }
 
-function unpackAll(bytes: Buffer): Unpacked[] {
-  const all: Unpacked[] = [];
+function unpackAll(bytes: Buffer): MsgpackValue[] {
+  const all: MsgpackValue[] = [];
   for (let at = 0; at < bytes.length;) {
-    const read = unpack(bytes, at);
+    const read = decodeMsgpack(bytes, at);
     if (read.needed !== undefined) throw new Error('its events are cut off');
     all.push(read.value);
     at = read.end;
@@ -175,7 +180,7 @@ function unpackAll(bytes: Buffer): Unpacked[] {
   return all;
 }
 
-function millisOf(time: Unpacked | undefined): number {
-  if (time instanceof EventTime) return time.seconds * 1000 + time.nanos / 1e6;
+function millisOf(time: MsgpackValue | undefined): number {
+  if (time instanceof FluentdEventTime) return time.seconds * 1000 + time.nanos / 1e6;
   return typeof time === 'number' ? time * 1000 : 0;
 }

@@ -5,14 +5,19 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { nameOf, revealed, type Secrets, type SendSettings } from '../settings.ts';
-import type { History } from '../store/history.ts';
-import { toElasticsearch } from './elasticsearch.ts';
-import { PORT_DEFAULT, toFluentd } from './fluentd.ts';
-import { toLoki } from './loki.ts';
-import { toOtlp } from './otlp.ts';
-import type { Destination, Target } from './outcome.ts';
-import { createSender, type Sender } from './sender.ts';
+import {
+  logDestinationName,
+  type LogDestinationSettings,
+  type LogSecretValues,
+  resolveLogSecret,
+} from '../settings.ts';
+import type { LogHistory } from '../store/history.ts';
+import { createElasticsearchDestination } from './elasticsearch.ts';
+import { createFluentdDestination, FLUENTD_PORT_DEFAULT } from './fluentd.ts';
+import { createLokiDestination } from './loki.ts';
+import { createOtlpLogDestination } from './otlp.ts';
+import type { LogDestination, LogHttpTarget } from './outcome.ts';
+import { createLogDestinationSender, type LogDestinationSender } from './sender.ts';
 
 const WRONG_DESTINATION: ProblemKind = {
   part: 'log-forwarding',
@@ -27,8 +32,8 @@ const WRONG_DESTINATION: ProblemKind = {
  */
 const SERVICE = /^([^.]+)\.([^.]+)\.svc(\..+)?$/;
 
-export interface SendingOptions {
-  history: History;
+export interface LogForwardingOptions {
+  history: LogHistory;
   nodeName: string;
   clock: Clock;
   log: Log;
@@ -37,20 +42,20 @@ export interface SendingOptions {
 }
 
 /** Creates the senders. A destination with invalid settings is reported and left out. */
-export function createSenders(
-  wanted: readonly SendSettings[],
-  secrets: Secrets,
-  options: SendingOptions,
-): Map<string, Sender> {
+export function createLogSenders(
+  wanted: readonly LogDestinationSettings[],
+  secrets: LogSecretValues,
+  options: LogForwardingOptions,
+): Map<string, LogDestinationSender> {
   const { history, log } = options;
   const lookup = lookupWith(options.addressOf);
   log.problems.ended(WRONG_DESTINATION);
-  const senders = new Map<string, Sender>();
+  const senders = new Map<string, LogDestinationSender>();
   for (const one of wanted) {
-    const name = nameOf(one);
+    const name = logDestinationName(one);
     try {
       const namespaces = one.namespaces && new Set(one.namespaces);
-      const sender = createSender({
+      const sender = createLogDestinationSender({
         ...options,
         name,
         destination: destinationOf(one, secrets, lookup),
@@ -62,28 +67,28 @@ export function createSenders(
       log.error('lines are not sent there', { to: name, why: errorMessageOf(error) });
     }
   }
-  forgetOthers(history, wanted.map(nameOf));
+  forgetOthers(history, wanted.map(logDestinationName));
   return senders;
 }
 
-function destinationOf(one: SendSettings, secrets: Secrets, lookup: LookupFunction): Destination {
+function destinationOf(one: LogDestinationSettings, secrets: LogSecretValues, lookup: LookupFunction): LogDestination {
   const headers = Object.fromEntries(
-    Object.entries(one.headers ?? {}).map(([name, value]) => [name, revealed(value, secrets)]),
+    Object.entries(one.headers ?? {}).map(([name, value]) => [name, resolveLogSecret(value, secrets)]),
   );
-  const ca = one.ca === undefined ? undefined : revealed(one.ca, secrets);
-  const target = (url: string): Target => ({ url, headers, lookup, ca });
-  if ('elasticsearch' in one) return toElasticsearch(target(one.elasticsearch), one.index);
-  if ('loki' in one) return toLoki(target(one.loki));
-  if ('otlp' in one) return toOtlp(target(one.otlp));
+  const ca = one.ca === undefined ? undefined : resolveLogSecret(one.ca, secrets);
+  const target = (url: string): LogHttpTarget => ({ url, headers, lookup, ca });
+  if ('elasticsearch' in one) return createElasticsearchDestination(target(one.elasticsearch), one.index);
+  if ('loki' in one) return createLokiDestination(target(one.loki));
+  if ('otlp' in one) return createOtlpLogDestination(target(one.otlp));
   const [protocol, host = '', port] = one.forward.split(/:\/\/|:/);
-  return toFluentd({
+  return createFluentdDestination({
     host,
     lookup,
-    port: Number(port ?? PORT_DEFAULT),
+    port: Number(port ?? FLUENTD_PORT_DEFAULT),
     isSecure: protocol === 'tls',
     tag: one.tag ?? 'kontiki',
     ca,
-    ...(one.sharedKey === undefined ? {} : { sharedKey: revealed(one.sharedKey, secrets) }),
+    ...(one.sharedKey === undefined ? {} : { sharedKey: resolveLogSecret(one.sharedKey, secrets) }),
   });
 }
 
@@ -91,7 +96,7 @@ function destinationOf(one: SendSettings, secrets: Secrets, lookup: LookupFuncti
  * Deletes the positions of destinations that are no longer configured. A destination that is configured again later
  * starts afresh.
  */
-function forgetOthers(history: History, names: readonly string[]): void {
+function forgetOthers(history: LogHistory, names: readonly string[]): void {
   const segment = history.current();
   const rows = segment.sql('SELECT DISTINCT destination FROM sent').all();
   for (const { destination } of rows)
@@ -99,7 +104,7 @@ function forgetOthers(history: History, names: readonly string[]): void {
       segment.sql('DELETE FROM sent WHERE destination = ?').run(destination ?? '');
 }
 
-function lookupWith(addressOf: SendingOptions['addressOf']): LookupFunction {
+function lookupWith(addressOf: LogForwardingOptions['addressOf']): LookupFunction {
   return (host, options, done) => {
     const [, name, namespace] = SERVICE.exec(host) ?? [];
     if (name === undefined || namespace === undefined) {

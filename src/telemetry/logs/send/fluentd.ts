@@ -6,12 +6,18 @@ import type { LookupFunction, Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { openEgressConnection } from '#src/drivers/egress/egress.ts';
-import { pingOf, wrongPong } from '../forward/handshake.ts';
-import { EventTime, pack, unpack, type Packable, type Unpacked } from '../forward/msgpack.ts';
-import type { Destination } from './outcome.ts';
-import { recordOf, type SentLine } from './sent-line.ts';
+import { buildForwardPing, checkForwardPong } from '../forward/handshake.ts';
+import {
+  FluentdEventTime,
+  encodeMsgpack,
+  decodeMsgpack,
+  type MsgpackInput,
+  type MsgpackValue,
+} from '../forward/msgpack.ts';
+import type { LogDestination } from './outcome.ts';
+import { type OutgoingLogLine, toFluentRecord } from './sent-line.ts';
 
-export const PORT_DEFAULT = 24_224;
+export const FLUENTD_PORT_DEFAULT = 24_224;
 /** The time to wait for a confirmation, as long as Fluentd itself waits. */
 const ACK_MS_MAX = 190_000;
 const CONNECT_MS_MAX = 10_000;
@@ -29,10 +35,10 @@ export interface FluentdTarget {
 interface Link {
   socket: Socket;
   /** Returns the next value that the peer sends. Rejects when the connection closes. */
-  next: (timeoutMs: number) => Promise<Unpacked>;
+  next: (timeoutMs: number) => Promise<MsgpackValue>;
 }
 
-export function toFluentd(target: FluentdTarget): Destination {
+export function createFluentdDestination(target: FluentdTarget): LogDestination {
   let link: Link | undefined;
 
   async function opened(): Promise<Link> {
@@ -48,7 +54,7 @@ export function toFluentd(target: FluentdTarget): Destination {
       try {
         const { socket, next } = await opened();
         const chunk = randomUUID();
-        socket.write(messageOfLines(target.tag, lines, chunk));
+        socket.write(encodeForwardMessage(target.tag, lines, chunk));
         const answer = await next(ACK_MS_MAX);
         const ack = answer instanceof Map ? answer.get('ack') : undefined;
         if (Buffer.isBuffer(ack) && ack.toString('utf8') === chunk) return { state: 'done' };
@@ -63,21 +69,21 @@ export function toFluentd(target: FluentdTarget): Destination {
   };
 }
 
-export function messageOfLines(tag: string, lines: readonly SentLine[], chunk: string): Buffer {
-  const events = lines.map((line): Packable => {
-    const time = new EventTime(Math.floor(line.atUs / 1e6), (line.atUs % 1e6) * 1000);
-    return [time, recordOf(line) as Record<string, Packable>];
+export function encodeForwardMessage(tag: string, lines: readonly OutgoingLogLine[], chunk: string): Buffer {
+  const events = lines.map((line): MsgpackInput => {
+    const time = new FluentdEventTime(Math.floor(line.atUs / 1e6), (line.atUs % 1e6) * 1000);
+    return [time, toFluentRecord(line) as Record<string, MsgpackInput>];
   });
-  return pack([tag, events, { size: events.length, chunk }]);
+  return encodeMsgpack([tag, events, { size: events.length, chunk }]);
 }
 
 async function greet({ socket, next }: Link, key: string): Promise<void> {
   const hello = await next(CONNECT_MS_MAX);
   if (!Array.isArray(hello)) throw new Error('it does not greet as a server with a shared key does');
   const salt = randomUUID();
-  socket.write(pingOf(hello, { host: hostname(), salt, key }));
+  socket.write(buildForwardPing(hello, { host: hostname(), salt, key }));
   const pong = await next(CONNECT_MS_MAX);
-  const wrong = Array.isArray(pong) ? wrongPong(pong, hello, { salt, key }) : 'it does not answer the greeting';
+  const wrong = Array.isArray(pong) ? checkForwardPong(pong, hello, { salt, key }) : 'it does not answer the greeting';
   if (wrong !== undefined) throw new Error(wrong);
 }
 
@@ -85,8 +91,8 @@ async function linkTo({ host, port, isSecure, lookup, ca }: FluentdTarget): Prom
   const tls = isSecure ? { authorityPem: ca } : undefined;
   const socket = await openEgressConnection({ host, port }, { tls, lookup, timeoutMs: CONNECT_MS_MAX });
   let rest = Buffer.alloc(0);
-  const values: Unpacked[] = [];
-  let waiting: PromiseWithResolvers<Unpacked> | undefined;
+  const values: MsgpackValue[] = [];
+  let waiting: PromiseWithResolvers<MsgpackValue> | undefined;
   let ended: Error | undefined;
   const end = (error: Error): void => {
     ended ??= error;
@@ -96,7 +102,7 @@ async function linkTo({ host, port, isSecure, lookup, ca }: FluentdTarget): Prom
   socket.on('data', (part: Buffer) => {
     rest = Buffer.concat([rest, part]);
     try {
-      for (let read = unpack(rest); read.needed === undefined; read = unpack(rest)) {
+      for (let read = decodeMsgpack(rest); read.needed === undefined; read = decodeMsgpack(rest)) {
         rest = rest.subarray(read.end);
         values.push(read.value);
       }

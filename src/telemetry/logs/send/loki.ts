@@ -1,18 +1,18 @@
 /** Sends lines to Grafana Loki by `POST /loki/api/v1/push` as JSON. The labels are few, since each new combination costs Loki a stream. */
-import { type Destination, outcomeOf, post, type Target } from './outcome.ts';
-import { nanosOf, type SentLine, textOf } from './sent-line.ts';
+import { classifyLogPost, type LogDestination, type LogHttpTarget, postLogBatch } from './outcome.ts';
+import { outgoingLineNanos, outgoingLineText, type OutgoingLogLine } from './sent-line.ts';
 
 /** The status for lines that Loki's operator has blocked. They were not accepted, and must not be sent again. */
 const BLOCKED = 260;
 const APP_LABELS = ['app.kubernetes.io/name', 'app'];
 
-export function toLoki(target: Target): Destination {
+export function createLokiDestination(target: LogHttpTarget): LogDestination {
   return {
     send: (lines) =>
-      outcomeOf(
+      classifyLogPost(
         lines,
         () =>
-          post(target, '/loki/api/v1/push', {
+          postLogBatch(target, '/loki/api/v1/push', {
             type: 'application/json',
             body: JSON.stringify({ streams: streamsOf(lines) }),
           }),
@@ -31,7 +31,7 @@ interface Stream {
   values: [string, string][];
 }
 
-function streamsOf(lines: readonly SentLine[]): Stream[] {
+function streamsOf(lines: readonly OutgoingLogLine[]): Stream[] {
   const streams = new Map<string, Stream>();
   for (const line of lines) {
     const { run, node, stream } = line;
@@ -47,7 +47,7 @@ function streamsOf(lines: readonly SentLine[]): Stream[] {
     const key = JSON.stringify(labels);
     const found: Stream = streams.get(key) ?? { stream: labels, values: [] };
     streams.set(key, found);
-    found.values.push([nanosOf(line), textOf(line)]);
+    found.values.push([outgoingLineNanos(line), outgoingLineText(line)]);
   }
   return [...streams.values()];
 }

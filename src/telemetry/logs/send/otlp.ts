@@ -4,15 +4,22 @@
  */
 import { protobufFields, ProtobufWriter } from '#src/base/protobuf.ts';
 import type { Run } from '../store/history.ts';
-import { type Destination, type Outcome, outcomeOf, post, type Posted, type Target } from './outcome.ts';
-import { nanosOf, type SentLine, textOf } from './sent-line.ts';
+import {
+  classifyLogPost,
+  type LogDestination,
+  type LogHttpTarget,
+  type LogPostResponse,
+  type LogSendOutcome,
+  postLogBatch,
+} from './outcome.ts';
+import { outgoingLineNanos, outgoingLineText, type OutgoingLogLine } from './sent-line.ts';
 
-export function toOtlp(target: Target): Destination {
+export function createOtlpLogDestination(target: LogHttpTarget): LogDestination {
   return {
     send: (lines) =>
-      outcomeOf(
+      classifyLogPost(
         lines,
-        () => post(target, '/v1/logs', { type: 'application/x-protobuf', body: logsRequest(lines) }),
+        () => postLogBatch(target, '/v1/logs', { type: 'application/x-protobuf', body: encodeOtlpLogsRequest(lines) }),
         judge,
       ),
     close: () => undefined,
@@ -20,7 +27,7 @@ export function toOtlp(target: Target): Destination {
 }
 
 /** Writes an ExportLogsServiceRequest, with a resource for each run of a container. */
-export function logsRequest(lines: readonly SentLine[]): Uint8Array {
+export function encodeOtlpLogsRequest(lines: readonly OutgoingLogLine[]): Uint8Array {
   const request = new ProtobufWriter();
   for (const [run, own] of Map.groupBy(lines, (line) => line.run)) {
     request.message(1, (logs) => {
@@ -37,10 +44,10 @@ export function logsRequest(lines: readonly SentLine[]): Uint8Array {
   return request.done();
 }
 
-function recordTo(record: ProtobufWriter, line: SentLine): void {
-  const at = BigInt(nanosOf(line));
+function recordTo(record: ProtobufWriter, line: OutgoingLogLine): void {
+  const at = BigInt(outgoingLineNanos(line));
   record.fixed64(1, at);
-  record.message(5, (body) => body.text(1, textOf(line)));
+  record.message(5, (body) => body.text(1, outgoingLineText(line)));
   attribute(record, 6, 'log.iostream', line.stream);
   record.fixed64(11, at);
 }
@@ -65,7 +72,7 @@ const attribute = (to: ProtobufWriter, field: number, key: string, value: string
   );
 
 /** Parses an ExportLogsServiceResponse. Lines that it rejects are lost permanently, and must not be sent again. */
-function judge({ bytes }: Posted): Outcome {
+function judge({ bytes }: LogPostResponse): LogSendOutcome {
   try {
     for (const partial of protobufFields(bytes)) {
       if (partial.number !== 1) continue;

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createEgressAgents, sendEgressRequest } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
-import type { SentLine } from './sent-line.ts';
+import type { OutgoingLogLine } from './sent-line.ts';
 
 /** The lines that the receiver has rejected permanently. */
 interface Refused {
@@ -12,20 +12,20 @@ interface Refused {
   why: string;
 }
 
-export type Outcome =
+export type LogSendOutcome =
   | { state: 'done'; refused?: Refused }
   /** Some or all lines must be sent again. */
-  | { state: 'again'; lines: readonly SentLine[]; why: string; afterMs?: number; refused?: Refused }
+  | { state: 'again'; lines: readonly OutgoingLogLine[]; why: string; afterMs?: number; refused?: Refused }
   /** The request was too large: send fewer lines at once. */
   | { state: 'less' };
 
 /** A log destination. `send` makes one attempt and never rejects. */
-export interface Destination {
-  send(lines: readonly SentLine[]): Promise<Outcome>;
+export interface LogDestination {
+  send(lines: readonly OutgoingLogLine[]): Promise<LogSendOutcome>;
   close(): void;
 }
 
-export interface Target {
+export interface LogHttpTarget {
   url: string;
   headers: Record<string, string>;
   /** Resolves host names, including the names of the cluster's Services. */
@@ -47,9 +47,9 @@ const LATER = [408, 425, 429, 500, 502, 503, 504];
 const TO_MEND = [401, 403, 404, 405, 407];
 
 /** Whether lines that got this HTTP status are retried later rather than dropped. */
-export const comesAgain = (status: number): boolean => LATER.includes(status) || TO_MEND.includes(status);
+export const isRetriableLogStatus = (status: number): boolean => LATER.includes(status) || TO_MEND.includes(status);
 
-export interface Posted {
+export interface LogPostResponse {
   status: number;
   body: string;
   /** The response body as raw bytes. */
@@ -61,11 +61,11 @@ export interface Posted {
 const agents = createEgressAgents({ keepAlive: true, timeout: 5000 });
 
 /** Sends a POST request. @throws Error if there is no response. */
-export function post(
-  { url, headers, lookup, ca }: Target,
+export function postLogBatch(
+  { url, headers, lookup, ca }: LogHttpTarget,
   path: string,
   given: { type: string; body: string | Uint8Array },
-): Promise<Posted> {
+): Promise<LogPostResponse> {
   return new Promise((resolve, reject) => {
     const body = gzipSync(given.body);
     const request = sendEgressRequest(
@@ -109,13 +109,13 @@ export function post(
 }
 
 /** Runs a request and maps its HTTP status to an outcome for all of its lines. */
-export async function outcomeOf(
-  lines: readonly SentLine[],
-  act: () => Promise<Posted>,
+export async function classifyLogPost(
+  lines: readonly OutgoingLogLine[],
+  act: () => Promise<LogPostResponse>,
   /** Called for a status of 2xx. */
-  judge: (answer: Posted) => Outcome = () => ({ state: 'done' }),
-): Promise<Outcome> {
-  let answer: Posted;
+  judge: (answer: LogPostResponse) => LogSendOutcome = () => ({ state: 'done' }),
+): Promise<LogSendOutcome> {
+  let answer: LogPostResponse;
   try {
     answer = await act();
   } catch (error) {
@@ -125,7 +125,7 @@ export async function outcomeOf(
   const why = `status ${status}: ${body.slice(0, 300).trim()}`;
   if (status >= 200 && status < 300) return judge(answer);
   if (status === 413 && lines.length > 1) return { state: 'less' };
-  if (comesAgain(status) || status < 400)
+  if (isRetriableLogStatus(status) || status < 400)
     return { state: 'again', lines, why, ...(retryAfterMs === undefined ? {} : { afterMs: retryAfterMs }) };
   return { state: 'done', refused: { count: lines.length, why } };
 }

@@ -9,10 +9,10 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
-import type { History, Source } from '../store/history.ts';
-import { linesFrom } from '../store/ranges.ts';
-import type { Destination } from './outcome.ts';
-import type { SentLine } from './sent-line.ts';
+import type { LogHistory, Source } from '../store/history.ts';
+import { readRunLines } from '../store/ranges.ts';
+import type { LogDestination } from './outcome.ts';
+import type { OutgoingLogLine } from './sent-line.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 
 const DESTINATION_DOWN: ProblemKind = {
@@ -35,18 +35,18 @@ const RETRY_MS_MAX = 60_000;
 /** A row with this value in place of a run id marks the destination as already known. */
 const KNOWN = 0;
 
-export interface Sender {
+export interface LogDestinationSender {
   stop(): void;
   /** Returns the number of lines that have not been sent yet. */
   waiting(): number;
   state(): ReceiverState;
 }
 
-export interface SenderOptions {
+export interface LogSenderOptions {
   name: string;
-  destination: Destination;
+  destination: LogDestination;
   isSought: (source: Source) => boolean;
-  history: History;
+  history: LogHistory;
   nodeName: string;
   clock: Clock;
   log: Log;
@@ -54,7 +54,7 @@ export interface SenderOptions {
   random?: () => number;
 }
 
-export function createSender(options: SenderOptions): Sender {
+export function createLogDestinationSender(options: LogSenderOptions): LogDestinationSender {
   const { name, destination, isSought, history, nodeName, clock, random = Math.random } = options;
   const log = options.log;
   let isStopped = false;
@@ -65,8 +65,8 @@ export function createSender(options: SenderOptions): Sender {
   const cursor = begin(history, name);
 
   /** Collects the next batch of lines, and the position of each run after it. */
-  function batch(): { lines: SentLine[]; next: Map<number, number> } {
-    const lines: SentLine[] = [];
+  function batch(): { lines: OutgoingLogLine[]; next: Map<number, number> } {
+    const lines: OutgoingLogLine[] = [];
     const next = new Map<number, number>();
     let chars = 0;
     for (const id of cursor.keys()) if (id !== KNOWN && !history.sources.has(id)) cursor.delete(id);
@@ -77,7 +77,7 @@ export function createSender(options: SenderOptions): Sender {
         cursor.set(source.id, source.next);
         continue;
       }
-      const found = linesFrom(history, source, from, linesMax - lines.length);
+      const found = readRunLines(history, source, from, linesMax - lines.length);
       const lost = (found[0]?.number ?? source.next) - from;
       if (lost > 0) {
         dropped += lost;
@@ -101,7 +101,7 @@ export function createSender(options: SenderOptions): Sender {
     return { lines, next };
   }
 
-  async function sendAll(lines: readonly SentLine[]): Promise<'done' | 'less'> {
+  async function sendAll(lines: readonly OutgoingLogLine[]): Promise<'done' | 'less'> {
     let left = lines;
     while (!isStopped && left.length > 0) {
       const outcome = await destination.send(left);
@@ -179,7 +179,7 @@ export function createSender(options: SenderOptions): Sender {
 }
 
 /** Returns the saved position of each run. A new destination receives only lines that arrive from now on. */
-function begin(history: History, name: string): Map<number, number> {
+function begin(history: LogHistory, name: string): Map<number, number> {
   const rows = history.current().sql('SELECT source, next FROM sent WHERE destination = ?').all(name);
   const found = new Map(rows.map(({ source, next }) => [Number(source), Number(next)]));
   if (found.has(KNOWN)) return found;
@@ -190,7 +190,7 @@ function begin(history: History, name: string): Map<number, number> {
 }
 
 /** Writes positions that have changed. */
-function keep(history: History, name: string, changed: ReadonlyMap<number, number>): void {
+function keep(history: LogHistory, name: string, changed: ReadonlyMap<number, number>): void {
   const segment = history.current();
   const write = segment.sql('INSERT OR REPLACE INTO sent VALUES (?, ?, ?)');
   segment.transaction(() => {

@@ -1,27 +1,29 @@
 /** An outgoing log line, with the metadata of its container. */
-import type { FoundLine } from '../line.ts';
+import type { StoredLogLine } from '../line.ts';
 import type { Run } from '../store/history.ts';
 
-export interface SentLine extends FoundLine {
+export interface OutgoingLogLine extends StoredLogLine {
   run: Run;
   node: string;
 }
 
 /** The id of a line, which stays the same however often the line is sent. */
-export const idOf = ({ run, number }: SentLine): string => `${run.podUid}-${run.container}-${run.attempt}-${number}`;
+export const outgoingLineId = ({ run, number }: OutgoingLogLine): string =>
+  `${run.podUid}-${run.container}-${run.attempt}-${number}`;
 
 /**
  * Returns the time of a line in nanoseconds. Lines within one microsecond get distinct times that preserve their order.
  */
-export const nanosOf = ({ atUs, number }: SentLine): string => `${atUs}${String(number % 1000).padStart(3, '0')}`;
+export const outgoingLineNanos = ({ atUs, number }: OutgoingLogLine): string =>
+  `${atUs}${String(number % 1000).padStart(3, '0')}`;
 
-export const textOf = ({ text }: SentLine): string => text.replaceAll('\u2028', '\n');
+export const outgoingLineText = ({ text }: OutgoingLogLine): string => text.replaceAll('\u2028', '\n');
 
 /** The fields that Fluentd and Fluent Bit give a container's line, so that dashboards for them work here, too. */
-export function recordOf(line: SentLine): Record<string, unknown> {
+export function toFluentRecord(line: OutgoingLogLine): Record<string, unknown> {
   const { run, node, stream } = line;
   return {
-    message: textOf(line),
+    message: outgoingLineText(line),
     stream,
     kubernetes: {
       namespace_name: run.namespace,

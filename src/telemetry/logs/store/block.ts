@@ -7,19 +7,19 @@
  * Numbers are variable-length (LEB128), as in protobuf.
  */
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import type { Line, Micros } from '../line.ts';
+import type { ContainerLogLine, EpochMicros } from '../line.ts';
 
 /** The level of zstd: a higher one would cost much time for little space. */
 const LEVEL = 3;
 
-export interface Block {
-  atUs: Micros[];
+export interface LogBlock {
+  atUs: EpochMicros[];
   isError: boolean[];
   /** The texts, joined by line feeds; the lines themselves have none. */
   texts: string;
 }
 
-export function packBlock(lines: readonly Line[]): { data: Uint8Array; texts: Buffer } {
+export function packLogBlock(lines: readonly ContainerLogLine[]): { data: Uint8Array; texts: Buffer } {
   const head: number[] = [];
   pushNumber(head, lines.length);
   let beforeUs = 0;
@@ -37,7 +37,7 @@ export function packBlock(lines: readonly Line[]): { data: Uint8Array; texts: Bu
   return { data, texts };
 }
 
-export function unpackBlock(data: Uint8Array): Block {
+export function unpackLogBlock(data: Uint8Array): LogBlock {
   const bytes = zstdDecompressSync(data);
   let at = 0;
   const number = (): number => {
@@ -50,7 +50,7 @@ export function unpackBlock(data: Uint8Array): Block {
     }
   };
   const count = number();
-  const atUs: Micros[] = [];
+  const atUs: EpochMicros[] = [];
   const isError: boolean[] = [];
   let beforeUs = 0;
   for (let line = 0; line < count; line += 1) {
@@ -63,7 +63,7 @@ export function unpackBlock(data: Uint8Array): Block {
   return { atUs, isError, texts: bytes.toString('utf8', at) };
 }
 
-export function linesOf({ atUs, isError, texts }: Block): Line[] {
+export function logBlockLines({ atUs, isError, texts }: LogBlock): ContainerLogLine[] {
   return texts
     .split('\n')
     .map((text, line) => ({ atUs: atUs[line] ?? 0, stream: isError[line] === true ? 'stderr' : 'stdout', text }));

@@ -2,9 +2,9 @@
  * Copies the lines of selected runs from one history file to another. The full-text index does not support deletion, so
  * lines are removed by copying the rest.
  */
-import { unpackBlock } from './block.ts';
-import type { Grams } from './match.ts';
-import type { Segment } from './segment.ts';
+import { unpackLogBlock } from './block.ts';
+import type { TrigramIndexer } from './match.ts';
+import type { LogSegment } from './segment.ts';
 
 const BLOCKS_PER_STEP = 8;
 
@@ -13,9 +13,9 @@ const BLOCKS_PER_STEP = 8;
  * short step. Faults: SQLite errors.
  */
 export function* copyLines(
-  { from, to }: { from: Segment; to: Segment },
+  { from, to }: { from: LogSegment; to: LogSegment },
   sources: readonly number[],
-  grams: Grams,
+  grams: TrigramIndexer,
 ): Generator<void> {
   to.transaction(() => copyRuns(from, to));
   for (const source of sources) {
@@ -33,7 +33,7 @@ export function* copyLines(
 }
 
 /** All runs are copied, also those without lines: if the next file gets damaged, reading continues from their positions. */
-function copyRuns(from: Segment, to: Segment): void {
+function copyRuns(from: LogSegment, to: LogSegment): void {
   // The ids of runs are the same in all files, but each file numbers its Pods itself.
   const addPod = to.sql(
     `INSERT INTO pods (uid, namespace, name, labels) VALUES (:uid, :namespace, :name, :labels)
@@ -53,11 +53,11 @@ function copyRuns(from: Segment, to: Segment): void {
   for (const row of from.sql('SELECT * FROM sent').all()) addSent.run(row);
 }
 
-function copyBlock({ from, to }: { from: Segment; to: Segment }, id: number, grams: Grams): void {
+function copyBlock({ from, to }: { from: LogSegment; to: LogSegment }, id: number, grams: TrigramIndexer): void {
   const block = from.sql('SELECT source, first, lines, from_us, to_us, data FROM blocks WHERE id = ?').get(id)!;
   const { lastInsertRowid } = to
     .sql('INSERT INTO blocks VALUES (NULL, :source, :first, :lines, :from_us, :to_us, :data)')
     .run(block);
-  const { texts } = unpackBlock(block['data'] as Uint8Array);
+  const { texts } = unpackLogBlock(block['data'] as Uint8Array);
   to.sql('INSERT INTO grams (rowid, terms) VALUES (?, ?)').run(lastInsertRowid, grams.document(Buffer.from(texts)));
 }

@@ -6,39 +6,39 @@ import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { openSegment, type Segment } from './segment.ts';
-import { copySources } from './sources.ts';
+import { type LogSegment, openLogSegment } from './segment.ts';
+import { copyLogSources } from './sources.ts';
 
 /**
  * The usual number of files if lines arrive at a steady rate. A file expires as a whole, which drops one such part of
  * the history.
  */
-export const FILES = 8;
+export const LOG_FILE_COUNT = 8;
 
-export interface Limits {
+export interface LogHistoryLimits {
   bytesMax: number;
   ageMsMax: number;
 }
 
 /** Creates the next file, with the rows of the runs that continue. Faults: SQLite errors. */
-export function nextSegment(before: Segment, directory: string, kept: ReadonlySet<number>): Segment {
+export function createNextLogSegment(before: LogSegment, directory: string, kept: ReadonlySet<number>): LogSegment {
   // The file gets its final name only once it has those rows. Without them all logs would be read again.
-  const path = fileOf(directory, (filesIn(directory).at(-1)?.number ?? 0) + 1);
+  const path = logFilePath(directory, (listLogFiles(directory).at(-1)?.number ?? 0) + 1);
   const begun = `${path}.new`;
-  removeFile(begun);
-  const made = openSegment(begun, { isReadOnly: false });
+  removeLogFile(begun);
+  const made = openLogSegment(begun, { isReadOnly: false });
   try {
-    copySources(before, made, kept);
+    copyLogSources(before, made, kept);
     made.complete();
   } finally {
     made.close();
   }
   renameSync(begun, path);
-  return openSegment(path, { isReadOnly: false });
+  return openLogSegment(path, { isReadOnly: false });
 }
 
 /** Closes a file that will receive no more lines. */
-export function complete(segment: Segment, { nowMs, log }: { nowMs: () => number; log: Log }): void {
+export function completeLogSegment(segment: LogSegment, { nowMs, log }: { nowMs: () => number; log: Log }): void {
   try {
     segment.complete();
   } catch (error) {
@@ -54,7 +54,7 @@ const DAMAGED = /^lines-(\d{6,})\.db\.damaged$/;
 /** The suffixes of the auxiliary files that SQLite keeps next to a database that is being written. */
 const BESIDE = ['-wal', '-shm', '-journal'];
 
-export interface StoredFile {
+export interface LogHistoryFile {
   path: string;
   number: number;
   bytes: number;
@@ -64,7 +64,7 @@ export interface StoredFile {
 }
 
 /** Lists the files, the oldest first. */
-export function filesIn(directory: string): StoredFile[] {
+export function listLogFiles(directory: string): LogHistoryFile[] {
   return readdirSync(directory)
     .flatMap((name) => {
       const [, number] = FILE.exec(name) ?? DAMAGED.exec(name) ?? [];
@@ -78,10 +78,10 @@ export function filesIn(directory: string): StoredFile[] {
     .toSorted((a, b) => a.number - b.number);
 }
 
-export const fileOf = (directory: string, number: number): string =>
+export const logFilePath = (directory: string, number: number): string =>
   join(directory, `lines-${String(number).padStart(6, '0')}.db`);
 
-export function removeFile(path: string): void {
+export function removeLogFile(path: string): void {
   for (const end of ['', ...BESIDE]) rmSync(path + end, { force: true });
 }
 
@@ -92,26 +92,26 @@ const UNFINISHED = /^lines-\d{6,}\.db\.new$/;
  * Replaces `file` with `copy`, preserving its modification time. If the copy also contains the lines of `joined`, that
  * file is removed.
  */
-export function replaceFiles(copy: string, file: StoredFile, joined: StoredFile | undefined): void {
+export function replaceLogFiles(copy: string, file: LogHistoryFile, joined: LogHistoryFile | undefined): void {
   utimesSync(copy, file.atMs / 1000, file.atMs / 1000);
-  // This name commits the change: after a crash `finishReplacing` does the rest, so no line is lost or doubled.
+  // This name commits the change: after a crash `finishLogFileReplacement` does the rest, so no line is lost or doubled.
   renameSync(copy, `${file.path}.replaces-${(joined ?? file).number}`);
-  finishReplacing(dirname(file.path));
+  finishLogFileReplacement(dirname(file.path));
 }
 
 /** Completes a committed replacement, and removes copies that were not finished. */
-export function finishReplacing(directory: string): void {
+export function finishLogFileReplacement(directory: string): void {
   for (const name of readdirSync(directory)) {
-    if (UNFINISHED.test(name)) removeFile(join(directory, name));
+    if (UNFINISHED.test(name)) removeLogFile(join(directory, name));
     const [, number, joined] = REPLACEMENT.exec(name) ?? [];
     if (number === undefined) continue;
-    for (const replaced of [joined, number]) removeFile(fileOf(directory, Number(replaced)));
-    renameSync(join(directory, name), fileOf(directory, Number(number)));
+    for (const replaced of [joined, number]) removeLogFile(logFilePath(directory, Number(replaced)));
+    renameSync(join(directory, name), logFilePath(directory, Number(number)));
   }
 }
 
 /** Renames a damaged file. It is kept until it reaches the age limit, in case a user can repair it. */
-export function setAside(path: string, nowMs: number): void {
+export function setAsideDamagedLogFile(path: string, nowMs: number): void {
   for (const end of BESIDE) rmSync(path + end, { force: true });
   renameSync(path, `${path}.damaged`);
   utimesSync(`${path}.damaged`, nowMs / 1000, nowMs / 1000);

@@ -10,23 +10,29 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { expiredBeforeMs, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
-import type { ContainerRun, Line, Micros } from '../line.ts';
+import type { ContainerLogLine, ContainerRun, EpochMicros } from '../line.ts';
 import {
-  complete,
-  fileOf,
-  FILES,
-  filesIn,
-  finishReplacing,
-  type Limits,
-  nextSegment,
-  removeFile,
-  setAside,
+  completeLogSegment,
+  createNextLogSegment,
+  finishLogFileReplacement,
+  listLogFiles,
+  LOG_FILE_COUNT,
+  logFilePath,
+  type LogHistoryLimits,
+  removeLogFile,
+  setAsideDamagedLogFile,
 } from './files.ts';
-import { createGrams, type Grams } from './match.ts';
-import { openSegment, type Segment, troubleOf } from './segment.ts';
-import { shrinkHistory } from './shrink.ts';
-import { addSource, keyOf, type Run, type Source, sourcesIn } from './sources.ts';
-import { isEnough, writeLines } from './writing.ts';
+import { createTrigramIndexer, type TrigramIndexer } from './match.ts';
+import { classifySqliteError, type LogSegment, openLogSegment } from './segment.ts';
+import { shrinkLogHistory } from './shrink.ts';
+import {
+  containerRunKey,
+  type DescribedContainerRun,
+  insertLogSource,
+  type LogSource,
+  readLogSources,
+} from './sources.ts';
+import { isEnoughForBlock, writePendingLogLines } from './writing.ts';
 
 const SET_ASIDE: ExpiringProblemKind = {
   part: 'log-history',
@@ -36,32 +42,32 @@ const SET_ASIDE: ExpiringProblemKind = {
   expiresMs: 3_600_000,
 };
 
-export type { Run, Source };
+export type { DescribedContainerRun as Run, LogSource as Source };
 
 /** The maximum number of finished runs that are copied into a new file, because senders may still need them. */
 const GONE_MAX = 1000;
 
-export interface PodFacts {
+export interface LoggedPodInfo {
   uid: string;
   namespace: string;
   name: string;
   labels: Record<string, string>;
 }
 
-export interface History {
-  readonly grams: Grams;
-  readonly sources: ReadonlyMap<number, Source>;
+export interface LogHistory {
+  readonly grams: TrigramIndexer;
+  readonly sources: ReadonlyMap<number, LogSource>;
   /** Returns the source of a container run, creating it if needed. A new run starts at `begunMs`, or now. */
-  sourceOf(run: ContainerRun, pod: PodFacts, begunMs?: number): Source;
+  sourceOf(run: ContainerRun, pod: LoggedPodInfo, begunMs?: number): LogSource;
   /** Records how the previous run ended. */
-  note(source: Source, why: string): void;
+  note(source: LogSource, why: string): void;
   /** Updates the labels of a Pod, which may change while it runs. */
-  describe(pod: PodFacts): void;
+  describe(pod: LoggedPodInfo): void;
   /**
    * Adds lines. They are written with the next flush, or at once if many are pending.
    * Faults: SQLite errors. The lines then stay in memory, and the caller must add no more until a flush succeeds.
    */
-  append(source: Source, lines: readonly Line[], position: string): void;
+  append(source: LogSource, lines: readonly ContainerLogLine[], position: string): void;
   /** Writes the pending lines. Faults: errors of SQLite. */
   flush(): void;
   /** Whether the current file has reached its share of the size limit, so that `tidy` is due. */
@@ -72,104 +78,104 @@ export interface History {
   makeRoom(): void;
   /** Call it when the newest file is damaged: nothing more is written, and the history must be opened again. */
   abandon(): void;
-  current(): Segment;
+  current(): LogSegment;
   /** Prevents rotation while a caller reads in slices. Returns the function that releases the hold. */
   hold(): () => void;
   /**
    * Returns the completed files that have lines since the given time, newest first. They stay readable while `tidy`
    * replaces them.
    */
-  earlier(sinceUs?: Micros): Iterable<Segment>;
+  earlier(sinceUs?: EpochMicros): Iterable<LogSegment>;
   close(): void;
 }
 
-export interface HistoryOptions {
+export interface LogHistoryOptions {
   directory: string;
-  limits: Limits;
+  limits: LogHistoryLimits;
   now: () => ClockReading;
   log: Log;
 }
 
 /** Opens the history. Faults: errors of SQLite, when not even a new file can be written. */
-export function openHistory(options: HistoryOptions): History {
+export function openLogHistory(options: LogHistoryOptions): LogHistory {
   return new StoredHistory(options);
 }
 
-class StoredHistory implements History {
-  readonly grams = createGrams();
-  readonly sources = new Map<number, Source>();
-  readonly #options: HistoryOptions;
+class StoredHistory implements LogHistory {
+  readonly grams = createTrigramIndexer();
+  readonly sources = new Map<number, LogSource>();
+  readonly #options: LogHistoryOptions;
   readonly #ids = new Map<string, number>();
-  #segment: Segment;
+  #segment: LogSegment;
   #begunMs: number;
   #pendingChars = 0;
   #holders = 0;
   #isClosed = false;
 
-  constructor(options: HistoryOptions) {
+  constructor(options: LogHistoryOptions) {
     this.#options = options;
-    finishReplacing(options.directory);
+    finishLogFileReplacement(options.directory);
     this.#segment = this.#openNewest();
     this.#begunMs = statSync(this.#segment.path).birthtimeMs || options.now().nowMs;
   }
 
   /** Opens the newest file. The lines of a damaged file are lost; reading continues from the positions in the file before it. */
-  #openNewest(): Segment {
+  #openNewest(): LogSegment {
     const { directory, now, log } = this.#options;
-    const files = filesIn(directory);
+    const files = listLogFiles(directory);
     for (const { path, isDamaged } of files.toReversed()) {
       if (isDamaged) continue;
       try {
-        const found = openSegment(path, { isReadOnly: false });
-        this.#use(sourcesIn(found));
+        const found = openLogSegment(path, { isReadOnly: false });
+        this.#use(readLogSources(found));
         return path === files.at(-1)?.path ? found : this.#successorOf(found);
       } catch (error) {
-        if (troubleOf(error) !== 'damaged') throw error;
+        if (classifySqliteError(error) !== 'damaged') throw error;
         log.warn(
           'a part of the log history is damaged and set aside; its lines cannot be searched',
           { path },
           SET_ASIDE,
         );
-        setAside(path, now().nowMs);
+        setAsideDamagedLogFile(path, now().nowMs);
       }
     }
-    return openSegment(fileOf(directory, (files.at(-1)?.number ?? 0) + 1), { isReadOnly: false });
+    return openLogSegment(logFilePath(directory, (files.at(-1)?.number ?? 0) + 1), { isReadOnly: false });
   }
 
-  #use(found: readonly Source[]): void {
+  #use(found: readonly LogSource[]): void {
     this.sources.clear();
     this.#ids.clear();
     for (const source of found) this.#know(source);
   }
 
-  #know(source: Source): void {
+  #know(source: LogSource): void {
     this.sources.set(source.id, source);
-    this.#ids.set(keyOf(source), source.id);
+    this.#ids.set(containerRunKey(source), source.id);
   }
 
   /** Starts the next file with the runs that continue, and completes the previous file. */
-  #successorOf(before: Segment): Segment {
+  #successorOf(before: LogSegment): LogSegment {
     // The run with the highest id is always kept, because the next id is derived from it and ids must not be reused.
     const last = Math.max(...this.sources.keys());
     const gone = [...this.sources.values()].filter(({ id, isGone }) => isGone && id !== last).slice(0, -GONE_MAX);
     const kept = new Set(this.sources.keys()).difference(new Set(gone.map(({ id }) => id)));
-    const next = nextSegment(before, this.#options.directory, kept);
+    const next = createNextLogSegment(before, this.#options.directory, kept);
     this.#use([...this.sources.values()].filter(({ id }) => kept.has(id)));
     for (const source of this.sources.values())
       Object.assign(source, { begun: source.next, loose: { lines: 0, chars: 0 } });
-    complete(before, { nowMs: () => this.#options.now().nowMs, log: this.#options.log });
+    completeLogSegment(before, { nowMs: () => this.#options.now().nowMs, log: this.#options.log });
     return next;
   }
 
-  sourceOf(run: ContainerRun, pod: PodFacts, begunMs = this.#options.now().nowMs): Source {
-    const known = this.sources.get(this.#ids.get(keyOf(run)) ?? -1);
+  sourceOf(run: ContainerRun, pod: LoggedPodInfo, begunMs = this.#options.now().nowMs): LogSource {
+    const known = this.sources.get(this.#ids.get(containerRunKey(run)) ?? -1);
     if (known !== undefined) {
       known.isGone = false;
       return known;
     }
     this.describe(pod);
     const { namespace, pod: name, podUid, container, attempt } = run;
-    const source: Source = {
+    const source: LogSource = {
       id: Math.max(0, ...this.sources.keys()) + 1,
       namespace,
       pod: name,
@@ -185,17 +191,17 @@ class StoredHistory implements History {
       pending: [],
       loose: { lines: 0, chars: 0 },
     };
-    addSource(this.#segment, source);
+    insertLogSource(this.#segment, source);
     this.#know(source);
     return source;
   }
 
-  note(source: Source, why: string): void {
+  note(source: LogSource, why: string): void {
     source.note = why;
     this.#segment.sql('UPDATE sources SET note = ? WHERE id = ?').run(why, source.id);
   }
 
-  describe({ uid, namespace, name, labels }: PodFacts): void {
+  describe({ uid, namespace, name, labels }: LoggedPodInfo): void {
     for (const source of this.sources.values()) if (source.podUid === uid) source.labels = labels;
     this.#segment
       .sql(
@@ -205,7 +211,7 @@ class StoredHistory implements History {
       .run(uid, namespace, name, JSON.stringify(labels));
   }
 
-  append(source: Source, lines: readonly Line[], position: string): void {
+  append(source: LogSource, lines: readonly ContainerLogLine[], position: string): void {
     source.position = position;
     source.next += lines.length;
     for (const line of lines) {
@@ -220,28 +226,33 @@ class StoredHistory implements History {
   flush(): void {
     const waiting = [...this.sources.values()].filter(({ pending }) => pending.length > 0);
     if (waiting.length === 0) return;
-    this.#segment.transaction(() => waiting.forEach((source) => writeLines(this.#segment, this.grams, source)));
+    this.#segment.transaction(() =>
+      waiting.forEach((source) => writePendingLogLines(this.#segment, this.grams, source)),
+    );
     for (const source of waiting) {
-      if (isEnough(source.loose)) source.loose = { lines: 0, chars: 0 };
+      if (isEnoughForBlock(source.loose)) source.loose = { lines: 0, chars: 0 };
       source.pending = [];
     }
     this.#pendingChars = 0;
   }
 
   isFileFull(): boolean {
-    return this.#holders === 0 && this.#segment.bytes() >= this.#options.limits.bytesMax / FILES;
+    return this.#holders === 0 && this.#segment.bytes() >= this.#options.limits.bytesMax / LOG_FILE_COUNT;
   }
 
   async tidy(): Promise<void> {
     this.flush();
     const { directory, limits, log } = this.#options;
     const now = this.#options.now();
-    if (this.isFileFull() || (this.#holders === 0 && isDueAgain(this.#begunMs, limits.ageMsMax / FILES, now.nowMs))) {
+    if (
+      this.isFileFull() ||
+      (this.#holders === 0 && isDueAgain(this.#begunMs, limits.ageMsMax / LOG_FILE_COUNT, now.nowMs))
+    ) {
       this.#segment = this.#successorOf(this.#segment);
       this.#begunMs = now.nowMs;
     }
     this.#removeFilesBefore(expiredBeforeMs(limits.ageMsMax, now));
-    const steps = shrinkHistory({
+    const steps = shrinkLogHistory({
       directory,
       limits,
       current: this.#segment,
@@ -260,18 +271,18 @@ class StoredHistory implements History {
   }
 
   #removeFilesBefore(expiredMs: number): void {
-    for (const { path, atMs } of filesIn(this.#options.directory))
-      if (path !== this.#segment.path && atMs < expiredMs) removeFile(path);
+    for (const { path, atMs } of listLogFiles(this.#options.directory))
+      if (path !== this.#segment.path && atMs < expiredMs) removeLogFile(path);
   }
 
   abandon(): void {
     this.#isClosed = true;
     const { path } = this.#segment;
     this.#segment.close();
-    setAside(path, this.#options.now().nowMs);
+    setAsideDamagedLogFile(path, this.#options.now().nowMs);
   }
 
-  current(): Segment {
+  current(): LogSegment {
     return this.#segment;
   }
 
@@ -282,12 +293,12 @@ class StoredHistory implements History {
     };
   }
 
-  *earlier(sinceUs: Micros = 0): Generator<Segment> {
-    const open: Segment[] = [];
+  *earlier(sinceUs: EpochMicros = 0): Generator<LogSegment> {
+    const open: LogSegment[] = [];
     try {
-      for (const { path, atMs, isDamaged } of filesIn(this.#options.directory))
+      for (const { path, atMs, isDamaged } of listLogFiles(this.#options.directory))
         if (!isDamaged && path !== this.#segment.path && atMs * 1000 >= sinceUs)
-          open.push(openSegment(path, { isReadOnly: true }));
+          open.push(openLogSegment(path, { isReadOnly: true }));
       for (let newest = open.at(-1); newest !== undefined; newest = open.at(-1)) {
         yield newest;
         open.pop()?.close();

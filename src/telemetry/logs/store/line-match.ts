@@ -4,8 +4,8 @@
  */
 import { createContext, Script } from 'node:vm';
 import { Fault } from '#src/base/fault.ts';
-import { patternOf } from '#src/telemetry/pattern.ts';
-import type { Grams } from './match.ts';
+import { compileLogPattern } from '#src/telemetry/pattern.ts';
+import type { TrigramIndexer } from './match.ts';
 
 /** The time that an expression may take for the lines of one block. */
 const EXPRESSION_MS_MAX = 200;
@@ -15,7 +15,7 @@ const EXPRESSION_MS_MAX = 200;
  */
 const TRIES_MAX = 20;
 
-export interface Match {
+export interface CompiledLogSearch {
   /** The FTS5 query for the index, or undefined if any block may contain matching lines. */
   query: string | undefined;
   /** Returns the indices of the matching lines in the text. Undefined if all lines match. */
@@ -23,12 +23,15 @@ export interface Match {
 }
 
 /** Compiles a search. Faults: LOGS_PATTERN, which names the error in the expression. */
-export function matchOf(asked: { search?: string; regexp?: string }, grams: Grams): Match {
+export function compileLogSearch(
+  asked: { search?: string; regexp?: string },
+  grams: TrigramIndexer,
+): CompiledLogSearch {
   if (asked.regexp !== undefined && asked.search !== undefined)
     throw new Fault('LOGS_PATTERN', 'look for a text or for a regular expression, not for both', 'never');
   if (asked.regexp !== undefined) {
-    const test = expressionOf(asked.regexp);
-    return { query: grams.query(literalsOf(asked.regexp)), find: (texts) => test(texts.split('\n')) };
+    const test = compileTimeLimitedRegexp(asked.regexp);
+    return { query: grams.query(requiredRegexpLiterals(asked.regexp)), find: (texts) => test(texts.split('\n')) };
   }
   const sought = asked.search?.toLowerCase();
   if (sought === undefined || sought === '') return { query: undefined, find: undefined };
@@ -55,8 +58,8 @@ function linesWith(texts: string, sought: string): number[] {
 /**
  * Compiles a regular expression into a function that returns the indices of the matching lines. Faults: LOGS_PATTERN.
  */
-export function expressionOf(pattern: string): (lines: readonly string[]) => number[] {
-  const expression = patternOf(pattern);
+export function compileTimeLimitedRegexp(pattern: string): (lines: readonly string[]) => number[] {
+  const expression = compileLogPattern(pattern);
   const place = {
     lines: [] as readonly string[],
     found: [] as number[],
@@ -88,7 +91,7 @@ export function expressionOf(pattern: string): (lines: readonly string[]) => num
  * Extracts the literal text that every match must contain, in the simple cases. Text in groups or alternatives is
  * ignored.
  */
-export function literalsOf(pattern: string): string {
+export function requiredRegexpLiterals(pattern: string): string {
   const source = pattern.replace(/^\(\?i\)/, '');
   if (/[|()]/.test(source)) return '';
   return (

@@ -5,7 +5,7 @@ const HASH = 0x9e3779b1;
 /** Maps each byte to its ASCII lower case, so that searches are case-insensitive. */
 const FOLDED = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 65 && byte <= 90 ? byte + 32 : byte));
 
-export interface Grams {
+export interface TrigramIndexer {
   /** Returns the distinct terms of a text, formatted as an FTS5 document. */
   document(text: Uint8Array): string;
   /**
@@ -20,7 +20,7 @@ export interface Grams {
  * become a term, and FTS5 finds the blocks that have all terms of the search text. The text itself is checked afterwards, so
  * a term may stand for several trigrams.
  */
-export function createGrams(): Grams {
+export function createTrigramIndexer(): TrigramIndexer {
   const names: string[] = [];
   const isSeen = new Uint8Array(1 << TERM_BITS);
 

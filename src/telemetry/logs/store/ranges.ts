@@ -1,18 +1,18 @@
 /** Reads the lines of one run in order, whatever file they are in, for senders and other readers that need every line. */
-import type { FoundLine } from '../line.ts';
-import { linesOf, unpackBlock } from './block.ts';
-import type { Segment } from './segment.ts';
-import type { History, Source } from './history.ts';
+import type { StoredLogLine } from '../line.ts';
+import { logBlockLines, unpackLogBlock } from './block.ts';
+import type { LogSegment } from './segment.ts';
+import type { LogHistory, Source } from './history.ts';
 
 /**
  * Reads about `linesMax` lines, starting at line number `from`. Lines that are no longer stored are skipped, which
  * shows as a gap in the numbers.
  */
-export function linesFrom(history: History, source: Source, from: number, linesMax: number): FoundLine[] {
+export function readRunLines(history: LogHistory, source: Source, from: number, linesMax: number): StoredLogLine[] {
   if (from >= source.next) return [];
   if (from >= source.begun) return newestLines(history, source, from, linesMax);
   /** The lines from the oldest file that has any of the requested lines. */
-  let oldest: FoundLine[] = [];
+  let oldest: StoredLogLine[] = [];
   for (const segment of history.earlier()) {
     const found = linesIn(segment, source.id, from, linesMax);
     // A run may have written nothing during the whole period of a file.
@@ -24,7 +24,7 @@ export function linesFrom(history: History, source: Source, from: number, linesM
 }
 
 /** Reads lines of the newest file, and those that are not written yet. */
-function newestLines(history: History, source: Source, from: number, linesMax: number): FoundLine[] {
+function newestLines(history: LogHistory, source: Source, from: number, linesMax: number): StoredLogLine[] {
   const { id, next, pending } = source;
   const written = next - pending.length;
   const found = from < written ? linesIn(history.current(), id, from, linesMax) : [];
@@ -33,14 +33,14 @@ function newestLines(history: History, source: Source, from: number, linesMax: n
   return [...found, ...waiting.slice(Math.max(0, from - written))];
 }
 
-function linesIn(segment: Segment, source: number, from: number, linesMax: number): FoundLine[] {
-  const found: FoundLine[] = [];
+function linesIn(segment: LogSegment, source: number, from: number, linesMax: number): StoredLogLine[] {
+  const found: StoredLogLine[] = [];
   const blocks = segment
     .sql('SELECT first, data FROM blocks WHERE source = ? AND first + lines > ? ORDER BY first')
     .iterate(source, from);
   for (const row of blocks) {
     const first = Number(row['first']);
-    for (const [at, line] of linesOf(unpackBlock(row['data'] as Uint8Array)).entries())
+    for (const [at, line] of logBlockLines(unpackLogBlock(row['data'] as Uint8Array)).entries())
       if (first + at >= from) found.push({ ...line, number: first + at, source });
     if (found.length >= linesMax) return found;
   }

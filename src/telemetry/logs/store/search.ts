@@ -1,39 +1,39 @@
 /** Searches all of this node's log files for the newest matching lines. Long searches yield to other work. */
 import { realTimeSlices } from '#src/telemetry/series/time-slices.ts';
-import type { FoundLine, Micros } from '../line.ts';
-import { linesOf, unpackBlock } from './block.ts';
-import type { History } from './history.ts';
-import { type Match, matchOf } from './line-match.ts';
-import type { Segment } from './segment.ts';
-import { begunOf, type Run } from './sources.ts';
+import type { EpochMicros, StoredLogLine } from '../line.ts';
+import { logBlockLines, unpackLogBlock } from './block.ts';
+import type { LogHistory } from './history.ts';
+import { type CompiledLogSearch, compileLogSearch } from './line-match.ts';
+import type { LogSegment } from './segment.ts';
+import { type DescribedContainerRun, runStartFromRow } from './sources.ts';
 
 /** How long to search before yielding to other work. */
 const SLICE_MS = 15;
 /** The time after which a search ends with the lines that it has found. */
 const SEARCH_MS_MAX = 20_000;
 
-export interface Sought {
-  isSought: (run: Run) => boolean;
-  sinceUs: Micros;
-  untilUs: Micros;
+export interface LogSearchCriteria {
+  isSought: (run: DescribedContainerRun) => boolean;
+  sinceUs: EpochMicros;
+  untilUs: EpochMicros;
   search?: string;
   regexp?: string;
   /** The maximum number of lines in the result. The newest lines are kept. */
   linesMax: number;
 }
 
-export interface Found {
+export interface LogSearchResult {
   /** The lines that match, the oldest first. */
-  lines: (FoundLine & { run: Run })[];
+  lines: (StoredLogLine & { run: DescribedContainerRun })[];
   /** The runs that were searched, whether or not they have matching lines. */
-  runs: Run[];
+  runs: DescribedContainerRun[];
   /** True if there may be more, older matching lines. */
   isCut: boolean;
 }
 
 /** Searches all files. Faults: LOGS_PATTERN; errors of SQLite when a file is damaged. */
-export async function searchHistory(history: History, sought: Sought): Promise<Found> {
-  const match = matchOf(sought, history.grams);
+export async function searchLogHistory(history: LogHistory, sought: LogSearchCriteria): Promise<LogSearchResult> {
+  const match = compileLogSearch(sought, history.grams);
   const finder = new Finder(sought, match);
   try {
     history.flush();
@@ -42,7 +42,7 @@ export async function searchHistory(history: History, sought: Sought): Promise<F
   }
   const begunMs = performance.now();
   const slices = realTimeSlices(SLICE_MS);
-  const look = async (segment: Segment): Promise<void> => {
+  const searchSegment = async (segment: LogSegment): Promise<void> => {
     for (const _ of finder.lookIn(segment)) {
       if (!slices.isOver(1)) continue;
       await slices.next();
@@ -53,10 +53,10 @@ export async function searchHistory(history: History, sought: Sought): Promise<F
   };
   const release = history.hold();
   try {
-    await look(history.current());
+    await searchSegment(history.current());
     for (const segment of history.earlier(sought.sinceUs)) {
       if (performance.now() - begunMs > SEARCH_MS_MAX) break;
-      await look(segment);
+      await searchSegment(segment);
     }
   } finally {
     release();
@@ -66,20 +66,20 @@ export async function searchHistory(history: History, sought: Sought): Promise<F
 
 class Finder {
   isCut = false;
-  readonly #sought: Sought;
-  readonly #match: Match;
-  readonly #runs = new Map<string, Run>();
-  #lines: Found['lines'] = [];
+  readonly #sought: LogSearchCriteria;
+  readonly #match: CompiledLogSearch;
+  readonly #runs = new Map<string, DescribedContainerRun>();
+  #lines: LogSearchResult['lines'] = [];
   /** Lines older than this time are skipped, because enough newer ones have been found. */
-  #floorUs: Micros;
+  #floorUs: EpochMicros;
 
-  constructor(sought: Sought, match: Match) {
+  constructor(sought: LogSearchCriteria, match: CompiledLogSearch) {
     this.#sought = sought;
     this.#match = match;
     this.#floorUs = sought.sinceUs;
   }
 
-  *lookIn(segment: Segment): Generator<void> {
+  *lookIn(segment: LogSegment): Generator<void> {
     const runs = this.#runsOf(segment);
     if (runs.size === 0) return;
     yield* this.#lookAtRecent(segment, runs);
@@ -96,10 +96,10 @@ class Finder {
         return;
       }
       const { data } = segment.sql('SELECT data FROM blocks WHERE id = ?').get(row['id'] ?? null) ?? {};
-      const block = unpackBlock(data as Uint8Array);
+      const block = unpackLogBlock(data as Uint8Array);
       const places = this.#match.find?.(block.texts);
       if (places?.length !== 0) {
-        const lines = linesOf(block);
+        const lines = logBlockLines(block);
         const first = Number(row['first']);
         const source = Number(row['source']);
         for (const at of places ?? lines.keys()) {
@@ -111,7 +111,7 @@ class Finder {
     }
   }
 
-  *#lookAtRecent(segment: Segment, runs: ReadonlyMap<number, Run>): Generator<void> {
+  *#lookAtRecent(segment: LogSegment, runs: ReadonlyMap<number, DescribedContainerRun>): Generator<void> {
     const { sinceUs, untilUs } = this.#sought;
     for (const [source, run] of runs) {
       const rows = segment
@@ -127,20 +127,20 @@ class Finder {
     }
   }
 
-  #runsOf(segment: Segment): Map<number, Run> {
-    const found = new Map<number, Run>();
+  #runsOf(segment: LogSegment): Map<number, DescribedContainerRun> {
+    const found = new Map<number, DescribedContainerRun>();
     const rows = segment
       .sql('SELECT sources.*, uid, namespace, name, labels FROM sources JOIN pods ON pods.id = pod')
       .all();
     for (const row of rows) {
-      const run: Run = {
+      const run: DescribedContainerRun = {
         namespace: String(row['namespace']),
         pod: String(row['name']),
         podUid: String(row['uid']),
         container: String(row['container']),
         attempt: Number(row['attempt']),
         labels: JSON.parse(String(row['labels'])) as Record<string, string>,
-        ...begunOf(row),
+        ...runStartFromRow(row),
       };
       if (!this.#sought.isSought(run)) continue;
       const key = `${run.podUid}/${run.container}/${run.attempt}`;
@@ -151,7 +151,7 @@ class Finder {
     return found;
   }
 
-  #take(line: Found['lines'][number]): void {
+  #take(line: LogSearchResult['lines'][number]): void {
     const { untilUs, linesMax } = this.#sought;
     if (line.atUs < this.#floorUs || line.atUs > untilUs) {
       if (line.atUs >= this.#sought.sinceUs && line.atUs <= untilUs) this.isCut = true;
@@ -170,7 +170,7 @@ class Finder {
     this.#floorUs = this.#lines[0]?.atUs ?? this.#floorUs;
   }
 
-  found(): Found {
+  found(): LogSearchResult {
     this.#cut();
     return { lines: this.#lines, runs: [...this.#runs.values()], isCut: this.isCut };
   }

@@ -37,7 +37,7 @@ const SCHEMA = `
 const BUSY_MS = 5000;
 const CACHE_KB = 2048;
 
-export interface Segment {
+export interface LogSegment {
   readonly path: string;
   /** Returns a statement, which is prepared once. */
   sql(text: string): StatementSync;
@@ -50,7 +50,7 @@ export interface Segment {
 }
 
 /** Opens a file. Faults: LOGS_FORMAT when a newer release wrote it; errors of SQLite when it is damaged. */
-export function openSegment(path: string, { isReadOnly }: { isReadOnly: boolean }): Segment {
+export function openLogSegment(path: string, { isReadOnly }: { isReadOnly: boolean }): LogSegment {
   const database = new DatabaseSync(path, { readOnly: isReadOnly, timeout: BUSY_MS });
   try {
     database.exec(`PRAGMA cache_size = -${CACHE_KB}`);
@@ -102,7 +102,7 @@ const FULL = 13;
 const DAMAGED = [11, 26];
 
 /** Classifies a SQLite error as a full disk, a damaged file or something else. */
-export function troubleOf(error: unknown): 'full' | 'damaged' | 'other' {
+export function classifySqliteError(error: unknown): 'full' | 'damaged' | 'other' {
   const { errcode, code } = error as { errcode?: number; code?: string };
   // The lowest byte is SQLite's primary result code. The higher bytes hold the extended code.
   const kind = (errcode ?? 0) & 0xff;

@@ -8,10 +8,23 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { LEAVE_OUT_ANNOTATION } from '#src/telemetry/pod-facts.ts';
 import { copyLines } from './copy-lines.ts';
-import { FILES, filesIn, type Limits, removeFile, replaceFiles, type StoredFile } from './files.ts';
-import type { Grams } from './match.ts';
-import { openSegment, type Segment, troubleOf } from './segment.ts';
-import { belongsTo, type HeavyUser, heavyUsers, type RunUsage, usageOf } from './usage.ts';
+import {
+  listLogFiles,
+  LOG_FILE_COUNT,
+  type LogHistoryFile,
+  type LogHistoryLimits,
+  removeLogFile,
+  replaceLogFiles,
+} from './files.ts';
+import type { TrigramIndexer } from './match.ts';
+import { classifySqliteError, type LogSegment, openLogSegment } from './segment.ts';
+import {
+  findHeavyLogConsumers,
+  type HeavyLogConsumer,
+  logSegmentUsage,
+  runBelongsToConsumer,
+  type RunLogUsage,
+} from './usage.ts';
 
 const FULL: ExpiringProblemKind = {
   part: 'log-history',
@@ -26,9 +39,9 @@ const MB = 1024 * 1024;
 
 interface ShrinkOptions {
   directory: string;
-  limits: Limits;
-  current: Segment;
-  grams: Grams;
+  limits: LogHistoryLimits;
+  current: LogSegment;
+  grams: TrigramIndexer;
   nowMs: number;
   log: Log;
 }
@@ -37,45 +50,48 @@ interface ShrinkOptions {
  * Deletes lines until the history fits its size limit. Yields after each short step. Faults: SQLite errors on a full
  * disk.
  */
-export function* shrinkHistory(options: ShrinkOptions): Generator<void> {
+export function* shrinkLogHistory(options: ShrinkOptions): Generator<void> {
   const { directory, limits, current, nowMs, log } = options;
-  const usage = new Map<string, RunUsage[]>();
+  const usage = new Map<string, RunLogUsage[]>();
   for (;;) {
-    const files = filesIn(directory).filter(({ path }) => path !== current.path);
+    const files = listLogFiles(directory).filter(({ path }) => path !== current.path);
     if (files.reduce((sum, { bytes }) => sum + bytes, current.bytes()) <= limits.bytesMax) return;
-    if (!usage.has(current.path)) usage.set(current.path, usageOf(current));
+    if (!usage.has(current.path)) usage.set(current.path, logSegmentUsage(current));
     for (const file of files) {
       if (usage.has(file.path)) continue;
       usage.set(file.path, usageOfFile(file));
       yield;
     }
-    const runsIn = ({ path }: { path: string }): RunUsage[] => usage.get(path) ?? [];
+    const runsIn = ({ path }: { path: string }): RunLogUsage[] => usage.get(path) ?? [];
     // The budget leaves room for one more file. Otherwise each new line would cost a copy of a file.
-    const users = heavyUsers([...files, current].flatMap(runsIn), limits.bytesMax * (1 - 1 / FILES));
-    const isLost = (run: RunUsage): boolean => users.some((user) => belongsTo(run, user));
+    const users = findHeavyLogConsumers(
+      [...files, current].flatMap(runsIn),
+      limits.bytesMax * (1 - 1 / LOG_FILE_COUNT),
+    );
+    const isLost = (run: RunLogUsage): boolean => users.some((user) => runBelongsToConsumer(run, user));
     const index = files.findIndex((file) => runsIn(file).length === 0 || runsIn(file).some(isLost));
     const file = files[index];
     // The excess is in the current file, which cannot be rotated while a search is running.
     if (file === undefined) return;
-    const loser = users.find((user) => runsIn(file).some((run) => belongsTo(run, user)));
+    const loser = users.find((user) => runsIn(file).some((run) => runBelongsToConsumer(run, user)));
     if (loser !== undefined && nowMs - file.atMs < limits.ageMsMax * EARLY_PART)
       log.problems.failed(FULL, causeOf(loser, limits));
     const kept = runsIn(file).flatMap((run) => (isLost(run) ? [] : run.source));
     usage.delete(file.path);
-    if (kept.length === 0) removeFile(file.path);
+    if (kept.length === 0) removeLogFile(file.path);
     else yield* keepOnly(kept, { file, before: files[index - 1] }, options);
   }
 }
 
 /** Returns the space that each run uses in a file. An unreadable file counts as having no lines. */
-function usageOfFile({ path, isDamaged }: StoredFile): RunUsage[] {
+function usageOfFile({ path, isDamaged }: LogHistoryFile): RunLogUsage[] {
   if (isDamaged) return [];
-  let segment: Segment | undefined;
+  let segment: LogSegment | undefined;
   try {
-    segment = openSegment(path, { isReadOnly: true });
-    return usageOf(segment);
+    segment = openLogSegment(path, { isReadOnly: true });
+    return logSegmentUsage(segment);
   } catch (error) {
-    if (troubleOf(error) === 'damaged') return [];
+    if (classifySqliteError(error) === 'damaged') return [];
     throw error;
   } finally {
     segment?.close();
@@ -88,40 +104,40 @@ function usageOfFile({ path, isDamaged }: StoredFile): RunUsage[] {
  */
 function* keepOnly(
   sources: readonly number[],
-  { file, before }: { file: StoredFile; before: StoredFile | undefined },
+  { file, before }: { file: LogHistoryFile; before: LogHistoryFile | undefined },
   { limits, grams, log }: ShrinkOptions,
 ): Generator<void> {
   // A file expires with its last line, so only files of the same period are merged.
-  const periodOf = ({ atMs }: StoredFile): number => Math.floor(atMs / (limits.ageMsMax / FILES));
-  const isSmall = before !== undefined && before.bytes < limits.bytesMax / FILES / 2;
+  const periodOf = ({ atMs }: LogHistoryFile): number => Math.floor(atMs / (limits.ageMsMax / LOG_FILE_COUNT));
+  const isSmall = before !== undefined && before.bytes < limits.bytesMax / LOG_FILE_COUNT / 2;
   const joined = isSmall && periodOf(before) === periodOf(file) ? before : undefined;
   const copy = `${file.path}.new`;
-  const open: Segment[] = [];
+  const open: LogSegment[] = [];
   try {
-    removeFile(copy);
+    removeLogFile(copy);
     if (joined !== undefined) copyFileSync(joined.path, copy);
-    const from = openSegment(file.path, { isReadOnly: true });
+    const from = openLogSegment(file.path, { isReadOnly: true });
     open.push(from);
-    const to = openSegment(copy, { isReadOnly: false });
+    const to = openLogSegment(copy, { isReadOnly: false });
     open.push(to);
     yield* copyLines({ from, to }, sources, grams);
     to.complete();
     for (const segment of open.splice(0)) segment.close();
-    replaceFiles(copy, file, joined);
+    replaceLogFiles(copy, file, joined);
   } catch (error) {
-    if (troubleOf(error) === 'full') throw error;
+    if (classifySqliteError(error) === 'full') throw error;
     log.warn('a part of the log history cannot be copied, and is deleted', {
       path: file.path,
       why: errorMessageOf(error),
     });
-    removeFile(file.path);
+    removeLogFile(file.path);
   } finally {
     for (const segment of open) segment.close();
-    removeFile(copy);
+    removeLogFile(copy);
   }
 }
 
-function causeOf({ namespace, pod, bytes }: HeavyUser, { bytesMax }: Limits): string {
+function causeOf({ namespace, pod, bytes }: HeavyLogConsumer, { bytesMax }: LogHistoryLimits): string {
   const user = pod === undefined ? `namespace ${namespace}` : `Pod ${pod} in namespace ${namespace}`;
   const command = pod === undefined ? `kontiki logs -n ${namespace}` : `kontiki logs -n ${namespace} ${pod} --limit 20`;
   const size = `${Math.round(Math.min(bytes, bytesMax) / MB)} of its ${Math.round(bytesMax / MB)} MB`;

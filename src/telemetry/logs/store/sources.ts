@@ -1,18 +1,18 @@
 /** The container runs, as the history files list them. Each file starts with a copy of the runs that continue. */
-import type { ContainerRun, Line, Micros } from '../line.ts';
-import type { Segment } from './segment.ts';
+import type { ContainerLogLine, ContainerRun, EpochMicros } from '../line.ts';
+import type { LogSegment } from './segment.ts';
 
 /** A container run with its metadata. */
-export interface Run extends ContainerRun {
+export interface DescribedContainerRun extends ContainerRun {
   /** The labels of the Pod. */
   labels: Record<string, string>;
-  begunUs?: Micros;
+  begunUs?: EpochMicros;
   /** A description of how the previous run ended. */
   note?: string;
 }
 
 /** A run whose lines are numbered in this history. */
-export interface Source extends Run {
+export interface LogSource extends DescribedContainerRun {
   readonly id: number;
   /** The number of the next line. */
   next: number;
@@ -22,13 +22,13 @@ export interface Source extends Run {
   position: string | undefined;
   /** True when no more lines are expected. */
   isGone: boolean;
-  pending: Line[];
+  pending: ContainerLogLine[];
   /** The number of lines and characters that have no block yet, including the pending ones. */
   loose: { lines: number; chars: number };
 }
 
 /** Reads all runs of a file. Each is marked `isGone` until its log is discovered again. */
-export function sourcesIn(segment: Segment): Source[] {
+export function readLogSources(segment: LogSegment): LogSource[] {
   const rows = segment
     .sql(
       `SELECT sources.*, uid, namespace, name, labels,
@@ -52,13 +52,13 @@ export function sourcesIn(segment: Segment): Source[] {
     pending: [],
     position: row['position'] === null ? undefined : String(row['position']),
     labels: JSON.parse(String(row['labels'])) as Record<string, string>,
-    ...begunOf(row),
+    ...runStartFromRow(row),
     loose: { lines: Number(row['lines']), chars: Number(row['chars']) },
   }));
 }
 
 /** Adds the row of a new run. Its Pod has a row already. */
-export function addSource(segment: Segment, { id, container, attempt, begunUs, podUid }: Source): void {
+export function insertLogSource(segment: LogSegment, { id, container, attempt, begunUs, podUid }: LogSource): void {
   segment
     .sql(
       `INSERT INTO sources (id, pod, container, attempt, next, began_us)
@@ -68,7 +68,7 @@ export function addSource(segment: Segment, { id, container, attempt, begunUs, p
 }
 
 /** Copies the rows that the next file needs for these runs and their senders. */
-export function copySources(from: Segment, to: Segment, ids: ReadonlySet<number>): void {
+export function copyLogSources(from: LogSegment, to: LogSegment, ids: ReadonlySet<number>): void {
   const sources = from
     .sql('SELECT * FROM sources')
     .all()
@@ -83,7 +83,7 @@ export function copySources(from: Segment, to: Segment, ids: ReadonlySet<number>
   });
 }
 
-function insert(into: Segment, table: string, row: Record<string, unknown>): void {
+function insert(into: LogSegment, table: string, row: Record<string, unknown>): void {
   const names = Object.keys(row);
   into
     .sql(`INSERT INTO ${table} (${names.join(', ')}) VALUES (${names.map(() => '?').join(', ')})`)
@@ -91,9 +91,10 @@ function insert(into: Segment, table: string, row: Record<string, unknown>): voi
 }
 
 /** Reads the start time and the note from a row of `sources`. */
-export const begunOf = (row: Record<string, unknown>): Pick<Run, 'begunUs' | 'note'> => ({
+export const runStartFromRow = (row: Record<string, unknown>): Pick<DescribedContainerRun, 'begunUs' | 'note'> => ({
   ...(row['began_us'] === null ? {} : { begunUs: Number(row['began_us']) }),
   ...(typeof row['note'] === 'string' ? { note: row['note'] } : {}),
 });
 
-export const keyOf = ({ podUid, container, attempt }: ContainerRun): string => `${podUid}/${container}/${attempt}`;
+export const containerRunKey = ({ podUid, container, attempt }: ContainerRun): string =>
+  `${podUid}/${container}/${attempt}`;

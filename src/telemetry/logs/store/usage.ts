@@ -2,10 +2,10 @@
  * Determines which namespaces and Pods use the space of the log history, and whose lines are deleted when it is full.
  */
 import { fairShare } from '#src/telemetry/fair-share.ts';
-import type { Segment } from './segment.ts';
+import type { LogSegment } from './segment.ts';
 
 /** The bytes of one run in one file. */
-export interface RunUsage {
+export interface RunLogUsage {
   source: number;
   namespace: string;
   pod: string;
@@ -13,7 +13,7 @@ export interface RunUsage {
 }
 
 /** A consumer above its fair share: a namespace, or only the Pod that has most of the namespace's bytes. */
-export interface HeavyUser {
+export interface HeavyLogConsumer {
   namespace: string;
   pod: string | undefined;
   bytes: number;
@@ -23,7 +23,7 @@ export interface HeavyUser {
  * Returns the space used by each run in a file. The file's size, including indexes, is divided in proportion to the
  * bytes of their lines.
  */
-export function usageOf(segment: Segment): RunUsage[] {
+export function logSegmentUsage(segment: LogSegment): RunLogUsage[] {
   const rows = segment
     .sql(
       `SELECT source, namespace, name, sum(bytes) AS bytes
@@ -41,11 +41,11 @@ export function usageOf(segment: Segment): RunUsage[] {
 }
 
 /** Returns the consumers above their fair share of `budget`, largest first. */
-export function heavyUsers(runs: readonly RunUsage[], budget: number): HeavyUser[] {
+export function findHeavyLogConsumers(runs: readonly RunLogUsage[], budget: number): HeavyLogConsumer[] {
   const namespaces = Map.groupBy(runs, ({ namespace }) => namespace);
   const share = fairShare(namespaces.values().map(bytesOf), budget);
   return [...namespaces]
-    .flatMap(([namespace, own]): HeavyUser[] => {
+    .flatMap(([namespace, own]): HeavyLogConsumer[] => {
       const bytes = bytesOf(own);
       if (bytes <= share) return [];
       for (const [pod, ofPod] of Map.groupBy(own, (run) => run.pod)) {
@@ -58,7 +58,7 @@ export function heavyUsers(runs: readonly RunUsage[], budget: number): HeavyUser
     .toSorted((a, b) => b.bytes - a.bytes);
 }
 
-export const belongsTo = (run: RunUsage, { namespace, pod = run.pod }: HeavyUser): boolean =>
+export const runBelongsToConsumer = (run: RunLogUsage, { namespace, pod = run.pod }: HeavyLogConsumer): boolean =>
   run.namespace === namespace && run.pod === pod;
 
-const bytesOf = (runs: readonly RunUsage[]): number => runs.reduce((sum, { bytes }) => sum + bytes, 0);
+const bytesOf = (runs: readonly RunLogUsage[]): number => runs.reduce((sum, { bytes }) => sum + bytes, 0);

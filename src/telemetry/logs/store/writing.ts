@@ -1,27 +1,28 @@
 /** Writes lines as rows and blocks. */
-import type { Line } from '../line.ts';
-import { packBlock } from './block.ts';
-import type { Segment } from './segment.ts';
-import type { Grams } from './match.ts';
-import type { Source } from './sources.ts';
+import type { ContainerLogLine } from '../line.ts';
+import { packLogBlock } from './block.ts';
+import type { LogSegment } from './segment.ts';
+import type { TrigramIndexer } from './match.ts';
+import type { LogSource } from './sources.ts';
 
 /** The number of new lines at which a run's lines are compressed into a block. */
 const BLOCK_LINES = 500;
 const BLOCK_CHARS = 48 * 1024;
 
-export const isEnough = ({ lines, chars }: Source['loose']): boolean => lines >= BLOCK_LINES || chars >= BLOCK_CHARS;
+export const isEnoughForBlock = ({ lines, chars }: LogSource['loose']): boolean =>
+  lines >= BLOCK_LINES || chars >= BLOCK_CHARS;
 
 /** Writes the pending lines of a run as rows or, if there are enough, as blocks together with the earlier rows. */
-export function writeLines(segment: Segment, grams: Grams, source: Source): void {
+export function writePendingLogLines(segment: LogSegment, grams: TrigramIndexer, source: LogSource): void {
   const { id, pending, loose } = source;
-  if (!isEnough(loose)) {
+  if (!isEnoughForBlock(loose)) {
     const add = segment.sql('INSERT INTO recent VALUES (?, ?, ?, ?, ?)');
     const first = source.next - pending.length;
     for (const [at, { atUs, stream, text }] of pending.entries())
       add.run(id, first + at, atUs, stream === 'stderr' ? 1 : 0, text);
   } else {
     const rows = segment.sql('SELECT at_us, is_error, text FROM recent WHERE source = ? ORDER BY number').all(id);
-    const before = rows.map((row): Line => ({
+    const before = rows.map((row): ContainerLogLine => ({
       atUs: Number(row['at_us']),
       stream: row['is_error'] === 1 ? 'stderr' : 'stdout',
       text: String(row['text']),
@@ -38,12 +39,12 @@ export function writeLines(segment: Segment, grams: Grams, source: Source): void
 }
 
 function writeBlock(
-  segment: Segment,
-  grams: Grams,
+  segment: LogSegment,
+  grams: TrigramIndexer,
   { source, first }: { source: number; first: number },
-  lines: readonly Line[],
+  lines: readonly ContainerLogLine[],
 ): void {
-  const { data, texts } = packBlock(lines);
+  const { data, texts } = packLogBlock(lines);
   let fromUs = Infinity;
   let toUs = 0;
   for (const { atUs } of lines) {
@@ -57,9 +58,9 @@ function writeBlock(
 }
 
 /** Divides lines into blocks of about the usual size. */
-function partsOf(lines: readonly Line[]): Line[][] {
-  const parts: Line[][] = [];
-  let part: Line[] = [];
+function partsOf(lines: readonly ContainerLogLine[]): ContainerLogLine[][] {
+  const parts: ContainerLogLine[][] = [];
+  let part: ContainerLogLine[] = [];
   let chars = 0;
   for (const line of lines) {
     part.push(line);

@@ -4,7 +4,7 @@
  */
 import { goTimeFromSeconds } from '#src/base/go-template/times.ts';
 import { compileRegexp } from '#src/base/re2.ts';
-import { durationMsOf } from '#src/telemetry/durations.ts';
+import { parsePrometheusDuration } from '#src/telemetry/durations.ts';
 import {
   GO_STANDARD_FUNCTIONS,
   requireTemplateList,
@@ -82,7 +82,7 @@ function humanizeDuration(value: number): string {
 
 const humanizePercentage = (value: number): string => `${digits(value * 100)}%`;
 
-export const sampleOf = ({ labels, value }: TemplateQuerySample): GoStruct =>
+export const toTemplateSample = ({ labels, value }: TemplateQuerySample): GoStruct =>
   new GoStruct({ Labels: labels, Value: value }, `{${formatTemplateValue(labels)} ${formatTemplateValue(value)}}`);
 
 function fieldOf(sample: TemplateValue, name: 'Labels' | 'Value'): TemplateValue {
@@ -105,7 +105,7 @@ const human =
     write(templateValueToNumber(value));
 
 const PROMETHEUS: TemplateFunctions = {
-  query: ({ query }, text) => query(formatTemplateValue(text)).map((one) => sampleOf(one)),
+  query: ({ query }, text) => query(formatTemplateValue(text)).map((one) => toTemplateSample(one)),
   first: (_, found) => {
     const [one] = requireTemplateList(found);
     if (one === undefined) throw new TemplateProblem('first() called on vector with no elements');
@@ -133,7 +133,7 @@ const PROMETHEUS: TemplateFunctions = {
   toTime: (_, value) => goTimeFromSeconds(templateValueToNumber(value)),
   now: ({ nowMs }) => nowMs / 1000,
   parseDuration: (_, text) => {
-    const ms = durationMsOf(formatTemplateValue(text));
+    const ms = parsePrometheusDuration(formatTemplateValue(text));
     if (ms === undefined) throw new TemplateProblem(`'${formatTemplateValue(text)}' is no duration, such as 1h30m`);
     return ms / 1000;
   },
@@ -149,13 +149,13 @@ const PROMETHEUS: TemplateFunctions = {
   safeHtml: (_, text) => formatTemplateValue(text),
   externalURL: ({ externalUrl }) => externalUrl,
   pathPrefix: ({ externalUrl }) => (URL.parse(externalUrl)?.pathname ?? '').replace(/\/$/, ''),
-  graphLink: (_, text) => linkTo(formatTemplateValue(text), 0),
-  tableLink: (_, text) => linkTo(formatTemplateValue(text), 1),
+  graphLink: (_, text) => prometheusGraphLink(formatTemplateValue(text), 0),
+  tableLink: (_, text) => prometheusGraphLink(formatTemplateValue(text), 1),
 };
 
-export const FUNCTIONS: TemplateFunctions = { ...PROMETHEUS, ...GO_STANDARD_FUNCTIONS };
+export const ALERT_TEMPLATE_FUNCTIONS: TemplateFunctions = { ...PROMETHEUS, ...GO_STANDARD_FUNCTIONS };
 
-export const linkTo = (expression: string, tab: 0 | 1): string =>
+export const prometheusGraphLink = (expression: string, tab: 0 | 1): string =>
   `/graph?g0.expr=${goQueryEscape(expression)}&g0.tab=${tab}`;
 
 /** Strips the domain from a host name, and keeps the port. An IP address is left unchanged. */

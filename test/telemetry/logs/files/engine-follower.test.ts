@@ -1,8 +1,8 @@
 import test from 'ava';
-import { createAskedFollower } from '#src/telemetry/logs/files/engine-follower.ts';
-import { newBuffer } from '#src/telemetry/logs/files/follower.ts';
-import type { AskedOutput } from '#src/telemetry/pod-facts.ts';
-import { createPodAnswers } from '#src/telemetry/pods.ts';
+import { createEngineLogFollower } from '#src/telemetry/logs/files/engine-follower.ts';
+import { allocateLogReadBuffer } from '#src/telemetry/logs/files/follower.ts';
+import type { ContainerOutputResponse } from '#src/telemetry/pod-facts.ts';
+import { createPodTelemetryHandlers } from '#src/telemetry/pods.ts';
 
 test('log lines that the engine returns twice are read once, even after a restart', async (t) => {
   const rowOf = (ms: number, text: string): [boolean, string] => [false, `2026-01-01T00:00:00.00${ms}000000Z ${text}`];
@@ -10,16 +10,16 @@ test('log lines that the engine returns twice are read once, even after a restar
   let nowMs = 0;
   const asked: (string | undefined)[] = [];
   const open = (known?: string) =>
-    createAskedFollower({
+    createEngineLogFollower({
       // An engine's `since` has at most millisecond precision, so it returns the last lines again.
-      ask(since): Promise<AskedOutput> {
+      ask(since): Promise<ContainerOutputResponse> {
         asked.push(since);
         return Promise.resolve({ rows: all.filter(([, row]) => row >= (since ?? '').slice(0, 23)), isCut: false });
       },
       known,
       nowMs: () => nowMs,
     });
-  const buffer = newBuffer();
+  const buffer = allocateLogReadBuffer();
   const first = open();
   const taken = await first.read(buffer);
   t.deepEqual(
@@ -55,11 +55,11 @@ test("a container's last output without a line feed is returned, but not an unfi
   const pump = async (take: (chunk: Uint8Array, stream: 'stdout' | 'stderr') => unknown): Promise<void> => {
     for (const [text, stream] of output) await take(Buffer.from(text), stream);
   };
-  const { questions } = createPodAnswers({
+  const { questions } = createPodTelemetryHandlers({
     cache: { podsOf: () => ({}) },
     runtime: { logs: () => Promise.resolve({ pump }) },
     nodeName: 'n1',
-  } as unknown as Parameters<typeof createPodAnswers>[0]);
+  } as unknown as Parameters<typeof createPodTelemetryHandlers>[0]);
   t.deepEqual(await questions['logs.output']?.({ id: 'a' }), {
     rows: [
       [true, 'T1 starting'],

@@ -17,14 +17,18 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { createContainers } from '#src/telemetry/logs/files/containers.ts';
-import { createFollower, newBuffer, type Taken } from '#src/telemetry/logs/files/follower.ts';
-import { sieveOf } from '#src/telemetry/logs/files/leave-out.ts';
-import { createTimes, rawLineOf } from '#src/telemetry/logs/files/raw-lines.ts';
-import { LINE_CHARS_MAX } from '#src/telemetry/logs/line.ts';
-import { openHistory } from '#src/telemetry/logs/store/history.ts';
-import { linesFrom } from '#src/telemetry/logs/store/ranges.ts';
-import type { PodFacts } from '#src/telemetry/pod-facts.ts';
+import { createContainerLogReader } from '#src/telemetry/logs/files/containers.ts';
+import {
+  allocateLogReadBuffer,
+  createFileLogFollower,
+  type LogReadResult,
+} from '#src/telemetry/logs/files/follower.ts';
+import { compileLogLineFilter } from '#src/telemetry/logs/files/leave-out.ts';
+import { createLogTimeParser, parseRawLogLine } from '#src/telemetry/logs/files/raw-lines.ts';
+import { LOG_LINE_CHARS_MAX } from '#src/telemetry/logs/line.ts';
+import { openLogHistory } from '#src/telemetry/logs/store/history.ts';
+import { readRunLines } from '#src/telemetry/logs/store/ranges.ts';
+import type { TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
@@ -39,11 +43,14 @@ function folderOf(t: ExecutionContext): string {
 }
 
 /** Reads the log until no more lines are available. */
-function readAll(path: string, position?: string): { texts: string[]; position: string | undefined; last?: Taken } {
-  const follower = createFollower(path, position);
-  const buffer = newBuffer();
+function readAll(
+  path: string,
+  position?: string,
+): { texts: string[]; position: string | undefined; last?: LogReadResult } {
+  const follower = createFileLogFollower(path, position);
+  const buffer = allocateLogReadBuffer();
   const texts: string[] = [];
-  let last: Taken | undefined;
+  let last: LogReadResult | undefined;
   for (
     let taken = follower.read(buffer);
     taken !== undefined;
@@ -57,9 +64,9 @@ function readAll(path: string, position?: string): { texts: string[]; position: 
 }
 
 test('Docker and CRI log lines are parsed into time, stream and text', (t) => {
-  const timeOf = createTimes();
+  const timeOf = createLogTimeParser();
   const atUs = Date.UTC(2026, 11, 21, 7, 58, 29) * 1000 + 123_456;
-  const of = (line: string) => rawLineOf(Buffer.from(line.slice(0, -1)), timeOf);
+  const of = (line: string) => parseRawLogLine(Buffer.from(line.slice(0, -1)), timeOf);
   t.deepEqual(of(cri('a b')), { atUs, stream: 'stdout', isPart: false, text: 'a b' });
   t.deepEqual(of(cri('', 'P', 'stderr')), { atUs, stream: 'stderr', isPart: true, text: '' });
   t.deepEqual(of(docker('a\n')), { atUs, stream: 'stderr', isPart: false, text: 'a' });
@@ -95,7 +102,7 @@ test('partial log lines are joined across a restart and a rotation, and an overl
   t.is(texts[0], 'begun');
   t.is(texts.length, 2);
   t.true(texts[1]?.startsWith('xxx'));
-  t.true(texts[1]?.endsWith(`… (${1_000_003 - LINE_CHARS_MAX} more bytes were left out)`));
+  t.true(texts[1]?.endsWith(`… (${1_000_003 - LOG_LINE_CHARS_MAX} more bytes were left out)`));
 });
 
 test('the log follower first reads files that were rotated while it was down, and reports files that are gone', (t) => {
@@ -108,8 +115,8 @@ test('the log follower first reads files that were rotated while it was down, an
   t.deepEqual(readAll(path, position).texts, ['two', 'three']);
   renameSync(path, `${path}.1`);
   writeFileSync(path, cri('four'));
-  const late = createFollower(path, position);
-  const taken = late.read(newBuffer());
+  const late = createFileLogFollower(path, position);
+  const taken = late.read(allocateLogReadBuffer());
   late.close();
   t.deepEqual([taken?.lines.map(({ text }) => text), taken?.hasLost], [['three'], true]);
 });
@@ -127,8 +134,8 @@ test('the log follower reads a new file from the start even if it reuses the old
 test('a deleted log file is read to its end, including an unfinished last line', (t) => {
   const path = join(folderOf(t), '0.log');
   writeFileSync(path, cri('one') + cri('half', 'P'));
-  const follower = createFollower(path, undefined);
-  const buffer = newBuffer();
+  const follower = createFileLogFollower(path, undefined);
+  const buffer = allocateLogReadBuffer();
   t.deepEqual(
     follower.read(buffer)?.lines.map(({ text }) => text),
     ['one'],
@@ -156,9 +163,9 @@ function containerLab(t: ExecutionContext) {
   let nowMs = Date.now();
   const log = memoryLog();
   const limits = { bytesMax: 2 ** 30, ageMsMax: 86_400_000 };
-  const history = openHistory({ directory: join(data, 'history'), limits, now: () => steadyAt(nowMs), log });
-  const restarts: PodFacts['restarts'] = [];
-  const containers = createContainers({
+  const history = openLogHistory({ directory: join(data, 'history'), limits, now: () => steadyAt(nowMs), log });
+  const restarts: TelemetryPodInfo['restarts'] = [];
+  const containers = createContainerLogReader({
     directory: data,
     history,
     log,
@@ -175,7 +182,7 @@ function containerLab(t: ExecutionContext) {
     nowMs += 10_000;
     await containers.look();
     return [...history.sources.values()]
-      .flatMap((source) => linesFrom(history, source, 0, 1000))
+      .flatMap((source) => readRunLines(history, source, 0, 1000))
       .map(({ text }) => text);
   };
   return { path, look, restarts, containers, log };
@@ -220,13 +227,13 @@ test('output that was rotated away before it was read is marked in the history a
 test('log lines that match a leaveOut pattern are dropped, and with an invalid pattern all lines are dropped', (t) => {
   const lines = ['user=a', 'password=b', 'Token c'].map((text) => ({ atUs: 1, stream: 'stdout' as const, text }));
   const kept = (text: string) =>
-    sieveOf(text)
+    compileLogLineFilter(text)
       .keep(lines)
       .map((line) => line.text);
   t.deepEqual(kept(''), ['user=a', 'password=b', 'Token c']);
   t.deepEqual(kept('password=\n\n (?i)^token '), ['user=a']);
   t.is(kept('(password').length, 1);
   t.regex(kept('(password')[0] ?? '', /3 lines were left out.*'\(password' is no regular expression/);
-  const slow = sieveOf('^(a+)+$').keep([{ atUs: 1, stream: 'stdout', text: `${'a'.repeat(40)}b` }]);
+  const slow = compileLogLineFilter('^(a+)+$').keep([{ atUs: 1, stream: 'stdout', text: `${'a'.repeat(40)}b` }]);
   t.regex(slow[0]?.text ?? '', /a line was left out.*takes too long/);
 });

@@ -10,17 +10,17 @@ import { createServer as createTlsServer } from 'node:tls';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { pack, unpack } from '#src/telemetry/logs/forward/msgpack.ts';
+import { decodeMsgpack, encodeMsgpack } from '#src/telemetry/logs/forward/msgpack.ts';
 import { createForwardServer } from '#src/telemetry/logs/forward/server.ts';
-import type { ReceivedEvent } from '#src/telemetry/logs/line.ts';
-import { toElasticsearch } from '#src/telemetry/logs/send/elasticsearch.ts';
-import { toFluentd } from '#src/telemetry/logs/send/fluentd.ts';
-import { toLoki } from '#src/telemetry/logs/send/loki.ts';
-import { toOtlp } from '#src/telemetry/logs/send/otlp.ts';
-import type { Destination, Outcome } from '#src/telemetry/logs/send/outcome.ts';
-import { createSender, type Sender } from '#src/telemetry/logs/send/sender.ts';
-import type { SentLine } from '#src/telemetry/logs/send/sent-line.ts';
-import { openHistory, type History, type Source } from '#src/telemetry/logs/store/history.ts';
+import type { ReceivedLogEvent } from '#src/telemetry/logs/line.ts';
+import { createElasticsearchDestination } from '#src/telemetry/logs/send/elasticsearch.ts';
+import { createFluentdDestination } from '#src/telemetry/logs/send/fluentd.ts';
+import { createLokiDestination } from '#src/telemetry/logs/send/loki.ts';
+import { createOtlpLogDestination } from '#src/telemetry/logs/send/otlp.ts';
+import type { LogDestination, LogSendOutcome } from '#src/telemetry/logs/send/outcome.ts';
+import { createLogDestinationSender, type LogDestinationSender } from '#src/telemetry/logs/send/sender.ts';
+import type { OutgoingLogLine } from '#src/telemetry/logs/send/sent-line.ts';
+import { openLogHistory, type LogHistory, type Source } from '#src/telemetry/logs/store/history.ts';
 import { protobufFields } from '#src/base/protobuf.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -30,7 +30,7 @@ const RUN = { namespace: 'shop', pod: 'web-1', podUid: 'u1', container: 'main', 
 const POD = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: { app: 'web', 'app.kubernetes.io/name': 'web' } };
 const AT_US = Date.UTC(2026, 0, 1) * 1000;
 
-const lineOf = (number: number): SentLine => ({
+const lineOf = (number: number): OutgoingLogLine => ({
   atUs: AT_US + number,
   stream: 'stdout',
   text: `line ${number}`,
@@ -69,7 +69,7 @@ test('the Elasticsearch sender retries only the lines that were rejected tempora
     t.is(request.url, '/logs/_bulk');
     response.end(JSON.stringify({ errors: true, items }));
   });
-  const destination = toElasticsearch(targetOf(url), 'logs');
+  const destination = createElasticsearchDestination(targetOf(url), 'logs');
   const outcome = await destination.send(LINES);
   t.like(outcome, { state: 'again', why: 'es_rejected_execution_exception: full' });
   t.deepEqual(outcome.state === 'again' && outcome.lines, [LINES[1]]);
@@ -110,8 +110,8 @@ test('a log receiver with a private certificate is trusted through `ca`, even wh
   const fluentd = createTlsServer(identity, (socket) => {
     socket.on('error', () => undefined);
     socket.on('data', (part) => {
-      const { value } = unpack(part as Buffer) as unknown as { value: [unknown, unknown, Map<string, string>] };
-      socket.write(pack({ ack: value[2].get('chunk') ?? '' }));
+      const { value } = decodeMsgpack(part as Buffer) as unknown as { value: [unknown, unknown, Map<string, string>] };
+      socket.write(encodeMsgpack({ ack: value[2].get('chunk') ?? '' }));
     });
   });
   const [loki, forward] = await Promise.all(
@@ -126,8 +126,8 @@ test('a log receiver with a private certificate is trusted through `ca`, even wh
     [undefined, 'again'],
   ] as const) {
     const places = [
-      toLoki({ ...targetOf(`https://127.0.0.1:${loki}`), ca }),
-      toFluentd({ host: '127.0.0.1', port: forward ?? 0, isSecure: true, tag: 'k', lookup, ca }),
+      createLokiDestination({ ...targetOf(`https://127.0.0.1:${loki}`), ca }),
+      createFluentdDestination({ host: '127.0.0.1', port: forward ?? 0, isSecure: true, tag: 'k', lookup, ca }),
     ];
     for (const place of places) {
       const outcome = await place.send(LINES);
@@ -142,8 +142,8 @@ test("the receiver's HTTP status decides whether log lines are retried, split in
   const { url, bodies } = await receiverOf(t, (_, response) => {
     response.writeHead(status, { 'retry-after': '7' }).end('why');
   });
-  const destination = toLoki(targetOf(url));
-  const cases: [number, Partial<Outcome>][] = [
+  const destination = createLokiDestination(targetOf(url));
+  const cases: [number, Partial<LogSendOutcome>][] = [
     [204, { state: 'done' }],
     [429, { state: 'again', why: 'status 429: why', afterMs: 7000 }],
     [503, { state: 'again' }],
@@ -165,13 +165,13 @@ test("the receiver's HTTP status decides whether log lines are retried, split in
       },
     ],
   });
-  t.like(await toLoki(targetOf('http://127.0.0.1:1')).send(LINES), { state: 'again' });
+  t.like(await createLokiDestination(targetOf('http://127.0.0.1:1')).send(LINES), { state: 'again' });
 });
 
 test('an OTLP log request has one resource per container run, and rejected lines are not retried', async (t) => {
   let answer = Buffer.alloc(0);
   const { url, bodies } = await receiverOf(t, (_, response) => void response.end(answer));
-  const destination = toOtlp(targetOf(url));
+  const destination = createOtlpLogDestination(targetOf(url));
   t.deepEqual(await destination.send(LINES), { state: 'done' });
   const inside = (bytes: Uint8Array, ...path: number[]): Buffer[] =>
     path.reduce<Buffer[]>(
@@ -191,7 +191,7 @@ test('an OTLP log request has one resource per container run, and rejected lines
 });
 
 test('the forward protocol delivers lines with and without a shared key, and rejects a wrong key', async (t) => {
-  const taken: ReceivedEvent[] = [];
+  const taken: ReceivedLogEvent[] = [];
   const server = (sharedKey?: string) =>
     createForwardServer({
       port: 0,
@@ -205,7 +205,11 @@ test('the forward protocol delivers lines with and without a shared key, and rej
   const common = { host: '127.0.0.1', isSecure: false, tag: 'kontiki', lookup };
   for (const sharedKey of [undefined, 'sesame']) {
     const { port, close } = await server(sharedKey);
-    const destination = toFluentd({ ...common, port, ...(sharedKey === undefined ? {} : { sharedKey }) });
+    const destination = createFluentdDestination({
+      ...common,
+      port,
+      ...(sharedKey === undefined ? {} : { sharedKey }),
+    });
     t.deepEqual(await destination.send(LINES), { state: 'done' });
     t.deepEqual(await destination.send(LINES.slice(0, 1)), { state: 'done' });
     t.deepEqual(
@@ -214,7 +218,7 @@ test('the forward protocol delivers lines with and without a shared key, and rej
     );
     t.is(taken[2]?.atMs, (AT_US + 2) / 1000);
     if (sharedKey !== undefined) {
-      const stranger = toFluentd({ ...common, port, sharedKey: 'other' });
+      const stranger = createFluentdDestination({ ...common, port, sharedKey: 'other' });
       t.like(await stranger.send(LINES), { state: 'again', why: 'it refuses the key: shared_key mismatch' });
     }
     close();
@@ -229,10 +233,11 @@ test('the log sender resumes after a restart, waits while the receiver is down, 
   t.teardown(() => rmSync(directory, { recursive: true }));
   const hand = byHand();
   const limits = { bytesMax: 1 << 30, ageMsMax: 86_400_000 };
-  const opened = (): History => openHistory({ directory, limits, now: () => steadyAt(Date.now()), log: memoryLog() });
+  const opened = (): LogHistory =>
+    openLogHistory({ directory, limits, now: () => steadyAt(Date.now()), log: memoryLog() });
   const arrived: string[] = [];
   let isThere = true;
-  const destination: Destination = {
+  const destination: LogDestination = {
     async send(lines) {
       if (!isThere) return { state: 'again', lines, why: 'gone' };
       arrived.push(...lines.map(({ text }) => text));
@@ -240,8 +245,8 @@ test('the log sender resumes after a restart, waits while the receiver is down, 
     },
     close: () => undefined,
   };
-  const begin = (history: History): Sender =>
-    createSender({
+  const begin = (history: LogHistory): LogDestinationSender =>
+    createLogDestinationSender({
       name: 'x',
       destination,
       history,
@@ -251,7 +256,7 @@ test('the log sender resumes after a restart, waits while the receiver is down, 
       isSought: () => true,
       random: () => 1,
     });
-  const write = (history: History, source: Source, from: number, count: number): void => {
+  const write = (history: LogHistory, source: Source, from: number, count: number): void => {
     const lines = Array.from({ length: count }, (_, at) => ({ ...lineOf(from + at), text: `${from + at}` }));
     history.append(source, lines, `${from + count}`);
     history.flush();
