@@ -26,8 +26,8 @@ import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
 import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
-import { isForBackup, type VolumeRecord } from '#src/volumes/record.ts';
-import { recordsIn } from '#src/volumes/records/records.ts';
+import { isBackupSnapshot, type VolumeRecord } from '#src/volumes/record.ts';
+import { listVolumeRecords } from '#src/volumes/records/records.ts';
 import type { BackupVolumePresence } from './choose-backup.ts';
 import {
   clusterRestoreRecordData,
@@ -122,7 +122,7 @@ async function planVolumes(
   facts: ClusterRestoreInput,
 ): Promise<Part & { fates: VolumeRestoreOutcome[]; fills: VolumeFill[] }> {
   const claims = new Map(listed<PersistentVolumeClaim>(facts, 'PersistentVolumeClaim').map((one) => [keyOf(one), one]));
-  const records = new Map(recordsIn(facts.store).map((record) => [record.id, record]));
+  const records = new Map(listVolumeRecords(facts.store).map((record) => [record.id, record]));
   const fates: VolumeRestoreOutcome[] = [];
   const fills: VolumeFill[] = [];
   const operations = listed(facts, 'VolumeAttachment').map((one) => remove('VolumeAttachment', one));
@@ -169,7 +169,7 @@ async function planVolumes(
   for (const id of obsolete) operations.push({ type: 'delete', key: `/kontiki/volumes/${id}` });
   const places = facts.store.range({ from: '/kontiki/volume-places/', to: '/kontiki/volume-places0', ...WHOLE_RANGE });
   for (const { key } of places.items) operations.push({ type: 'delete', key });
-  const hasSnapshots = [...records.values()].some(({ snapshots }) => snapshots.some(({ id }) => !isForBackup(id)));
+  const hasSnapshots = [...records.values()].some(({ snapshots }) => snapshots.some(({ id }) => !isBackupSnapshot(id)));
   const notes = hasSnapshots ? ['a backup has no content of VolumeSnapshots: delete those of replicated volumes'] : [];
   const ids = unused.map(({ id }) => id).join(', ');
   if (unused.length > 0) notes.push(`these replicated volumes had no PersistentVolume, and are not restored: ${ids}`);

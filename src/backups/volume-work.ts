@@ -41,7 +41,7 @@ import {
   type VolumeBackupKey,
   type VolumeBackupStore,
 } from './volumes.ts';
-import type { VolumeSnapshot, VolumeView } from '#src/volumes/record.ts';
+import type { VolumeSnapshotRecord, VolumeView } from '#src/volumes/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 
 const CARRY_METHOD = 'backups.volume';
@@ -101,7 +101,7 @@ export interface VolumeBackupService {
   contents(of: { place: BackupFileStore; clusterId: string; clusterKey: string; time: string }): BackupVolumeReader;
 }
 
-const isReadable = ({ nodes = [] }: VolumeSnapshot): boolean => nodes.length > 0;
+const isReadable = ({ nodes = [] }: VolumeSnapshotRecord): boolean => nodes.length > 0;
 
 const folderOf = (clusterId: string): string => `kontiki-${clusterId.slice(0, ID_LENGTH)}-volumes`;
 

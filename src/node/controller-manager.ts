@@ -16,7 +16,7 @@ import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createWritePacer } from '#src/client/paced-writes.ts';
-import { recordIn } from '#src/volumes/records/records.ts';
+import { getVolumeRecord } from '#src/volumes/records/records.ts';
 import type { NodeConfig } from './config.ts';
 import type { SchedulingExplanation } from './health/why/why.ts';
 import type { NodeTimes } from './times.ts';
@@ -132,6 +132,6 @@ export function createControllerManager(setup: ControllerManagerSetup): Controll
 /** Returns the nodes that have a complete copy of a replicated volume; undefined for any other kind of volume. */
 function wholeCopiesOf({ spec }: PersistentVolume, view: StoreView): readonly string[] | undefined {
   if (spec?.csi?.driver !== REPLICATED_VOLUME_DRIVER) return undefined;
-  const copies = recordIn(view, spec.csi.volumeHandle)?.copies ?? [];
+  const copies = getVolumeRecord(view, spec.csi.volumeHandle)?.copies ?? [];
   return copies.filter(({ state }) => state === 'whole').map(({ node }) => node);
 }

@@ -43,7 +43,7 @@ import { createEncryptionAtRest, type EncryptionAtRest } from '#src/server/regis
 import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
 import { validateMetricsSettings } from '#src/telemetry/settings-object.ts';
-import { recordsIn } from '#src/volumes/records/records.ts';
+import { listVolumeRecords } from '#src/volumes/records/records.ts';
 import { type AccessGuard, createAccessGuard } from './access-guard.ts';
 import type { NodeIdentity } from './bootstrap.ts';
 import { createNodeCertificates, type NodeCertificates } from './certificates.ts';
@@ -199,7 +199,7 @@ export function createServerRegistry({
     },
     storeLimit: storeLimitOf,
     settingsChecks: SETTINGS_CHECKS,
-    cordonWarnings: (view, node, objects) => cordonWarnings(node, { ...objects, records: recordsIn(view) }),
+    cordonWarnings: (view, node, objects) => cordonWarnings(node, { ...objects, records: listVolumeRecords(view) }),
     config: {
       serviceCidr: identity.ranges.services,
       secondServiceCidr: config.network.ipv6?.services ?? '',

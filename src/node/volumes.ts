@@ -30,15 +30,26 @@ import type { VolumeCopiesSummary } from '#src/dashboard/storage/answer.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findInvalidField, isText, optionalCheck } from '#src/base/shape.ts';
-import { createProcessClient, type ProcessClient } from '#src/volumes/records/process-client.ts';
+import { createVolumeProcessSupervisor, type VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { createVolumesController } from '#src/volumes/records/controller.ts';
 import { createVolumeRecords, type VolumesState } from '#src/volumes/records/records.ts';
-import { ASK_METHOD, ROOM_METHOD, type Question, type VolumesCluster, UNUSED } from '#src/volumes/records/messages.ts';
-import { costOfLoss } from '#src/volumes/records/placement.ts';
-import { volumeNamed } from '#src/volumes/names.ts';
-import { mismatchOf, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
-import { lateNodes, lostWith, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
+import {
+  VOLUME_REQUEST_METHOD,
+  STORAGE_REPORT_METHOD,
+  type VolumeClusterRequest,
+  type VolumesCluster,
+  NO_VOLUMES_MARK,
+} from '#src/volumes/records/messages.ts';
+import { describeNodeLossCost } from '#src/volumes/records/placement.ts';
+import { findVolumeByName } from '#src/volumes/names.ts';
+import { currentCopyMismatch, type VolumeRecord, type VolumeView } from '#src/volumes/record.ts';
+import {
+  nodesYetToReport,
+  describeLossWithNode,
+  buildVolumeView,
+  type NodeStorageReports,
+} from '#src/volumes/records/reports.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { ServerContext } from './shared-parts.ts';
 import type { NodeOptions } from './options.ts';
@@ -114,11 +125,11 @@ export interface ServerVolumes {
 export function createVolumeProcessClient(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
   { keys, incarnation, peers, cluster }: { keys: NodeKeys; incarnation: string; peers: Peers; cluster: VolumesCluster },
-): ProcessClient | undefined {
+): VolumeProcessSupervisor | undefined {
   const { volumeProcess: process, clock, log } = ports;
   if (process === undefined) return undefined;
   const { advertise, port } = config.peer;
-  const carrier = createProcessClient({
+  const carrier = createVolumeProcessSupervisor({
     process,
     cluster,
     clock,
@@ -130,7 +141,7 @@ export function createVolumeProcessClient(
     port: config.hostShare.count === 1 ? port + 1 : 0,
     certificates: () => ({ ca: keys.trust.peer, cert: keys.peer.certificatePem, key: keys.peer.privateKeyPem }),
   });
-  peers.onRequest(ROOM_METHOD, async () => await Promise.resolve(carrier.room()));
+  peers.onRequest(STORAGE_REPORT_METHOD, async () => await Promise.resolve(carrier.room()));
   return carrier;
 }
 
@@ -205,13 +216,13 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     mark() {
       const state = records.local();
       if (isWanted(state)) return state.mark;
-      return [...state.places.values()].some(({ address }) => address !== undefined) ? UNUSED : undefined;
+      return [...state.places.values()].some(({ address }) => address !== undefined) ? NO_VOLUMES_MARK : undefined;
     },
     ask: async (question) => await keeper.answer(options.config.name, question),
   };
   peers.onRequest(
-    ASK_METHOD,
-    async (from, question) => (await keeper.answer(nodeNameOfMember(from), question as Question)) ?? null,
+    VOLUME_REQUEST_METHOD,
+    async (from, question) => (await keeper.answer(nodeNameOfMember(from), question as VolumeClusterRequest)) ?? null,
   );
   const carrier = createVolumeProcessClient(options, {
     keys: own.keys,
@@ -235,7 +246,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
       isThere: awayMs(node) === 0,
     })),
     wanted: record.wanted,
-    loss: costOfLoss(record, (node) => awayMs(node) === 0),
+    loss: describeNodeLossCost(record, (node) => awayMs(node) === 0),
     snapshots: record.snapshots.length,
   });
 
@@ -286,7 +297,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     const state = records.local();
     if (isWanted(state)) warnUnprovisionableClaims();
     for (const record of state.records) {
-      const nodes = mismatchOf(record)?.nodes.join(' and ');
+      const nodes = currentCopyMismatch(record)?.nodes.join(' and ');
       reportOrClearProblem(log.problems, COPIES_DIFFER, nodes && `its copies on ${nodes} differ`, record.id);
     }
     // After a restore nodes may have volumes without records.
@@ -300,18 +311,18 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     if (records.local().mark === state.mark) await notices.report(viewsOf(state.records, rooms));
   }
 
-  function viewsOf(all: readonly VolumeRecord[], rooms: Rooms): VolumeView[] {
+  function viewsOf(all: readonly VolumeRecord[], rooms: NodeStorageReports): VolumeView[] {
     const claimed = claimsOf(volumes.list());
     return all.map((record) => ({
-      ...viewOf(record, rooms, clusterId),
+      ...buildVolumeView(record, rooms, clusterId),
       ...(claimed.has(record.id) && { claim: claimed.get(record.id)! }),
     }));
   }
 
   async function view(): Promise<VolumesView> {
     const { records: all, places } = await records.confirmed();
-    let rooms: Rooms = all.length === 0 ? new Map() : await keeper.rooms();
-    if (all.some((record) => lateNodes(record, rooms).length > 0)) {
+    let rooms: NodeStorageReports = all.length === 0 ? new Map() : await keeper.rooms();
+    if (all.some((record) => nodesYetToReport(record, rooms).length > 0)) {
       await pause(clock, REPORT_MS);
       rooms = await keeper.rooms([...rooms.keys()]);
     }
@@ -387,7 +398,7 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
         );
       const { records: all } = await records.confirmed();
       const claimed = claimsOf(volumes.list());
-      const named = volumeNamed(
+      const named = findVolumeByName(
         claim,
         all.map(({ id }) => ({ id, claim: claimed.get(id) })),
       );
@@ -401,7 +412,9 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
     view,
     async beforeRemoval(node, isAccepted) {
       const lost =
-        records.local().records.length === 0 ? [] : (await view()).volumes.flatMap((one) => lostWith(node, one));
+        records.local().records.length === 0
+          ? []
+          : (await view()).volumes.flatMap((one) => describeLossWithNode(node, one));
       if (lost.length > 0 && !isAccepted)
         throw new Fault(
           'VOLUME_LAST_COPY',

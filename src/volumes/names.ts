@@ -11,7 +11,7 @@ interface Named {
 }
 
 /** Finds a volume by id or claim. Faults: VOLUME_UNKNOWN, also if the name is ambiguous. */
-export function volumeNamed<T extends Named>(name: string, all: readonly T[]): T {
+export function findVolumeByName<T extends Named>(name: string, all: readonly T[]): T {
   const found = all.filter(({ id, claim }) => id === name || claim === name);
   if (found.length === 1) return found[0]!;
   const message =
@@ -21,6 +21,6 @@ export function volumeNamed<T extends Named>(name: string, all: readonly T[]): T
   throw new Fault('VOLUME_UNKNOWN', message, 'never');
 }
 
-/** A name that `volumeNamed` resolves to this volume only. */
-export const uniqueName = ({ id, claim }: Named, all: readonly Named[]): string =>
+/** A name that `findVolumeByName` resolves to this volume only. */
+export const uniqueVolumeName = ({ id, claim }: Named, all: readonly Named[]): string =>
   claim === undefined || all.some((other) => other.claim === claim && other.id !== id) ? id : claim;

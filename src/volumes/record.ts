@@ -36,13 +36,13 @@ export interface VolumeRecord {
    * supplies the content.
    */
   source?: { volume?: string; snapshot?: string };
-  snapshots: VolumeSnapshot[];
+  snapshots: VolumeSnapshotRecord[];
   /** True if the volume's claim was deleted. The volume is removed together with its last snapshot. */
   isDeleted?: boolean;
   /** The cluster in which the record was last compared with the copies. Absent in records of earlier releases. */
   cluster?: string;
   /** The volume's lineage. Absent if the volume has never continued from an older state. */
-  lineage?: Lineage;
+  lineage?: VolumeLineage;
   /** The set-aside copies that their nodes must delete. */
   discarded?: { node: string; name: string }[];
   /** True if the record was created from copies that a restored cluster had no record of. */
@@ -50,17 +50,17 @@ export interface VolumeRecord {
   /** The number of `kontiki volume verify` requests so far. */
   verifyRequest?: number;
   /** The result of the last verify request that was carried out. */
-  verified?: Verified;
+  verified?: VolumeVerifyResult;
   /**
    * Set when copies that count as in sync were found to differ. It remains until a comparison of all regions finds no
    * difference.
    */
-  mismatch?: Mismatch;
+  mismatch?: VolumeCopyMismatch;
   /** The store revision at which this record was read. It is not part of the stored value. */
   revision?: number;
 }
 
-export interface Verified {
+export interface VolumeVerifyResult {
   request: number;
   /** The nodes whose copies were compared. */
   nodes: string[];
@@ -71,7 +71,7 @@ export interface Verified {
   repaired?: number;
 }
 
-export interface Mismatch {
+export interface VolumeCopyMismatch {
   /** The nodes whose copies were compared. */
   nodes: string[];
   /** The number of 1 MiB regions that are known to differ. */
@@ -81,7 +81,7 @@ export interface Mismatch {
 }
 
 /** The history of a volume, as a sequence of epochs (records/lineage.ts). */
-export interface Lineage {
+export interface VolumeLineage {
   epoch: string;
   /** The last generation before this epoch. */
   generation: number;
@@ -93,7 +93,7 @@ export interface Lineage {
  * The content of a volume at one point in time. Messages between nodes and the folders of copies call a snapshot a
  * `cut`.
  */
-export interface VolumeSnapshot {
+export interface VolumeSnapshotRecord {
   id: string;
   /** The time of the snapshot, in ISO 8601. */
   at: string;
@@ -147,7 +147,10 @@ export const awaitsVerification = ({
  * Returns the recorded mismatch for the current copies. A copy that was added since may have been filled from either
  * side, so it is included.
  */
-export function mismatchOf({ mismatch, copies }: Pick<VolumeRecord, 'mismatch' | 'copies'>): Mismatch | undefined {
+export function currentCopyMismatch({
+  mismatch,
+  copies,
+}: Pick<VolumeRecord, 'mismatch' | 'copies'>): VolumeCopyMismatch | undefined {
   if (mismatch === undefined || copies.length < 2) return undefined;
   const { regions, odd } = mismatch;
   const nodes = copies.map(({ node }) => node).toSorted();
@@ -155,21 +158,23 @@ export function mismatchOf({ mismatch, copies }: Pick<VolumeRecord, 'mismatch' |
 }
 
 /** Whether a snapshot belongs to a backup. Backups name their snapshots `backup-MS` (src/backups/volumes.ts). */
-export const isForBackup = (snapshot: string): boolean => snapshot.startsWith('backup-');
+export const isBackupSnapshot = (snapshot: string): boolean => snapshot.startsWith('backup-');
 
 /** Returns the name of the temporary snapshot from which a volume is cloned. It is deleted when the clone is filled. */
-export const cloneName = (volume: string): string => `clone-${volume}`;
+export const cloneSnapshotName = (volume: string): string => `clone-${volume}`;
 
 /** Returns the snapshots that every copy must have: users' snapshots, unless they are still being taken or are lost. */
-export const snapshotsToKeep = ({ snapshots }: VolumeRecord): VolumeSnapshot[] =>
-  snapshots.filter(({ id, nodes = [] }) => nodes.length > 0 && !isForBackup(id) && !id.startsWith(cloneName('')));
+export const snapshotsToKeep = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] =>
+  snapshots.filter(
+    ({ id, nodes = [] }) => nodes.length > 0 && !isBackupSnapshot(id) && !id.startsWith(cloneSnapshotName('')),
+  );
 
 export interface VolumeView extends Pick<
   VolumeRecord,
   'id' | 'bytes' | 'wanted' | 'generation' | 'verifyRequest' | 'verified' | 'mismatch'
 > {
   /** The progress of `kontiki volume verify`. */
-  verifying?: VerifyProgress;
+  verifying?: VolumeVerifyProgress;
   /** The claim as `namespace/name`. Absent if no claim uses the volume. */
   claim?: string;
   writer?: string;
@@ -179,8 +184,8 @@ export interface VolumeView extends Pick<
   isFound?: boolean;
   /** True if the writer's node responds but does not serve the volume. */
   isUnmounted?: boolean;
-  copies: CopyView[];
-  setAside?: SetAsideView[];
+  copies: VolumeCopyView[];
+  setAside?: SetAsideCopyView[];
   /** Nodes with a copy that may be newer than the record, and has not been compared or set aside yet. */
   undecided?: string[];
   /** Snapshots that no copy has any more. */
@@ -190,12 +195,12 @@ export interface VolumeView extends Pick<
 }
 
 /** The progress of a verification, in regions of 1 MiB. */
-export interface VerifyProgress {
+export interface VolumeVerifyProgress {
   done: number;
   total: number;
 }
 
-export interface CopyView {
+export interface VolumeCopyView {
   node: string;
   state: 'whole' | 'behind';
   isThere: boolean;
@@ -215,7 +220,7 @@ export interface CopyView {
 }
 
 /** A copy with writes that the volume in use may not have. */
-export interface SetAsideView {
+export interface SetAsideCopyView {
   node: string;
   name: string;
   /** The time of the copy's last write, in ISO 8601. */

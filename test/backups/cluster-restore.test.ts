@@ -14,7 +14,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
-import { recordsIn } from '#src/volumes/records/records.ts';
+import { listVolumeRecords } from '#src/volumes/records/records.ts';
 import { claimText, podSpecText, RestoreWorld } from './restore-world.ts';
 
 const CONTENT = { cutAt: '2026-01-01T00:00:00Z', bytes: 2 ** 30, usedBytes: 5 };
@@ -96,7 +96,7 @@ test('the plan names a replicated volume without a PersistentVolume, and drops i
   const { world, plan } = await lostCluster();
   t.regex(plan.notes.join('\n'), /had no PersistentVolume, and are not restored: pvc-found$/m);
   await propose(world, plan.operations);
-  const kept = recordsIn(world.plane.replica.store).map(({ id }) => id);
+  const kept = listVolumeRecords(world.plane.replica.store).map(({ id }) => id);
   t.deepEqual(kept.toSorted(), [await world.volumeOf('broken'), await world.volumeOf('unsaved')].toSorted());
 });
 

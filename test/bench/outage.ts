@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { devicesBelow, missingHere } from '#src/volumes/process/device.ts';
+import { loopDevicesBelow, missingHere } from '#src/volumes/process/device.ts';
 import { eventually } from '#test/support/lab.ts';
 import { createMachines, type Machine, type Machines, whyNoMachines } from '#test/support/machines.ts';
 import { postgresFolder } from './database.ts';
@@ -307,7 +307,7 @@ function packImage(folder: string): string {
  * detached explicitly, because they belong to the shared kernel and would outlive the machine.
  */
 async function powerOff(machine: Machine): Promise<void> {
-  const devices = devicesBelow(machine.data).map(({ device }) => device);
+  const devices = loopDevicesBelow(machine.data).map(({ device }) => device);
   // This fails if the machine is already off.
   await Promise.try(() => machine.exec('ip', 'link', 'set', 'eth0', 'down')).catch(() => undefined);
   // A device that is in use is detached when its last user exits.

@@ -20,7 +20,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { command, format, missingHere, mountDevice, unmount } from '#src/volumes/process/device.ts';
+import { format, missingHere, mountDevice, runVolumeCommand, unmount } from '#src/volumes/process/device.ts';
 import { VolumeWorld } from '../volumes/process-world.ts';
 import { hasPostgres, pgbenchRates } from './database.ts';
 import { comparisonRows } from './volumes-comparison.ts';
@@ -84,7 +84,7 @@ export async function volumesBench({
     );
     writeFileSync(image, '');
     truncateSync(image, VOLUME_BYTES);
-    loop = (await command('losetup', ['--find', '--show', '--direct-io=on', image])).trim();
+    loop = (await runVolumeCommand('losetup', ['--find', '--show', '--direct-io=on', image])).trim();
     await format(loop, 'ext4');
     await mountDevice(loop, 'ext4', `${image}.mounted`, []);
     const places: [string, string][] = [
@@ -126,7 +126,7 @@ export async function volumesBench({
     }
   } finally {
     await unmount(`${image}.mounted`);
-    if (loop !== undefined) await command('losetup', ['-d', loop]);
+    if (loop !== undefined) await runVolumeCommand('losetup', ['-d', loop]);
     await world.end();
   }
 }

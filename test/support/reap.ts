@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { devicesBelow } from '#src/volumes/process/device.ts';
+import { loopDevicesBelow } from '#src/volumes/process/device.ts';
 
 /** The prefix of the names of all of a run's resources, followed by the pid of its test file. */
 export const PREFIX = 'kt-e2e-';
@@ -76,7 +76,7 @@ export function removeTree(directory: string): void {
   const mounts = existsSync('/proc/mounts') ? readFileSync('/proc/mounts', 'utf8').split('\n') : [];
   const below = mounts.map((line) => line.split(' ')[1] ?? '').filter((path) => path.startsWith(`${directory}/`));
   // Find the devices first, because they cannot be found once their folder is gone.
-  const devices = below.length > 0 ? devicesBelow(directory) : [];
+  const devices = below.length > 0 ? loopDevicesBelow(directory) : [];
   for (const path of below.toReversed()) execFileSync('umount', ['-l', path]);
   for (const { device } of devices) execFileSync('losetup', ['-d', device], { timeout: 10_000 });
   rmSync(directory, { recursive: true, force: true });

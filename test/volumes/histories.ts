@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { corrected } from '#src/volumes/records/audit.ts';
-import { withSetAside } from '#src/volumes/records/lineage.ts';
-import { lateNodes, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
+import { correctVolumeRecord } from '#src/volumes/records/audit.ts';
+import { continueFromSetAsideCopy } from '#src/volumes/records/lineage.ts';
+import { nodesYetToReport, buildVolumeView, type NodeStorageReports } from '#src/volumes/records/reports.ts';
 import { inWorld } from './one-world.ts';
 import { until, type VolumeNode, type VolumeWorld } from './process-world.ts';
 
@@ -22,7 +22,7 @@ const FIXTURE = fileURLToPath(new URL('../fixtures/volume-copies-1.tgz', import.
 /** An archive of a volume and its record, in which the copies have a `progress` file, a `floor` and an `origin`. */
 const FIXTURE_WITH_PROOF = fileURLToPath(new URL('../fixtures/volume-copies-2.tgz', import.meta.url));
 
-const roomsOf = ({ nodes }: VolumeWorld): Rooms =>
+const roomsOf = ({ nodes }: VolumeWorld): NodeStorageReports =>
   new Map(
     nodes
       .filter((node) => node.isRunning)
@@ -36,8 +36,8 @@ function store(world: VolumeWorld, to: VolumeRecord): void {
 /** Runs the audit of a volume record that the leader runs periodically. */
 async function audit(world: VolumeWorld, id: string): Promise<void> {
   const record = (): VolumeRecord => world.records.get(id)!;
-  await until('the reports', () => lateNodes(record(), roomsOf(world)).length === 0);
-  store(world, corrected(record(), roomsOf(world), world.cluster)!);
+  await until('the reports', () => nodesYetToReport(record(), roomsOf(world)).length === 0);
+  store(world, correctVolumeRecord(record(), roomsOf(world), world.cluster)!);
 }
 
 /** Writes `text` to the file `day` in the volume, and returns the file's previous content. */
@@ -51,7 +51,7 @@ async function exchange(node: VolumeNode, id: string, text: string): Promise<str
 }
 
 const isWhole = (world: VolumeWorld, id: string): boolean =>
-  viewOf(world.records.get(id)!, roomsOf(world), world.cluster).loss === 'any node may be lost';
+  buildVolumeView(world.records.get(id)!, roomsOf(world), world.cluster).loss === 'any node may be lost';
 
 export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<void>> = {
   'a volume and a snapshot of the release before open as they were; a copy whose files are deleted is filled again': (
@@ -132,7 +132,7 @@ export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<vo
       await n2!.start();
       const [aside] = await until('the copy that is set aside', () => n2!.state['two']?.setAside);
 
-      store(world, withSetAside(record(), 'n2', { ...aside!.facts!, name: aside!.name }));
+      store(world, continueFromSetAsideCopy(record(), 'n2', { ...aside!.facts!, name: aside!.name }));
       t.is(await exchange(n2!, 'two', ''), 'newer');
       t.is(record().bytes, 32 * MB);
       const [other] = await until('the other history', () => n1!.state['two']?.setAside);

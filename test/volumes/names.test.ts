@@ -1,6 +1,6 @@
 /** Tests of the names of volumes that refer to the same PersistentVolumeClaim. */
 import test from 'ava';
-import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
+import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
 
 const SAVED = 'kube-system/restore-saved.shop.data';
 const ALL = [
@@ -11,12 +11,12 @@ const ALL = [
 ];
 
 test('uniqueName gives each volume an unambiguous name, and volumeNamed rejects a name that matches several volumes', (t) => {
-  const names = ALL.map((one) => uniqueName(one, ALL));
+  const names = ALL.map((one) => uniqueVolumeName(one, ALL));
   t.deepEqual(names, ['pvc-1', 'pvc-2', 'shop/data', 'pvc-4']);
   t.deepEqual(
-    names.map((name) => volumeNamed(name, ALL)),
+    names.map((name) => findVolumeByName(name, ALL)),
     ALL,
   );
-  t.throws(() => volumeNamed(SAVED, ALL), { message: /use the id of one: pvc-1, pvc-2$/ });
-  t.throws(() => volumeNamed('shop/other', ALL), { message: /has no replicated volume/ });
+  t.throws(() => findVolumeByName(SAVED, ALL), { message: /use the id of one: pvc-1, pvc-2$/ });
+  t.throws(() => findVolumeByName('shop/other', ALL), { message: /has no replicated volume/ });
 });

@@ -15,13 +15,13 @@ import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
-import type { VolumeState } from '#src/volumes/process/control.ts';
-import { cleanUp, mountPoints } from '#src/volumes/process/device.ts';
+import type { ReportedVolumeState } from '#src/volumes/process/control.ts';
+import { cleanUp, listMountPoints } from '#src/volumes/process/device.ts';
 import type { VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { createProcessClient } from '#src/volumes/records/process-client.ts';
+import { createVolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
-import { ROOM_MS, SERVES } from '#src/volumes/records/controller.ts';
+import { SERVES, STORAGE_REPORT_TIMEOUT_MS } from '#src/volumes/records/controller.ts';
 import type { VolumesCluster } from '#src/volumes/records/messages.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { PREFIX } from '../support/reap.ts';
@@ -43,7 +43,7 @@ export async function until<T>(what: string, look: () => T | undefined | false):
 interface FromProcess {
   port?: number;
   pid?: number;
-  state?: Record<string, VolumeState>;
+  state?: Record<string, ReportedVolumeState>;
   ask?: number;
   change?: { id: string; to: VolumeRecord };
   mayOpen?: { node: string; id: string };
@@ -58,7 +58,7 @@ export class VolumeNode {
   socket: Socket | undefined;
   port = 0;
   pid = 0;
-  state: Record<string, VolumeState> = {};
+  state: Record<string, ReportedVolumeState> = {};
   said = '';
 
   constructor(world: VolumeWorld, name: string, directory = join(world.directory, name)) {
@@ -177,7 +177,7 @@ export class VolumeNode {
         return world.answer(question);
       },
     };
-    const carrier = createProcessClient({
+    const carrier = createVolumeProcessSupervisor({
       process: {
         ...volumeProcess,
         connect: async ({ message, closed }) =>
@@ -322,7 +322,7 @@ export class VolumeWorld {
     const home = this.nodes.find(({ name }) => before?.shared === true && name === before.writer);
     if (home === undefined || (change?.to.writer ?? home.name) === home.name) return;
     const state = home.state[before!.id]?.state;
-    if (state === undefined) await sleep(ROOM_MS);
+    if (state === undefined) await sleep(STORAGE_REPORT_TIMEOUT_MS);
     else if (SERVES.has(state)) throw new Error(`${before!.id} is served by ${home.name}`);
   }
 
@@ -367,6 +367,6 @@ export class VolumeWorld {
 
   /** Returns the current mount points under this fixture's directory. */
   left(): string[] {
-    return mountPoints().flatMap(({ path }) => (path.startsWith(this.directory) ? [path] : []));
+    return listMountPoints().flatMap(({ path }) => (path.startsWith(this.directory) ? [path] : []));
   }
 }

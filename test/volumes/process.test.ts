@@ -27,22 +27,22 @@ import { promisify } from 'node:util';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
-import { CopyFiles, reuse } from '#src/volumes/process/copy-files.ts';
-import { RequestMemory } from '#src/volumes/process/fuse.ts';
+import { CopyFiles, releaseReadBuffer } from '#src/volumes/process/copy-files.ts';
+import { FuseRequestBuffers } from '#src/volumes/process/fuse.ts';
 import { RemovedCopies } from '#src/volumes/process/removed-copies.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { linuxMachine } from '#src/volumes/process/linux.ts';
-import { Links, type LinkEvents } from '#src/volumes/process/links.ts';
+import { createLinuxVolumeMachine } from '#src/volumes/process/linux.ts';
+import { VolumeLinks, type VolumeLinkEvents } from '#src/volumes/process/links.ts';
 import { HISTORY_STORIES } from './histories.ts';
 import { inWorld, MAY_GROW, real } from './one-world.ts';
 import { certificatesOf, until, VolumeWorld, type VolumeNode } from './process-world.ts';
-import { FRAME, frame } from '#src/volumes/shared/protocol.ts';
+import { encodeSharedFrame, SHARED_FRAME } from '#src/volumes/shared/protocol.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
 
-const machine = linuxMachine(createClock());
+const machine = createLinuxVolumeMachine(createClock());
 const MB = 2 ** 20;
 /** Runs `sync` asynchronously, because the fake nodes run in this process and must answer requests in the meantime. */
 const sync = async (path: string): Promise<void> =>
@@ -78,7 +78,7 @@ real('an agent cannot open a volume on another node unless it has a copy of it o
   const world = await VolumeWorld.start('n1', 'agent1');
   const heard: string[] = [];
   const ignored = (): void => undefined;
-  const thief = new Links(machine, {
+  const thief = new VolumeLinks(machine, {
     received: ignored,
     answererFor: () => async function* () {},
     lost: ignored,
@@ -107,7 +107,7 @@ real('an agent cannot open a volume on another node unless it has a copy of it o
   thief.addresses = world.peers;
   thief.wanted = new Set(['n1']);
   await until('the link', () => thief.isOpen('n1'));
-  thief.ask('n1', 'files', frame(FRAME.BEAT));
+  thief.ask('n1', 'files', encodeSharedFrame(SHARED_FRAME.BEAT));
   thief.send('n1', 'idle', { type: 'hello', generation: 1, session: 1 });
   await until('the answer of the copy', () => heard.some((one) => one.startsWith('idle')));
   t.deepEqual(heard, ['idle refused']);
@@ -666,7 +666,7 @@ real(
 );
 
 test('RequestMemory keeps the data of a write intact until it is freed, whatever else is freed or read in the meantime', (t) => {
-  const memory = new RequestMemory();
+  const memory = new FuseRequestBuffers();
   const lent = new Map<number, Buffer>();
   let seed = 7;
   let place = memory.place();
@@ -699,7 +699,7 @@ test('a read buffer stays intact until the kernel has received it, and buffers t
   const read = async (at: number, length: number): Promise<Uint8Array> =>
     await new Promise((resolve) => files.read(at, length, ({ data }) => resolve(data!)));
   const fromLink = Buffer.alloc(MB, 'x');
-  reuse(fromLink.subarray(0, 4096));
+  releaseReadBuffer(fromLink.subarray(0, 4096));
   const kept = new Map<number, Uint8Array>();
   const memories = new Set<ArrayBufferLike>();
   for (let count = 0; count < 300; count += 1) {
@@ -711,7 +711,7 @@ test('a read buffer stays intact until the kernel has received it, and buffers t
         return t.fail(`what was read at ${from} has changed`);
       if (kept.size < 5 && from !== at) continue;
       kept.delete(from);
-      reuse(data);
+      releaseReadBuffer(data);
     }
   }
   await files.close();
@@ -776,7 +776,7 @@ test('a volume process does not talk to a peer with a different protocol version
   const said: string[] = [];
   const received: string[] = [];
   const ignored = (): void => undefined;
-  const events: LinkEvents = {
+  const events: VolumeLinkEvents = {
     received: (from, volume, message) => void received.push(`${from} ${volume} ${message.type}`),
     answered: ignored,
     answererFor: () => async function* () {},
@@ -788,8 +788,8 @@ test('a volume process does not talk to a peer with a different protocol version
     log: (line: string) => void said.push(line),
   };
   const told = ' runs another release: copies there wait until both nodes have the same';
-  const home = new Links(machine, events);
-  const writer = new Links(machine, events);
+  const home = new VolumeLinks(machine, events);
+  const writer = new VolumeLinks(machine, events);
   t.teardown(() => [home, writer].forEach((links) => links.close()));
   const port = await home.listen(one!, 0);
   // The first release with replicated volumes announces no protocol, and interprets the same bytes differently.

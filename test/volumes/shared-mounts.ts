@@ -13,7 +13,16 @@ import type { ExecutionContext } from 'ava';
 import { unmount } from '#src/volumes/process/device.ts';
 import { createSharesMachine } from '#src/volumes/shared/linux/machine.ts';
 import { SharedMount } from '#src/volumes/shared/mount.ts';
-import { answerTo, ATTRIBUTES, ENTRY, ERRNO, FRAME, frame, OP, requestIn } from '#src/volumes/shared/protocol.ts';
+import {
+  encodeFuseResponse,
+  encodeSharedFrame,
+  FUSE_ATTR_BYTES,
+  FUSE_ENTRY_BYTES,
+  FUSE_OP,
+  parseFuseRequest,
+  SHARED_ERRNO,
+  SHARED_FRAME,
+} from '#src/volumes/shared/protocol.ts';
 import { inWorld, MAY_GROW } from './one-world.ts';
 import { until, type VolumeNode } from './process-world.ts';
 
@@ -183,23 +192,26 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
     const mount = await mountWithoutHome(folder);
     try {
       const send = (bytes: Buffer): void => void asked.set(bytes[0]!, bytes.subarray(1));
-      const welcome = frame(FRAME.WELCOME, { mounted: '1', lost: [] });
+      const welcome = encodeSharedFrame(SHARED_FRAME.WELCOME, { mounted: '1', lost: [] });
       const startMs = performance.now();
       mount.connect(send);
       mount.receive(welcome, startMs);
       const looking = promisify(execFile)('stat', ['-c', '%a', folder]);
-      const request = requestIn(await until('a request', () => asked.get(FRAME.REQUEST)));
+      const request = parseFuseRequest(await until('a request', () => asked.get(SHARED_FRAME.REQUEST)));
       for (let minute = 1; minute <= 10; minute += 1) {
         // The link breaks halfway through.
         if (minute === 5) mount.disconnect(startMs + minute * 60_000);
-        mount.receive(frame(FRAME.WAIT), startMs + minute * 60_000);
+        mount.receive(encodeSharedFrame(SHARED_FRAME.WAIT), startMs + minute * 60_000);
         mount.tick(startMs + minute * 60_000 + 50_000);
       }
       mount.connect(send);
       mount.receive(welcome, startMs);
-      const attributes = Buffer.alloc(16 + ATTRIBUTES);
+      const attributes = Buffer.alloc(16 + FUSE_ATTR_BYTES);
       attributes.writeUInt32LE(0o40751, 16 + 60);
-      mount.receive(Buffer.concat([Buffer.of(FRAME.ANSWER), answerTo(request.unique, 0, attributes)]), startMs);
+      mount.receive(
+        Buffer.concat([Buffer.of(SHARED_FRAME.ANSWER), encodeFuseResponse(request.unique, 0, attributes)]),
+        startMs,
+      );
       t.is((await looking).stdout, '751\n');
     } finally {
       await unmount(folder, '-l');
@@ -214,25 +226,25 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
     const startMs = performance.now();
     const syncs: bigint[] = [];
     const answer = (unique: bigint, errno: number, body?: Buffer): void =>
-      mount.receive(Buffer.concat([Buffer.of(FRAME.ANSWER), answerTo(unique, errno, body)]), startMs);
+      mount.receive(Buffer.concat([Buffer.of(SHARED_FRAME.ANSWER), encodeFuseResponse(unique, errno, body)]), startMs);
     const aFolder = (at: number): Buffer => {
-      const body = Buffer.alloc(at + ATTRIBUTES);
+      const body = Buffer.alloc(at + FUSE_ATTR_BYTES);
       body.writeUInt32LE(0o40755, at + 60);
       return body;
     };
     try {
       mount.connect((bytes) => {
-        if (bytes[0] !== FRAME.REQUEST) return;
-        const { operation, unique } = requestIn(bytes.subarray(1));
-        if (operation === OP.SYNCFS) syncs.push(unique);
-        else if (operation === OP.GETATTR) answer(unique, 0, aFolder(16));
-        else if (operation === OP.MKDIR) {
-          const made = aFolder(ENTRY - ATTRIBUTES);
+        if (bytes[0] !== SHARED_FRAME.REQUEST) return;
+        const { operation, unique } = parseFuseRequest(bytes.subarray(1));
+        if (operation === FUSE_OP.SYNCFS) syncs.push(unique);
+        else if (operation === FUSE_OP.GETATTR) answer(unique, 0, aFolder(16));
+        else if (operation === FUSE_OP.MKDIR) {
+          const made = aFolder(FUSE_ENTRY_BYTES - FUSE_ATTR_BYTES);
           made.writeBigUInt64LE(2n, 0);
           answer(unique, 0, made);
-        } else answer(unique, ERRNO.ENOENT);
+        } else answer(unique, SHARED_ERRNO.ENOENT);
       });
-      mount.receive(frame(FRAME.WELCOME, { mounted: '1', lost: [] }), startMs);
+      mount.receive(encodeSharedFrame(SHARED_FRAME.WELCOME, { mounted: '1', lost: [] }), startMs);
       mount.tick(startMs + 60_000);
       t.is(syncs.length, 0, 'nothing was changed');
       await promisify(execFile)('mkdir', [join(folder, 'made')]);

@@ -5,31 +5,31 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { ErrnoError } from '#src/base/ports/home-file-system.ts';
-import { GRACE_MS, Home, SESSION_MS } from '#src/volumes/shared/home.ts';
-import { END, LockTable, type Lock } from '#src/volumes/shared/locks.ts';
+import { HOME_SESSION_TIMEOUT_MS, LOCK_RECLAIM_GRACE_MS, SharedVolumeHome } from '#src/volumes/shared/home.ts';
+import { LOCK_END_OF_FILE, LockTable, type SharedFileLock } from '#src/volumes/shared/locks.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { SimFuseDevice } from '#src/lab/sim/volumes/shared/fuse-device.ts';
 import { SharedMount } from '#src/volumes/shared/mount.ts';
-import { LIMITS, type Limits } from '#src/volumes/shared/limits.ts';
-import { Leases } from '#src/volumes/shared/leases.ts';
-import { OpenState } from '#src/volumes/shared/open-state.ts';
-import { Cache } from '#src/volumes/shared/cache.ts';
+import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from '#src/volumes/shared/limits.ts';
+import { FileLeaseTable } from '#src/volumes/shared/leases.ts';
+import { OpenFilesAndLocks } from '#src/volumes/shared/open-state.ts';
+import { SharedVolumeCache } from '#src/volumes/shared/cache.ts';
 import {
-  ALONE_AT,
-  ATTRIBUTES,
-  bytesOf,
-  EARLY_AT,
-  ERRNO,
-  FRAME,
-  frame,
-  IN_HEAD,
-  LOCK,
-  OP,
-  OUT_HEAD,
-  TRUST_MS,
+  CACHE_LEASE_MS,
+  DELEGATION_FLAG_OFFSET,
+  EARLY_ACK_FLAG_OFFSET,
+  encodeFileNumbers,
+  encodeSharedFrame,
+  FUSE_ATTR_BYTES,
+  FUSE_IN_HEADER_BYTES,
+  FUSE_LOCK_TYPE,
+  FUSE_OP,
+  FUSE_OUT_HEADER_BYTES,
+  SHARED_ERRNO,
+  SHARED_FRAME,
 } from '#src/volumes/shared/protocol.ts';
-import { Unsynced } from '#src/volumes/shared/unsynced.ts';
+import { UnsyncedFileTracker } from '#src/volumes/shared/unsynced.ts';
 
 // ── locks ─────────────────────────────────────────────────────────────────────────────────────
 
@@ -48,11 +48,11 @@ test('fcntl range locks behave like a model in which every byte has its own lock
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       /** The model: for each byte, its lock holders and whether each holds it exclusively. */
       const model = Array.from({ length: BYTES }, () => new Map<string, boolean>());
-      const waiting = new Map<string, Lock>();
-      const give = ({ client, owner, start, end, isExclusive }: Lock): void => {
+      const waiting = new Map<string, SharedFileLock>();
+      const give = ({ client, owner, start, end, isExclusive }: SharedFileLock): void => {
         for (let at = start; at <= Math.min(end, BYTES - 1); at += 1) model[at]!.set(client + owner, isExclusive);
       };
-      const isFree = ({ client, owner, start, end, isExclusive }: Lock): boolean =>
+      const isFree = ({ client, owner, start, end, isExclusive }: SharedFileLock): boolean =>
         model
           .slice(start, Math.min(end, BYTES - 1) + 1)
           .every((byte) => [...byte].every(([who, isAlone]) => who === client + owner || !(isAlone || isExclusive)));
@@ -63,8 +63,8 @@ test('fcntl range locks behave like a model in which every byte has its own lock
         give(wish);
       });
       steps.forEach(({ what, client, owner, isExclusive, start, length }, index) => {
-        const end = start + length >= BYTES - 1 ? END : start + length;
-        const lock: Lock = { client, owner, file: 1n, kind: 'fcntl', isExclusive, start, end, pid: 7 };
+        const end = start + length >= BYTES - 1 ? LOCK_END_OF_FILE : start + length;
+        const lock: SharedFileLock = { client, owner, file: 1n, kind: 'fcntl', isExclusive, start, end, pid: 7 };
         const take = (): void => {
           const mayHave = isFree(lock);
           if (mayHave) give(lock);
@@ -94,14 +94,19 @@ test('fcntl range locks behave like a model in which every byte has its own lock
 test('LockTable reports a deadlock to a circular waiter, and releases a flock before its holder waits for another', (t) => {
   const granted: string[] = [];
   const locks = new LockTable((ticket) => granted.push(ticket));
-  const lock = (client: string, file: bigint, kind: Lock['kind'] = 'fcntl', isExclusive = true): Lock => ({
+  const lock = (
+    client: string,
+    file: bigint,
+    kind: SharedFileLock['kind'] = 'fcntl',
+    isExclusive = true,
+  ): SharedFileLock => ({
     client,
     owner: '1',
     file,
     kind,
     isExclusive,
     start: 0,
-    end: END,
+    end: LOCK_END_OF_FILE,
     pid: 1,
   });
   t.true(locks.take(lock('n1', 1n)) && locks.take(lock('n2', 2n)));
@@ -122,9 +127,9 @@ test('LockTable reports a deadlock to a circular waiter, and releases a flock be
  */
 function createHome(
   hasGrace = false,
-  limits: Limits = LIMITS,
+  limits: SharedVolumeLimits = SHARED_VOLUME_LIMITS,
 ): {
-  home: Home;
+  home: SharedVolumeHome;
   done: string[];
   ask: (client: string, unique: number, operation: number, body?: Buffer, nowMs?: number) => number[];
   hello: (client: string, session: string, more?: object) => object;
@@ -134,11 +139,11 @@ function createHome(
 } {
   const done: string[] = [];
   const answers: { client: string; frame: Buffer }[] = [];
-  const home = new Home({
+  const home = new SharedVolumeHome({
     files: {
       answer({ operation, unique }) {
         done.push(`${operation} ${unique}`);
-        if (operation === OP.STATFS) throw new ErrnoError(ERRNO.EIO);
+        if (operation === FUSE_OP.STATFS) throw new ErrnoError(SHARED_ERRNO.EIO);
         return Buffer.alloc(200);
       },
       retain: (node, count) => done.push(`retain ${node} ${count}`),
@@ -160,19 +165,19 @@ function createHome(
     last: () => answers.at(-1)!.frame,
     /** Sends a request, and returns the error numbers of all responses that it triggers. */
     ask(client, unique, operation, body = Buffer.alloc(48), nowMs = 0) {
-      const request = Buffer.alloc(IN_HEAD);
+      const request = Buffer.alloc(FUSE_IN_HEADER_BYTES);
       request.writeUInt32LE(operation, 4);
       request.writeBigUInt64LE(BigInt(unique), 8);
       request.writeBigUInt64LE(5n, 16);
       answers.length = 0;
-      home.receive(client, frame(FRAME.REQUEST, Buffer.concat([request, body])), nowMs);
+      home.receive(client, encodeSharedFrame(SHARED_FRAME.REQUEST, Buffer.concat([request, body])), nowMs);
       return answers
-        .filter((one) => one.frame[0] === FRAME.ANSWER || one.frame[0] === FRAME.KNOWN)
+        .filter((one) => one.frame[0] === SHARED_FRAME.ANSWER || one.frame[0] === SHARED_FRAME.KNOWN)
         .map((one) => Math.abs(one.frame.readInt32LE(5)));
     },
     hello(client, session, more = {}) {
       answers.length = 0;
-      home.receive(client, frame(FRAME.HELLO, { session, open: [], locks: [], ...more }), 0);
+      home.receive(client, encodeSharedFrame(SHARED_FRAME.HELLO, { session, open: [], locks: [], ...more }), 0);
       return JSON.parse(answers[0]!.frame.toString('utf8', 1)) as object;
     },
   };
@@ -188,23 +193,23 @@ function lockOf(owner: number, type: number): Buffer {
 
 test('file server: a request that is resent after a broken link is not run twice, and a client that is gone loses its locks', (t) => {
   const { home, done, ask, hello } = createHome();
-  t.deepEqual(ask('n1', 2, OP.MKDIR), [], 'it has to say hello first');
+  t.deepEqual(ask('n1', 2, FUSE_OP.MKDIR), [], 'it has to say hello first');
   hello('n1', 's');
-  t.deepEqual(ask('n1', 2, OP.MKDIR), [0]);
-  t.deepEqual(ask('n1', 4, OP.OPEN), [0]);
+  t.deepEqual(ask('n1', 2, FUSE_OP.MKDIR), [0]);
+  t.deepEqual(ask('n1', 4, FUSE_OP.OPEN), [0]);
   home.closed('n1', 0);
   hello('n1', 's', { pending: ['2', '4'] });
-  t.deepEqual([...ask('n1', 2, OP.MKDIR), ...ask('n1', 4, OP.OPEN)], [0, 0]);
-  t.deepEqual(done, [`${OP.MKDIR} 2`, `${OP.OPEN} 4`, 'retain 5 1', 'release 5 1'], 'the file stays open');
-  t.deepEqual(ask('n1', 6, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE)), [0]);
+  t.deepEqual([...ask('n1', 2, FUSE_OP.MKDIR), ...ask('n1', 4, FUSE_OP.OPEN)], [0, 0]);
+  t.deepEqual(done, [`${FUSE_OP.MKDIR} 2`, `${FUSE_OP.OPEN} 4`, 'retain 5 1', 'release 5 1'], 'the file stays open');
+  t.deepEqual(ask('n1', 6, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [0]);
   hello('n2', 'other');
-  t.deepEqual(ask('n2', 2, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE)), [ERRNO.EAGAIN]);
+  t.deepEqual(ask('n2', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [SHARED_ERRNO.EAGAIN]);
   home.closed('n1', 1000);
-  home.tick(1000 + SESSION_MS);
-  t.deepEqual(ask('n2', 4, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE)), [ERRNO.EAGAIN]);
-  home.tick(1001 + SESSION_MS);
+  home.tick(1000 + HOME_SESSION_TIMEOUT_MS);
+  t.deepEqual(ask('n2', 4, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [SHARED_ERRNO.EAGAIN]);
+  home.tick(1001 + HOME_SESSION_TIMEOUT_MS);
   t.is(done.at(-1), 'release 5 1');
-  t.deepEqual(ask('n2', 6, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE)), [0]);
+  t.deepEqual(ask('n2', 6, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE)), [0]);
   const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: true, start: 0, pid: 1 };
   t.like(hello('n1', 's', { locks: [lock] }), { lost: ['5'] }, 'it hears that its lock is gone');
 });
@@ -212,79 +217,87 @@ test('file server: a request that is resent after a broken link is not run twice
 test('file server: a successor restores earlier locks, and grants new ones only after the grace period for reclaiming them', (t) => {
   const { home, ask, hello } = createHome(true);
   hello('n2', 'b');
-  t.deepEqual(ask('n2', 2, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE), 10), []);
+  t.deepEqual(ask('n2', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE), 10), []);
   const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: true, start: 0, pid: 1 };
   t.like(hello('n1', 'a', { locks: [lock], open: [{ node: '5', count: 2 }] }), { lost: [] });
-  t.deepEqual(ask('n1', 2, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE), 20), [0], 'its own it may take again');
-  home.tick(GRACE_MS);
-  t.deepEqual(ask('n2', 2, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE), GRACE_MS), [ERRNO.EAGAIN]);
-  t.deepEqual(ask('n2', 4, OP.SETLKW, lockOf(1, LOCK.EXCLUSIVE), GRACE_MS), []);
-  t.deepEqual(ask('n1', 4, OP.SETLK, lockOf(1, LOCK.NONE), GRACE_MS), [0, 0], 'whoever waited has it now');
+  t.deepEqual(ask('n1', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE), 20), [0], 'its own it may take again');
+  home.tick(LOCK_RECLAIM_GRACE_MS);
+  t.deepEqual(ask('n2', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE), LOCK_RECLAIM_GRACE_MS), [
+    SHARED_ERRNO.EAGAIN,
+  ]);
+  t.deepEqual(ask('n2', 4, FUSE_OP.SETLKW, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE), LOCK_RECLAIM_GRACE_MS), []);
+  t.deepEqual(
+    ask('n1', 4, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.NONE), LOCK_RECLAIM_GRACE_MS),
+    [0, 0],
+    'whoever waited has it now',
+  );
 });
 
 test('file server: a change waits until other clients have given up their cache leases, or those leases have expired', (t) => {
   const { home, ask, hello, heard } = createHome();
-  const recalled = (client: string): void => home.receive(client, frame(FRAME.RECALLED, bytesOf([5n])), 0);
+  const recalled = (client: string): void =>
+    home.receive(client, encodeSharedFrame(SHARED_FRAME.RECALLED, encodeFileNumbers([5n])), 0);
   for (const client of ['n1', 'n2']) hello(client, client, { remembers: true });
-  t.deepEqual(ask('n1', 2, OP.GETATTR), [0]);
-  t.deepEqual(heard('n1'), [FRAME.KNOWN]);
-  t.deepEqual(ask('n2', 2, OP.SETATTR), []);
-  t.deepEqual(heard('n1'), [FRAME.RECALL]);
-  t.deepEqual(ask('n1', 4, OP.GETATTR), [0]);
-  t.deepEqual(heard('n1'), [FRAME.ANSWER], 'what will change soon is not told for good');
+  t.deepEqual(ask('n1', 2, FUSE_OP.GETATTR), [0]);
+  t.deepEqual(heard('n1'), [SHARED_FRAME.KNOWN]);
+  t.deepEqual(ask('n2', 2, FUSE_OP.SETATTR), []);
+  t.deepEqual(heard('n1'), [SHARED_FRAME.RECALL]);
+  t.deepEqual(ask('n1', 4, FUSE_OP.GETATTR), [0]);
+  t.deepEqual(heard('n1'), [SHARED_FRAME.ANSWER], 'what will change soon is not told for good');
   recalled('n1');
-  t.deepEqual(heard('n2'), [FRAME.KNOWN]);
-  t.deepEqual(ask('n2', 4, OP.SETATTR), [0], 'nobody else knows it');
+  t.deepEqual(heard('n2'), [SHARED_FRAME.KNOWN]);
+  t.deepEqual(ask('n2', 4, FUSE_OP.SETATTR), [0], 'nobody else knows it');
   // n1 disappears without closing its session.
   home.tick(1000);
-  t.deepEqual(ask('n1', 6, OP.GETATTR), [0]);
-  t.deepEqual(ask('n2', 6, OP.SETATTR), []);
-  home.tick(TRUST_MS);
+  t.deepEqual(ask('n1', 6, FUSE_OP.GETATTR), [0]);
+  t.deepEqual(ask('n2', 6, FUSE_OP.SETATTR), []);
+  home.tick(CACHE_LEASE_MS);
   t.deepEqual(heard('n2'), []);
-  home.tick(TRUST_MS + 1001);
+  home.tick(CACHE_LEASE_MS + 1001);
   t.deepEqual(heard('n2').length, 1);
 });
 
 /** Returns the body of a WRITE from a client that is, or was, the only user of the file. */
 function earlyWrite(): Buffer {
   const body = Buffer.alloc(48);
-  body.writeUInt32LE(1, EARLY_AT);
+  body.writeUInt32LE(1, EARLY_ACK_FLAG_OFFSET);
   return body;
 }
 
 test('file server: a successor waits for writes to a file that was already closed before it lets other clients open the file', (t) => {
   const { home, done, ask, hello } = createHome(true);
-  const trust = (client: string): void => home.receive(client, frame(FRAME.TRUST, Buffer.alloc(8)), 0);
+  const trust = (client: string): void =>
+    home.receive(client, encodeSharedFrame(SHARED_FRAME.TRUST, Buffer.alloc(8)), 0);
   hello('n2', 'b', { remembers: true, others: ['n1'] });
   trust('n2');
-  t.deepEqual(ask('n2', 2, OP.OPEN), []);
+  t.deepEqual(ask('n2', 2, FUSE_OP.OPEN), []);
   hello('n1', 'a', { remembers: true, others: ['n2'] });
-  t.deepEqual(ask('n1', 2, OP.WRITE, earlyWrite()), [0]);
+  t.deepEqual(ask('n1', 2, FUSE_OP.WRITE, earlyWrite()), [0]);
   trust('n1');
-  t.deepEqual(done, [`${OP.WRITE} 2`, `${OP.OPEN} 2`]);
-  t.deepEqual(ask('n2', 4, OP.GETATTR), [0]);
+  t.deepEqual(done, [`${FUSE_OP.WRITE} 2`, `${FUSE_OP.OPEN} 2`]);
+  t.deepEqual(ask('n2', 4, FUSE_OP.GETATTR), [0]);
 });
 
 test('file server: delayed writes of a client that was unresponsive do not overwrite what others have written since', (t) => {
   const { home, done, ask, hello } = createHome(true);
   hello('n2', 'b', { others: ['n1', 'n3'] });
-  t.deepEqual(ask('n2', 2, OP.WRITE), []);
-  home.tick(GRACE_MS);
-  t.deepEqual(done, [`${OP.WRITE} 2`], 'it does not wait for ever');
+  t.deepEqual(ask('n2', 2, FUSE_OP.WRITE), []);
+  home.tick(LOCK_RECLAIM_GRACE_MS);
+  t.deepEqual(done, [`${FUSE_OP.WRITE} 2`], 'it does not wait for ever');
   hello('n1', 'a');
-  t.deepEqual(ask('n1', 2, OP.WRITE, earlyWrite(), GRACE_MS), [ERRNO.ESTALE]);
-  t.deepEqual(ask('n1', 4, OP.WRITE, undefined, GRACE_MS), [0]);
-  t.deepEqual(ask('n1', 6, OP.WRITE, earlyWrite(), GRACE_MS), [0]);
+  t.deepEqual(ask('n1', 2, FUSE_OP.WRITE, earlyWrite(), LOCK_RECLAIM_GRACE_MS), [SHARED_ERRNO.ESTALE]);
+  t.deepEqual(ask('n1', 4, FUSE_OP.WRITE, undefined, LOCK_RECLAIM_GRACE_MS), [0]);
+  t.deepEqual(ask('n1', 6, FUSE_OP.WRITE, earlyWrite(), LOCK_RECLAIM_GRACE_MS), [0]);
 });
 
 test('file server: a disk error is reported only after a delay in which another file server could take over', (t) => {
   const { home, ask, hello, heard } = createHome();
   hello('n1', 'a');
-  t.deepEqual(ask('n1', 2, OP.STATFS), []);
+  t.deepEqual(ask('n1', 2, FUSE_OP.STATFS), []);
   home.tick(2999);
   t.deepEqual(heard('n1'), []);
   home.tick(3000);
-  t.deepEqual(heard('n1'), [FRAME.ANSWER]);
+  t.deepEqual(heard('n1'), [SHARED_FRAME.ANSWER]);
 });
 
 test("file server: the lease of a file's only writer is recalled before another client may read the file", (t) => {
@@ -292,17 +305,17 @@ test("file server: the lease of a file's only writer is recalled before another 
   for (const client of ['n1', 'n2']) hello(client, client, { remembers: true });
   const toWrite = Buffer.alloc(8);
   toWrite.writeUInt32LE(1, 0);
-  ask('n1', 2, OP.OPEN, toWrite);
-  const isAlone = (): boolean => last().readUInt32LE(1 + OUT_HEAD + ALONE_AT) === 1;
+  ask('n1', 2, FUSE_OP.OPEN, toWrite);
+  const isAlone = (): boolean => last().readUInt32LE(1 + FUSE_OUT_HEADER_BYTES + DELEGATION_FLAG_OFFSET) === 1;
   t.true(isAlone());
-  t.deepEqual(ask('n2', 2, OP.READ), []);
-  t.deepEqual(heard('n1'), [FRAME.RECALL]);
+  t.deepEqual(ask('n2', 2, FUSE_OP.READ), []);
+  t.deepEqual(heard('n1'), [SHARED_FRAME.RECALL]);
   // The client's writes arrive on the link before its confirmation of the recall.
-  t.deepEqual(ask('n1', 4, OP.WRITE), [0]);
-  home.receive('n1', frame(FRAME.RECALLED, bytesOf([5n])), 0);
+  t.deepEqual(ask('n1', 4, FUSE_OP.WRITE), [0]);
+  home.receive('n1', encodeSharedFrame(SHARED_FRAME.RECALLED, encodeFileNumbers([5n])), 0);
   t.is(heard('n2').length, 1);
   hello('n1', 'n1', { remembers: true });
-  ask('n1', 2, OP.OPEN, toWrite);
+  ask('n1', 2, FUSE_OP.OPEN, toWrite);
   t.false(isAlone(), 'an answer that is repeated does not say so again');
 });
 
@@ -310,7 +323,7 @@ test("file server: the lease of a file's only writer is recalled before another 
 
 test('leases: two requests that wait for one file share a recall, so no late confirmation ends a newer lease', (t) => {
   const recalls: string[] = [];
-  const leases = new Leases((client) => recalls.push(client));
+  const leases = new FileLeaseTable((client) => recalls.push(client));
   leases.begin('n1', 0);
   leases.grant('n1', [5n]);
   for (const client of ['n2', 'n3']) t.true(leases.waits(client, [5n], [], () => undefined));
@@ -327,28 +340,29 @@ test('leases: two requests that wait for one file share a recall, so no late con
 
 test('file server: a successor also waits for the writes of a client that connected before any other client named it', (t) => {
   const { home, ask, hello } = createHome(true);
-  const renew = (client: string): void => home.receive(client, frame(FRAME.TRUST, Buffer.alloc(8)), 0);
+  const renew = (client: string): void =>
+    home.receive(client, encodeSharedFrame(SHARED_FRAME.TRUST, Buffer.alloc(8)), 0);
   hello('n1', 's', { remembers: true });
   hello('n2', 'other', { remembers: true, others: ['n1'] });
   renew('n2');
-  t.deepEqual(ask('n2', 2, OP.OPEN), []);
+  t.deepEqual(ask('n2', 2, FUSE_OP.OPEN), []);
   renew('n1');
-  t.deepEqual(ask('n2', 2, OP.OPEN), [0]);
+  t.deepEqual(ask('n2', 2, FUSE_OP.OPEN), [0]);
 });
 
 test('file server: a lock that is taken again during the grace period does not make clients that reconnect later lose theirs', (t) => {
   const { ask, hello } = createHome(true);
   const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: false, start: 0, pid: 1 };
   hello('n1', 's', { locks: [lock] });
-  t.deepEqual(ask('n1', 2, OP.SETLK, lockOf(1, LOCK.SHARED)), [0]);
+  t.deepEqual(ask('n1', 2, FUSE_OP.SETLK, lockOf(1, FUSE_LOCK_TYPE.SHARED)), [0]);
   t.like(hello('n2', 'other', { locks: [{ ...lock, kind: 'flock', isExclusive: true }] }), { lost: [] });
 });
 
 test('a client records a lock that is granted before the response to the downgrade that made it possible', (t) => {
-  const held = new OpenState();
-  held.locked(5n, lockOf(1, LOCK.EXCLUSIVE));
-  held.locked(5n, lockOf(2, LOCK.SHARED));
-  held.locked(5n, lockOf(1, LOCK.SHARED));
+  const held = new OpenFilesAndLocks();
+  held.locked(5n, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE));
+  held.locked(5n, lockOf(2, FUSE_LOCK_TYPE.SHARED));
+  held.locked(5n, lockOf(1, FUSE_LOCK_TYPE.SHARED));
   t.deepEqual(held.all.locks.map(({ owner }) => owner).toSorted(), ['1', '2']);
 });
 
@@ -361,7 +375,7 @@ test('a mount that has given up its link keeps looking for a file server when a 
   });
   const random = createSimRandom(createPrng(1));
   const mount = new SharedMount({ connection: device.connection(clock, 9), clock, random, ended: () => undefined });
-  const welcome = frame(FRAME.WELCOME, { mounted: 'm', lost: [] });
+  const welcome = encodeSharedFrame(SHARED_FRAME.WELCOME, { mounted: 'm', lost: [] });
   mount.connect(() => undefined);
   mount.disconnect(0);
   mount.receive(welcome, 0);
@@ -372,14 +386,14 @@ test('a mount that has given up its link keeps looking for a file server when a 
 });
 
 test('file server: with too many leases, a recall follows the response that grants its lease', (t) => {
-  const { ask, hello, heard } = createHome(false, { ...LIMITS, leases: 0 });
+  const { ask, hello, heard } = createHome(false, { ...SHARED_VOLUME_LIMITS, leases: 0 });
   hello('n1', 's', { remembers: true });
-  ask('n1', 2, OP.GETATTR);
-  t.deepEqual(heard('n1'), [FRAME.KNOWN, FRAME.RECALL]);
+  ask('n1', 2, FUSE_OP.GETATTR);
+  t.deepEqual(heard('n1'), [SHARED_FRAME.KNOWN, SHARED_FRAME.RECALL]);
 });
 
 test('many changed files are synced together, and a file changed during that sync reports EIO once when its file server is lost', (t) => {
-  const unsynced = new Unsynced();
+  const unsynced = new UnsyncedFileTracker();
   for (let node = 1n; !unsynced.isFull; node += 1n) unsynced.changed(node);
   unsynced.begin(100n);
   t.false(unsynced.isFull);
@@ -389,11 +403,14 @@ test('many changed files are synced together, and a file changed during that syn
   unsynced.begin(102n, 1n);
   unsynced.end(102n, false);
   unsynced.loseAll();
-  t.deepEqual([unsynced.takeLost(1n), unsynced.takeLost(1n), unsynced.takeLost(2n)], [ERRNO.EIO, undefined, undefined]);
+  t.deepEqual(
+    [unsynced.takeLost(1n), unsynced.takeLost(1n), unsynced.takeLost(2n)],
+    [SHARED_ERRNO.EIO, undefined, undefined],
+  );
 });
 
 test('a background sync is due five seconds after a change, runs one at a time, and pauses as long as a slow sync took', (t) => {
-  const unsynced = new Unsynced();
+  const unsynced = new UnsyncedFileTracker();
   const isDue = (nowMs: number): boolean => {
     unsynced.nowMs = nowMs;
     return unsynced.isDue;
@@ -421,7 +438,7 @@ test('a background sync is due five seconds after a change, runs one at a time, 
 
 const FOLDER = 2n;
 const FILES = 2000;
-const ATTRIBUTES_OF_A_FILE = Buffer.alloc(ATTRIBUTES);
+const ATTRIBUTES_OF_A_FILE = Buffer.alloc(FUSE_ATTR_BYTES);
 ATTRIBUTES_OF_A_FILE.writeBigUInt64LE(4n, 8);
 ATTRIBUTES_OF_A_FILE.writeUInt32LE(0o100644, 60);
 /** Returns the handle of a file: the generation in the upper 32 bits and the inode number in the lower. */
@@ -435,7 +452,7 @@ for (const [order, indexes] of [
   ['its files were made', listed.toSorted((a, b) => a - b)],
 ] as const)
   test(`prefetching caches over 90% of a large folder's files for a program that reads them in the order in which ${order}`, (t) => {
-    const memory = new Cache();
+    const memory = new SharedVolumeCache();
     for (const index of listed) {
       memory.learnName(FOLDER, `${index}`, handleOf(index));
       memory.learn(handleOf(index), ATTRIBUTES_OF_A_FILE, FOLDER);

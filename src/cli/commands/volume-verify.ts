@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
-import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
-import { awaitsVerification, type Mismatch, type VolumeView } from '#src/volumes/record.ts';
+import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
+import { awaitsVerification, type VolumeCopyMismatch, type VolumeView } from '#src/volumes/record.ts';
 import { withUserInvocation } from '../self.ts';
 
 type Ask = (body?: object) => Promise<VolumesView>;
@@ -15,7 +15,7 @@ const STALL_MS = 2 * 60_000;
 const listOf = (nodes: readonly string[]): string => new Intl.ListFormat('en-GB').format(nodes);
 const regionsText = (count: number): string => `${count} ${count === 1 ? 'region' : 'regions'} of 1 MiB`;
 
-export function formatCopyMismatch(name: string, { nodes, regions, odd }: Mismatch): string {
+export function formatCopyMismatch(name: string, { nodes, regions, odd }: VolumeCopyMismatch): string {
   const agreement = odd === undefined ? '' : `; there ${listOf(nodes.filter((node) => node !== odd))} agree`;
   return (
     `${name}: the copies on ${listOf(nodes)} differ in at least ${regionsText(regions)}${agreement}. ` +
@@ -32,8 +32,8 @@ export async function verifyVolumeCopies(
   await follow(claim, ask, fillingOf);
   await ask({ claim, verify: '' });
   const view = await follow(claim, ask, comparingOf);
-  const volume = volumeNamed(claim, view.volumes);
-  const name = uniqueName(volume, view.volumes);
+  const volume = findVolumeByName(claim, view.volumes);
+  const name = uniqueVolumeName(volume, view.volumes);
   const failure = failureOf(name, volume);
   const { nodes, regions, repaired } = volume.verified!;
   if (repaired !== undefined)
@@ -58,7 +58,7 @@ async function follow(
   let shownMs = performance.now();
   for (; ; await sleep(POLL_MS)) {
     const view = await ask();
-    const text = progressOf(volumeNamed(claim, view.volumes));
+    const text = progressOf(findVolumeByName(claim, view.volumes));
     if (text === undefined) return view;
     if (text !== shown) {
       console.error(text);

@@ -15,9 +15,9 @@ import { withUserInvocation } from '../self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
-import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
+import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
 import { formatCopyMismatch, verifyVolumeCopies } from './volume-verify.ts';
-import type { CopyView, VolumeView } from '#src/volumes/record.ts';
+import type { VolumeCopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;
 const STATUS_MS = 3000;
@@ -105,8 +105,8 @@ async function changeCopies(
   const [first = '', second = ''] = given.nodes;
   if (task !== 'move' && task !== 'remove') return await ask({ claim, [task]: first });
   const removal = { claim, remove: first, ...(given.isForced && { force: true }) };
-  let volume = volumeNamed(claim, (await ask()).volumes);
-  const copyOn = (node: string): CopyView | undefined => volume.copies.find((copy) => copy.node === node);
+  let volume = findVolumeByName(claim, (await ask()).volumes);
+  const copyOn = (node: string): VolumeCopyView | undefined => volume.copies.find((copy) => copy.node === node);
   if (task === 'remove') {
     const { lastSnapshots = [] } = copyOn(first) ?? {};
     // The cluster refuses to remove the last copy of the data, whatever the flags.
@@ -121,8 +121,8 @@ async function changeCopies(
   if (copyOn(first) === undefined) throw new UsageError(`${first} has no copy of ${claim}`);
   if (first === second) throw new UsageError(`FROM and TO are both ${first}`);
   // The new copy may already exist from an earlier attempt.
-  if (copyOn(second) === undefined) volume = volumeNamed(claim, (await ask({ claim, add: second })).volumes);
-  for (let shown = '', shownMs = performance.now(); ; volume = volumeNamed(claim, (await ask()).volumes)) {
+  if (copyOn(second) === undefined) volume = findVolumeByName(claim, (await ask({ claim, add: second })).volumes);
+  for (let shown = '', shownMs = performance.now(); ; volume = findVolumeByName(claim, (await ask()).volumes)) {
     const copy = copyOn(second);
     if (copy === undefined)
       throw new Fault(
@@ -148,7 +148,7 @@ async function changeCopies(
 const snapshotsText = (count: number): string => `${count} ${count === 1 ? 'snapshot' : 'snapshots'}`;
 
 /** Describes the progress of a new volume copy, or returns undefined once it has everything that a move waits for. */
-function progressOf(copy: CopyView, isForced: boolean): string | undefined {
+function progressOf(copy: VolumeCopyView, isForced: boolean): string | undefined {
   const { node, state, isUnconfirmed, missingMiB, missingSnapshots, receivedMiB = 0 } = copy;
   if (state !== 'whole' || isUnconfirmed === true)
     return `the copy on ${node} is being filled${missingMiB === undefined ? '' : `: ${missingMiB} MiB are left`}`;
@@ -159,7 +159,7 @@ function progressOf(copy: CopyView, isForced: boolean): string | undefined {
 function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const { id, claim, bytes, writer, copies, wanted, loss, ...more } = volume;
   const { snapshots = 0, isDeleted = false } = more;
-  const unique = uniqueName(volume, all);
+  const unique = uniqueVolumeName(volume, all);
   const full = claim === undefined || claim === unique ? unique : `${id} (${claim})`;
   const name = isDeleted ? `${id} (deleted, kept for ${snapshotsText(snapshots)})` : full;
   const descriptions = copies.map(({ node, state, isThere, missingMiB, isEmpty, isUnconfirmed, missingSnapshots }) => {
@@ -180,7 +180,7 @@ function cellsOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
 /** Returns the notes about a volume that are printed below the table: what an administrator must know or decide. */
 function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const { id, claim, copies, setAside = [], lostSnapshots = [], isFound, mismatch } = volume;
-  const name = uniqueName(volume, all);
+  const name = uniqueVolumeName(volume, all);
   return [
     ...(mismatch === undefined ? [] : [formatCopyMismatch(name, mismatch)]),
     ...setAside.map(
@@ -222,7 +222,7 @@ export async function degradedVolumeLines(
     const { copies, wanted, loss } = volume;
     const whole = copies.filter(({ state, isThere, isUnconfirmed }) => state === 'whole' && isThere && !isUnconfirmed);
     return [
-      ...(whole.length < wanted ? [`${uniqueName(volume, volumes)}: ${loss}`] : []),
+      ...(whole.length < wanted ? [`${uniqueVolumeName(volume, volumes)}: ${loss}`] : []),
       ...notesOf(volume, volumes),
     ].map((line) => `volume ${line}`);
   });

@@ -17,12 +17,12 @@ import { readFlags } from '../usage.ts';
 export async function volumesCommand(args: string[]): Promise<number> {
   // The volume process runs this command with `--home` to start the file server of a shared volume.
   if (args[0] === '--home')
-    return await (await import('#src/volumes/shared/linux/home-process.ts')).serveHome(args.slice(1));
+    return await (await import('#src/volumes/shared/linux/home-process.ts')).runHomeProcess(args.slice(1));
   const { VolumesProcess } = await import('#src/volumes/process/process.ts');
-  const { linuxMachine } = await import('#src/volumes/process/linux.ts');
+  const { createLinuxVolumeMachine } = await import('#src/volumes/process/linux.ts');
   const { serveCsi } = await import('#src/volumes/process/csi.ts');
-  const { answerFor } = await import('#src/volumes/process/content.ts');
-  const { inherit } = await import('#src/volumes/process/handover.ts');
+  const { createContentRequestHandler } = await import('#src/volumes/process/content.ts');
+  const { inheritVolumes } = await import('#src/volumes/process/handover.ts');
   const { positionals } = readFlags(args, {}, 1);
   const directory = resolve(positionals[0]!);
   // Set the priority and the I/O flusher flag before any file I/O. Threads inherit both from their creator, and the I/O
@@ -41,14 +41,14 @@ export async function volumesCommand(args: string[]): Promise<number> {
     program: programId(),
     log,
     serveCsi: () => serveCsi(volumes, resolve(directory, 'kubelet')),
-    machine: linuxMachine(createClock()),
-    answerFor: (agent) => answerFor(volumes, agent),
+    machine: createLinuxVolumeMachine(createClock()),
+    answerFor: (agent) => createContentRequestHandler(volumes, agent),
     gone: () => finished.resolve('gone'),
   });
   // Ignore write errors on stderr, which has no reader once the node has exited.
   process.stderr.on('error', () => undefined);
   try {
-    await volumes.start(await inherit());
+    await volumes.start(await inheritVolumes());
   } catch (error) {
     log(errorMessageOf(error));
     return 1;

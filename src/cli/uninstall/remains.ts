@@ -9,7 +9,7 @@ import { DEFAULT_CNI_DIRECTORIES, installedCniPluginFiles } from '#src/drivers/c
 import { connectEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { controlSystemdUnit, reloadUnits } from '#src/host/supervisor.ts';
-import { mountPoints } from '#src/volumes/process/device.ts';
+import { listMountPoints } from '#src/volumes/process/device.ts';
 import { PROGRAM_ROOT } from '../joined.ts';
 import { findEngine } from '../local/preflight.ts';
 import { MEMBERSHIP_FILES } from '../machine/anew.ts';
@@ -119,7 +119,7 @@ function dataPart(directory: string, foreign: readonly string[]): UninstallItem 
     remove() {
       // Refuse to delete while anything is mounted inside, because the mount may be a host directory or a CSI driver's
       // disk.
-      const mounted = mountPoints().find(({ path }) => path.startsWith(`${realpathSync(directory)}/`));
+      const mounted = listMountPoints().find(({ path }) => path.startsWith(`${realpathSync(directory)}/`));
       if (mounted !== undefined)
         throw new Fault(
           'CLI_NOT_CLEAN',

@@ -9,7 +9,7 @@ import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
-import { lostWith } from '#src/volumes/records/reports.ts';
+import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { readBackupRecord } from '../local/backups.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
@@ -69,7 +69,7 @@ export async function assessUninstallRisks(
   const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs: TIMEOUT_MS };
   const { volumes } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as VolumesView;
   const copies = volumes
-    .flatMap((volume) => lostWith(name, volume))
+    .flatMap((volume) => describeLossWithNode(name, volume))
     .map((lost) => `${name} has ${lost}; move it first with 'kontiki volume move'`);
   const quorum = quorumRisk(leader.replica, member);
   const membership = { name, canLeave: quorum === undefined, isMember, hasOthers: members.length > 1 };

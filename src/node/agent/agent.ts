@@ -32,8 +32,8 @@ import type { ClusterDns } from '#src/network/dns/dns.ts';
 import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
-import type { ProcessClient } from '#src/volumes/records/process-client.ts';
-import { ASK_METHOD } from '#src/volumes/records/messages.ts';
+import type { VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
+import { VOLUME_REQUEST_METHOD } from '#src/volumes/records/messages.ts';
 import type { AgentReport, ServerDirectory } from '../agent-report.ts';
 import { removeJoinRecord } from '../bootstrap.ts';
 import { apiAddressOf } from '../config.ts';
@@ -119,7 +119,7 @@ interface Parts {
   /** The metrics and log history; undefined if this agent keeps none. */
   telemetry: Telemetry | undefined;
   /** The client of the volume process; undefined if this agent hosts no replicated volumes. */
-  volumes: ProcessClient | undefined;
+  volumes: VolumeProcessSupervisor | undefined;
   door: RelayListener | undefined;
 }
 
@@ -332,7 +332,7 @@ function partsOf(
     cluster: {
       mark: () => servers.volumesMark(),
       ask: async (question) =>
-        await wire.request(servers.current() ?? '', ASK_METHOD, question, { timeoutMs: VOLUMES_MS }),
+        await wire.request(servers.current() ?? '', VOLUME_REQUEST_METHOD, question, { timeoutMs: VOLUMES_MS }),
     },
   });
   return { network, dns, kubelet, memory, ingress, telemetry, proxy, volumes, health };

@@ -7,7 +7,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
-import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
+import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 
 /**
  * The interval at which a permission is rechecked. It stays valid until the cluster denies it, so Pods keep running
@@ -24,7 +24,7 @@ const DECIDE_MS = 60_000;
 const VOLUMES_MAX = 256;
 const MESSAGES_MAX = 16;
 
-export interface Message {
+export interface AgentVolumeMessage {
   deliver(): void;
   refuse(): void;
 }
@@ -32,19 +32,19 @@ export interface Message {
 interface Agent {
   /** The allowed volumes, each with the time of its last permission check. */
   allowed: Map<string, number>;
-  waiting: Map<string, Message[]>;
+  waiting: Map<string, AgentVolumeMessage[]>;
 }
 
-export class AgentAccess {
+export class AgentVolumeAccess {
   readonly #agents = new Map<string, Agent>();
   readonly #recordOf: (id: string) => VolumeRecord | undefined;
   readonly #ask: (node: string, id: string) => Promise<boolean>;
   readonly #clock: Clock;
-  readonly #problems: ProcessProblems;
+  readonly #problems: VolumeProcessProblems;
 
   constructor(of: {
     clock: Clock;
-    problems: ProcessProblems;
+    problems: VolumeProcessProblems;
     recordOf: (id: string) => VolumeRecord | undefined;
     ask: (node: string, id: string) => Promise<boolean>;
   }) {
@@ -55,7 +55,7 @@ export class AgentAccess {
   }
 
   /** Delivers, queues or rejects a message from an agent. Messages for one volume keep their order. */
-  take(node: string, id: string, message: Message): void {
+  take(node: string, id: string, message: AgentVolumeMessage): void {
     let agent = this.#agents.get(node);
     if (agent === undefined) this.#agents.set(node, (agent = { allowed: new Map(), waiting: new Map() }));
     const waiting = agent.waiting.get(id);

@@ -21,7 +21,7 @@ const OWN_SUM_AT = SUMS_AT + (REGION_BYTES / BLOCK_BYTES) * 4;
 const ENTRY_BYTES = OWN_SUM_AT + 4;
 const HASH_BYTES = 16;
 
-export class BlockSums {
+export class BlockChecksumFile {
   readonly #file: VolumeFileHandle;
   readonly #entry = Buffer.alloc(ENTRY_BYTES);
   /** The region whose checksums are in `#entry`. Caching 64 regions made random reads no faster. */
@@ -31,8 +31,8 @@ export class BlockSums {
     this.#file = file;
   }
 
-  static async open(disk: VolumeDisk, folder: string): Promise<BlockSums> {
-    return new BlockSums(await disk.open(join(folder, 'sums'), 'any'));
+  static async open(disk: VolumeDisk, folder: string): Promise<BlockChecksumFile> {
+    return new BlockChecksumFile(await disk.open(join(folder, 'sums'), 'any'));
   }
 
   async close(): Promise<void> {
@@ -93,7 +93,7 @@ export class BlockSums {
     const entry = this.#entry.fill(0);
     this.#known = -1;
     entry.writeDoubleLE(mark);
-    crcsOf(data).copy(entry, SUMS_AT);
+    blockCrcs(data).copy(entry, SUMS_AT);
     entry.writeUInt32LE(crc32(entry.subarray(0, OWN_SUM_AT)), OWN_SUM_AT);
     try {
       this.#file.writeSync(entry, region * ENTRY_BYTES);
@@ -104,8 +104,8 @@ export class BlockSums {
   }
 }
 
-/** The checksums that `BlockSums` would store for this data. */
-export function crcsOf(data: Uint8Array): Buffer {
+/** The checksums that `BlockChecksumFile` would store for this data. */
+export function blockCrcs(data: Uint8Array): Buffer {
   const crcs = Buffer.alloc(Math.floor(data.length / BLOCK_BYTES) * 4);
   for (let block = 0; block * 4 < crcs.length; block += 1)
     crcs.writeUInt32LE(crc32(data.subarray(block * BLOCK_BYTES, (block + 1) * BLOCK_BYTES)), block * 4);
@@ -117,7 +117,7 @@ export function crcsOf(data: Uint8Array): Buffer {
  * must not be used for that, because all pages that end with their own CRC-32, as some databases write them, have the
  * same CRC.
  */
-export function hashesOf(data: Uint8Array): Buffer {
+export function blockComparisonHashes(data: Uint8Array): Buffer {
   const hashes: Buffer[] = [];
   for (let at = 0; at < data.length; at += COMPARED_BLOCK_BYTES)
     hashes.push(hash('sha256', data.subarray(at, at + COMPARED_BLOCK_BYTES), 'buffer').subarray(0, HASH_BYTES));

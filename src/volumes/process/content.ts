@@ -6,14 +6,14 @@
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { ContentRequestHandler } from '#src/base/ports/volume-network.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { cloneName, hostsVolume, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
+import { cloneSnapshotName, hostsVolume, type VolumeRecord, type VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import type { SnapshotAbout } from './snapshot-files.ts';
+import type { NewSnapshotInfo } from './snapshot-files.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './served-volume.ts';
 
 /** A request about a volume's content, with exactly one operation set. The result of `make` is a VolumeSnapshot. */
-export interface ContentQuestion {
+export interface VolumeContentRequest {
   /** Returns the volume's record, once this process and its node are connected. */
   look?: { volume: string };
   make?: { volume: string; name: string };
@@ -36,14 +36,17 @@ const PAGE_BYTES = 4096;
 const SNAPSHOTS_MAX = 256;
 
 /** Returns the handler for content requests. `agent` is the name of the requesting node, if it is an agent. */
-export const answerFor = (process: VolumesProcess, agent: string | undefined): ContentRequestHandler =>
-  async function* (asked: ContentQuestion, given) {
+export const createContentRequestHandler = (
+  process: VolumesProcess,
+  agent: string | undefined,
+): ContentRequestHandler =>
+  async function* (asked: VolumeContentRequest, given) {
     if (agent !== undefined) await refuseAgent(process, agent, asked);
     if (asked.look !== undefined) return await process.newest(asked.look.volume);
     if (asked.make !== undefined) return yield* make(process, asked);
     if (asked.read !== undefined) return yield* read(process, asked);
     if (asked.fill !== undefined) return await fill(process, asked.fill.volume, given);
-    if (asked.copy !== undefined) return await copy(process, asked.copy.volume);
+    if (asked.copy !== undefined) return await fillVolumeFromSource(process, asked.copy.volume);
     throw new Fault('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
   };
 
@@ -51,7 +54,7 @@ export const answerFor = (process: VolumesProcess, agent: string | undefined): C
  * Rejects content requests that an agent may not make. An agent may read the snapshots of volumes that it hosts. It
  * gets others only to fill a volume, and only while no server can do that.
  */
-async function refuseAgent(process: VolumesProcess, agent: string, asked: ContentQuestion): Promise<void> {
+async function refuseAgent(process: VolumesProcess, agent: string, asked: VolumeContentRequest): Promise<void> {
   const { look, make: making, read: reading, into } = asked;
   const isRead = reading !== undefined && look === undefined && making === undefined;
   if (isRead && hostsVolume(await process.newest(reading.volume), agent)) return;
@@ -64,7 +67,7 @@ async function refuseAgent(process: VolumesProcess, agent: string, asked: Conten
 async function* forward(
   process: VolumesProcess,
   node: string,
-  asked: ContentQuestion,
+  asked: VolumeContentRequest,
 ): AsyncGenerator<VolumeExtent, unknown, void> {
   if (asked.isPassedOn === true)
     throw new Fault('VOLUME_CUT', `${process.node} was asked in place of ${node}`, 'later');
@@ -72,37 +75,40 @@ async function* forward(
 }
 
 /** Takes a snapshot, or returns the existing one of this name. */
-export async function snapshot(
+export async function takeVolumeSnapshot(
   process: VolumesProcess,
   { volume, name, into }: { volume: string; name: string; into?: string },
-): Promise<VolumeSnapshot> {
+): Promise<VolumeSnapshotRecord> {
   const making = make(process, { make: { volume, name }, ...(into !== undefined && { into }) });
   for (;;) {
     const next = await making.next();
-    if (next.done === true) return next.value as VolumeSnapshot;
+    if (next.done === true) return next.value as VolumeSnapshotRecord;
   }
 }
 
-async function* make(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<VolumeExtent, unknown, void> {
+async function* make(
+  process: VolumesProcess,
+  asked: VolumeContentRequest,
+): AsyncGenerator<VolumeExtent, unknown, void> {
   const { volume, name } = asked.make!;
   const { writer } = await process.newest(volume);
   if (writer !== undefined && writer !== process.node) return yield* forward(process, writer, asked);
   return await process.lend(volume, (served) => takeLocally(process, served, name));
 }
 
-export const lostSnapshot = (volume: string, name: string): Fault =>
+export const lostSnapshotFault = (volume: string, name: string): Fault =>
   new Fault(
     'VOLUME_CUT_LOST',
     `the snapshot ${name} of ${volume} is lost: no copy of the volume has it any more`,
     'never',
   );
 
-const findIn = ({ snapshots }: VolumeRecord, name: string): VolumeSnapshot | undefined =>
+const findIn = ({ snapshots }: VolumeRecord, name: string): VolumeSnapshotRecord | undefined =>
   snapshots.find(({ id }) => id === name);
 
-async function takeLocally(process: VolumesProcess, served: ServedVolume, name: string): Promise<VolumeSnapshot> {
+async function takeLocally(process: VolumesProcess, served: ServedVolume, name: string): Promise<VolumeSnapshotRecord> {
   const { id } = served;
-  const others = ({ snapshots }: VolumeRecord): VolumeSnapshot[] => snapshots.filter((one) => one.id !== name);
+  const others = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] => snapshots.filter((one) => one.id !== name);
   // Copies delete snapshots that no record names, so the name is recorded first.
   const record = await process.change(id, (now) => {
     if (findIn(now, name) !== undefined) return undefined;
@@ -117,17 +123,17 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
   });
   const known = findIn(record, name);
   // The snapshot is lost, and taking it again would reuse its name for different content.
-  if (known?.nodes?.length === 0) throw lostSnapshot(id, name);
+  if (known?.nodes?.length === 0) throw lostSnapshotFault(id, name);
   if (known?.nodes !== undefined) return known;
   try {
     await process.syncFiles(id);
     // Flushes first, so that little is left to flush while writes wait for the snapshot.
     await served.flush();
     const at = new Date(process.clock.wallMs()).toISOString();
-    const about: SnapshotAbout = { name, revision: record.revision ?? 0 };
+    const about: NewSnapshotInfo = { name, revision: record.revision ?? 0 };
     const { nodes, mark } = await served.snapshot(Buffer.from(JSON.stringify(about)));
     if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');
-    const made: VolumeSnapshot = { id: name, at, bytes: record.bytes, nodes, mark };
+    const made: VolumeSnapshotRecord = { id: name, at, bytes: record.bytes, nodes, mark };
     await process.change(id, (now) => {
       // A newer writer may have taken the snapshot again, and already reported success to its caller.
       if (now.generation !== served.generation)
@@ -144,7 +150,10 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
   }
 }
 
-async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<VolumeExtent, unknown, void> {
+async function* read(
+  process: VolumesProcess,
+  asked: VolumeContentRequest,
+): AsyncGenerator<VolumeExtent, unknown, void> {
   const { volume, name, since } = asked.read!;
   const record = await process.newest(volume);
   const wanted = findIn(record, name);
@@ -153,7 +162,7 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${name}`, 'never');
   if (since !== undefined && (older?.mark === undefined || older.mark > wanted.mark!))
     throw new Fault('VOLUME_CUT', `the volume ${volume} has no snapshot ${since} that is older than ${name}`, 'never');
-  if (wanted.nodes.length === 0) throw lostSnapshot(volume, name);
+  if (wanted.nodes.length === 0) throw lostSnapshotFault(volume, name);
   const files = (await process.copyOf(volume))?.snapshots;
   if (files?.has(name) === true) {
     yield* files.read(name, older && { name: older.id, mark: older.mark! });
@@ -202,7 +211,8 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
     const bytes = await writeAll(served, content);
     // Drop the temporary clone snapshot first. Once the volume is filled, no record shows that the snapshot was taken
     // for it.
-    if (from?.volume !== undefined && from.snapshot === undefined) await drop(process, from.volume, cloneName(volume));
+    if (from?.volume !== undefined && from.snapshot === undefined)
+      await dropVolumeSnapshot(process, from.volume, cloneSnapshotName(volume));
     await process.change(volume, ({ source: _filled, ...record }) => {
       if (record.generation !== served.generation)
         throw new Fault('VOLUME_IN_USE', `another attempt is filling the volume ${volume}`, 'later');
@@ -257,20 +267,20 @@ function check({ offset, bytes }: VolumeExtent, volume: string): void {
 }
 
 /** Fills a volume from the source that its record names: a snapshot, or the current content of another volume. */
-export async function copy(process: VolumesProcess, volume: string): Promise<object> {
+export async function fillVolumeFromSource(process: VolumesProcess, volume: string): Promise<object> {
   const { source } = await process.newest(volume);
   if (source === undefined) return {};
   if (source.volume === undefined)
     throw new Fault('VOLUME_SOURCE', `only the creator of the volume ${volume} can fill it`, 'never');
   const from = source.volume;
-  const name = source.snapshot ?? cloneName(volume);
-  if (source.snapshot === undefined) await snapshot(process, { volume: from, name, into: volume });
+  const name = source.snapshot ?? cloneSnapshotName(volume);
+  if (source.snapshot === undefined) await takeVolumeSnapshot(process, { volume: from, name, into: volume });
   await fill(process, volume, read(process, { read: { volume: from, name }, into: volume }));
   return {};
 }
 
 /** Removes a snapshot from the record. The copies then delete their files for it. */
-export async function drop(process: VolumesProcess, volume: string, name: string): Promise<void> {
+export async function dropVolumeSnapshot(process: VolumesProcess, volume: string, name: string): Promise<void> {
   await process
     .change(volume, (now) => findIn(now, name) && { ...now, snapshots: now.snapshots.filter(({ id }) => id !== name) })
     .catch((error: unknown) => {

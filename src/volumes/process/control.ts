@@ -10,16 +10,16 @@ import { PendingCalls } from '#src/base/pending-calls.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeConnection, VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { AgentRight, CopyState } from '#src/volumes/records/messages.ts';
-import type { ProblemReport } from '#src/volumes/records/process-problems.ts';
-import type { Machine } from './machine.ts';
+import type { AgentVolumePermission, VolumeCopyReport } from '#src/volumes/records/messages.ts';
+import type { VolumeProblemReport } from '#src/volumes/records/process-problems.ts';
+import type { VolumeProcessMachine } from './machine.ts';
 
 const LINE_CHARS_MAX = 16 * 1024 * 1024;
 /** The timeout for the node's response. */
 const ANSWER_MS = 30_000;
 
 /** A message from the node to the volume process. */
-export interface FromNode {
+export interface VolumeControlMessage {
   hello?: { node: string; incarnation?: string; tls: VolumeTlsCredentials; listen: number };
   records?: VolumeRecord[];
   /** The id of the cluster, sent with `records`. Servers of earlier releases omit it. */
@@ -44,7 +44,7 @@ export interface FromNode {
  * A request from the volume process to its node. Each returns the current record, except `remove`. A change based on a
  * stale revision is rejected.
  */
-export type Question =
+export type VolumeControlRequest =
   | { change: { id: string; revision: number; to: VolumeRecord } }
   | {
       create: {
@@ -60,20 +60,20 @@ export type Question =
   /** Requests a volume's record. A volume may be needed on a node that has no copy of it. */
   | { record: string }
   /** Checks an agent's permission. The response is `{ isAllowed }`. */
-  | { mayOpen: AgentRight };
+  | { mayOpen: AgentVolumePermission };
 
-export type VolumeState = CopyState;
+export type ReportedVolumeState = VolumeCopyReport;
 
 const lineOf = (message: object): Buffer[] => [Buffer.from(`${JSON.stringify(message)}\n`)];
 
-export class Control {
-  readonly #take: (message: FromNode) => void;
-  readonly #machine: Pick<Machine, 'clock' | 'network'>;
+export class VolumeControlSocket {
+  readonly #take: (message: VolumeControlMessage) => void;
+  readonly #machine: Pick<VolumeProcessMachine, 'clock' | 'network'>;
   #stopListening: (() => void) | undefined;
   #socket: VolumeConnection | undefined;
   readonly #pending: PendingCalls;
 
-  constructor(machine: Pick<Machine, 'clock' | 'network'>, take: (message: FromNode) => void) {
+  constructor(machine: Pick<VolumeProcessMachine, 'clock' | 'network'>, take: (message: VolumeControlMessage) => void) {
     this.#machine = machine;
     this.#take = take;
     this.#pending = new PendingCalls({
@@ -93,15 +93,15 @@ export class Control {
   sendToNode(
     message:
       | { port: number; pid: number; program: string }
-      | { state: Record<string, VolumeState> }
+      | { state: Record<string, ReportedVolumeState> }
       | { log: string }
-      | { problems: ProblemReport },
+      | { problems: VolumeProblemReport },
   ): void {
     this.#socket?.write(lineOf(message));
   }
 
   /** Sends a request to the node and waits for the response. Faults: VOLUME_NODE_AWAY, VOLUME_REFUSED. */
-  async ask(question: Question): Promise<unknown> {
+  async ask(question: VolumeControlRequest): Promise<unknown> {
     const socket = this.#socket;
     if (socket === undefined)
       throw new Fault('VOLUME_NODE_AWAY', 'the node is not connected to its volume process', 'later');
@@ -144,7 +144,7 @@ export class Control {
   #line(line: string, socket: VolumeConnection): void {
     if (line === '') return;
     try {
-      const message = JSON.parse(line) as FromNode;
+      const message = JSON.parse(line) as VolumeControlMessage;
       const { answer, value, error } = message;
       if (answer === undefined) this.#take(message);
       else if (error === undefined) this.#pending.resolve(answer, value);

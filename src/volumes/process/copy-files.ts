@@ -10,9 +10,9 @@ import { crc32 } from 'node:zlib';
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { SystemError, VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
-import { type DiskError, REGION_BYTES, regionsOf } from '#src/volumes/replication/messages.ts';
+import { type DiskError, REGION_BYTES, regionsOfByteRange } from '#src/volumes/replication/messages.ts';
 import { unlessMissing } from './folders.ts';
-import type { Storage } from './machine.ts';
+import type { VolumeStoragePorts } from './machine.ts';
 
 /** A new region is preallocated with zeros, so that later syncs need not wait for the host file system's metadata. */
 const ZEROS = Buffer.alloc(REGION_BYTES);
@@ -61,7 +61,7 @@ function memoryFor(length: number): Buffer {
 }
 
 /** Returns the buffer of a finished read to the pool. */
-export function reuse({ buffer }: Uint8Array): void {
+export function releaseReadBuffer({ buffer }: Uint8Array): void {
   if (!readBuffers.has(buffer)) return;
   spare.push(buffer);
   spareBytes += buffer.byteLength;
@@ -94,7 +94,7 @@ export class CopyFiles<Head extends object = object> {
   #unsyncedBytes = 0;
 
   private constructor(
-    { disk, clock, folder }: Storage & { folder: string },
+    { disk, clock, folder }: VolumeStoragePorts & { folder: string },
     files: Record<'data' | 'durable' | 'marks', VolumeFileHandle>,
     stored: Stored<Head> | undefined,
   ) {
@@ -110,7 +110,7 @@ export class CopyFiles<Head extends object = object> {
 
   /** Opens the files of a copy, creating them if they are missing. Faults: VOLUME_DAMAGED. */
   static async open<Head extends object>(
-    { disk, clock }: Storage,
+    { disk, clock }: VolumeStoragePorts,
     folder: string,
     bytes: number,
   ): Promise<CopyFiles<Head>> {
@@ -169,7 +169,7 @@ export class CopyFiles<Head extends object = object> {
 
   write(at: number, data: Uint8Array, finished: Finished): void {
     if (this.#preparing.size > 0) {
-      const [first, last] = regionsOf(at, data.length);
+      const [first, last] = regionsOfByteRange(at, data.length);
       const waiting = this.#preparing.get(first) ?? this.#preparing.get(last);
       if (waiting !== undefined) {
         waiting.push(() => this.write(at, data, finished));

@@ -4,28 +4,28 @@
  */
 import { join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import type { Lineage, VolumeRecord } from '#src/volumes/record.ts';
-import type { CopyFacts } from '#src/volumes/records/lineage.ts';
-import type { CopyHead } from '#src/volumes/replication/copy.ts';
+import type { VolumeLineage, VolumeRecord } from '#src/volumes/record.ts';
+import type { VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
+import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
 import { CopyFiles } from './copy-files.ts';
-import { snapshotNamesIn } from './snapshot-files.ts';
+import { listCopySnapshotNames } from './snapshot-files.ts';
 
 export interface CopyLabel {
   volume: string;
   cluster: string;
-  lineage?: Lineage | undefined;
+  lineage?: VolumeLineage | undefined;
   shared?: boolean | undefined;
 }
 
 /**
  * Builds the label for a record. Returns undefined if the record is from an earlier release and names no cluster yet.
  */
-export function labelOf({ id, cluster, lineage, shared }: VolumeRecord): CopyLabel | undefined {
+export function copyLabelForRecord({ id, cluster, lineage, shared }: VolumeRecord): CopyLabel | undefined {
   return cluster === undefined ? undefined : { volume: id, cluster, lineage, shared };
 }
 
 /** Reads a copy's label. Returns undefined if the copy is new or from an earlier release. */
-export async function readLabel(disk: VolumeDisk, folder: string): Promise<CopyLabel | undefined> {
+export async function readCopyLabel(disk: VolumeDisk, folder: string): Promise<CopyLabel | undefined> {
   try {
     return JSON.parse((await disk.readFile(join(folder, 'label'))).toString()) as CopyLabel;
   } catch (error) {
@@ -35,16 +35,16 @@ export async function readLabel(disk: VolumeDisk, folder: string): Promise<CopyL
 }
 
 /** Writes a copy's label atomically, and resolves when it is durable. */
-export async function writeLabel(disk: VolumeDisk, folder: string, label: CopyLabel): Promise<void> {
+export async function writeCopyLabel(disk: VolumeDisk, folder: string, label: CopyLabel): Promise<void> {
   await disk.writeFile(join(folder, 'label.new'), JSON.stringify(label), { flush: true });
   await disk.rename(join(folder, 'label.new'), join(folder, 'label'));
   await disk.syncFolder(folder);
 }
 
-export function factsFrom(
+export function buildCopyMetadata(
   label: CopyLabel | undefined,
-  found: { head: CopyHead | undefined; isMoved?: boolean; bytes: number; cuts: string[] },
-): CopyFacts {
+  found: { head: VolumeCopyHeader | undefined; isMoved?: boolean; bytes: number; cuts: string[] },
+): VolumeCopyMetadata {
   const { generation = 0, even = 0, floor } = found.head ?? {};
   const { cluster, lineage, shared } = label ?? {};
   const { bytes, cuts, isMoved } = found;
@@ -52,8 +52,12 @@ export function factsFrom(
 }
 
 /** Reads the metadata of a copy that is not open. Faults: VOLUME_DAMAGED, and disk errors. */
-export async function factsIn(disk: VolumeDisk, folder: string): Promise<CopyFacts> {
-  const head = await CopyFiles.headIn<CopyHead>(disk, folder);
+export async function readCopyMetadata(disk: VolumeDisk, folder: string): Promise<VolumeCopyMetadata> {
+  const head = await CopyFiles.headIn<VolumeCopyHeader>(disk, folder);
   const bytes = head === undefined ? 0 : (await disk.stat(join(folder, 'data'))).bytes;
-  return factsFrom(await readLabel(disk, folder), { head, bytes, cuts: await snapshotNamesIn(disk, folder) });
+  return buildCopyMetadata(await readCopyLabel(disk, folder), {
+    head,
+    bytes,
+    cuts: await listCopySnapshotNames(disk, folder),
+  });
 }

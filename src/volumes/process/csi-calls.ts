@@ -3,21 +3,26 @@
  * serves them.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import { FILE_SYSTEMS } from './device.ts';
+import { VOLUME_FILE_SYSTEMS } from './device.ts';
 import { XFS_BYTES_MIN } from './formats.ts';
-import { cloneName, isForBackup, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
+import {
+  cloneSnapshotName,
+  isBackupSnapshot,
+  type VolumeRecord,
+  type VolumeSnapshotRecord,
+} from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
-import { copy, drop, lostSnapshot, snapshot } from './content.ts';
+import { SHARED_MOUNT_OPTIONS } from '#src/volumes/shared/shares.ts';
+import { dropVolumeSnapshot, fillVolumeFromSource, lostSnapshotFault, takeVolumeSnapshot } from './content.ts';
 import type { VolumesProcess } from './process.ts';
 
-export const DRIVER = 'replicated.kontiki';
+export const REPLICATED_CSI_DRIVER_NAME = 'replicated.kontiki';
 /**
  * The topology key that names the preferred node for the first copy, which is the Pod's node. Volumes can be used on
  * all nodes.
  */
-export const TOPOLOGY_KEY = `topology.${DRIVER}/node`;
-export const VERSION = '1.0.0';
+export const REPLICATED_TOPOLOGY_KEY = `topology.${REPLICATED_CSI_DRIVER_NAME}/node`;
+export const REPLICATED_CSI_VERSION = '1.0.0';
 /** The StorageClass parameter for the number of copies. */
 const COPIES = 'copies';
 const COPIES_DEFAULT = 2;
@@ -70,7 +75,8 @@ function typeOf(capability: Capability | null): string {
   }
   const type = capability?.mount?.fsType || 'ext4';
   if (isShared && type !== 'ext4') refuse(`fsType is '${type}'; a volume for several nodes has ext4`);
-  if (!FILE_SYSTEMS.includes(type)) refuse(`fsType is '${type}'; it must be one of ${FILE_SYSTEMS.join(', ')}`);
+  if (!VOLUME_FILE_SYSTEMS.includes(type))
+    refuse(`fsType is '${type}'; it must be one of ${VOLUME_FILE_SYSTEMS.join(', ')}`);
   return type;
 }
 
@@ -79,10 +85,10 @@ function typeOf(capability: Capability | null): string {
  * once had.
  */
 function checkOptions(capability: Capability): void {
-  const unknown = capability.mount?.mountFlags.find((option) => !MOUNT_OPTIONS.includes(option));
+  const unknown = capability.mount?.mountFlags.find((option) => !SHARED_MOUNT_OPTIONS.includes(option));
   if (unknown !== undefined && isMultiNode(capability))
     refuse(
-      `the mount option '${unknown}' of the class is not one of those for several nodes: ${MOUNT_OPTIONS.join(', ')}`,
+      `the mount option '${unknown}' of the class is not one of those for several nodes: ${SHARED_MOUNT_OPTIONS.join(', ')}`,
     );
 }
 
@@ -109,7 +115,7 @@ function bytesOf(range: CsiRequest['capacityRange'], least = 0): number {
 
 /** A separator that no volume name contains. */
 const AT = '@';
-const snapshotId = (volume: string, { id }: VolumeSnapshot): string => volume + AT + id;
+const snapshotId = (volume: string, { id }: VolumeSnapshotRecord): string => volume + AT + id;
 
 /** Splits a CSI snapshot id into the volume id and the snapshot name. */
 const partsOf = (id: string): [volume: string, name: string] => {
@@ -117,7 +123,7 @@ const partsOf = (id: string): [volume: string, name: string] => {
   return at < 0 ? ['', ''] : [id.slice(0, at), id.slice(at + 1)];
 };
 
-function shown(volume: string, one: VolumeSnapshot): object {
+function shown(volume: string, one: VolumeSnapshotRecord): object {
   const atMs = Date.parse(one.at);
   return {
     snapshotId: snapshotId(volume, one),
@@ -145,7 +151,7 @@ async function sourceOf(
   const taken = record?.snapshots.find(({ id }) => id === name);
   if (record === undefined || (source.snapshot && taken === undefined))
     throw new Fault('VOLUME_UNKNOWN', `there is no ${source.snapshot?.snapshotId ?? `volume ${volume}`}`, 'never');
-  if (taken?.nodes?.length === 0) throw lostSnapshot(volume, name);
+  if (taken?.nodes?.length === 0) throw lostSnapshotFault(volume, name);
   return taken === undefined
     ? { from: { volume }, bytes: record.bytes }
     : { from: { volume, snapshot: name }, bytes: taken.bytes };
@@ -155,7 +161,7 @@ async function sourceOf(
 type Filling = Map<string, Promise<object>>;
 
 async function filled(volumes: VolumesProcess, filling: Filling, id: string): Promise<void> {
-  const work = filling.get(id) ?? copy(volumes, id).finally(() => filling.delete(id));
+  const work = filling.get(id) ?? fillVolumeFromSource(volumes, id).finally(() => filling.delete(id));
   filling.set(id, work);
   await work;
 }
@@ -165,7 +171,7 @@ export type CsiCalls = Record<string, Record<string, (request: CsiRequest) => Pr
 
 export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()): CsiCalls => ({
   'csi.v1.Identity': {
-    GetPluginInfo: async () => ({ name: DRIVER, vendorVersion: VERSION }),
+    GetPluginInfo: async () => ({ name: REPLICATED_CSI_DRIVER_NAME, vendorVersion: REPLICATED_CSI_VERSION }),
     GetPluginCapabilities: async () => ({
       capabilities: [{ service: { type: 1 } }, { service: { type: 2 } }, { volumeExpansion: { type: 1 } }],
     }),
@@ -178,7 +184,7 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
         typeOf(capability);
         checkOptions(capability);
       }
-      const node = accessibilityRequirements?.preferred[0]?.segments[TOPOLOGY_KEY];
+      const node = accessibilityRequirements?.preferred[0]?.segments[REPLICATED_TOPOLOGY_KEY];
       const copies = copiesOf(parameters);
       const shared = volumeCapabilities.some(isMultiNode);
       const source = await sourceOf(volumes, request);
@@ -199,19 +205,21 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
       const record = await found(volumes, volumeId);
       if (record === undefined) return {};
       // The volume is an unfinished clone, so its temporary snapshot on the source is no longer needed.
-      if (record.source?.volume !== undefined) await drop(volumes, record.source.volume, cloneName(volumeId));
+      if (record.source?.volume !== undefined)
+        await dropVolumeSnapshot(volumes, record.source.volume, cloneSnapshotName(volumeId));
       // Users' snapshots stay until they are deleted. A backup's snapshot is needed only for the next backup.
-      const kept = ({ snapshots }: VolumeRecord): VolumeSnapshot[] => snapshots.filter(({ id }) => !isForBackup(id));
+      const kept = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] =>
+        snapshots.filter(({ id }) => !isBackupSnapshot(id));
       await volumes.change(volumeId, (now) => ({ ...now, isDeleted: true, snapshots: kept(now) }));
       return {};
     },
     async CreateSnapshot({ sourceVolumeId, name, parameters }) {
       for (const parameter of Object.keys(parameters))
         refuse(`the parameter '${parameter}' of the snapshot class is not known; there are none`);
-      return { snapshot: shown(sourceVolumeId, await snapshot(volumes, { volume: sourceVolumeId, name })) };
+      return { snapshot: shown(sourceVolumeId, await takeVolumeSnapshot(volumes, { volume: sourceVolumeId, name })) };
     },
     async DeleteSnapshot({ snapshotId: id }) {
-      await drop(volumes, ...partsOf(id));
+      await dropVolumeSnapshot(volumes, ...partsOf(id));
       return {};
     },
     /** Snapshots are recorded per volume, so listing those of all volumes is not supported. */
@@ -249,7 +257,7 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
   'csi.v1.Node': {
     NodeGetInfo: async () => ({
       nodeId: volumes.node,
-      accessibleTopology: { segments: { [TOPOLOGY_KEY]: volumes.node } },
+      accessibleTopology: { segments: { [REPLICATED_TOPOLOGY_KEY]: volumes.node } },
     }),
     NodeGetCapabilities: async () => ({ capabilities: [1, 3].map((type) => ({ rpc: { type } })) }),
     async NodeStageVolume({ volumeId, stagingTargetPath, volumeCapability }) {

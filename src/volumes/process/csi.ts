@@ -7,7 +7,7 @@ import { createPluginGrpcServer } from '#src/drivers/plugins/answers.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { shortenSocketPath } from '#src/drivers/plugins/socket-path.ts';
-import { csiCalls, DRIVER, VERSION, type CsiRequest } from './csi-calls.ts';
+import { csiCalls, REPLICATED_CSI_DRIVER_NAME, REPLICATED_CSI_VERSION, type CsiRequest } from './csi-calls.ts';
 import type { VolumesProcess } from './process.ts';
 
 const CODES: Record<string, status> = {
@@ -28,8 +28,8 @@ const CODES: Record<string, status> = {
 
 /** Starts the CSI server. `directory` is the kubelet's directory. Returns a function that stops the server. */
 export async function serveCsi(volumes: VolumesProcess, directory: string): Promise<() => Promise<void>> {
-  const endpoint = join(directory, 'plugins', DRIVER, 'csi.sock');
-  const registration = join(directory, 'plugins_registry', `${DRIVER}-reg.sock`);
+  const endpoint = join(directory, 'plugins', REPLICATED_CSI_DRIVER_NAME, 'csi.sock');
+  const registration = join(directory, 'plugins_registry', `${REPLICATED_CSI_DRIVER_NAME}-reg.sock`);
   const answers: PluginMethodHandlers = {};
   for (const [service, calls] of Object.entries(csiCalls(volumes)))
     answers[service] = Object.fromEntries(
@@ -49,7 +49,12 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
   // The kubelet connects as soon as it sees this socket.
   const endRegistration = await listen(registration, {
     'pluginregistration.Registration': {
-      GetInfo: async () => ({ type: 'CSIPlugin', name: DRIVER, endpoint, supportedVersions: [VERSION] }),
+      GetInfo: async () => ({
+        type: 'CSIPlugin',
+        name: REPLICATED_CSI_DRIVER_NAME,
+        endpoint,
+        supportedVersions: [REPLICATED_CSI_VERSION],
+      }),
       NotifyRegistrationStatus: async () => ({}),
     },
   });

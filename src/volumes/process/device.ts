@@ -8,8 +8,8 @@ import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
-import { FORMATS } from './formats.ts';
-import { FILE_NAME } from './fuse.ts';
+import { FILE_SYSTEM_FORMATTERS } from './formats.ts';
+import { FUSE_DISK_FILE_NAME } from './fuse.ts';
 
 /** The timeout of a command, enough to create, check or grow a file system. */
 const COMMAND_MS = 60_000;
@@ -34,7 +34,7 @@ export interface MountPoint {
 }
 
 /** Lists the mount points in the order in which they were mounted. */
-export function mountPoints(): MountPoint[] {
+export function listMountPoints(): MountPoint[] {
   return readFileSync('/proc/self/mountinfo', 'utf8')
     .trimEnd()
     .split('\n')
@@ -61,7 +61,7 @@ export function missingHere(): string | undefined {
  * Runs a program and returns its output. `allowed` lists the exit codes that are not failures. Faults: VOLUME_COMMAND
  * with the program's error output.
  */
-export async function command(
+export async function runVolumeCommand(
   program: string,
   args: string[],
   allowed: readonly number[] = [0],
@@ -118,11 +118,13 @@ export async function mountFuse(descriptor: number, folder: string, ...more: str
 /** Attaches a loop device to the file that is served in this folder, and returns the device. */
 export async function attach(folder: string): Promise<string> {
   // Direct I/O, since the file system on the device already has a cache.
-  return (await command('losetup', ['--find', '--show', '--direct-io=on', join(folder, FILE_NAME)])).trim();
+  return (
+    await runVolumeCommand('losetup', ['--find', '--show', '--direct-io=on', join(folder, FUSE_DISK_FILE_NAME)])
+  ).trim();
 }
 
 /** Lists the loop devices that are backed by files below this folder. */
-export function devicesBelow(folder: string): { device: string; file: string; number: string }[] {
+export function loopDevicesBelow(folder: string): { device: string; file: string; number: string }[] {
   const found = [];
   for (const name of readdirSync('/sys/block')) {
     if (!name.startsWith('loop')) continue;
@@ -137,10 +139,10 @@ export function devicesBelow(folder: string): { device: string; file: string; nu
   return found;
 }
 
-export const FILE_SYSTEMS = Object.keys(FORMATS);
+export const VOLUME_FILE_SYSTEMS = Object.keys(FILE_SYSTEM_FORMATTERS);
 
 export async function format(device: string, type: string): Promise<void> {
-  await FORMATS[type]!(device, command);
+  await FILE_SYSTEM_FORMATTERS[type]!(device, runVolumeCommand);
 }
 
 const EXT4_MAGIC = 0xef53;
@@ -164,20 +166,20 @@ export async function growUnmounted(device: string, type: string, first: Buffer,
       'later',
     );
   if (type !== 'ext4' || ext4Bytes(first) >= bytes) return;
-  await command('e2fsck', ['-f', '-p', device], [0, 1], FILE_SYSTEM_MS);
-  await command('resize2fs', [device], [0], FILE_SYSTEM_MS);
+  await runVolumeCommand('e2fsck', ['-f', '-p', device], [0, 1], FILE_SYSTEM_MS);
+  await runVolumeCommand('resize2fs', [device], [0], FILE_SYSTEM_MS);
 }
 
 export async function mountDevice(device: string, type: string, path: string, flags: readonly string[]): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o750 });
   // Exit code 1 means that e2fsck repaired something.
-  if (type === 'ext4') await command('e2fsck', ['-p', device], [0, 1], FILE_SYSTEM_MS);
+  if (type === 'ext4') await runVolumeCommand('e2fsck', ['-p', device], [0, 1], FILE_SYSTEM_MS);
   // A clone has the UUID of its source, and XFS refuses to mount both without `nouuid`. For the ext4 option see
   // formats.ts.
   const options = [...flags, ...(type === 'xfs' ? ['nouuid'] : ['noinit_itable'])];
-  await command('mount', ['-t', type, ...(options.length > 0 ? ['-o', options.join(',')] : []), device, path]);
+  await runVolumeCommand('mount', ['-t', type, ...(options.length > 0 ? ['-o', options.join(',')] : []), device, path]);
   // XFS grows only while it is mounted.
-  if (type === 'xfs') await command('xfs_growfs', [path]);
+  if (type === 'xfs') await runVolumeCommand('xfs_growfs', [path]);
 }
 
 /** Grows the device to the size of its file, and the file system on it. */
@@ -188,29 +190,29 @@ export async function grow(
   mounted?: { path: string; type: string },
 ): Promise<void> {
   // The loop device takes the file size that the kernel last cached.
-  await stat(join(folder, FILE_NAME));
-  await command('losetup', ['-c', device]);
+  await stat(join(folder, FUSE_DISK_FILE_NAME));
+  await runVolumeCommand('losetup', ['-c', device]);
   // Verify that the device grew. Otherwise resize2fs would find nothing to do, and report success.
   const has = SECTOR_BYTES * Number(await readFile(`/sys/block/${basename(device)}/size`, 'utf8'));
   if (has < bytes) throw new Fault('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
   if (mounted?.type === 'ext4')
-    await command('resize2fs', [device], [0], FILE_SYSTEM_MS).catch((error: unknown) => {
+    await runVolumeCommand('resize2fs', [device], [0], FILE_SYSTEM_MS).catch((error: unknown) => {
       const said = errorMessageOf(error);
       const hint = 'a mounted ext4 grows only for a process with the capability SYS_RESOURCE';
       if (!said.includes('Permission denied')) throw error;
       throw new Fault('VOLUME_COMMAND', `${said} (${hint}; it grows when the volume is next mounted)`, 'later', error);
     });
-  if (mounted?.type === 'xfs') await command('xfs_growfs', [mounted.path]);
+  if (mounted?.type === 'xfs') await runVolumeCommand('xfs_growfs', [mounted.path]);
 }
 
 /** Flushes the kernel's cache for a device, or for the file system that is mounted at `path`. */
 export async function syncDevice(of: { device: string } | { path: string }): Promise<void> {
-  await command('sync', 'device' in of ? [of.device] : ['-f', of.path]);
+  await runVolumeCommand('sync', 'device' in of ? [of.device] : ['-f', of.path]);
 }
 
 /** Discards the blocks that the file system does not use, so that copies free their space. Small ranges are skipped. */
 export async function trim(path: string): Promise<void> {
-  await command('fstrim', ['--minimum', '1M', path]);
+  await runVolumeCommand('fstrim', ['--minimum', '1M', path]);
 }
 
 /**
@@ -219,7 +221,7 @@ export async function trim(path: string): Promise<void> {
  * the volume until they exit.
  */
 export async function detach(folder: string): Promise<void> {
-  for (const { device } of devicesBelow(folder)) await detachLoop(device);
+  for (const { device } of loopDevicesBelow(folder)) await detachLoop(device);
   await unmountUnused(folder).catch(async (error: unknown) => {
     if (!isBusy(error)) throw error;
     await cleanUp(folder);
@@ -231,7 +233,7 @@ export async function detach(folder: string): Promise<void> {
  * itself when its last user closes it, which may be just now.
  */
 async function detachLoop(device: string): Promise<void> {
-  await command('losetup', ['-d', device]).catch((error: unknown) => {
+  await runVolumeCommand('losetup', ['-d', device]).catch((error: unknown) => {
     if (!errorMessageOf(error).includes('No such device or address')) throw error;
   });
 }
@@ -254,14 +256,14 @@ export async function unmountUnused(path: string): Promise<void> {
 }
 
 export async function unmount(path: string, ...how: string[]): Promise<void> {
-  if (mountPoints().some((point) => point.path === path)) await command('umount', [...how, path]);
+  if (listMountPoints().some((point) => point.path === path)) await runVolumeCommand('umount', [...how, path]);
 }
 
 /** Fails all requests that wait for this folder's FUSE server. */
 async function abort({ device }: MountPoint): Promise<void> {
   if (!existsSync(CONNECTIONS)) return;
   if (readdirSync(CONNECTIONS).length === 0)
-    await command('mount', ['-t', 'fusectl', 'fusectl', CONNECTIONS]).catch(() => undefined);
+    await runVolumeCommand('mount', ['-t', 'fusectl', 'fusectl', CONNECTIONS]).catch(() => undefined);
   // The connection is gone once no process holds the descriptor.
   await writeFile(join(CONNECTIONS, device.split(':')[1]!, 'abort'), '1').catch(() => undefined);
 }
@@ -272,20 +274,20 @@ async function abort({ device }: MountPoint): Promise<void> {
  */
 export async function cleanUp(folder: string): Promise<string[]> {
   const isOurs = ({ path }: MountPoint): boolean => path === folder || path.startsWith(`${folder}/`);
-  const files = mountPoints().filter((point) => point.type === 'fuse' && isOurs(point));
+  const files = listMountPoints().filter((point) => point.type === 'fuse' && isOurs(point));
   for (const point of files) await abort(point);
   const removed: string[] = [];
-  for (const { device, number } of devicesBelow(folder)) {
-    for (const { path } of mountPoints()
+  for (const { device, number } of loopDevicesBelow(folder)) {
+    for (const { path } of listMountPoints()
       .filter((point) => point.device === number)
       .toReversed()) {
-      await command('umount', ['-l', path]);
+      await runVolumeCommand('umount', ['-l', path]);
       removed.push(path);
     }
     await detachLoop(device);
   }
   for (const { path } of files.toReversed()) {
-    await command('umount', ['-l', path]);
+    await runVolumeCommand('umount', ['-l', path]);
     await rmdir(path).catch(() => undefined);
   }
   return removed;

@@ -28,7 +28,7 @@ export async function unlessDamaged<T>(work: Promise<T>): Promise<T | undefined>
   }
 }
 
-export const namesIn = async (disk: VolumeDisk, folder: string): Promise<string[]> =>
+export const listFolderIfExists = async (disk: VolumeDisk, folder: string): Promise<string[]> =>
   (await unlessMissing(disk.list(folder))) ?? [];
 
 /**
@@ -41,4 +41,5 @@ export async function deleteFolder(disk: VolumeDisk, folder: string, proof: stri
 }
 
 /** Deletes the folder of a copy, starting with `marks`, which marks it as complete (copy-files.ts). */
-export const deleteCopy = (disk: VolumeDisk, folder: string): Promise<void> => deleteFolder(disk, folder, 'marks');
+export const deleteCopyFolder = (disk: VolumeDisk, folder: string): Promise<void> =>
+  deleteFolder(disk, folder, 'marks');

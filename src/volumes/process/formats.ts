@@ -21,7 +21,7 @@ const XFS_IN_PROGRESS_AT = 126;
 
 type Run = (program: string, args: string[]) => Promise<unknown>;
 
-export const FORMATS: Record<string, (device: string, run: Run) => Promise<unknown>> = {
+export const FILE_SYSTEM_FORMATTERS: Record<string, (device: string, run: Run) => Promise<unknown>> = {
   // The volume is new, so it is all zeros. Nothing is left to initialize later, so that an idle volume costs nothing.
   async ext4(device, run) {
     const make = (options: string): Promise<unknown> =>

@@ -7,7 +7,7 @@ import { createServer, Socket } from 'node:net';
 import { once } from 'node:events';
 import { errorMessageOf } from '#src/base/fault.ts';
 
-export const ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOSYS: 38, EOPNOTSUPP: 95 } as const;
+export const FUSE_FILE_ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOSYS: 38, EOPNOTSUPP: 95 } as const;
 
 /** The maximum size of a write request, and therefore the memory that each write in flight may take. */
 const WRITE_BYTES_MAX = 256 * 1024;
@@ -28,7 +28,7 @@ const WRITE_HEAD = IN_HEAD + 40;
 const ROOT = 1;
 const FILE = 2;
 /** The name of the file in the mounted folder. */
-export const FILE_NAME = 'disk';
+export const FUSE_DISK_FILE_NAME = 'disk';
 
 const OP = {
   LOOKUP: 1,
@@ -62,7 +62,7 @@ const ZERO_RANGE = 16;
 const INIT_FLAGS = 1 | 32 | (1 << 15) | (1 << 18) | (1 << 22);
 
 /** The request handler. Each request is answered once, with `answer` or `fail`, in any order. */
-export interface FileRequests {
+export interface FuseFileRequestHandler {
   write(request: number, at: number, data: Uint8Array): void;
   read(request: number, at: number, length: number): void;
   /** Discards a range, which reads as zeros from then on. */
@@ -82,7 +82,7 @@ interface Block {
 const spare: Block[] = [];
 
 /** The buffers for requests. A write's data stays where it was read until it is freed. */
-export class RequestMemory {
+export class FuseRequestBuffers {
   #block: Block | undefined;
   readonly #lent = new Map<number, Block>();
 
@@ -120,7 +120,7 @@ type PipeHandle = { open(descriptor: number): number };
 type PipeClass = new (type: number) => PipeHandle;
 
 /** Node has no public way to poll a descriptor that is not a file, socket or terminal. Its internal pipe handle can. */
-export async function pipeClass(): Promise<PipeClass> {
+export async function loadPipeHandleClass(): Promise<PipeClass> {
   const server = createServer().listen(`\0kontiki-volumes-${process.pid}-${performance.now()}`);
   await once(server, 'listening');
   const handle = (server as unknown as { _handle: PipeHandle })._handle;
@@ -133,8 +133,8 @@ export const openFuse = (): number => openSync('/dev/fuse', constants.O_RDWR | c
 
 export class FuseFile {
   readonly #descriptor: number;
-  readonly #requests: FileRequests;
-  readonly #memory = new RequestMemory();
+  readonly #requests: FuseFileRequestHandler;
+  readonly #memory = new FuseRequestBuffers();
   /** The header of responses, which is the entire response to a write. */
   readonly #head = Buffer.alloc(OUT_HEAD);
   readonly #written = Buffer.alloc(OUT_HEAD + 8);
@@ -147,7 +147,7 @@ export class FuseFile {
   readonly #end: () => void;
 
   /** `descriptor` is mounted already, and belongs to this object from now on. */
-  constructor(descriptor: number, bytes: number, requests: FileRequests) {
+  constructor(descriptor: number, bytes: number, requests: FuseFileRequestHandler) {
     this.#descriptor = descriptor;
     this.#bytes = bytes;
     this.#requests = requests;
@@ -168,7 +168,7 @@ export class FuseFile {
   }
 
   async serve(): Promise<void> {
-    const Pipe = await pipeClass();
+    const Pipe = await loadPipeHandleClass();
     const handle = new Pipe(0);
     const code = handle.open(this.#descriptor);
     if (code !== 0) throw new Error(`the descriptor of a FUSE file cannot be watched: error ${code}`);
@@ -265,7 +265,7 @@ export class FuseFile {
       const at = Number(buffer.readBigUInt64LE(IN_HEAD + 8));
       const data = buffer.subarray(WRITE_HEAD, length);
       this.#waiting.set(request, data.length);
-      if (at + data.length > this.#bytes) this.fail(request, ERRNO.ENOSPC);
+      if (at + data.length > this.#bytes) this.fail(request, FUSE_FILE_ERRNO.ENOSPC);
       else {
         this.#memory.lend(request, buffer, length);
         this.#requests.write(request, at, data);
@@ -295,8 +295,8 @@ export class FuseFile {
         return;
       case OP.LOOKUP: {
         const name = buffer.toString('latin1', IN_HEAD, buffer.indexOf(0, IN_HEAD));
-        if (node !== ROOT || name !== FILE_NAME) {
-          this.#reply(request, ERRNO.ENOENT);
+        if (node !== ROOT || name !== FUSE_DISK_FILE_NAME) {
+          this.#reply(request, FUSE_FILE_ERRNO.ENOENT);
           return;
         }
         const entry = Buffer.alloc(40);
@@ -331,7 +331,7 @@ export class FuseFile {
       case OP.INTERRUPT:
         return;
       default:
-        this.#reply(request, ERRNO.ENOSYS);
+        this.#reply(request, FUSE_FILE_ERRNO.ENOSYS);
     }
   }
 

@@ -10,7 +10,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Fault } from '#src/base/fault.ts';
-import type { InheritedFiles } from '#src/volumes/shared/shares.ts';
+import type { InheritedSharedVolume } from '#src/volumes/shared/shares.ts';
 
 /** The timeout for the successor to start, and for pending requests to be answered. */
 const READY_MS = 30_000;
@@ -21,24 +21,24 @@ const READY_MS = 30_000;
 const FIRST_DESCRIPTOR = 4;
 
 /** A mounted volume that a successor process inherits. */
-export interface Inherited {
+export interface InheritedVolume {
   id: string;
   /** The descriptor of the volume's FUSE file. */
   descriptor: number;
   /** The volume's loop device, or '' for the files of a shared volume. */
   device: string;
   /** The inherited state of a shared volume's files. */
-  files?: InheritedFiles;
+  files?: InheritedSharedVolume;
 }
 
 /**
  * Starts a successor and hands the volumes to it. `letGo` is called when the successor is ready. Resolves when this
  * process can exit. Faults: VOLUME_SUCCESSOR, with nothing changed.
  */
-export async function handOver(
+export async function handOverVolumes(
   program: readonly string[],
   directory: string,
-  volumes: { held(): Inherited[]; letGo(): Promise<void> },
+  volumes: { held(): InheritedVolume[]; letGo(): Promise<void> },
 ): Promise<void> {
   const held = volumes.held();
   const [path = '', ...args] = program;
@@ -69,13 +69,13 @@ export async function handOver(
 }
 
 /** Receives the volumes from the predecessor process. Returns undefined if there is no predecessor. */
-export async function inherit(): Promise<Inherited[] | undefined> {
+export async function inheritVolumes(): Promise<InheritedVolume[] | undefined> {
   if (!process.connected) return undefined;
   // Exit if the predecessor cancels the handover and keeps the volumes.
   const leave = (): never => process.exit(1);
   process.once('disconnect', leave);
   process.send?.('ready');
-  const [inherited] = (await once(process, 'message')) as [Inherited[]];
+  const [inherited] = (await once(process, 'message')) as [InheritedVolume[]];
   process.off('disconnect', leave);
   if (process.connected) process.disconnect?.();
   return inherited;

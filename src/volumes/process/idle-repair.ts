@@ -24,7 +24,7 @@ const STALL_MS = 30_000;
 const FIRST_COMPARISON_MS = 10 * 60_000;
 const COMPARISON_MS = 24 * 60 * 60_000;
 
-export interface IdleRepairOptions {
+export interface IdleVolumeRepairOptions {
   clock: Clock;
   node: () => string;
   records: ReadonlyMap<string, VolumeRecord>;
@@ -39,8 +39,8 @@ const lacksCopy = ({ copies }: VolumeRecord): boolean => copies.some(({ state })
 const inSyncNodes = ({ copies }: VolumeRecord): string[] =>
   copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : []));
 
-export class IdleRepair {
-  readonly #options: IdleRepairOptions;
+export class IdleVolumeRepair {
+  readonly #options: IdleVolumeRepairOptions;
   /** The number of polls at which each volume needed a writer. It is negative during the pause after an attempt. */
   #polls = new Map<string, number>();
   #isPolling = false;
@@ -52,7 +52,7 @@ export class IdleRepair {
   /** For each volume, the `kontiki volume verify` request that the last attempt was made for. */
   #attempted = new Map<string, number | undefined>();
 
-  constructor(options: IdleRepairOptions) {
+  constructor(options: IdleVolumeRepairOptions) {
     this.#options = options;
   }
 

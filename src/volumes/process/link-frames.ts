@@ -7,16 +7,17 @@
  * volume with this one.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { DiskError, FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
+import type { DiskError, MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
 
 /** The maximum frame size, enough for the marks of a volume of 8 TiB. */
 const FRAME_BYTES_MAX = 64 * 1024 * 1024;
 const HEAD_BYTES = 8;
 
 /** The message type whose payload only src/volumes/shared interprets. */
-export const FILES = 'files';
-type FilesMessage = { type: typeof FILES; data: Uint8Array };
-export const isFiles = (message: AnyMessage): message is { type: string; data: Buffer } => message.type === FILES;
+export const SHARED_FILES_MESSAGE_TYPE = 'files';
+type FilesMessage = { type: typeof SHARED_FILES_MESSAGE_TYPE; data: Uint8Array };
+export const isSharedFilesMessage = (message: AnyMessage): message is { type: string; data: Buffer } =>
+  message.type === SHARED_FILES_MESSAGE_TYPE;
 
 /**
  * A frame kind: a message type and its numeric fields. If a type has several kinds, a message uses the last one whose
@@ -31,7 +32,7 @@ const TO_COPY: readonly Kind[] = [
   ['flush', 'generation', 'session', 'id'],
   ['even', 'generation', 'session', 'id', 'even', 'hot'],
   ['bye', 'generation', 'session', 'id'],
-  [FILES],
+  [SHARED_FILES_MESSAGE_TYPE],
   ['even', 'generation', 'session', 'id', 'even', 'hot', 'floor'],
   ['checksums', 'generation', 'session', 'id', 'at', 'length'],
 ];
@@ -41,7 +42,7 @@ const FROM_COPY: readonly Kind[] = [
   ['beat', 'session', 'sentMs'],
   ['done', 'session', 'id'],
   ['damaged', 'session', 'region'],
-  [FILES],
+  [SHARED_FILES_MESSAGE_TYPE],
   ['refused', 'generation', 'session'],
   ['welcome', 'session', 'even', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId'],
   ['welcome', 'session', 'even', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId', 'floor'],
@@ -116,14 +117,14 @@ function decode(kinds: readonly Kind[], frame: Buffer): { volume: string; messag
   return { volume: frame.toString('utf8', HEAD_BYTES - 4, numbersAt), message };
 }
 
-export const encodeToCopy = (volume: string, message: ToCopy | FilesMessage): Uint8Array[] =>
+export const encodeToCopy = (volume: string, message: MessageToCopy | FilesMessage): Uint8Array[] =>
   encode(TO_COPY, volume, message);
-export const encodeFromCopy = (volume: string, message: FromCopy | FilesMessage): Uint8Array[] =>
+export const encodeFromCopy = (volume: string, message: MessageFromCopy | FilesMessage): Uint8Array[] =>
   encode(FROM_COPY, volume, message);
-export const decodeToCopy = (frame: Buffer): { volume: string; message: ToCopy } =>
-  decode(TO_COPY, frame) as { volume: string; message: ToCopy };
-export const decodeFromCopy = (frame: Buffer): { volume: string; message: FromCopy } =>
-  decode(FROM_COPY, frame) as { volume: string; message: FromCopy };
+export const decodeToCopy = (frame: Buffer): { volume: string; message: MessageToCopy } =>
+  decode(TO_COPY, frame) as { volume: string; message: MessageToCopy };
+export const decodeFromCopy = (frame: Buffer): { volume: string; message: MessageFromCopy } =>
+  decode(FROM_COPY, frame) as { volume: string; message: MessageFromCopy };
 
 /** Splits a byte stream into frames, without their length prefix. Faults: VOLUME_FRAME. */
 export function createFrameSplitter(take: (frame: Buffer) => void): (chunk: Buffer) => void {

@@ -14,24 +14,30 @@ import type {
   VolumeTlsCredentials,
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
+import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
 import {
   createFrameSplitter,
   decodeFromCopy,
   decodeToCopy,
   encodeFromCopy,
   encodeToCopy,
-  FILES,
-  isFiles,
+  isSharedFilesMessage,
+  SHARED_FILES_MESSAGE_TYPE,
 } from './link-frames.ts';
 
 const RETRY_MS = 500;
 
-export interface LinkEvents {
+export interface VolumeLinkEvents {
   /** Called with a writer's message for a volume copy on this node. */
-  received(from: string, volume: string, message: ToCopy, answer: (message: FromCopy) => void, isAgent: boolean): void;
+  received(
+    from: string,
+    volume: string,
+    message: MessageToCopy,
+    answer: (message: MessageFromCopy) => void,
+    isAgent: boolean,
+  ): void;
   /** Called with a response from a volume copy on another node. */
-  answered(node: string, volume: string, message: FromCopy): void;
+  answered(node: string, volume: string, message: MessageFromCopy): void;
   opened(node: string): void;
   /**
    * Returns the handler for content requests from another process (content.ts). `agent` is the requesting node, if it
@@ -55,7 +61,7 @@ export interface LinkEvents {
  * The version of the message format. A process with another version is ignored: its copies fall behind until both run the
  * same release, and are then resynced. Version 1, from the first release with replicated volumes, names no protocol.
  */
-export const MESSAGES = 'kontiki-volumes-2';
+export const VOLUME_LINK_PROTOCOL = 'kontiki-volumes-2';
 
 interface Outgoing {
   socket: VolumeConnection;
@@ -63,10 +69,10 @@ interface Outgoing {
   send: Sender;
 }
 
-export class Links {
+export class VolumeLinks {
   readonly #clock: Clock;
   readonly #network: VolumeNetwork;
-  readonly #events: LinkEvents;
+  readonly #events: VolumeLinkEvents;
   #certificates: VolumeTlsCredentials | undefined;
   #server: VolumeServerHandle | undefined;
   readonly #outgoing = new Map<string, Outgoing>();
@@ -77,7 +83,7 @@ export class Links {
   /** The nodes with a different message version that have already been logged. */
   readonly #others = new Set<string>();
 
-  constructor({ clock, network }: { clock: Clock; network: VolumeNetwork }, events: LinkEvents) {
+  constructor({ clock, network }: { clock: Clock; network: VolumeNetwork }, events: VolumeLinkEvents) {
     this.#clock = clock;
     this.#network = network;
     this.#events = events;
@@ -121,7 +127,7 @@ export class Links {
   }
 
   /** Sends a message to a copy. It is dropped if the node has no open link, and `opened` later signals the new link. */
-  send(node: string, volume: string, message: ToCopy): void {
+  send(node: string, volume: string, message: MessageToCopy): void {
     const link = this.#outgoing.get(node);
     if (link?.isOpen === true)
       link.send(encodeToCopy(volume, message), message.type === 'write' && message.mayWait === true);
@@ -138,7 +144,7 @@ export class Links {
   /** Sends a request to the file server (home) of a shared volume. */
   ask(node: string, volume: string, data: Uint8Array): void {
     const link = this.#outgoing.get(node);
-    if (link?.isOpen === true) link.send(encodeToCopy(volume, { type: FILES, data }), false);
+    if (link?.isOpen === true) link.send(encodeToCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false);
   }
 
   close(): void {
@@ -158,12 +164,12 @@ export class Links {
     const send = createSender(socket, this.#clock);
     this.#read(socket, from, (frame) => {
       const { volume, message } = decodeToCopy(frame);
-      if (isFiles(message)) {
+      if (isSharedFilesMessage(message)) {
         this.#events.asked(
           from,
           volume,
           message.data,
-          (data) => send(encodeFromCopy(volume, { type: FILES, data }), false),
+          (data) => send(encodeFromCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false),
           isAgent,
         );
         return;
@@ -228,7 +234,7 @@ export class Links {
     });
     this.#read(socket, node, (frame) => {
       const { volume, message } = decodeFromCopy(frame);
-      if (isFiles(message)) this.#events.filesAnswered(node, volume, message.data);
+      if (isSharedFilesMessage(message)) this.#events.filesAnswered(node, volume, message.data);
       else this.#events.answered(node, volume, message);
     });
   }

@@ -4,19 +4,19 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { createSharesMachine } from '#src/volumes/shared/linux/machine.ts';
-import { Shares } from '#src/volumes/shared/shares.ts';
+import { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import * as device from './device.ts';
 import { FuseFile, openFuse } from './fuse.ts';
-import { handOver } from './handover.ts';
-import { MESSAGES } from './links.ts';
-import type { Machine } from './machine.ts';
+import { handOverVolumes } from './handover.ts';
+import { VOLUME_LINK_PROTOCOL } from './links.ts';
+import type { VolumeProcessMachine } from './machine.ts';
 import { bind, isMounted, seal, takesWrites, unbind } from './mount-points.ts';
 
-export function linuxMachine(clock: Clock): Machine {
+export function createLinuxVolumeMachine(clock: Clock): VolumeProcessMachine {
   return {
     clock,
     disk: volumeDisk,
-    network: createVolumeNetwork(MESSAGES),
+    network: createVolumeNetwork(VOLUME_LINK_PROTOCOL),
     kernel: {
       ...device,
       bind,
@@ -29,7 +29,7 @@ export function linuxMachine(clock: Clock): Machine {
       fileOf: (descriptor, bytes, requests) => new FuseFile(descriptor, bytes, requests),
     },
     pid: process.pid,
-    handOver,
-    createShares: (folder, host) => new Shares(folder, host, createSharesMachine()),
+    handOver: handOverVolumes,
+    createShares: (folder, host) => new SharedVolumeManager(folder, host, createSharesMachine()),
   };
 }

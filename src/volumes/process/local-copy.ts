@@ -1,17 +1,17 @@
 /** A volume copy on this node. It performs on the copy's files the operations that replication/copy.ts decides on. */
 import { join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Copy, type CopyHead, type DiskWork } from '#src/volumes/replication/copy.ts';
-import { type FromCopy, REGION_BYTES, type ToCopy } from '#src/volumes/replication/messages.ts';
-import { BlockSums, crcsOf, hashesOf } from './block-sums.ts';
-import { CopyFiles, reuse } from './copy-files.ts';
-import type { Storage } from './machine.ts';
+import { type CopyDiskOperation, CopyProtocol, type VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
+import { type MessageFromCopy, type MessageToCopy, REGION_BYTES } from '#src/volumes/replication/messages.ts';
+import { BlockChecksumFile, blockComparisonHashes, blockCrcs } from './block-sums.ts';
+import { CopyFiles, releaseReadBuffer } from './copy-files.ts';
+import type { VolumeStoragePorts } from './machine.ts';
 import { ProgressFile } from './progress-file.ts';
-import { SnapshotFiles } from './snapshot-files.ts';
+import { CopySnapshotFiles } from './snapshot-files.ts';
 import { markUnmarkedData } from './unmarked-data.ts';
 
-type Answer = (message: FromCopy) => void;
-type Result = Parameters<Copy['finished']>[1];
+type Answer = (message: MessageFromCopy) => void;
+type Result = Parameters<CopyProtocol['finished']>[1];
 
 /**
  * The maximum number of regions that one scrub step examines to find one to read. Of the regions with checksums, it
@@ -22,14 +22,14 @@ const CHECK_EVERY = 64;
 
 const originOf = (fileId: string, incarnation: string): string => `${incarnation} ${fileId}`;
 
-export class LocalCopy {
-  readonly files: CopyFiles<CopyHead>;
-  readonly snapshots: SnapshotFiles;
+export class LocalVolumeCopy {
+  readonly files: CopyFiles<VolumeCopyHeader>;
+  readonly snapshots: CopySnapshotFiles;
   readonly #clock: Clock;
-  readonly #copy: Copy;
+  readonly #copy: CopyProtocol;
   /** The newest link to each writer. */
   readonly #writerLinks = new Map<string, Answer>();
-  readonly #sums: BlockSums;
+  readonly #sums: BlockChecksumFile;
   readonly #progress: ProgressFile;
   readonly #fileId: string;
   #nextCheck = 0;
@@ -40,8 +40,8 @@ export class LocalCopy {
   #idle: (() => void) | undefined;
 
   private constructor(
-    files: CopyFiles<CopyHead>,
-    parts: { sums: BlockSums; snapshots: SnapshotFiles; progress: ProgressFile; clock: Clock },
+    files: CopyFiles<VolumeCopyHeader>,
+    parts: { sums: BlockChecksumFile; snapshots: CopySnapshotFiles; progress: ProgressFile; clock: Clock },
     { bytes, fileId, incarnation }: { bytes: number; fileId: string; incarnation: string },
   ) {
     const { sums, snapshots, progress, clock } = parts;
@@ -52,7 +52,7 @@ export class LocalCopy {
     this.#sums = sums;
     this.#clock = clock;
     const { stored } = files;
-    this.#copy = new Copy({
+    this.#copy = new CopyProtocol({
       ...(stored && { stored }),
       progress: progress.stored,
       origin: originOf(fileId, incarnation),
@@ -64,22 +64,26 @@ export class LocalCopy {
 
   /** Opens a copy. `incarnation` is that of the node's data directory. */
   static async open(
-    storage: Storage,
+    storage: VolumeStoragePorts,
     { folder, bytes, incarnation }: { folder: string; bytes: number; incarnation: string },
     log: (message: string) => void,
-  ): Promise<LocalCopy> {
-    const files = await CopyFiles.open<CopyHead>(storage, folder, bytes);
+  ): Promise<LocalVolumeCopy> {
+    const files = await CopyFiles.open<VolumeCopyHeader>(storage, folder, bytes);
     const { lastingIdentity: fileId } = await storage.disk.stat(join(folder, 'data'));
     if (files.stored?.head.origin?.endsWith(originOf(fileId, '')) === false) await markUnmarkedData(files);
-    const sums = await BlockSums.open(storage.disk, folder);
+    const sums = await BlockChecksumFile.open(storage.disk, folder);
     const regions = Math.ceil(bytes / REGION_BYTES);
     const isRight = sums.isRight.bind(sums);
-    const snapshots = await SnapshotFiles.open({ files, isRight, regions, log });
+    const snapshots = await CopySnapshotFiles.open({ files, isRight, regions, log });
     const progress = await ProgressFile.open(storage.disk, folder);
-    return new LocalCopy(files, { sums, snapshots, progress, clock: storage.clock }, { bytes, fileId, incarnation });
+    return new LocalVolumeCopy(
+      files,
+      { sums, snapshots, progress, clock: storage.clock },
+      { bytes, fileId, incarnation },
+    );
   }
 
-  get head(): CopyHead {
+  get head(): VolumeCopyHeader {
     return this.#copy.head;
   }
 
@@ -91,7 +95,7 @@ export class LocalCopy {
     this.#copy.origin = originOf(this.#fileId, incarnation);
   }
 
-  receive(from: string, message: ToCopy, answer: Answer): void {
+  receive(from: string, message: MessageToCopy, answer: Answer): void {
     this.#writerLinks.set(from, answer);
     this.#copy.receive(from, message, this.#clock.monotonicMs());
     this.#pump();
@@ -128,7 +132,7 @@ export class LocalCopy {
     });
   }
 
-  #checksums(work: Extract<DiskWork, { type: 'checksums' }>, finished: (result: Result) => void): void {
+  #checksums(work: Extract<CopyDiskOperation, { type: 'checksums' }>, finished: (result: Result) => void): void {
     const region = work.at / REGION_BYTES;
     const mayUseStored = work.isQuick && work.length === REGION_BYTES && this.#copy.isSettled(region);
     const stored = mayUseStored ? this.#sums.get(region, this.#copy.marks[region]!) : undefined;
@@ -138,8 +142,8 @@ export class LocalCopy {
     }
     this.#read(work, (result) => {
       const { data } = result;
-      const checksums = data && (work.isQuick ? crcsOf(data) : hashesOf(data));
-      if (data !== undefined) reuse(data);
+      const checksums = data && (work.isQuick ? blockCrcs(data) : blockComparisonHashes(data));
+      if (data !== undefined) releaseReadBuffer(data);
       finished(checksums === undefined ? result : { data: checksums });
     });
   }
@@ -166,7 +170,7 @@ export class LocalCopy {
         if (isSame && data !== undefined && !isKnown) this.#sums.set(region, mark, data);
         else if (isSame && (data === undefined || !this.#sums.isRight(region * REGION_BYTES, data, marks)))
           this.#copy.damaged(region);
-        if (data !== undefined) reuse(data);
+        if (data !== undefined) releaseReadBuffer(data);
         this.#pump();
         if (this.#working === 0) this.#idle?.();
       });

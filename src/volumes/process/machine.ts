@@ -6,28 +6,28 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { VolumeNetwork } from '#src/base/ports/volume-network.ts';
-import type { SharesHost } from '#src/volumes/shared/ports.ts';
-import type { Shares } from '#src/volumes/shared/shares.ts';
+import type { SharedVolumesHost } from '#src/volumes/shared/ports.ts';
+import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type * as device from './device.ts';
-import type { FileRequests, FuseFile } from './fuse.ts';
-import type { handOver } from './handover.ts';
+import type { FuseFile, FuseFileRequestHandler } from './fuse.ts';
+import type { handOverVolumes } from './handover.ts';
 import type * as mountPoints from './mount-points.ts';
 
-export interface Storage {
+export interface VolumeStoragePorts {
   disk: VolumeDisk;
   clock: Clock;
 }
 
-export interface Machine extends Storage {
+export interface VolumeProcessMachine extends VolumeStoragePorts {
   network: VolumeNetwork;
-  kernel: Kernel;
+  kernel: VolumeKernel;
   pid: number;
-  handOver: typeof handOver;
+  handOver: typeof handOverVolumes;
   /** Creates the manager of shared volumes, which have their own FUSE mounts and processes. */
-  createShares(folder: string, host: SharesHost): SharedVolumes;
+  createShares(folder: string, host: SharedVolumesHost): SharedVolumes;
 }
 
-export type SharedVolumes = Pick<Shares, keyof Shares>;
+export type SharedVolumes = Pick<SharedVolumeManager, keyof SharedVolumeManager>;
 
 /** The file through which the kernel reads and writes a volume. */
 export type KernelFile = Omit<Pick<FuseFile, keyof FuseFile>, 'ended'>;
@@ -49,9 +49,9 @@ type Devices = Pick<
 >;
 
 /** The kernel operations for FUSE, loop devices and mounts. */
-export interface Kernel extends Devices, Pick<typeof mountPoints, keyof typeof mountPoints> {
+export interface VolumeKernel extends Devices, Pick<typeof mountPoints, keyof typeof mountPoints> {
   openFuse(): number;
   /** Closes a FUSE descriptor that was not passed to `fileOf`. */
   closeFuse(descriptor: number): void;
-  fileOf(descriptor: number, bytes: number, requests: FileRequests): KernelFile;
+  fileOf(descriptor: number, bytes: number, requests: FuseFileRequestHandler): KernelFile;
 }

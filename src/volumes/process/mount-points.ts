@@ -5,7 +5,7 @@
 import { lstat, mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { command, mountPoints, unmount } from './device.ts';
+import { listMountPoints, runVolumeCommand, unmount } from './device.ts';
 import { unlessMissing } from './folders.ts';
 
 /**
@@ -15,7 +15,7 @@ import { unlessMissing } from './folders.ts';
  */
 const UNMOUNT_AND_REMOVE = 'umount -l "$0" && rm -d "$0"';
 
-export const isMounted = (path: string): boolean => mountPoints().some((point) => point.path === path);
+export const isMounted = (path: string): boolean => listMountPoints().some((point) => point.path === path);
 
 /** Bind-mounts a file system, or the device itself as a file. Faults: VOLUME_UNSTAGED. */
 export async function bind(source: string, path: string, how: { isReadOnly: boolean; isFile: boolean }): Promise<void> {
@@ -28,8 +28,8 @@ export async function bind(source: string, path: string, how: { isReadOnly: bool
     await rm(path, { force: true }).catch(() => undefined);
     await mkdir(path, { recursive: true, mode: 0o750 });
   }
-  await command('mount', ['--bind', source, path]);
-  if (how.isReadOnly) await command('mount', ['-o', 'remount,bind,ro', path]);
+  await runVolumeCommand('mount', ['--bind', source, path]);
+  if (how.isReadOnly) await runVolumeCommand('mount', ['-o', 'remount,bind,ro', path]);
 }
 
 /**
@@ -39,9 +39,15 @@ export async function bind(source: string, path: string, how: { isReadOnly: bool
  */
 export async function seal(path: string, leftOver: string): Promise<string | undefined> {
   if (isMounted(path))
-    await command('unshare', ['--mount', '--propagation', 'private', 'sh', '-c', UNMOUNT_AND_REMOVE, path]).catch(() =>
-      unmount(path, '-l'),
-    );
+    await runVolumeCommand('unshare', [
+      '--mount',
+      '--propagation',
+      'private',
+      'sh',
+      '-c',
+      UNMOUNT_AND_REMOVE,
+      path,
+    ]).catch(() => unmount(path, '-l'));
   if (isMounted(path)) throw new Fault('VOLUME_COMMAND', `${path} is still mounted`, 'later');
   // The path is already blocked.
   if ((await unlessMissing(lstat(path)))?.isFile() === true) return undefined;
@@ -80,7 +86,7 @@ async function moveInto(folder: string, path: string): Promise<string> {
   } catch (error) {
     // Rename fails across devices, and the volumes may be on a separate disk.
     if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
-    await command('mv', [path, kept]);
+    await runVolumeCommand('mv', [path, kept]);
   }
   return kept;
 }
@@ -90,7 +96,7 @@ async function moveInto(folder: string, path: string): Promise<string> {
  * once a write to their journal has failed.
  */
 export async function takesWrites(path: string): Promise<boolean> {
-  return await command('touch', ['--no-create', '--reference', path, path]).then(
+  return await runVolumeCommand('touch', ['--no-create', '--reference', path, path]).then(
     () => true,
     // A file system that is only slow does not count as failed.
     (error: Error) => !/Read-only file system|Input\/output error/.test(error.message),

@@ -16,7 +16,7 @@ export interface StagedVolume {
   published: { path: string; isReadOnly: boolean }[];
 }
 
-export class Mounts {
+export class StagedVolumeList {
   readonly #disk: VolumeDisk;
   readonly #file: string;
   readonly #staged: Map<string, StagedVolume>;
@@ -28,9 +28,9 @@ export class Mounts {
     this.#staged = new Map(staged.map((volume) => [volume.id, volume]));
   }
 
-  static async open(file: string, disk = volumeDisk): Promise<Mounts> {
+  static async open(file: string, disk = volumeDisk): Promise<StagedVolumeList> {
     const text = (await unlessMissing(disk.readFile(file)))?.toString() ?? '[]';
-    return new Mounts(disk, file, JSON.parse(text) as StagedVolume[]);
+    return new StagedVolumeList(disk, file, JSON.parse(text) as StagedVolume[]);
   }
 
   get all(): StagedVolume[] {

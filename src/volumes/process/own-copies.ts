@@ -14,15 +14,22 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
 import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
-import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import type { CopyState } from '#src/volumes/records/messages.ts';
-import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
+import { isCopyWithinLineage, type VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
+import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
+import type { VolumeCopyReport } from '#src/volumes/records/messages.ts';
+import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
 import { watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
-import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
-import { namesIn, unlessDamaged } from './folders.ts';
-import { LocalCopy } from './local-copy.ts';
-import type { Storage } from './machine.ts';
+import {
+  buildCopyMetadata,
+  readCopyMetadata,
+  copyLabelForRecord,
+  readCopyLabel,
+  writeCopyLabel,
+  type CopyLabel,
+} from './copy-label.ts';
+import { listFolderIfExists, unlessDamaged } from './folders.ts';
+import { LocalVolumeCopy } from './local-copy.ts';
+import type { VolumeStoragePorts } from './machine.ts';
 import { RemovedCopies } from './removed-copies.ts';
 import { SetAsideCopies } from './set-aside.ts';
 
@@ -35,7 +42,7 @@ const EARLY_MAX = 10_000;
 const CHECK_SOON_MS = 250;
 const CHECK_MS = 5000;
 
-export interface OwnCopiesEvents {
+export interface NodeVolumeCopiesEvents {
   recordOf(id: string): VolumeRecord | undefined;
   /**
    * Fetches the newest record from the cluster, which is also delivered through `learn`. Returns undefined if there is
@@ -52,29 +59,29 @@ export interface OwnCopiesEvents {
   /** Called when the result of `states` may have changed. */
   changed(): void;
   log(message: string): void;
-  problems: ProcessProblems;
+  problems: VolumeProcessProblems;
 }
 
 interface Held {
-  copy: LocalCopy;
+  copy: LocalVolumeCopy;
   label: CopyLabel | undefined;
   /** The epoch of the record that the copy last agreed with. */
   epoch?: string | undefined;
 }
 
-export class OwnCopies {
+export class NodeVolumeCopies {
   readonly #disk: VolumeDisk;
   readonly #clock: Clock;
   readonly #readClock: () => ClockReading;
   readonly #folder: string;
-  readonly #on: OwnCopiesEvents;
+  readonly #on: NodeVolumeCopiesEvents;
   readonly #held = new Map<string, Held>();
   /** The copies that writers may use, a subset of those in `#held`. */
-  readonly open = new Map<string, LocalCopy>();
+  readonly open = new Map<string, LocalVolumeCopy>();
   /** The outcome of the last comparison, with the revision of the record. */
   readonly #compared = new Map<string, { revision: number; trouble?: string }>();
   /** The cached metadata of copies that no record names, whose files therefore do not change. */
-  readonly #unnamed = new Map<string, CopyFacts>();
+  readonly #unnamed = new Map<string, VolumeCopyMetadata>();
   readonly #removed: RemovedCopies;
   readonly #setAside: SetAsideCopies;
   /** Serializes opening, closing and moving the files of each volume. */
@@ -89,7 +96,7 @@ export class OwnCopies {
   #checking: Timer | undefined;
 
   /** `folder` is the `volumes` folder in the data directory. */
-  constructor(storage: Storage, folder: string, on: OwnCopiesEvents) {
+  constructor(storage: VolumeStoragePorts, folder: string, on: NodeVolumeCopiesEvents) {
     this.#disk = storage.disk;
     this.#clock = storage.clock;
     this.#readClock = watchClockJumps(storage.clock);
@@ -121,7 +128,7 @@ export class OwnCopies {
   }
 
   async #compareEach(attempt: (id: string, work: Promise<unknown>) => Promise<unknown>): Promise<void> {
-    const stored = [...(await namesIn(this.#disk, this.#folder)), ...(await this.#setAside.list()).keys()];
+    const stored = [...(await listFolderIfExists(this.#disk, this.#folder)), ...(await this.#setAside.list()).keys()];
     for (const id of new Set([...stored, ...this.#compared.keys()])) {
       if (this.#isNamed(this.#on.recordOf(id))) await this.#reconcile(id);
       if (this.#isNamed(this.#on.recordOf(id)) || !this.#on.isKnowing()) this.#unnamedMs.delete(id);
@@ -154,7 +161,7 @@ export class OwnCopies {
   }
 
   /** Returns this node's copy of a volume, waiting for one that is still being opened. */
-  async of(id: string): Promise<LocalCopy | undefined> {
+  async of(id: string): Promise<LocalVolumeCopy | undefined> {
     return await this.#serialized(id, async () => await Promise.resolve(this.open.get(id)));
   }
 
@@ -232,7 +239,11 @@ export class OwnCopies {
     if (this.#isUncompared(record, held)) return;
     const isOther = (held.label?.volume ?? id) !== id;
     const isNewer = held.copy.head.even === setAsideAt;
-    if (isOther || isNewer || (!this.open.has(id) && !isKnown(await this.#factsOf(held), record, this.#node))) {
+    if (
+      isOther ||
+      isNewer ||
+      (!this.open.has(id) && !isCopyWithinLineage(await this.#factsOf(held), record, this.#node))
+    ) {
       await this.#moveAside(
         id,
         isOther ? `it is of ${held.label!.volume}` : 'it has writes that the cluster does not know',
@@ -240,10 +251,10 @@ export class OwnCopies {
       held = await this.#openFiles(record);
     }
     held.copy.incarnation = this.#on.incarnation();
-    const label = labelOf(record);
+    const label = copyLabelForRecord(record);
     const isGone = (await held.copy.files.measure()).isGone;
     if (label !== undefined && !isGone && JSON.stringify(label) !== JSON.stringify(held.label)) {
-      await writeLabel(this.#disk, held.copy.files.folder, label);
+      await writeCopyLabel(this.#disk, held.copy.files.folder, label);
       held.label = label;
     }
     if (!isGone) await held.copy.grow(bytes);
@@ -274,15 +285,15 @@ export class OwnCopies {
     this.#unnamed.delete(id);
     if (await this.#removed.takeBack(record, this.#node)) this.#on.log(`the removed copy of ${id} is used again`);
     const isBehind = copies.some(({ node, state }) => node === this.#node && state === 'behind');
-    await factsIn(this.#disk, folder).catch(async (error: unknown) => {
+    await readCopyMetadata(this.#disk, folder).catch(async (error: unknown) => {
       if (!isBehind || !(isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError)) throw error;
       await this.#moveAside(id, errorMessageOf(error));
     });
-    const label = await readLabel(this.#disk, folder);
+    const label = await readCopyLabel(this.#disk, folder);
     const storage = { disk: this.#disk, clock: this.#clock };
     const held = {
       label,
-      copy: await LocalCopy.open(storage, { folder, bytes, incarnation: this.#on.incarnation() }, (message) =>
+      copy: await LocalVolumeCopy.open(storage, { folder, bytes, incarnation: this.#on.incarnation() }, (message) =>
         this.#on.log(message),
       ),
     };
@@ -304,7 +315,7 @@ export class OwnCopies {
     const folder = join(this.#folder, id);
     if (!this.#disk.exists(folder)) return;
     // Damaged files may still hold the data, so they are set aside too.
-    const facts = await factsIn(this.#disk, folder).catch(() => undefined);
+    const facts = await readCopyMetadata(this.#disk, folder).catch(() => undefined);
     if (facts?.even === 0) await this.#removed.add(id, this.#clock.wallMs());
     else this.#on.log(`the copy of ${id} is set aside in ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`);
   }
@@ -321,20 +332,20 @@ export class OwnCopies {
       this.#unnamedMs.delete(id);
       if (record === undefined && cluster !== undefined) await this.#setAside.discardAll(id, cluster);
       if (!this.#disk.exists(join(this.#folder, id))) return;
-      const facts = await unlessDamaged(factsIn(this.#disk, join(this.#folder, id)));
+      const facts = await unlessDamaged(readCopyMetadata(this.#disk, join(this.#folder, id)));
       // A copy from another cluster is left in place. The restored cluster finds it through this node's report
       // (../records/audit.ts).
       const isOfOther = cluster !== undefined && (record?.cluster ?? facts?.cluster ?? cluster) !== cluster;
       if (isOfOther && facts?.even !== 0) return;
-      if (record === undefined || facts === undefined || isKnown(facts, record, this.#node))
+      if (record === undefined || facts === undefined || isCopyWithinLineage(facts, record, this.#node))
         await this.#removed.add(id, this.#clock.wallMs());
       else await this.#moveAside(id, 'it has writes that the cluster does not know');
     });
   }
 
-  async #factsOf({ copy, label }: Held): Promise<CopyFacts> {
+  async #factsOf({ copy, label }: Held): Promise<VolumeCopyMetadata> {
     const { bytes, isGone } = await copy.files.measure();
-    return factsFrom(
+    return buildCopyMetadata(
       label,
       isGone
         ? { head: undefined, bytes, cuts: [] }
@@ -343,8 +354,8 @@ export class OwnCopies {
   }
 
   /** Returns the state of each volume copy on this node. */
-  async states(): Promise<Record<string, CopyState>> {
-    const states: Record<string, CopyState> = {};
+  async states(): Promise<Record<string, VolumeCopyReport>> {
+    const states: Record<string, VolumeCopyReport> = {};
     for (const id of new Set([...(await this.#disk.list(this.#folder).catch(() => [])), ...this.#compared.keys()]))
       states[id] = await this.#serialized(id, () => this.#stateOf(id));
     for (const [id, removed] of await this.#removed.usedBytes()) states[id] = { ...states[id], removed };
@@ -352,12 +363,13 @@ export class OwnCopies {
     return states;
   }
 
-  async #stateOf(id: string): Promise<CopyState> {
+  async #stateOf(id: string): Promise<VolumeCopyReport> {
     const held = this.#held.get(id);
     const compared = this.#compared.get(id);
     if (held === undefined && compared !== undefined) return compared;
     if (held === undefined) {
-      const copy = this.#unnamed.get(id) ?? (await factsIn(this.#disk, join(this.#folder, id)).catch(() => undefined));
+      const copy =
+        this.#unnamed.get(id) ?? (await readCopyMetadata(this.#disk, join(this.#folder, id)).catch(() => undefined));
       if (copy !== undefined) this.#unnamed.set(id, copy);
       return { ...(copy && { copy }) };
     }
@@ -376,7 +388,13 @@ export class OwnCopies {
    * on, because the copy itself rejects replaced writers. The exception is a writer from an earlier epoch, which is
    * rejected here, because the copy may not have learned that its epoch has ended.
    */
-  received(from: string, id: string, message: ToCopy, answer: (message: FromCopy) => void, mayAsk = true): void {
+  received(
+    from: string,
+    id: string,
+    message: MessageToCopy,
+    answer: (message: MessageFromCopy) => void,
+    mayAsk = true,
+  ): void {
     const record = this.#on.recordOf(id);
     const copy = this.open.get(id);
     const { generation } = message;

@@ -17,32 +17,37 @@ import type { ContentRequestHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { AgentRight } from '#src/volumes/records/messages.ts';
+import type { AgentVolumePermission } from '#src/volumes/records/messages.ts';
 import { isOfEarlierCluster } from '#src/volumes/records/lineage.ts';
-import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import { AgentAccess } from './agent-access.ts';
-import { Control, type FromNode, type Question, type VolumeState } from './control.ts';
-import { IdleRepair } from './idle-repair.ts';
-import { Links } from './links.ts';
+import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
+import { AgentVolumeAccess } from './agent-access.ts';
+import {
+  type ReportedVolumeState,
+  type VolumeControlMessage,
+  type VolumeControlRequest,
+  VolumeControlSocket,
+} from './control.ts';
+import { IdleVolumeRepair } from './idle-repair.ts';
+import { VolumeLinks } from './links.ts';
 import type { StagedVolume } from './mounts.ts';
-import type { LocalCopy } from './local-copy.ts';
-import { OwnCopies } from './own-copies.ts';
+import type { LocalVolumeCopy } from './local-copy.ts';
+import { NodeVolumeCopies } from './own-copies.ts';
 import { SnapshotRepair } from './snapshot-repair.ts';
 import type { ServedVolume } from './served-volume.ts';
-import { Growth } from '#src/volumes/shared/growth.ts';
-import type { Machine, SharedVolumes } from './machine.ts';
-import type { Inherited } from './handover.ts';
-import { CLOSE_MS, SERVE_MS, Writers } from './writers.ts';
+import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
+import type { SharedVolumes, VolumeProcessMachine } from './machine.ts';
+import type { InheritedVolume } from './handover.ts';
+import { VOLUME_SERVE_TIMEOUT_MS, VolumeWriters, WRITER_CLOSE_TIMEOUT_MS } from './writers.ts';
 
 const STATE_MS = 100;
 /** The state reporting delay while volumes are being written, when their state changes constantly. */
 const BUSY_STATE_MS = 1000;
-export interface ProcessOptions {
+export interface VolumesProcessOptions {
   /** The node's data directory. */
   directory: string;
   /** The identity of the running program (src/host/machine.ts). */
   program: string;
-  machine: Machine;
+  machine: VolumeProcessMachine;
   log: (message: string) => void;
   /**
    * Starts the CSI driver and registers it, once the process has learned its node's name. Returns a function that stops
@@ -64,46 +69,46 @@ const GUESTS_MS = 2000;
 
 export class VolumesProcess {
   readonly clock: Clock;
-  readonly #machine: Machine;
+  readonly #machine: VolumeProcessMachine;
   readonly #folder: string;
-  readonly #control: Control;
-  readonly #links: Links;
+  readonly #control: VolumeControlSocket;
+  readonly #links: VolumeLinks;
   readonly #log: (message: string) => void;
   #node = '';
   #incarnation = '';
   #cluster: string | undefined;
   readonly #records = new Map<string, VolumeRecord>();
-  readonly #copies: OwnCopies;
-  readonly #writers: Writers;
+  readonly #copies: NodeVolumeCopies;
+  readonly #writers: VolumeWriters;
   /** Serializes the calls for each volume. */
   readonly #queues = new Map<string, Promise<unknown>>();
   /** The number of calls for each volume, including the running one. */
   readonly #calls = new Map<string, number>();
-  readonly #idleRepair: IdleRepair;
+  readonly #idleRepair: IdleVolumeRepair;
   readonly #snapshotRepair: SnapshotRepair;
-  readonly #problems = new ProcessProblems();
+  readonly #problems = new VolumeProcessProblems();
   #isHandingOver = false;
   /** Set while a successor starts. Resolves if the handover fails and this process has to continue. */
   #failedHandover: Promise<void> | undefined;
   /** Resolves when the next records arrive. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: SharedVolumes;
-  readonly #growth: Growth;
+  readonly #growth: SharedVolumeGrower;
   #reporting: Timer | undefined;
   #reported = '';
   #hasStarted = false;
   readonly #started = Promise.withResolvers<void>();
 
   readonly #program: string;
-  readonly #serveCsi: ProcessOptions['serveCsi'];
+  readonly #serveCsi: VolumesProcessOptions['serveCsi'];
   readonly #gone: () => void;
-  #csi: ReturnType<ProcessOptions['serveCsi']> | undefined;
-  #inherited: readonly Inherited[] = [];
-  readonly #answerFor: ProcessOptions['answerFor'];
+  #csi: ReturnType<VolumesProcessOptions['serveCsi']> | undefined;
+  #inherited: readonly InheritedVolume[] = [];
+  readonly #answerFor: VolumesProcessOptions['answerFor'];
   /** Closes the socket for the node's requests about content. */
   #closePieces: (() => void) | undefined;
 
-  constructor({ directory, program, machine, log, serveCsi, answerFor, gone }: ProcessOptions) {
+  constructor({ directory, program, machine, log, serveCsi, answerFor, gone }: VolumesProcessOptions) {
     const { clock } = machine;
     this.clock = clock;
     this.#machine = machine;
@@ -137,7 +142,7 @@ export class VolumesProcess {
       warn: (message) => this.#warn(message),
       log,
     });
-    this.#growth = new Growth({
+    this.#growth = new SharedVolumeGrower({
       clock,
       log,
       problems: this.#problems,
@@ -145,11 +150,11 @@ export class VolumesProcess {
       growMounted: (id, bytes) => this.expand(id, bytes),
       mountAnew: (id) => this.#shares.mountAnew(id),
     });
-    this.#control = new Control(
+    this.#control = new VolumeControlSocket(
       machine,
       (message) => void this.#heard(message).catch((error) => log(errorMessageOf(error))),
     );
-    this.#copies = new OwnCopies(machine, this.#folder, {
+    this.#copies = new NodeVolumeCopies(machine, this.#folder, {
       recordOf: (id) => this.#records.get(id),
       newest: (id) => this.ask({ record: id }),
       cluster: () => this.#cluster,
@@ -163,7 +168,7 @@ export class VolumesProcess {
       changed: () => this.#reportState(),
       log: (message) => this.#warn(message),
     });
-    this.#idleRepair = new IdleRepair({
+    this.#idleRepair = new IdleVolumeRepair({
       clock,
       node,
       records: this.#records,
@@ -179,13 +184,13 @@ export class VolumesProcess {
       problems: this.#problems,
       changed: () => this.#reportState(BUSY_STATE_MS),
     });
-    const agents = new AgentAccess({
+    const agents = new AgentVolumeAccess({
       clock,
       problems: this.#problems,
       recordOf: (id) => this.#records.get(id),
       ask: (agent, id) => this.agentsMay({ node: agent, id }),
     });
-    this.#links = new Links(machine, {
+    this.#links = new VolumeLinks(machine, {
       received: (from, id, message, answer, isAgent) => {
         const deliver = (): void => this.#copies.received(from, id, message, answer);
         // This response tells a writer that it was replaced.
@@ -213,7 +218,7 @@ export class VolumesProcess {
       filesAnswered: (node, id, data) => this.#shares.answered(node, id, data),
       log,
     });
-    this.#writers = new Writers(machine, this.#folder, {
+    this.#writers = new VolumeWriters(machine, this.#folder, {
       node,
       log,
       records: this.#records,
@@ -236,7 +241,7 @@ export class VolumesProcess {
    * Starts the process. `inherited` lists the volumes that the previous process left mounted. They are not accessed
    * until they are served.
    */
-  async start(inherited?: readonly Inherited[]): Promise<void> {
+  async start(inherited?: readonly InheritedVolume[]): Promise<void> {
     const { disk, kernel, network } = this.#machine;
     const missing = kernel.missingHere();
     if (missing !== undefined) throw new Fault('VOLUME_MACHINE', missing, 'elsewhere');
@@ -269,7 +274,7 @@ export class VolumesProcess {
     await Promise.race([ended, pause(this.clock, STOP_MS)]);
     // Writes that are still pending fail now, so that nothing waits forever for unreachable copies.
     await this.#machine.kernel.cleanUp(join(this.#folder, 'files'));
-    await Promise.race([ended, pause(this.clock, CLOSE_MS)]);
+    await Promise.race([ended, pause(this.clock, WRITER_CLOSE_TIMEOUT_MS)]);
     // All nodes may stop at once, and others may still be writing their Pods' last data to the copies here.
     for (const endMs = this.clock.monotonicMs() + GUESTS_MS; this.#links.hasGuests && this.clock.monotonicMs() < endMs;)
       await pause(this.clock, 20);
@@ -305,7 +310,7 @@ export class VolumesProcess {
     // they continue here.
     const failed = Promise.withResolvers<void>();
     this.#failedHandover = failed.promise;
-    const held: Inherited[] = [
+    const held: InheritedVolume[] = [
       ...[...this.#writers.served.values()].flatMap(({ volume, device: loop }) =>
         loop === undefined || volume.hasEnded
           ? []
@@ -353,7 +358,7 @@ export class VolumesProcess {
     return this.#node;
   }
 
-  async ask(question: Question): Promise<VolumeRecord | undefined> {
+  async ask(question: VolumeControlRequest): Promise<VolumeRecord | undefined> {
     const value = ((await this.#control.ask(question)) ?? undefined) as VolumeRecord | undefined;
     if (typeof value?.id === 'string') this.#learn(value);
     return value;
@@ -363,7 +368,7 @@ export class VolumesProcess {
    * Asks the cluster whether agents have a permission. Servers of earlier releases do not support this request, and
    * allow everything.
    */
-  async agentsMay(mayOpen: AgentRight): Promise<boolean> {
+  async agentsMay(mayOpen: AgentVolumePermission): Promise<boolean> {
     return ((await this.#control.ask({ mayOpen })) as { isAllowed?: boolean } | null)?.isAllowed !== false;
   }
 
@@ -447,7 +452,7 @@ export class VolumesProcess {
 
   async expand(id: string, bytes: number): Promise<number> {
     return await this.#serialized(id, async () => {
-      const until = this.clock.monotonicMs() + SERVE_MS;
+      const until = this.clock.monotonicMs() + VOLUME_SERVE_TIMEOUT_MS;
       // The file server (home) may be on another node, where the volume grows as soon as its record does.
       if (this.#shares.has(id)) await this.ask({ record: id });
       while ((this.#records.get(id)?.bytes ?? 0) < bytes) {
@@ -464,7 +469,7 @@ export class VolumesProcess {
   // ── the content of whole volumes ────────────────────────────────────────────────────────────
 
   /** Returns this node's copy of a volume. */
-  async copyOf(id: string): Promise<LocalCopy | undefined> {
+  async copyOf(id: string): Promise<LocalVolumeCopy | undefined> {
     return await this.#copies.of(id);
   }
 
@@ -510,7 +515,7 @@ export class VolumesProcess {
 
   // ── the node ────────────────────────────────────────────────────────────────────────────────
 
-  async #heard({ hello, records, cluster, peers, succeed, end, ping }: FromNode): Promise<void> {
+  async #heard({ hello, records, cluster, peers, succeed, end, ping }: VolumeControlMessage): Promise<void> {
     if (ping === true) {
       // Probe the disk, because the threads that read and write the copies may hang while this thread still runs.
       // The ping is answered even after an error, because the node stops sending pings while several are unanswered.
@@ -594,7 +599,7 @@ export class VolumesProcess {
     });
   }
 
-  async #state(): Promise<Record<string, VolumeState>> {
+  async #state(): Promise<Record<string, ReportedVolumeState>> {
     const state = await this.#copies.states();
     for (const [id, { volume }] of this.#writers.served)
       state[id] = { ...state[id], missing: volume.missing, state: volume.state, verifying: volume.verifying };

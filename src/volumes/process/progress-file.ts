@@ -1,5 +1,5 @@
 /**
- * The file `progress` next to a copy's data (`Progress` in ../replication/copy.ts). It is written to the page cache
+ * The file `progress` next to a copy's data (`CopyProgress` in ../replication/copy.ts). It is written to the page cache
  * before each response, and never synced, because a second sync would double the time of a database's commit.
  *
  * The layout is a CRC-32 of the rest, the three numbers (f64), and the boot id padded with zeros. Little endian.
@@ -7,7 +7,7 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
-import type { Progress } from '#src/volumes/replication/copy.ts';
+import type { CopyProgress } from '#src/volumes/replication/copy.ts';
 
 const ACKNOWLEDGED_AT = 4;
 const FLUSH_GENERATION_AT = 12;
@@ -17,7 +17,7 @@ const FILE_BYTES = 96;
 
 export class ProgressFile {
   /** The progress read from the file, or undefined if the file is new or torn. */
-  readonly stored: Progress | undefined;
+  readonly stored: CopyProgress | undefined;
   readonly #file: VolumeFileHandle;
   readonly #bytes = Buffer.alloc(FILE_BYTES);
   readonly #checked = this.#bytes.subarray(ACKNOWLEDGED_AT);
@@ -39,7 +39,7 @@ export class ProgressFile {
     return new ProgressFile(await disk.open(join(folder, 'progress'), 'any'));
   }
 
-  write({ acknowledged, flushGeneration, flushId, life }: Progress): void {
+  write({ acknowledged, flushGeneration, flushId, life }: CopyProgress): void {
     const bytes = this.#bytes;
     if (life !== this.#life) bytes.fill(0, LIFE_AT).write(life, LIFE_AT);
     this.#life = life;

@@ -15,8 +15,8 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { deleteFolder, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
-import { differences, syncFile, writeParts } from './regions.ts';
+import { deleteFolder, listFolderIfExists, unlessDamaged, unlessMissing } from './folders.ts';
+import { differingBlocks, syncFile, writePiecesToFile } from './regions.ts';
 
 /** The disk space that a snapshot must leave free for the volumes in use, or a tenth of the disk if that is less. */
 const RESERVE_BYTES = 1024 ** 3;
@@ -65,11 +65,11 @@ export class ReceivedSnapshots {
   static async open(disk: VolumeDisk, copy: string, log: (message: string) => void): Promise<ReceivedSnapshots> {
     const folder = join(copy, 'snapshots');
     const heads: Head[] = [];
-    for (const mark of await namesIn(disk, folder)) {
+    for (const mark of await listFolderIfExists(disk, folder)) {
       const head = await headIn(disk, join(folder, mark));
       if (head !== undefined) heads.push(head);
       // A snapshot with a damaged header is kept until it is fetched again.
-      else if (!(await namesIn(disk, join(folder, mark))).includes('head'))
+      else if (!(await listFolderIfExists(disk, join(folder, mark))).includes('head'))
         await deleteFolder(disk, join(folder, mark), 'head');
     }
     return new ReceivedSnapshots({ disk, folder }, heads, log);
@@ -78,7 +78,7 @@ export class ReceivedSnapshots {
   /** Lists the received snapshots of a copy that is not open. */
   static async namesIn(disk: VolumeDisk, copy: string): Promise<string[]> {
     const names: string[] = [];
-    for (const mark of await namesIn(disk, join(copy, 'snapshots'))) {
+    for (const mark of await listFolderIfExists(disk, join(copy, 'snapshots'))) {
       const head = await headIn(disk, join(copy, 'snapshots', mark));
       if (head !== undefined) names.push(head.name);
     }
@@ -159,7 +159,7 @@ export class ReceivedSnapshots {
     const regions = new Set([...(await this.#regionsOf(head)), ...(older ? await this.#regionsOf(older) : [])]);
     for (const region of [...regions].toSorted((a, b) => a - b)) {
       const before = older && (await this.#read(older, region));
-      yield* differences(await this.#read(head, region), before, region * REGION_BYTES);
+      yield* differingBlocks(await this.#read(head, region), before, region * REGION_BYTES);
     }
   }
 
@@ -207,7 +207,7 @@ export class ReceivedSnapshots {
   }
 
   async #regionsOf(head: Head): Promise<number[]> {
-    const names = await namesIn(this.#disk, this.#folderOf(head));
+    const names = await listFolderIfExists(this.#disk, this.#folderOf(head));
     this.#mustHave(head);
     if (!names.includes('head')) throw gone(head.name);
     return names.filter((name) => name !== 'head').map(Number);
@@ -249,7 +249,7 @@ async function* byRegion(
 
 /** Writes a region's file, and returns the number of bytes that it uses. */
 async function writeRegion(disk: VolumeDisk, folder: string, region: number, content: Buffer): Promise<number> {
-  const parts = [...differences(content, undefined, 0)];
+  const parts = [...differingBlocks(content, undefined, 0)];
   if (parts.length === 0) return 0;
   const { freeBytes, totalBytes } = await disk.space(folder);
   if (freeBytes < Math.min(RESERVE_BYTES, totalBytes / 10))
@@ -258,7 +258,7 @@ async function writeRegion(disk: VolumeDisk, folder: string, region: number, con
   sum.writeUInt32LE(crc32(content));
   const file = await disk.open(join(folder, String(region)), 'new');
   try {
-    await writeParts(file, [...parts, { offset: REGION_BYTES, bytes: sum }]);
+    await writePiecesToFile(file, [...parts, { offset: REGION_BYTES, bytes: sum }]);
     await syncFile(file);
   } finally {
     await file.close();

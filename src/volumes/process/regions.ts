@@ -24,7 +24,7 @@ export async function readRegion(file: VolumeFileHandle, region: number): Promis
   return buffer;
 }
 
-export async function writeParts(file: VolumeFileHandle, parts: Iterable<VolumeExtent>): Promise<void> {
+export async function writePiecesToFile(file: VolumeFileHandle, parts: Iterable<VolumeExtent>): Promise<void> {
   for (const { offset, bytes } of parts)
     for (let at = 0; at < bytes.length;)
       at += await counted((done) => file.write(bytes.subarray(at), offset + at, done));
@@ -38,7 +38,7 @@ const counted = (begin: (done: (error: Error | null, count: number) => void) => 
   new Promise((resolve, reject) => begin((error, count) => (error === null ? resolve(count) : reject(error))));
 
 /** Yields the blocks that differ from `before`, or from zeros if it is undefined. Adjacent blocks are merged. */
-export function* differences(content: Buffer, before: Buffer | undefined, offset: number): Generator<VolumeExtent> {
+export function* differingBlocks(content: Buffer, before: Buffer | undefined, offset: number): Generator<VolumeExtent> {
   let from: number | undefined;
   for (let at = 0; at <= content.length; at += BLOCK_BYTES) {
     const block = content.subarray(at, at + BLOCK_BYTES);

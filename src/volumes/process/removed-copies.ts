@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { SCRATCH_VOLUME_PREFIX } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { CopyHead } from '#src/volumes/replication/copy.ts';
+import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
 import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 import { CopyFiles } from './copy-files.ts';
-import { deleteCopy, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
+import { deleteCopyFolder, listFolderIfExists, unlessDamaged, unlessMissing } from './folders.ts';
 
 const KEPT_MS = 24 * 60 * 60 * 1000;
 /** If less than this fraction of the disk is free, the oldest removed copies are deleted early. */
@@ -35,11 +35,11 @@ export class RemovedCopies {
     const to = join(this.#removed, id);
     // A copy that was never complete is useless, and must not replace another removed copy.
     if (id.startsWith(SCRATCH_VOLUME_PREFIX) || (await isIncomplete(this.#disk, from))) {
-      await deleteCopy(this.#disk, from);
+      await deleteCopyFolder(this.#disk, from);
       return;
     }
     await this.#disk.makeFolder(this.#removed);
-    await deleteCopy(this.#disk, to);
+    await deleteCopyFolder(this.#disk, to);
     await this.#disk.rename(from, to);
     await this.#disk.setModified(to, nowMs);
   }
@@ -63,7 +63,7 @@ export class RemovedCopies {
       await this.#disk.setModified(from, modifiedMs);
       return false;
     }
-    await deleteCopy(this.#disk, to);
+    await deleteCopyFolder(this.#disk, to);
     await this.#disk.makeFolder(this.#copies);
     await this.#disk.rename(from, to);
     return true;
@@ -71,7 +71,7 @@ export class RemovedCopies {
 
   /** Returns the disk space of each removed copy, which counts as available to new volumes. */
   async usedBytes(): Promise<[id: string, bytes: number][]> {
-    const ids = await namesIn(this.#disk, this.#removed);
+    const ids = await listFolderIfExists(this.#disk, this.#removed);
     return await Promise.all(
       ids.map(async (id): Promise<[string, number]> => {
         const data = await this.#disk.stat(join(this.#removed, id, 'data')).catch(() => undefined);
@@ -88,7 +88,7 @@ export class RemovedCopies {
     now: ClockReading,
     freePart = (): Promise<number> => freeFractionOf(this.#disk, this.#removed),
   ): Promise<boolean> {
-    const ids = await namesIn(this.#disk, this.#removed);
+    const ids = await listFolderIfExists(this.#disk, this.#removed);
     const aside = await Promise.all(
       ids.map(async (id) => ({
         id,
@@ -98,7 +98,7 @@ export class RemovedCopies {
     let hasDeleted = false;
     for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
       if (atMs > expiredBeforeMs(KEPT_MS, now) && (await freePart()) >= FREE_FRACTION_MIN) continue;
-      await deleteCopy(this.#disk, join(this.#removed, id));
+      await deleteCopyFolder(this.#disk, join(this.#removed, id));
       hasDeleted = true;
     }
     return hasDeleted;
@@ -110,14 +110,14 @@ async function freeFractionOf(disk: VolumeDisk, folder: string): Promise<number>
   return freeBytes / totalBytes;
 }
 
-const headOf = async (disk: VolumeDisk, folder: string): Promise<CopyHead | undefined> =>
-  await unlessDamaged(CopyFiles.headIn<CopyHead>(disk, folder));
+const headOf = async (disk: VolumeDisk, folder: string): Promise<VolumeCopyHeader | undefined> =>
+  await unlessDamaged(CopyFiles.headIn<VolumeCopyHeader>(disk, folder));
 
 /**
  * Whether the files are missing or were never filled. Damaged files do not count, because they may still hold the data.
  */
 const isIncomplete = async (disk: VolumeDisk, folder: string): Promise<boolean> =>
-  await CopyFiles.headIn<CopyHead>(disk, folder).then(
+  await CopyFiles.headIn<VolumeCopyHeader>(disk, folder).then(
     (head) => head === undefined || head.even === 0,
     () => false,
   );

@@ -5,27 +5,27 @@
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { VerifyProgress, VolumeRecord } from '#src/volumes/record.ts';
-import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
-import { Writer, type Answer, type SnapshotAnswer } from '#src/volumes/replication/writer.ts';
-import { reuse } from './copy-files.ts';
-import { ERRNO } from './fuse.ts';
-import type { Kernel, KernelFile } from './machine.ts';
+import type { VolumeRecord, VolumeVerifyProgress } from '#src/volumes/record.ts';
+import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
+import { VolumeWriter, type WriterResponse, type WriterSnapshotResult } from '#src/volumes/replication/writer.ts';
+import { releaseReadBuffer } from './copy-files.ts';
+import { FUSE_FILE_ERRNO } from './fuse.ts';
+import type { KernelFile, VolumeKernel } from './machine.ts';
 
-const ERRORS: Record<NonNullable<Answer['error']>, number> = {
-  full: ERRNO.ENOSPC,
-  damaged: ERRNO.EIO,
-  failed: ERRNO.EIO,
-  ended: ERRNO.EIO,
+const ERRORS: Record<NonNullable<WriterResponse['error']>, number> = {
+  full: FUSE_FILE_ERRNO.ENOSPC,
+  damaged: FUSE_FILE_ERRNO.EIO,
+  failed: FUSE_FILE_ERRNO.EIO,
+  ended: FUSE_FILE_ERRNO.EIO,
 };
 
-export interface ServedOptions {
+export interface ServedVolumeOptions {
   clock: Clock;
-  kernel: Pick<Kernel, 'fileOf'>;
+  kernel: Pick<VolumeKernel, 'fileOf'>;
   node: string;
   /** The committed record, with this node as the writer and a new generation. */
   record: VolumeRecord;
-  send(to: string, message: ToCopy): void;
+  send(to: string, message: MessageToCopy): void;
   /** Requests a change of the record; the outcome arrives through `learn`. */
   change(revision: number, to: VolumeRecord): void;
   /** Called when the writer has stopped. All requests fail from then on. */
@@ -39,24 +39,24 @@ export class ServedVolume {
   readonly id: string;
   readonly file: KernelFile;
   readonly #clock: Clock;
-  readonly #writer: Writer<VolumeRecord>;
-  readonly #options: ServedOptions;
+  readonly #writer: VolumeWriter<VolumeRecord>;
+  readonly #options: ServedVolumeOptions;
   #isPumping = false;
   #isPaused = false;
   #isReleasing = false;
   #isEndReported = false;
   #hasFailed = false;
   /** The pending requests of this process itself. They have odd numbers, and the kernel's requests have even ones. */
-  readonly #own = new Map<number, { resolve: (answer: Answer) => void; reject: (error: Error) => void }>();
+  readonly #own = new Map<number, { resolve: (answer: WriterResponse) => void; reject: (error: Error) => void }>();
   #nextOwn = 1;
 
   /** `descriptor` is a FUSE descriptor that is already mounted. */
-  constructor(descriptor: number, options: ServedOptions) {
+  constructor(descriptor: number, options: ServedVolumeOptions) {
     const { node, record, clock, kernel } = options;
     this.#clock = clock;
     this.id = record.id;
     this.#options = options;
-    this.#writer = new Writer({ node, record, nowMs: this.#clock.monotonicMs() });
+    this.#writer = new VolumeWriter({ node, record, nowMs: this.#clock.monotonicMs() });
     const now = (): number => this.#clock.monotonicMs();
     this.file = kernel.fileOf(descriptor, record.bytes, {
       write: (request, at, data) => {
@@ -96,7 +96,7 @@ export class ServedVolume {
   get missing(): Record<string, number> {
     return Object.fromEntries(Object.entries(this.#writer.missing).map(([node, regions]) => [node, regions ?? 0]));
   }
-  get verifying(): VerifyProgress | undefined {
+  get verifying(): VolumeVerifyProgress | undefined {
     return this.#writer.verifying;
   }
   get comparedRegions(): number {
@@ -132,7 +132,7 @@ export class ServedVolume {
     this.#pump();
   }
 
-  receive(from: string, message: FromCopy): void {
+  receive(from: string, message: MessageFromCopy): void {
     this.#writer.receive(from, message, this.#clock.monotonicMs());
     this.#pump();
   }
@@ -156,11 +156,11 @@ export class ServedVolume {
   }
 
   /** Takes a snapshot, and returns the copies that keep it. */
-  async snapshot(about: Uint8Array): Promise<SnapshotAnswer> {
+  async snapshot(about: Uint8Array): Promise<WriterSnapshotResult> {
     return (await this.#ask((request) => this.#writer.snapshot(request, about, this.#clock.monotonicMs()))).snapshot!;
   }
 
-  async #ask(begin: (request: number) => void): Promise<Answer> {
+  async #ask(begin: (request: number) => void): Promise<WriterResponse> {
     return await new Promise((resolve, reject) => {
       const request = this.#nextOwn;
       this.#nextOwn += 2;
@@ -226,7 +226,7 @@ export class ServedVolume {
     this.#options.ended(this.state);
   }
 
-  #answer(answer: Answer): void {
+  #answer(answer: WriterResponse): void {
     const { request, data, error } = answer;
     const own = this.#own.get(request);
     if (own !== undefined) {
@@ -236,7 +236,7 @@ export class ServedVolume {
     } else if (error === undefined) {
       this.file.answer(request, data);
       // The kernel has copied the data, so the buffer can be reused.
-      if (data !== undefined) reuse(data);
+      if (data !== undefined) releaseReadBuffer(data);
     } else {
       this.#hasFailed = true;
       this.file.fail(request, ERRORS[error]);

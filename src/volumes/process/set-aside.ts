@@ -5,10 +5,10 @@
 import { dirname, join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import type { SetAside } from '#src/volumes/records/messages.ts';
-import { factsIn, readLabel } from './copy-label.ts';
-import { deleteCopy, namesIn, unlessDamaged } from './folders.ts';
-import type { Storage } from './machine.ts';
+import type { SetAsideCopyReport } from '#src/volumes/records/messages.ts';
+import { readCopyLabel, readCopyMetadata } from './copy-label.ts';
+import { deleteCopyFolder, listFolderIfExists, unlessDamaged } from './folders.ts';
+import type { VolumeStoragePorts } from './machine.ts';
 
 /** The separator between the time and the cluster in a name. */
 const BY = '_';
@@ -19,10 +19,10 @@ export class SetAsideCopies {
   readonly #copies: string;
   readonly #folder: string;
   /** The cached descriptions of set-aside copies, keyed by folder. Their files never change. */
-  #known = new Map<string, SetAside>();
+  #known = new Map<string, SetAsideCopyReport>();
 
   /** `folder` is the `volumes` folder in the data directory. */
-  constructor({ disk, clock }: Storage, folder: string) {
+  constructor({ disk, clock }: VolumeStoragePorts, folder: string) {
     this.#disk = disk;
     this.#clock = clock;
     this.#copies = join(folder, 'copies');
@@ -49,7 +49,7 @@ export class SetAsideCopies {
 
   async discard(id: string, name: string): Promise<void> {
     if (!this.has(id, name)) return;
-    await deleteCopy(this.#disk, join(this.#folder, id, name));
+    await deleteCopyFolder(this.#disk, join(this.#folder, id, name));
     // The deletion must be durable. The record drops the discard request once the copy is gone, so the copy must not
     // reappear.
     await this.#disk.syncFolder(join(this.#folder, id));
@@ -61,20 +61,20 @@ export class SetAsideCopies {
    * another cluster may simply not know the volume.
    */
   async discardAll(id: string, cluster: string): Promise<void> {
-    for (const name of await namesIn(this.#disk, join(this.#folder, id))) {
+    for (const name of await listFolderIfExists(this.#disk, join(this.#folder, id))) {
       if (!name.endsWith(BY + cluster)) continue;
       // Files that were put into the wrong folder belong to a volume that may still exist.
-      const label = await unlessDamaged(readLabel(this.#disk, join(this.#folder, id, name)));
+      const label = await unlessDamaged(readCopyLabel(this.#disk, join(this.#folder, id, name)));
       if ((label?.volume ?? id) === id) await this.discard(id, name);
     }
   }
 
   /** Lists the set-aside copies, keyed by volume. */
-  async list(): Promise<Map<string, SetAside[]>> {
-    const all = new Map<string, SetAside[]>();
-    const known = new Map<string, SetAside>();
-    for (const id of await namesIn(this.#disk, this.#folder))
-      for (const name of await namesIn(this.#disk, join(this.#folder, id))) {
+  async list(): Promise<Map<string, SetAsideCopyReport[]>> {
+    const all = new Map<string, SetAsideCopyReport[]>();
+    const known = new Map<string, SetAsideCopyReport>();
+    for (const id of await listFolderIfExists(this.#disk, this.#folder))
+      for (const name of await listFolderIfExists(this.#disk, join(this.#folder, id))) {
         const folder = join(this.#folder, id, name);
         const found = this.#known.get(folder) ?? (await describe(this.#disk, folder, name));
         known.set(folder, found);
@@ -85,9 +85,9 @@ export class SetAsideCopies {
   }
 }
 
-async function describe(disk: VolumeDisk, folder: string, name: string): Promise<SetAside> {
+async function describe(disk: VolumeDisk, folder: string, name: string): Promise<SetAsideCopyReport> {
   const data = await disk.stat(join(folder, 'data')).catch(() => undefined);
-  const facts = await factsIn(disk, folder).catch(() => undefined);
+  const facts = await readCopyMetadata(disk, folder).catch(() => undefined);
   return { name, writtenAt: new Date(data?.modifiedMs ?? 0).toISOString(), usedBytes: data?.usedBytes ?? 0, facts };
 }
 

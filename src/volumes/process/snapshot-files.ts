@@ -13,18 +13,18 @@ import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { NewSnapshot } from '#src/volumes/replication/copy.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { SnapshotChain, type Snapshot } from '#src/volumes/replication/snapshot-chain.ts';
+import { SnapshotChain, type ChainedSnapshot } from '#src/volumes/replication/snapshot-chain.ts';
 import type { CopyFiles } from './copy-files.ts';
-import { deleteFolder, namesIn, unlessMissing } from './folders.ts';
+import { deleteFolder, listFolderIfExists, unlessMissing } from './folders.ts';
 import { ReceivedSnapshots } from './received-snapshots.ts';
-import { differences, readRegion, syncFile, writeParts } from './regions.ts';
+import { differingBlocks, readRegion, syncFile, writePiecesToFile } from './regions.ts';
 
 const HEAD_BYTES = 4096;
 /** The maximum number of regions that are held in memory while they are copied. */
 const SAVED_AT_ONCE = 4;
 
 /** The metadata that a copy receives for a new snapshot. */
-export interface SnapshotAbout {
+export interface NewSnapshotInfo {
   name: string;
   /**
    * The revision of the first record that names the snapshot. Its absence from an older record does not mean that it
@@ -33,7 +33,7 @@ export interface SnapshotAbout {
   revision: number;
 }
 
-interface StoredSnapshot extends Snapshot, SnapshotAbout {
+interface StoredSnapshot extends ChainedSnapshot, NewSnapshotInfo {
   folder: string;
   data: VolumeFileHandle;
 }
@@ -51,7 +51,7 @@ interface SnapshotFilesOptions {
   log: (message: string) => void;
 }
 
-export class SnapshotFiles {
+export class CopySnapshotFiles {
   /** The snapshots taken before this copy was in sync. Reads and deletions through this class include them. */
   readonly received: ReceivedSnapshots;
   readonly #disk: VolumeDisk;
@@ -77,11 +77,11 @@ export class SnapshotFiles {
     this.#log = log;
   }
 
-  static async open(options: SnapshotFilesOptions & { regions: number }): Promise<SnapshotFiles> {
+  static async open(options: SnapshotFilesOptions & { regions: number }): Promise<CopySnapshotFiles> {
     const { files, regions } = options;
     const folder = join(files.folder, 'cuts');
     const stored: StoredSnapshot[] = [];
-    for (const name of await namesIn(files.disk, folder)) {
+    for (const name of await listFolderIfExists(files.disk, folder)) {
       // A snapshot holds only the regions that were overwritten since. If the copy's files are new, it would return
       // their content as its own, so it is deleted.
       const snapshot = files.stored === undefined ? undefined : await openSnapshot(files.disk, join(folder, name));
@@ -92,7 +92,7 @@ export class SnapshotFiles {
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
     if (files.stored !== undefined) marks.set(files.stored.marks);
     const received = await ReceivedSnapshots.open(files.disk, files.folder, options.log);
-    const opened = new SnapshotFiles(folder, new SnapshotChain(marks, stored), { ...options, received });
+    const opened = new CopySnapshotFiles(folder, new SnapshotChain(marks, stored), { ...options, received });
     opened.#removeDropped();
     return opened;
   }
@@ -153,7 +153,7 @@ export class SnapshotFiles {
     if (this.#chain.all.some((snapshot) => snapshot.mark === mark)) return;
     const newest = this.#chain.all.at(-1)?.mark ?? 0;
     assert(mark > newest, 'invariant: the mark % of a new snapshot is above %', mark, newest);
-    const { name, revision } = JSON.parse(Buffer.from(about).toString()) as SnapshotAbout;
+    const { name, revision } = JSON.parse(Buffer.from(about).toString()) as NewSnapshotInfo;
     const folder = join(this.#folder, String(mark));
     await this.#disk.makeFolder(folder);
     const marks = this.#chain.marks.slice();
@@ -171,7 +171,7 @@ export class SnapshotFiles {
   }
 
   async #keep(region: number, snapshot: StoredSnapshot): Promise<void> {
-    await writeParts(snapshot.data, differences(await this.#now(region), undefined, region * REGION_BYTES));
+    await writePiecesToFile(snapshot.data, differingBlocks(await this.#now(region), undefined, region * REGION_BYTES));
   }
 
   async #lose(region: number, why: string): Promise<void> {
@@ -218,9 +218,9 @@ export class SnapshotFiles {
       if (!(snapshot.marks[region]! > 0) || (since !== undefined && snapshot.marks[region]! < since.mark)) continue;
       const content = await this.#content(snapshot, region);
       const at = region * REGION_BYTES;
-      if (since === undefined) yield* differences(content, undefined, at);
+      if (since === undefined) yield* differingBlocks(content, undefined, at);
       else if (older === undefined) yield { offset: at, bytes: content };
-      else yield* differences(content, await this.#content(older, region), at);
+      else yield* differingBlocks(content, await this.#content(older, region), at);
     }
   }
 
@@ -250,7 +250,7 @@ export class SnapshotFiles {
     const { snapshots, revision = 0 } = record;
     this.received.learn(record);
     // A failed attempt may have left different content under the same name, with an older mark.
-    const isNamed = ({ name, mark }: Snapshot): boolean =>
+    const isNamed = ({ name, mark }: ChainedSnapshot): boolean =>
       snapshots.some((one) => one.id === name && (one.mark ?? 0) <= mark);
     const gone = this.#chain.all.filter(
       (snapshot) => !snapshot.isDropped && revision >= snapshot.revision && !isNamed(snapshot),
@@ -269,9 +269,9 @@ export class SnapshotFiles {
         for (let next = this.#chain.nextToGo(); next !== undefined; next = this.#chain.nextToGo()) {
           const { snapshot, into, regions } = next;
           for (const region of regions)
-            await writeParts(
+            await writePiecesToFile(
               into!.data,
-              differences(await readRegion(snapshot.data, region), undefined, region * REGION_BYTES),
+              differingBlocks(await readRegion(snapshot.data, region), undefined, region * REGION_BYTES),
             );
           if (into !== undefined) await syncFile(into.data);
           this.#chain.delete(snapshot);
@@ -296,9 +296,9 @@ export class SnapshotFiles {
 const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
 
 /** Lists the snapshots of a copy that is not open. */
-export async function snapshotNamesIn(disk: VolumeDisk, copy: string): Promise<string[]> {
+export async function listCopySnapshotNames(disk: VolumeDisk, copy: string): Promise<string[]> {
   const names = await ReceivedSnapshots.namesIn(disk, copy);
-  for (const mark of await namesIn(disk, join(copy, 'cuts'))) {
+  for (const mark of await listFolderIfExists(disk, join(copy, 'cuts'))) {
     const snapshot = await openSnapshot(disk, join(copy, 'cuts', mark));
     await snapshot?.data.close();
     if (snapshot?.isDropped === false) names.push(snapshot.name);
@@ -311,7 +311,7 @@ async function openSnapshot(disk: VolumeDisk, folder: string): Promise<StoredSna
   const content = whole ?? (await unlessMissing(disk.readFile(join(folder, 'dropped'))));
   if (content === undefined) return undefined;
   const text = content.toString('utf8', 0, content.indexOf(0));
-  const { name, revision, mark } = JSON.parse(text) as SnapshotAbout & { mark: number };
+  const { name, revision, mark } = JSON.parse(text) as NewSnapshotInfo & { mark: number };
   const marks = new Float64Array(Uint8Array.from(content.subarray(HEAD_BYTES)).buffer);
   const data = await disk.open(join(folder, 'data'), 'existing');
   return { name, revision, mark, marks, isDropped: whole === undefined, folder, data };

@@ -8,8 +8,8 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
-import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import type { SnapshotFiles } from './snapshot-files.ts';
+import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
+import type { CopySnapshotFiles } from './snapshot-files.ts';
 
 /** The delays after a change of a record, and after a failure. */
 const SOON_MS = 500;
@@ -19,9 +19,9 @@ export interface SnapshotRepairOptions {
   clock: Clock;
   records: ReadonlyMap<string, VolumeRecord>;
   /** Returns the snapshots of this node's copy, or undefined if it has no open copy. */
-  snapshotsOf: (id: string) => SnapshotFiles | undefined;
+  snapshotsOf: (id: string) => CopySnapshotFiles | undefined;
   read: (of: { volume: string; name: string; since?: string }) => AsyncIterable<VolumeExtent>;
-  problems: ProcessProblems;
+  problems: VolumeProcessProblems;
   changed: () => void;
 }
 

@@ -8,17 +8,17 @@ import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import type { Question } from './control.ts';
+import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
+import type { VolumeControlRequest } from './control.ts';
 import { isHalfFormatted } from './formats.ts';
-import type { Links } from './links.ts';
-import type { Kernel, Machine } from './machine.ts';
-import { Mounts, type StagedVolume } from './mounts.ts';
-import type { OwnCopies } from './own-copies.ts';
+import type { VolumeLinks } from './links.ts';
+import type { VolumeKernel, VolumeProcessMachine } from './machine.ts';
+import { type StagedVolume, StagedVolumeList } from './mounts.ts';
+import type { NodeVolumeCopies } from './own-copies.ts';
 import { ServedVolume } from './served-volume.ts';
-import { TICK_MS } from '#src/volumes/replication/messages.ts';
-import type { Shares } from '#src/volumes/shared/shares.ts';
-import type { Inherited } from './handover.ts';
+import { WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
+import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
+import type { InheritedVolume } from './handover.ts';
 
 /**
  * The maximum number of generations that one call tries, until no copy has seen a newer one. The kubelet retries the
@@ -32,7 +32,7 @@ const PROBE_MS = 3000;
 /** A volume that is recorded as written here is released when nothing here has used it for this long. */
 const UNUSED_MS = 30_000;
 /** The timeout for a closing writer to reach its copies. After that, they detect by themselves that it is gone. */
-export const CLOSE_MS = 5000;
+export const WRITER_CLOSE_TIMEOUT_MS = 5000;
 /** A file system's superblock lies within these first bytes. */
 const FIRST_BYTES = 4096;
 /** A placeholder file system type for a volume that only this process reads and writes. */
@@ -64,16 +64,16 @@ const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
  * The timeout for serving a volume. The kubelet waits 120 s for a call, and should get the reason for a failure before
  * that.
  */
-export const SERVE_MS = 90_000;
+export const VOLUME_SERVE_TIMEOUT_MS = 90_000;
 /** The parts of the volume process that the writers use. */
-export interface WritersHost {
+export interface VolumeWritersHost {
   node(): string;
   records: ReadonlyMap<string, VolumeRecord>;
-  copies: Pick<OwnCopies, 'open'>;
-  links: Pick<Links, 'isOpen' | 'send'>;
-  shares: Pick<Shares, 'diskEnded' | 'isHomePath'>;
-  problems: ProcessProblems;
-  ask(question: Question): Promise<VolumeRecord | undefined>;
+  copies: Pick<NodeVolumeCopies, 'open'>;
+  links: Pick<VolumeLinks, 'isOpen' | 'send'>;
+  shares: Pick<SharedVolumeManager, 'diskEnded' | 'isHomePath'>;
+  problems: VolumeProcessProblems;
+  ask(question: VolumeControlRequest): Promise<VolumeRecord | undefined>;
   change(id: string, to: (record: VolumeRecord) => VolumeRecord | undefined): Promise<VolumeRecord>;
   release(id: string, node: string): Promise<void>;
   /** Serializes the calls for each volume. */
@@ -87,14 +87,14 @@ export interface WritersHost {
   warn(message: string): void;
 }
 
-export class Writers {
+export class VolumeWriters {
   readonly served = new Map<string, Served>();
-  mounts!: Mounts;
+  mounts!: StagedVolumeList;
   readonly #folder: string;
-  readonly #host: WritersHost;
+  readonly #host: VolumeWritersHost;
   readonly #clock: Clock;
-  readonly #disk: Machine['disk'];
-  readonly #kernel: Kernel;
+  readonly #disk: VolumeProcessMachine['disk'];
+  readonly #kernel: VolumeKernel;
   readonly #ticking: PeriodicLoop;
   readonly #trimming: PeriodicLoop;
   #probing: Timer | undefined;
@@ -103,18 +103,18 @@ export class Writers {
   #unusedSinceMs = new Map<string, number>();
 
   /** `folder` is the `volumes` folder in the data directory. */
-  constructor({ clock, disk, kernel }: Machine, folder: string, host: WritersHost) {
+  constructor({ clock, disk, kernel }: VolumeProcessMachine, folder: string, host: VolumeWritersHost) {
     this.#clock = clock;
     this.#disk = disk;
     this.#kernel = kernel;
     this.#folder = folder;
     this.#host = host;
-    this.#ticking = createLoop({ clock, pauseMs: TICK_MS, look: () => this.#tick() });
+    this.#ticking = createLoop({ clock, pauseMs: WRITER_TICK_MS, look: () => this.#tick() });
     this.#trimming = createLoop({ clock, pauseMs: TRIM_MS, look: () => this.#trim() });
   }
 
   async open(): Promise<void> {
-    this.mounts = await Mounts.open(join(this.#folder, 'mounts.json'), this.#disk);
+    this.mounts = await StagedVolumeList.open(join(this.#folder, 'mounts.json'), this.#disk);
   }
 
   start(): void {
@@ -330,7 +330,7 @@ export class Writers {
     try {
       await volume.file.serve();
       const late = Promise.withResolvers<never>();
-      const timer = this.#clock.after(SERVE_MS, () =>
+      const timer = this.#clock.after(VOLUME_SERVE_TIMEOUT_MS, () =>
         late.reject(
           new Fault('VOLUME_LATE', `the copies of ${id} do not answer: ${this.#whoIsSilent(record)}`, 'later'),
         ),
@@ -457,7 +457,7 @@ export class Writers {
     await this.#disk.removeEmptyFolder(folder).catch(() => undefined);
     if (served === undefined) return;
     served.volume.closeWriter();
-    const until = this.#clock.monotonicMs() + CLOSE_MS;
+    const until = this.#clock.monotonicMs() + WRITER_CLOSE_TIMEOUT_MS;
     while (!served.volume.hasEnded && this.#clock.monotonicMs() < until) await pause(this.#clock, 10);
     served.volume.file.close();
     this.served.delete(id);
@@ -473,7 +473,7 @@ export class Writers {
   }
 
   /** Takes over the volumes inherited from the previous process. Requests made meanwhile wait in the kernel. */
-  async goOn(inherited: readonly Inherited[]): Promise<void> {
+  async goOn(inherited: readonly InheritedVolume[]): Promise<void> {
     await Promise.all(
       inherited
         .filter(({ device: loop }) => loop !== '')

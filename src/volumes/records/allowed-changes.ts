@@ -8,7 +8,7 @@ const isCount = (value: unknown, least: number): value is number =>
  * Returns the reason why a volume process may not make this change, or undefined if it may. Only the cluster adds and
  * removes copies.
  */
-export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | undefined {
+export function checkVolumeRecordChange(before: VolumeRecord, to: VolumeRecord): string | undefined {
   if (to.id !== before.id || to.wanted !== before.wanted || to.shared !== before.shared)
     return 'the id of a volume, its number of copies and who may use it stay';
   const historyOf = ({ cluster, lineage, discarded, isFound }: VolumeRecord): string =>
@@ -41,7 +41,7 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
  * Returns the reason why an agent may not make this change, or undefined if it may. An agent writes the volumes
  * attached to its node. The cluster's own work on volumes is left to servers, unless none can do it (`isNeeded`).
  */
-export function refusalOfAgent(
+export function checkAgentVolumeChange(
   node: string,
   { before, to }: { before: VolumeRecord | undefined; to: VolumeRecord },
   { isAttached, isNeeded, isClaimed }: { isAttached: boolean; isNeeded: boolean; isClaimed: boolean },

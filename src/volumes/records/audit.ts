@@ -5,27 +5,27 @@
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { cloneName, type VolumeRecord } from '#src/volumes/record.ts';
-import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
+import { cloneSnapshotName, type VolumeRecord } from '#src/volumes/record.ts';
+import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import {
-  audited,
+  auditVolumeRecord,
   isOfEarlierCluster,
-  isOutdated,
-  reconciled,
-  recordOfFound,
-  withSetAside,
-  type CopyFacts,
+  isRecordOlderThanCopies,
+  reconcileRestoredRecord,
+  recordForFoundCopies,
+  continueFromSetAsideCopy,
+  type VolumeCopyMetadata,
 } from './lineage.ts';
 import type { VolumeRecords } from './records.ts';
-import { REPLACE_MS } from './placement.ts';
-import { factsOf, lateNodes, setAsideOf, type Rooms } from './reports.ts';
+import { COPY_REPLACE_DELAY_MS } from './placement.ts';
+import { reportedCopyMetadata, nodesYetToReport, listSetAsideCopies, type NodeStorageReports } from './reports.ts';
 
 /** Replaces the cluster id in a record that the copies have shown to be outdated. */
 const OUTDATED = 'outdated';
 
-export interface Audit {
+export interface VolumeRecordAudit {
   /** Corrects all records; runs on the leader. Returns the nodes' reports. */
-  audit(awayMs: (node: string) => number): Promise<Rooms>;
+  audit(awayMs: (node: string) => number): Promise<NodeStorageReports>;
   /**
    * Checks a record change that a volume process requests, before a new writer may start. Faults: VOLUME_UNCOMPARED
    * while the record is older than the copies.
@@ -38,12 +38,12 @@ export interface Audit {
   choose(record: VolumeRecord, order: { use: string } | { discard: string }): Promise<void>;
 }
 
-export function createAudit(options: {
+export function createVolumeRecordAudit(options: {
   records: VolumeRecords;
   cluster: string | undefined;
-  rooms: () => Promise<Rooms>;
+  rooms: () => Promise<NodeStorageReports>;
   log: Log;
-}): Audit {
+}): VolumeRecordAudit {
   const { records, cluster, log } = options;
 
   async function store(record: VolumeRecord, to: VolumeRecord | undefined): Promise<boolean> {
@@ -63,14 +63,18 @@ export function createAudit(options: {
       if (cluster === undefined) return rooms;
       for (const record of all) {
         // No writer needs this volume yet, so wait for unreachable nodes, which may have the newest copy.
-        const isAwaited = record.copies.some(({ node }) => !rooms.has(node) && awayMs(node) < REPLACE_MS);
+        const isAwaited = record.copies.some(({ node }) => !rooms.has(node) && awayMs(node) < COPY_REPLACE_DELAY_MS);
         if (isAwaited && isOfEarlierCluster(record, cluster)) continue;
-        await store(record, corrected(withoutUnusedClones(record, all), rooms, cluster)).catch((error: unknown) =>
-          log.debug('the record of a volume is not corrected yet', { volume: record.id, error: errorMessageOf(error) }),
+        await store(record, correctVolumeRecord(withoutUnusedClones(record, all), rooms, cluster)).catch(
+          (error: unknown) =>
+            log.debug('the record of a volume is not corrected yet', {
+              volume: record.id,
+              error: errorMessageOf(error),
+            }),
         );
       }
       for (const [id, facts] of unknownCopies(all, rooms, cluster)) {
-        await records.create(recordOfFound(id, facts));
+        await records.create(recordForFoundCopies(id, facts));
         log.warn('nodes have a volume that the restored cluster did not know', { volume: id });
       }
       return rooms;
@@ -83,17 +87,18 @@ export function createAudit(options: {
       const record = (await records.confirmed()).records.find((one) => one.id === id);
       if (record === undefined || record.cluster === cluster || to.generation === record.generation) return;
       const rooms = await options.rooms();
-      const isOld = record.cluster !== undefined || isOutdated(record, factsOf(record, rooms), cluster);
+      const isOld =
+        record.cluster !== undefined || isRecordOlderThanCopies(record, reportedCopyMetadata(record, rooms), cluster);
       if (!isOld) return;
       // The record has changed, so the process retries its request with the new record.
-      if (await store(record, corrected(record, rooms, cluster))) return;
+      if (await store(record, correctVolumeRecord(record, rooms, cluster))) return;
       throw new Fault('VOLUME_UNCOMPARED', whyUncompared(record, rooms), 'later');
     },
 
     async choose(record, order) {
       const rooms = await options.rooms();
       const node = 'use' in order ? order.use : order.discard;
-      const all = setAsideOf(record, rooms);
+      const all = listSetAsideCopies(record, rooms);
       const { name } = all.find((one) => one.node === node) ?? refuse(noneOn(node, all));
       if ('discard' in order) {
         await store(record, { ...record, discarded: [...(record.discarded ?? []), { node, name }] });
@@ -105,7 +110,7 @@ export function createAudit(options: {
         return refuse('a node with a copy runs an earlier release, which would overwrite it: upgrade that node first');
       await store(
         record,
-        withSetAside({ ...record, ...(cluster !== undefined && { cluster }) }, node, { ...facts, name }),
+        continueFromSetAsideCopy({ ...record, ...(cluster !== undefined && { cluster }) }, node, { ...facts, name }),
       );
     },
   };
@@ -117,7 +122,8 @@ export function createAudit(options: {
  */
 function withoutUnusedClones(record: VolumeRecord, all: readonly VolumeRecord[]): VolumeRecord {
   const isUnused = (name: string): boolean =>
-    name.startsWith(cloneName('')) && !all.some(({ id, source }) => source !== undefined && cloneName(id) === name);
+    name.startsWith(cloneSnapshotName('')) &&
+    !all.some(({ id, source }) => source !== undefined && cloneSnapshotName(id) === name);
   return { ...record, snapshots: record.snapshots.filter(({ id }) => !isUnused(id)) };
 }
 
@@ -128,26 +134,26 @@ function refuse(why: string): never {
 const noneOn = (node: string, all: readonly { node: string }[]): string =>
   `${node} does not answer, or has set no copy of it aside${all.length === 0 ? '' : `; ${all.map((one) => one.node).join(' and ')} has`}`;
 
-const isOfEarlierRelease = (node: string, rooms: Rooms): boolean =>
+const isOfEarlierRelease = (node: string, rooms: NodeStorageReports): boolean =>
   rooms.has(node) && rooms.get(node)!.reportsCopies !== true;
 
 /** Returns the record as corrected by the nodes' reports, or undefined if the reports are not sufficient yet. Pure. */
-export function corrected(
+export function correctVolumeRecord(
   record: VolumeRecord,
-  rooms: Rooms,
+  rooms: NodeStorageReports,
   cluster: string,
-  safe: Safeguards = SAFEGUARDS,
+  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeRecord | undefined {
-  const facts = factsOf(record, rooms);
-  const isLate = lateNodes(record, rooms).length > 0;
+  const facts = reportedCopyMetadata(record, rooms);
+  const isLate = nodesYetToReport(record, rooms).length > 0;
   // A node of an earlier release would not follow a new epoch.
   const isMixed = record.copies.some(({ node }) => isOfEarlierRelease(node, rooms));
   if (isOfEarlierCluster(record, cluster) && !isMixed)
-    return isLate ? undefined : reconciled(record, facts, cluster, safe);
+    return isLate ? undefined : reconcileRestoredRecord(record, facts, cluster, safe);
   // All writers are stopped first, so that the copies no longer change.
-  if (!isMixed && isOutdated(record, facts, cluster)) return { ...record, cluster: OUTDATED };
+  if (!isMixed && isRecordOlderThanCopies(record, facts, cluster)) return { ...record, cluster: OUTDATED };
   if (record.cluster === undefined && isLate) return undefined;
-  const { discarded = [], ...rest } = audited(record, facts, safe);
+  const { discarded = [], ...rest } = auditVolumeRecord(record, facts, safe);
   const isLeft = ({ node, name }: (typeof discarded)[number]): boolean => {
     const state = rooms.get(node)?.states[record.id];
     return state === undefined ? !rooms.has(node) : state.setAside?.some((one) => one.name === name) === true;
@@ -163,9 +169,9 @@ const isSame = (a: object, b: object): boolean => {
   return textOf(a) === textOf(b);
 };
 
-function whyUncompared(record: VolumeRecord, rooms: Rooms): string {
+function whyUncompared(record: VolumeRecord, rooms: NodeStorageReports): string {
   const { id, copies } = record;
-  const late = lateNodes(record, rooms);
+  const late = nodesYetToReport(record, rooms);
   const away = copies.flatMap(({ node, state }) => (state === 'whole' && !rooms.has(node) ? [node] : []));
   const waited = late.length > 0 ? late : away;
   if (waited.length > 0)
@@ -185,14 +191,14 @@ function isFirstWriterOfLost(record: VolumeRecord | undefined, to: VolumeRecord)
 /** Finds the copies from an earlier cluster that have no record, grouped by volume. */
 function unknownCopies(
   all: readonly VolumeRecord[],
-  rooms: Rooms,
+  rooms: NodeStorageReports,
   cluster: string,
-): Map<string, Map<string, CopyFacts>> {
+): Map<string, Map<string, VolumeCopyMetadata>> {
   const known = new Set(all.map(({ id }) => id));
-  const found = new Map<string, Map<string, CopyFacts>>();
+  const found = new Map<string, Map<string, VolumeCopyMetadata>>();
   for (const [node, { states }] of rooms)
     for (const [id, { copy }] of Object.entries(states))
       if (!known.has(id) && copy !== undefined && copy.even > 0 && (copy.cluster ?? cluster) !== cluster)
-        found.set(id, (found.get(id) ?? new Map<string, CopyFacts>()).set(node, copy));
+        found.set(id, (found.get(id) ?? new Map<string, VolumeCopyMetadata>()).set(node, copy));
   return found;
 }

@@ -5,34 +5,46 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { awaitsVerification, hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords, VolumesState } from './records.ts';
-import { COPIES_MAX, audited, isOfEarlierCluster } from './lineage.ts';
-import { ROOM_METHOD, type AgentRight, type News, type Question, type Room } from './messages.ts';
-import { choosePlaces, repairedCopies, orderedCopies, type CopiesOrder, type Place } from './placement.ts';
-import { refusalOfAgent } from './allowed-changes.ts';
-import { createAudit, type Audit } from './audit.ts';
-import { confirmedCopies, factsOf, SERVES, type Rooms } from './reports.ts';
+import { VOLUME_COPIES_MAX, auditVolumeRecord, isOfEarlierCluster } from './lineage.ts';
+import {
+  STORAGE_REPORT_METHOD,
+  type AgentVolumePermission,
+  type NodeVolumeUpdate,
+  type VolumeClusterRequest,
+  type NodeStorageReport,
+} from './messages.ts';
+import {
+  chooseCopyNodes,
+  replaceLostCopies,
+  addOrRemoveCopy,
+  type VolumeCopyCommand,
+  type CopyCandidateNode,
+} from './placement.ts';
+import { checkAgentVolumeChange } from './allowed-changes.ts';
+import { createVolumeRecordAudit, type VolumeRecordAudit } from './audit.ts';
+import { confirmedCopies, reportedCopyMetadata, RUNNING_WRITER_STATES, type NodeStorageReports } from './reports.ts';
 
-export { SERVES };
+export { RUNNING_WRITER_STATES as SERVES };
 
-export const ROOM_MS = 2000;
+export const STORAGE_REPORT_TIMEOUT_MS = 2000;
 const GIBIBYTE = 1024 ** 3;
 
-export interface VolumesController extends Omit<Audit, 'beforeWriter'> {
+export interface VolumesController extends Omit<VolumeRecordAudit, 'beforeWriter'> {
   /**
    * Handles a request from the node `node`. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE,
    * VOLUME_ROOM, and VOLUME_RIGHTS for an agent.
    */
-  answer(node: string, question: Question): Promise<unknown>;
+  answer(node: string, question: VolumeClusterRequest): Promise<unknown>;
   /** Replaces copies on nodes that have been unreachable for a long time. Runs on the leader. */
   mend(awayMs: (node: string) => number): Promise<void>;
   /** Carries out an administrator's command. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
-  order(id: string, wanted: CopiesOrder): Promise<VolumeRecord>;
+  order(id: string, wanted: VolumeCopyCommand): Promise<VolumeRecord>;
   /** Asks the volume's writer to compare the in-sync copies. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
   verify(record: VolumeRecord): Promise<void>;
   /**
    * Collects each node's storage report. Nodes that do not respond are missing. With `nodes`, only those are queried.
    */
-  rooms(nodes?: readonly string[]): Promise<Map<string, Room>>;
+  rooms(nodes?: readonly string[]): Promise<Map<string, NodeStorageReport>>;
 }
 
 export function createVolumesController(options: {
@@ -55,19 +67,27 @@ export function createVolumesController(options: {
   const carriers = (): string[] =>
     [...records.local().places].flatMap(([node, { address }]) => (address === undefined ? [] : [node]));
 
-  async function rooms(nodes: readonly string[] = carriers()): Promise<Map<string, Room>> {
-    const { answers } = await fanOut(nodes, (node) => peers.request(node, ROOM_METHOD, {}, { timeoutMs: ROOM_MS }));
-    return new Map(answers.map(({ node, answer }) => [node, answer as Room]));
+  async function rooms(nodes: readonly string[] = carriers()): Promise<Map<string, NodeStorageReport>> {
+    const { answers } = await fanOut(nodes, (node) =>
+      peers.request(node, STORAGE_REPORT_METHOD, {}, { timeoutMs: STORAGE_REPORT_TIMEOUT_MS }),
+    );
+    return new Map(answers.map(({ node, answer }) => [node, answer as NodeStorageReport]));
   }
 
-  const placesOf = (found: Rooms): Place[] =>
+  const placesOf = (found: NodeStorageReports): CopyCandidateNode[] =>
     [...found].map(([node, { freeBytes }]) => ({ node, freeBytes, zone: zoneOf(node) }));
-  const { beforeWriter, ...audit } = createAudit({ records, cluster, rooms, log });
+  const { beforeWriter, ...audit } = createVolumeRecordAudit({ records, cluster, rooms, log });
 
-  async function create(asked: Extract<Question, { create: object }>['create']): Promise<VolumeRecord> {
+  async function create(asked: Extract<VolumeClusterRequest, { create: object }>['create']): Promise<VolumeRecord> {
     const { id, bytes, copies, node, source, shared } = asked;
-    if (!Number.isSafeInteger(bytes) || bytes <= 0 || !Number.isInteger(copies) || copies < 1 || copies > COPIES_MAX)
-      throw new Fault('VOLUME_CHANGE', `a volume has 1 to ${COPIES_MAX} copies and some bytes`, 'never');
+    if (
+      !Number.isSafeInteger(bytes) ||
+      bytes <= 0 ||
+      !Number.isInteger(copies) ||
+      copies < 1 ||
+      copies > VOLUME_COPIES_MAX
+    )
+      throw new Fault('VOLUME_CHANGE', `a volume has 1 to ${VOLUME_COPIES_MAX} copies and some bytes`, 'never');
     const { records: known } = await records.confirmed();
     const there = known.find((one) => one.id === id);
     if (there !== undefined) return there;
@@ -76,7 +96,7 @@ export function createVolumesController(options: {
     // record then gets no cluster id, so that it is compared with the copies.
     const isKnown = [...found.values()].some(({ states }) => (states[id]?.copy?.even ?? 0) > 0);
     const all = placesOf(found);
-    const chosen = choosePlaces(all, { bytes, count: copies, first: node });
+    const chosen = chooseCopyNodes(all, { bytes, count: copies, first: node });
     if (all.length === 0) {
       const lacks = [...records.local().places].flatMap(([name, { missing }]) =>
         missing ? `${name}: ${missing}` : [],
@@ -108,7 +128,7 @@ export function createVolumesController(options: {
     ![...known].some(([name, { address }]) => address !== undefined && !options.isAgent(name));
 
   /** Checks an agent's permission. The local state is enough to grant it, and only a denial needs a quorum read. */
-  async function mayOpen(right: AgentRight): Promise<boolean> {
+  async function mayOpen(right: AgentVolumePermission): Promise<boolean> {
     const holds = (state: VolumesState): boolean =>
       right === 'sources'
         ? areAgentsNeeded(state)
@@ -118,7 +138,7 @@ export function createVolumesController(options: {
   }
 
   /** Rejects requests that an agent may not make. A compromised machine must not reach the volumes of others. */
-  async function refuseAgent(node: string, question: Question): Promise<void> {
+  async function refuseAgent(node: string, question: VolumeClusterRequest): Promise<void> {
     const state = await records.confirmed();
     const isNeeded = areAgentsNeeded(state);
     const refuse = (why: string): never => {
@@ -129,7 +149,7 @@ export function createVolumesController(options: {
     if (!('change' in question)) return;
     const { id, to } = question.change;
     const change = { before: state.records.find((one) => one.id === id), to };
-    const why = refusalOfAgent(node, change, {
+    const why = checkAgentVolumeChange(node, change, {
       isAttached: options.isAttached(id, node),
       isClaimed: options.isClaimed(id),
       isNeeded,
@@ -141,7 +161,7 @@ export function createVolumesController(options: {
    * Rejects the takeover of a shared volume whose file server (home) is still serving. The requesting node cannot reach
    * that server, but other nodes may.
    */
-  async function checkHome({ id, to }: Extract<Question, { change: object }>['change']): Promise<void> {
+  async function checkHome({ id, to }: Extract<VolumeClusterRequest, { change: object }>['change']): Promise<void> {
     const before = records.localRecord(id);
     const home = before?.writer;
     if (
@@ -152,9 +172,11 @@ export function createVolumesController(options: {
       to.writer === home
     )
       return;
-    const room = await peers.request(home, ROOM_METHOD, {}, { timeoutMs: ROOM_MS }).catch(() => undefined);
-    const state = (room as Room | undefined)?.states[id]?.state;
-    if (state !== undefined && SERVES.has(state))
+    const room = await peers
+      .request(home, STORAGE_REPORT_METHOD, {}, { timeoutMs: STORAGE_REPORT_TIMEOUT_MS })
+      .catch(() => undefined);
+    const state = (room as NodeStorageReport | undefined)?.states[id]?.state;
+    if (state !== undefined && RUNNING_WRITER_STATES.has(state))
       throw new Fault('VOLUME_CHANGE', `the files of the volume ${id} are served by ${home}`, 'later');
   }
 
@@ -174,7 +196,7 @@ export function createVolumesController(options: {
       if ('place' in question) return await records.setPlace(node, question.place);
       const { records: all, places: processes } = await records.confirmed();
       if ('record' in question) return all.find(({ id }) => id === question.record);
-      const news: News = {
+      const news: NodeVolumeUpdate = {
         cluster,
         records: all.filter(
           ({ writer, copies, discarded = [] }) =>
@@ -189,7 +211,7 @@ export function createVolumesController(options: {
       const { records: known } = await records.confirmed();
       const record = known.find((one) => one.id === id);
       if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
-      const to = ordered(record, wanted, { rooms: found, places: placesOf(found), cluster });
+      const to = applyCopyCommand(record, wanted, { rooms: found, places: placesOf(found), cluster });
       return await records.change({ id, revision: record.revision ?? 0, to }, true);
     },
     async verify(record) {
@@ -214,8 +236,8 @@ export function createVolumesController(options: {
       if (needy.length === 0) return;
       const found = await rooms();
       for (const stored of needy) {
-        const record = audited(stored, factsOf(stored, found));
-        const copies = repairedCopies(record, { awayMs, places: placesOf(found) });
+        const record = auditVolumeRecord(stored, reportedCopyMetadata(stored, found));
+        const copies = replaceLostCopies(record, { awayMs, places: placesOf(found) });
         if (copies === undefined) continue;
         const { id, revision = 0 } = record;
         try {
@@ -233,10 +255,10 @@ export function createVolumesController(options: {
  * Applies an administrator's command to add or remove a copy. A copy is removed only if another one has been confirmed
  * by its node. Faults: VOLUME_COPIES.
  */
-export function ordered(
+export function applyCopyCommand(
   stored: VolumeRecord,
-  order: CopiesOrder,
-  { rooms, places, cluster }: { rooms: Rooms; places: Place[]; cluster: string | undefined },
+  order: VolumeCopyCommand,
+  { rooms, places, cluster }: { rooms: NodeStorageReports; places: CopyCandidateNode[]; cluster: string | undefined },
 ): VolumeRecord {
   if (isOfEarlierCluster(stored, cluster))
     throw new Fault(
@@ -244,9 +266,9 @@ export function ordered(
       'its copies are not compared with the restored cluster yet: start their nodes',
       'later',
     );
-  const record = audited(stored, factsOf(stored, rooms));
+  const record = auditVolumeRecord(stored, reportedCopyMetadata(stored, rooms));
   const confirmed = confirmedCopies(record, rooms);
-  return orderedCopies(
+  return addOrRemoveCopy(
     record,
     order,
     order.remove === undefined ? places : places.filter(({ node }) => confirmed.includes(node)),

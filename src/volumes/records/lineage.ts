@@ -10,19 +10,19 @@
  * Amounts of history are measured in `even` marks (../replication/core.ts). A copy that has a flushed write that
  * another lacks has the higher mark.
  */
-import { isForBackup, type Lineage, type VolumeCopy, type VolumeRecord } from '#src/volumes/record.ts';
-import { firstMark } from '#src/volumes/replication/messages.ts';
-import { isInStep, UNKNOWN } from '#src/volumes/replication/proof.ts';
-import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
+import { isBackupSnapshot, type VolumeCopy, type VolumeLineage, type VolumeRecord } from '#src/volumes/record.ts';
+import { firstMarkOfGeneration } from '#src/volumes/replication/messages.ts';
+import { isCopyInStepWithSource, UNKNOWN_SINCE_MARK } from '#src/volumes/replication/proof.ts';
+import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 
-export const COPIES_MAX = 3;
+export const VOLUME_COPIES_MAX = 3;
 /** The maximum number of epochs in a lineage. Older ones are forgotten, and a copy from one of them is set aside. */
 const EPOCHS_MAX = 32;
 /** The lineage of a volume that has never continued from an older state. */
-const FIRST: Lineage = { epoch: '', generation: 0, earlier: [] };
+const FIRST: VolumeLineage = { epoch: '', generation: 0, earlier: [] };
 
 /** The state stored in a copy's files. */
-export interface CopyFacts {
+export interface VolumeCopyMetadata {
   bytes: number;
   /** The newest writer generation that the copy has accepted. */
   generation: number;
@@ -34,23 +34,26 @@ export interface CopyFacts {
   isMoved?: boolean;
   /** The cluster whose record the copy last agreed with. Absent in copies of earlier releases. */
   cluster?: string | undefined;
-  lineage?: Lineage | undefined;
+  lineage?: VolumeLineage | undefined;
   shared?: boolean | undefined;
   /** The names of the snapshots that the copy holds. */
   cuts: string[];
 }
 
 /** The metadata of a volume's copies, keyed by node. Nodes that do not respond are missing. */
-export type Facts = ReadonlyMap<string, CopyFacts>;
+export type CopyMetadataByNode = ReadonlyMap<string, VolumeCopyMetadata>;
 
 /** Whether the record is from before a recovery or restore, and has not been compared with the copies yet. */
 export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undefined): boolean =>
   cluster !== undefined && (record.cluster ?? cluster) !== cluster;
 
-const epochsOf = ({ epoch, earlier }: Lineage): Lineage['earlier'] => [...earlier, { epoch, even: Infinity }];
+const epochsOf = ({ epoch, earlier }: VolumeLineage): VolumeLineage['earlier'] => [
+  ...earlier,
+  { epoch, even: Infinity },
+];
 
 /** Returns the epochs whose writes the copy has, with the mark up to which it has those of the last one. */
-function historyOf({ lineage = FIRST, even }: CopyFacts): Lineage['earlier'] {
+function historyOf({ lineage = FIRST, even }: VolumeCopyMetadata): VolumeLineage['earlier'] {
   const epochs = epochsOf(lineage);
   const last = epochs.findIndex((one) => even <= one.even);
   return [...epochs.slice(0, last), { epoch: epochs[last]!.epoch, even }];
@@ -60,7 +63,12 @@ function historyOf({ lineage = FIRST, even }: CopyFacts): Lineage['earlier'] {
  * Whether all of a copy's flushed writes are part of the volume's recorded history. If not, the copy must be set aside.
  * `record` must belong to the current cluster.
  */
-export function isKnown(facts: CopyFacts, record: VolumeRecord, node: string, safe: Safeguards = SAFEGUARDS): boolean {
+export function isCopyWithinLineage(
+  facts: VolumeCopyMetadata,
+  record: VolumeRecord,
+  node: string,
+  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
+): boolean {
   if (facts.even === 0) return true;
   const { lineage = FIRST } = record;
   const epochs = epochsOf(lineage);
@@ -81,7 +89,7 @@ export function isKnown(facts: CopyFacts, record: VolumeRecord, node: string, sa
  * Whether the copies show that a record is older than they are, although it claims to belong to the current cluster or
  * to none.
  */
-export function isOutdated(record: VolumeRecord, facts: Facts, cluster: string): boolean {
+export function isRecordOlderThanCopies(record: VolumeRecord, facts: CopyMetadataByNode, cluster: string): boolean {
   return [...facts].some(([node, copy]) => {
     if (copy.even === 0) return false;
     if (record.cluster === undefined && (copy.cluster ?? cluster) !== cluster) return true;
@@ -99,26 +107,28 @@ export function isOutdated(record: VolumeRecord, facts: Facts, cluster: string):
  * back. Otherwise a new epoch begins with a generation above every reported one, which fences writers from before the
  * restore. Copies that do not respond are marked as behind, and check themselves against the lineage when they return.
  */
-export function reconciled(
+export function reconcileRestoredRecord(
   record: VolumeRecord,
-  facts: Facts,
+  facts: CopyMetadataByNode,
   cluster: string,
-  safe: Safeguards = SAFEGUARDS,
+  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeRecord | undefined {
   const { epoch } = record.lineage ?? FIRST;
   // A volume that still has to be filled is cleared first, so the current content of its copies is ignored.
   const written = record.source === undefined ? [...facts].filter(([, { even }]) => even > 0) : [];
   // Copies from a history that was abandoned before this record come last.
-  const isInLine = ([node, copy]: [string, CopyFacts]): number =>
-    Number(epochsOf(copy.lineage ?? FIRST).some((one) => one.epoch === epoch) || isKnown(copy, record, node));
+  const isInLine = ([node, copy]: [string, VolumeCopyMetadata]): number =>
+    Number(
+      epochsOf(copy.lineage ?? FIRST).some((one) => one.epoch === epoch) || isCopyWithinLineage(copy, record, node),
+    );
   const [newest] = written.toSorted((a, b) => isInLine(b) - isInLine(a) || b[1].even - a[1].even);
-  const isCurrent = ([node, { even }]: [string, CopyFacts]): boolean => {
+  const isCurrent = ([node, { even }]: [string, VolumeCopyMetadata]): boolean => {
     const copy = record.copies.find((one) => one.node === node);
-    return copy?.state === 'whole' || (even >= firstMark(record.generation) && even > (copy?.since ?? 0));
+    return copy?.state === 'whole' || (even >= firstMarkOfGeneration(record.generation) && even > (copy?.since ?? 0));
   };
   if (record.formatted === true && !written.some(isCurrent)) return undefined;
   const basis = newest?.[1];
-  const isSame = (copy: CopyFacts): boolean =>
+  const isSame = (copy: VolumeCopyMetadata): boolean =>
     basis === undefined || JSON.stringify(historyOf(copy)) === JSON.stringify(historyOf(basis));
   const whole =
     basis === undefined
@@ -134,7 +144,11 @@ export function reconciled(
  * Makes the volume continue from a copy that was set aside on this node. The copies in use then have writes outside the
  * lineage, and are set aside in turn.
  */
-export function withSetAside(stored: VolumeRecord, node: string, aside: CopyFacts & { name: string }): VolumeRecord {
+export function continueFromSetAsideCopy(
+  stored: VolumeRecord,
+  node: string,
+  aside: VolumeCopyMetadata & { name: string },
+): VolumeRecord {
   const { mismatch: _ofOtherHistory, ...record } = stored;
   const generation = Math.max(record.generation, aside.generation);
   const [chosen, ...others] = copiesWith(record, [node]);
@@ -144,13 +158,13 @@ export function withSetAside(stored: VolumeRecord, node: string, aside: CopyFact
     copies: [{ ...chosen!, from: aside.name }, ...others],
     // Backup snapshots are dropped, because the next backup must not build on the other history.
     snapshots: record.snapshots
-      .filter(({ id, nodes }) => !isForBackup(id) && nodes !== undefined)
+      .filter(({ id, nodes }) => !isBackupSnapshot(id) && nodes !== undefined)
       .map((snapshot) => ({ ...snapshot, nodes: aside.cuts.includes(snapshot.id) ? [node] : [] })),
   };
 }
 
 /** Starts a new epoch and increments the generation, which fences earlier writers. */
-function nextEpoch(record: VolumeRecord, basis: CopyFacts | undefined): VolumeRecord {
+function nextEpoch(record: VolumeRecord, basis: VolumeCopyMetadata | undefined): VolumeRecord {
   const { cluster = '', revision = 0, generation } = record;
   const earlier = basis === undefined ? [] : historyOf(basis).slice(-EPOCHS_MAX);
   return {
@@ -168,16 +182,16 @@ function copiesWith(record: VolumeRecord, whole: readonly string[]): VolumeCopy[
   const others = record.copies.filter(({ node }) => !whole.includes(node));
   return [
     ...whole.map((node): VolumeCopy => ({ node, state: 'whole' })),
-    ...others.map(({ node }): VolumeCopy => ({ node, state: 'behind', since: UNKNOWN })),
-  ].slice(0, Math.min(COPIES_MAX, Math.max(record.wanted, whole.length)));
+    ...others.map(({ node }): VolumeCopy => ({ node, state: 'behind', since: UNKNOWN_SINCE_MARK })),
+  ].slice(0, Math.min(VOLUME_COPIES_MAX, Math.max(record.wanted, whole.length)));
 }
 
 /**
  * Builds a record for the copies of a volume that was created after the state from which the cluster was restored. The
  * record still has to be reconciled.
  */
-export function recordOfFound(id: string, facts: Facts): VolumeRecord {
-  const copies = [...facts.keys()].slice(0, COPIES_MAX).map((node): VolumeCopy => ({ node, state: 'whole' }));
+export function recordForFoundCopies(id: string, facts: CopyMetadataByNode): VolumeRecord {
+  const copies = [...facts.keys()].slice(0, VOLUME_COPIES_MAX).map((node): VolumeCopy => ({ node, state: 'whole' }));
   const { bytes, cluster = '', shared } = [...facts.values()][0]!;
   return {
     id,
@@ -197,7 +211,11 @@ export function recordOfFound(id: string, facts: Facts): VolumeRecord {
  * Corrects a record from what the nodes found on their disks. An empty or outdated copy is not in sync, and a snapshot
  * is listed on the nodes that have its files. All `facts` must have been collected under this revision of the record.
  */
-export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = SAFEGUARDS): VolumeRecord {
+export function auditVolumeRecord(
+  record: VolumeRecord,
+  facts: CopyMetadataByNode,
+  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
+): VolumeRecord {
   const whole = record.copies.filter(({ state }) => state === 'whole');
   const evenOf = ({ node }: VolumeCopy): number | undefined => facts.get(node)?.even;
   const [newest] = whole
@@ -213,8 +231,9 @@ export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = S
   const copies = record.copies.map((copy): VolumeCopy => {
     const own = facts.get(copy.node);
     if (copy.state !== 'whole' || own === undefined) return copy;
-    const isProven = own === newest || own.even === 0 || safe.isProven(isInStep(own, newest!));
-    if (mayDemote && (isEmpty(copy) || !isProven)) return { node: copy.node, state: 'behind', since: UNKNOWN };
+    const isProven = own === newest || own.even === 0 || safe.isProven(isCopyInStepWithSource(own, newest!));
+    if (mayDemote && (isEmpty(copy) || !isProven))
+      return { node: copy.node, state: 'behind', since: UNKNOWN_SINCE_MARK };
     if (mayDemote && own.even > 0 && own.even < newest!.even)
       return { node: copy.node, state: 'behind', since: own.even };
     const { isEmpty: _before, ...rest } = copy;
@@ -226,7 +245,7 @@ export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = S
       facts.get(node)?.cuts.includes(snapshot.id) ?? snapshot.nodes!.includes(node);
     const named = copies.map(({ node }) => node);
     const nodes = [...new Set([...snapshot.nodes, ...named])].filter((node) => named.includes(node) && holds(node));
-    return nodes.length === 0 && isForBackup(snapshot.id) ? [] : [{ ...snapshot, nodes }];
+    return nodes.length === 0 && isBackupSnapshot(snapshot.id) ? [] : [{ ...snapshot, nodes }];
   });
   return { ...record, copies, snapshots };
 }

@@ -2,14 +2,14 @@
  * The requests that a node sends to the cluster about replicated volumes, and its reports about its copies. An agent's
  * requests are handled by a server.
  */
-import type { VerifyProgress, VolumeRecord } from '#src/volumes/record.ts';
-import type { CopyFacts } from './lineage.ts';
+import type { VolumeRecord, VolumeVerifyProgress } from '#src/volumes/record.ts';
+import type { VolumeCopyMetadata } from './lineage.ts';
 
-export const ASK_METHOD = 'volumes.ask';
+export const VOLUME_REQUEST_METHOD = 'volumes.ask';
 /** The method by which a server requests the storage report of each node that has a volume process. */
-export const ROOM_METHOD = 'volumes.room';
+export const STORAGE_REPORT_METHOD = 'volumes.room';
 
-export type Question =
+export type VolumeClusterRequest =
   | { change: { id: string; revision: number; to: VolumeRecord } }
   /** Creates a volume, or returns the existing one with this id. `node` is the preferred node for the first copy. */
   | {
@@ -26,17 +26,17 @@ export type Question =
   | { record: string }
   /** Requests all records and peer addresses that concern the calling node. */
   | { look: true }
-  | { place: VolumePlace }
+  | { place: VolumeProcessEndpoint }
   /** Checks an agent's permission. The response is `{ isAllowed }`. */
-  | { mayOpen: AgentRight };
+  | { mayOpen: AgentVolumePermission };
 
 /**
  * A permission to check: that an agent may open a volume on other nodes or, with 'sources', that agents may read the
  * sources of new volumes.
  */
-export type AgentRight = { node: string; id: string } | 'sources';
+export type AgentVolumePermission = { node: string; id: string } | 'sources';
 
-export interface News {
+export interface NodeVolumeUpdate {
   records: VolumeRecord[];
   /** The HOST:PORT of the volume processes, keyed by node. */
   peers: Record<string, string>;
@@ -45,7 +45,7 @@ export interface News {
 }
 
 /** The volume process's report about one volume. */
-export interface CopyState {
+export interface VolumeCopyReport {
   /** Bytes that the copy on this node takes on its disk. */
   used?: number;
   /** The bytes that each snapshot uses in addition to the copy. */
@@ -53,12 +53,12 @@ export interface CopyState {
   /** The progress of fetching the snapshots that the copy lacks. */
   receivedMiB?: number;
   /** The metadata in the copy's files. */
-  copy?: CopyFacts;
+  copy?: VolumeCopyMetadata;
   /** The revision of the record with which the copy was last compared. Absent if no record names the copy. */
   revision?: number;
   /** Why the copy cannot be opened. */
   trouble?: string;
-  setAside?: SetAside[];
+  setAside?: SetAsideCopyReport[];
   /** The bytes used by a removed copy, which are freed when they are needed. */
   removed?: number;
   /** Reported by the writer: the number of 1 MiB regions that each copy lacks. */
@@ -66,28 +66,28 @@ export interface CopyState {
   /** The state of the writer, if this node writes the volume. */
   state?: string;
   /** The writer's progress while it carries out `kontiki volume verify`. */
-  verifying?: VerifyProgress | undefined;
+  verifying?: VolumeVerifyProgress | undefined;
 }
 
 /** A copy with writes that the volume in use may not have. */
-export interface SetAside {
+export interface SetAsideCopyReport {
   name: string;
   /** The time of the copy's last write, in ISO 8601. */
   writtenAt: string;
   usedBytes: number;
   /** The copy's metadata, or undefined if it is damaged. */
-  facts: CopyFacts | undefined;
+  facts: VolumeCopyMetadata | undefined;
 }
 
-export interface Room {
+export interface NodeStorageReport {
   /** Whether the report describes the files of the node's copies. Nodes of earlier releases do not report them. */
   reportsCopies?: boolean;
   freeBytes: number;
-  states: Record<string, CopyState>;
+  states: Record<string, VolumeCopyReport>;
 }
 
 /** The value of `mark` when the cluster's last volume has been deleted, but nodes still run volume processes. */
-export const UNUSED = 'unused';
+export const NO_VOLUMES_MARK = 'unused';
 
 /** A node's interface to the cluster for volume requests. */
 export interface VolumesCluster {
@@ -96,14 +96,14 @@ export interface VolumesCluster {
    * replicated volumes, no claim for one and no volume processes.
    */
   mark(): string | undefined;
-  ask(question: Question): Promise<unknown>;
+  ask(question: VolumeClusterRequest): Promise<unknown>;
 }
 
 /**
  * The address of a node's volume process, or the reason why it has none. If neither is set, the process exited after
  * the cluster's last volume was deleted.
  */
-export interface VolumePlace {
+export interface VolumeProcessEndpoint {
   /** The HOST:PORT at which the volume processes of other nodes reach this one. */
   address?: string;
   /** A description of what the host lacks to run a volume process. */

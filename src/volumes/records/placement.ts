@@ -3,14 +3,14 @@
  * Pure.
  */
 import { Fault } from '#src/base/fault.ts';
-import { isForBackup, mismatchOf, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
-import { COPIES_MAX } from './lineage.ts';
+import { isBackupSnapshot, currentCopyMismatch, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
+import { VOLUME_COPIES_MAX } from './lineage.ts';
 
 /** A copy whose node has been unreachable for this long is recreated on another node. */
-export const REPLACE_MS = 600_000;
+export const COPY_REPLACE_DELAY_MS = 600_000;
 
 /** A node whose volume process can host copies. */
-export interface Place {
+export interface CopyCandidateNode {
   node: string;
   /** The free space of its disk, minus what its other copies may still grow to. */
   freeBytes: number;
@@ -21,18 +21,18 @@ export interface Place {
  * Chooses the best nodes for further copies: first the Pod's node, then one in each zone, then the emptiest disks.
  * Returns fewer than `count` if the other nodes have no space.
  */
-export function choosePlaces(
-  places: readonly Place[],
-  wanted: { bytes: number; count: number; first?: string | undefined; taken?: readonly Place[] },
-): Place[] {
+export function chooseCopyNodes(
+  places: readonly CopyCandidateNode[],
+  wanted: { bytes: number; count: number; first?: string | undefined; taken?: readonly CopyCandidateNode[] },
+): CopyCandidateNode[] {
   const { bytes, count, first, taken = [] } = wanted;
-  const chosen: Place[] = [];
+  const chosen: CopyCandidateNode[] = [];
   const left = places.filter(
     ({ node, freeBytes }) => freeBytes >= bytes && !taken.some((other) => other.node === node),
   );
   while (chosen.length < count && left.length > 0) {
     const zones = new Set([...taken, ...chosen].map(({ zone }) => zone));
-    const cost = ({ node, zone }: Place): number =>
+    const cost = ({ node, zone }: CopyCandidateNode): number =>
       node === first ? 0 : zone !== undefined && zones.has(zone) ? 2 : 1;
     left.sort((a, b) => cost(a) - cost(b) || b.freeBytes - a.freeBytes || (a.node < b.node ? -1 : 1));
     chosen.push(left.shift()!);
@@ -44,12 +44,12 @@ export function choosePlaces(
  * Returns a volume's copies after replacing those on lost nodes, or undefined if nothing changes. `awayMs` is 0 for a
  * live node, and Infinity for one that has left the cluster. A copy that may return is kept until it has a replacement.
  */
-export function repairedCopies(
+export function replaceLostCopies(
   record: VolumeRecord,
-  { awayMs, places }: { awayMs: (node: string) => number; places: readonly Place[] },
+  { awayMs, places }: { awayMs: (node: string) => number; places: readonly CopyCandidateNode[] },
 ): VolumeCopy[] | undefined {
   const { copies, wanted, writer, bytes } = record;
-  const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= REPLACE_MS;
+  const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= COPY_REPLACE_DELAY_MS;
   // If only lost copies have the data, wait for them.
   if (!copies.some((copy) => copy.state === 'whole' && copy.isEmpty !== true && !isLost(copy))) return undefined;
   // An in-sync copy is not removed while there is a writer, because the writer waits for it until the writer itself has
@@ -62,12 +62,12 @@ export function repairedCopies(
   const isNeeded = ({ node }: VolumeCopy): boolean =>
     awayMs(node) !== Infinity &&
     record.snapshots.some(
-      ({ id, nodes = [] }) => !isForBackup(id) && nodes.includes(node) && !nodes.some((one) => staying.has(one)),
+      ({ id, nodes = [] }) => !isBackupSnapshot(id) && nodes.includes(node) && !nodes.some((one) => staying.has(one)),
     );
   const kept = copies.filter((copy) => mayGo(copy) && isNeeded(copy));
-  const count = Math.min(wanted, COPIES_MAX - kept.length) - firm.length;
+  const count = Math.min(wanted, VOLUME_COPIES_MAX - kept.length) - firm.length;
   const taken = copies.map(({ node }) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
-  const added = choosePlaces(places, { bytes, count, taken }).map(({ node }): VolumeCopy => ({
+  const added = chooseCopyNodes(places, { bytes, count, taken }).map(({ node }): VolumeCopy => ({
     node,
     state: 'behind',
   }));
@@ -82,13 +82,13 @@ export function repairedCopies(
  * An administrator's command to add a copy on a node ('' for the best one) or to remove one. With `force`, a copy is
  * removed even if snapshots are lost.
  */
-export type CopiesOrder = { add: string; remove?: undefined } | { remove: string; force?: boolean };
+export type VolumeCopyCommand = { add: string; remove?: undefined } | { remove: string; force?: boolean };
 
 /**
  * Returns the users' snapshots on a node that no other copy on a reachable node has. Backup snapshots are ignored,
  * because they only make the next backup smaller.
  */
-export function lastSnapshotsOn(
+export function snapshotsOnlyOnNode(
   { copies, snapshots }: VolumeRecord,
   node: string,
   isThere: (node: string) => boolean,
@@ -96,7 +96,7 @@ export function lastSnapshotsOn(
   const isOther = (name: string): boolean =>
     name !== node && isThere(name) && copies.some((copy) => copy.node === name);
   return snapshots.flatMap(({ id, nodes = [] }) =>
-    !isForBackup(id) && nodes.includes(node) && !nodes.some(isOther) ? [id] : [],
+    !isBackupSnapshot(id) && nodes.includes(node) && !nodes.some(isOther) ? [id] : [],
   );
 }
 
@@ -104,7 +104,11 @@ export function lastSnapshotsOn(
  * Returns the record after adding or removing a copy. `places` lists the nodes that respond. Faults: VOLUME_COPIES with
  * the reason.
  */
-export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: readonly Place[]): VolumeRecord {
+export function addOrRemoveCopy(
+  record: VolumeRecord,
+  order: VolumeCopyCommand,
+  places: readonly CopyCandidateNode[],
+): VolumeRecord {
   const { copies, wanted, bytes, snapshots } = record;
   const refuse = (why: string): never => {
     throw new Fault('VOLUME_COPIES', why, 'never');
@@ -116,7 +120,7 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
     const left = copies.filter(({ node }) => node !== remove);
     if (!left.some(({ node, state }) => state === 'whole' && places.some((place) => place.node === node)))
       refuse(`no other node that answers has a whole copy, so the one on ${remove} stays: add another first`);
-    const only = lastSnapshotsOn(record, remove, (node) => places.some((place) => place.node === node));
+    const only = snapshotsOnlyOnNode(record, remove, (node) => places.some((place) => place.node === node));
     if (only.length > 0 && order.force !== true)
       refuse(
         `only ${remove} has its snapshot ${only.join(' and ')}: wait until another copy has fetched it, or add --force to lose it`,
@@ -125,23 +129,24 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
       ...one,
       ...(one.nodes && { nodes: one.nodes.filter((node) => node !== remove) }),
     }));
-    const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isForBackup(id));
+    const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isBackupSnapshot(id));
     const { mismatch: _before, ...rest } = record;
-    const mismatch = mismatchOf({ ...record, copies: left });
+    const mismatch = currentCopyMismatch({ ...record, copies: left });
     // Request a new verification, because the remaining copies may be equal.
     const recheck = mismatch && { mismatch, verifyRequest: (record.verifyRequest ?? 0) + 1 };
     return { ...rest, ...recheck, copies: left, wanted: left.length, snapshots: kept };
   }
-  if (mismatchOf(record) !== undefined)
+  if (currentCopyMismatch(record) !== undefined)
     refuse(
       "its copies differ, so a new one might be filled from the wrong one: remove that first, and run 'kontiki volume verify'",
     );
-  if (copies.length >= COPIES_MAX) refuse(`it has ${copies.length} copies, which is the limit: remove one first`);
+  if (copies.length >= VOLUME_COPIES_MAX)
+    refuse(`it has ${copies.length} copies, which is the limit: remove one first`);
   const { add } = order;
   if (here.includes(add)) refuse(`${add} has a copy of it already`);
   const possible = places.filter(({ node }) => add === '' || node === add);
   const taken = here.map((node) => places.find((place) => place.node === node) ?? { node, freeBytes: 0 });
-  const [place] = choosePlaces(possible, { bytes, count: 1, taken });
+  const [place] = chooseCopyNodes(possible, { bytes, count: 1, taken });
   if (place === undefined)
     return refuse(
       add === '' ? 'no further node has room for a copy' : `${add} does not answer, or has no room for a copy`,
@@ -151,14 +156,14 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
 }
 
 /** Describes for users what the loss of a node would cost. `isThere` tells whether a node has confirmed its copy. */
-export function costOfLoss(record: VolumeRecord, isThere: (node: string) => boolean): string {
+export function describeNodeLossCost(record: VolumeRecord, isThere: (node: string) => boolean): string {
   const { copies, wanted } = record;
   const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);
   if (whole.length === 0)
     return `its data is gone from ${copies.flatMap(({ node, isEmpty }) => (isEmpty === true ? [node] : [])).join(' and ')}`;
   const there = whole.filter(({ node }) => isThere(node));
   if (there.length === 0) return `cannot be used until ${whole.map(({ node }) => node).join(' or ')} is back`;
-  if (mismatchOf(record) !== undefined) return 'its copies differ, so a failover may damage the data';
+  if (currentCopyMismatch(record) !== undefined) return 'its copies differ, so a failover may damage the data';
   if (there.length === 1)
     return `the loss of ${there[0]!.node} loses the data${wanted === 1 ? ' (it has one copy)' : ''}`;
   return there.length === 2 ? 'any node may be lost' : `any ${there.length - 1} nodes may be lost`;

@@ -10,15 +10,15 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import {
-  UNUSED,
-  type VolumePlace,
-  type CopyState,
-  type News,
-  type Question,
-  type Room,
+  NO_VOLUMES_MARK,
+  type VolumeProcessEndpoint,
+  type VolumeCopyReport,
+  type NodeVolumeUpdate,
+  type VolumeClusterRequest,
+  type NodeStorageReport,
   type VolumesCluster,
 } from './messages.ts';
-import { applyReport, type ProblemReport } from './process-problems.ts';
+import { applyVolumeProblemReport, type VolumeProblemReport } from './process-problems.ts';
 import type { ProblemKind, ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const PROCESS_DIES: ExpiringProblemKind = {
@@ -67,22 +67,22 @@ const PORT_MS = 3000;
 /** The process exits when the cluster has had no volumes for this long, and no removed copy is kept here. */
 const UNUSED_MS = 5 * 60_000;
 
-export interface ProcessClient {
+export interface VolumeProcessSupervisor {
   start(): void;
   stop(): void;
-  room(): Room;
+  room(): NodeStorageReport;
 }
 
 interface ProcessMessage {
   ask?: number;
   port?: number;
   program?: string;
-  state?: Record<string, CopyState>;
+  state?: Record<string, VolumeCopyReport>;
   log?: string;
-  problems?: ProblemReport;
+  problems?: VolumeProblemReport;
 }
 
-export function createProcessClient(options: {
+export function createVolumeProcessSupervisor(options: {
   process: VolumeProcess;
   cluster: VolumesCluster;
   clock: Clock;
@@ -95,7 +95,7 @@ export function createProcessClient(options: {
   port: number;
   /** Returns the PEM certificates for the links between nodes. */
   certificates: () => { ca: string; cert: string; key: string };
-}): ProcessClient {
+}): VolumeProcessSupervisor {
   const { cluster, clock, nodeName } = options;
   const log = options.log.scope('volumes');
   let link: VolumeProcessLink | undefined;
@@ -112,17 +112,17 @@ export function createProcessClient(options: {
   let place = '';
   let records: readonly VolumeRecord[] = [];
   /** The last reported state of each volume, or undefined until the process has reported. */
-  let states: Record<string, CopyState> | undefined;
+  let states: Record<string, VolumeCopyReport> | undefined;
   let unusedSinceMs: number | undefined;
   let isResting = false;
   let pingTimer: Timer | undefined;
   let unanswered = 0;
-  let report: ProblemReport = {};
+  let report: VolumeProblemReport = {};
 
   const isHanging = (): boolean => unanswered > UNANSWERED_MAX;
 
-  function takeReport(now: ProblemReport): void {
-    applyReport(log.problems, { before: report, now });
+  function takeReport(now: VolumeProblemReport): void {
+    applyVolumeProblemReport(log.problems, { before: report, now });
     report = now;
     unanswered = 0;
     log.problems.ended(PROCESS_HANGS);
@@ -144,7 +144,7 @@ export function createProcessClient(options: {
     else link.send({ ping: true });
   }
 
-  async function setPlace(next: VolumePlace): Promise<void> {
+  async function setPlace(next: VolumeProcessEndpoint): Promise<void> {
     const text = JSON.stringify(next);
     if (text === place) return;
     await cluster.ask({ place: next });
@@ -157,18 +157,18 @@ export function createProcessClient(options: {
     lastSent = { ...lastSent, certificate: tls.cert };
   }
 
-  async function answer(question: Question & { ask: number }): Promise<void> {
+  async function answer(question: VolumeClusterRequest & { ask: number }): Promise<void> {
     const { ask, ...asked } = question;
     try {
-      const value = await cluster.ask(asked as Question);
+      const value = await cluster.ask(asked as VolumeClusterRequest);
       link?.send({ answer: ask, value: value ?? null });
     } catch (error) {
       link?.send({ answer: ask, error: errorMessageOf(error) });
     }
   }
 
-  function heard(message: ProcessMessage): void {
-    if (message.ask !== undefined) void answer(message as Question & { ask: number });
+  function handleProcessMessage(message: ProcessMessage): void {
+    if (message.ask !== undefined) void answer(message as VolumeClusterRequest & { ask: number });
     if (message.state !== undefined) states = message.state;
     if (message.problems !== undefined) takeReport(message.problems);
     if (message.log !== undefined) log.warn(message.log);
@@ -200,7 +200,7 @@ export function createProcessClient(options: {
     if (clock.monotonicMs() < retryMs) return;
     try {
       link = await options.process.connect({
-        message: (message) => heard(message as ProcessMessage),
+        message: (message) => handleProcessMessage(message as ProcessMessage),
         closed() {
           link = undefined;
           states = undefined;
@@ -234,7 +234,7 @@ export function createProcessClient(options: {
     unusedSinceMs ??= clock.monotonicMs();
     if (link === undefined && !isResting) {
       // A process from an earlier run of the node may still be running.
-      const { peers } = (await cluster.ask({ look: true })) as News;
+      const { peers } = (await cluster.ask({ look: true })) as NodeVolumeUpdate;
       isResting = peers[nodeName] === undefined;
       if (isResting) log.problems.ended(NO_PROCESS);
     }
@@ -249,11 +249,11 @@ export function createProcessClient(options: {
     return true;
   }
 
-  async function look(): Promise<number | void> {
+  async function syncProcess(): Promise<number | void> {
     const mark = cluster.mark();
     const restMs = clock.shared?.(UNUSED_POLL_MS) ?? UNUSED_POLL_MS;
     if (mark === undefined) return restMs;
-    if (mark !== UNUSED) {
+    if (mark !== NO_VOLUMES_MARK) {
       unusedSinceMs = undefined;
       isResting = false;
     } else if (await rest()) return restMs;
@@ -262,7 +262,7 @@ export function createProcessClient(options: {
     if (lastSent.certificate !== options.certificates().cert) hello(options.port);
     if (lastSent.mark === mark) return;
     const asking = link;
-    const news = (await cluster.ask({ look: true })) as News;
+    const news = (await cluster.ask({ look: true })) as NodeVolumeUpdate;
     // The process has exited meanwhile.
     if (link !== asking) return;
     records = news.records;
@@ -273,7 +273,7 @@ export function createProcessClient(options: {
 
   const loop = createLoop({
     clock,
-    look,
+    look: syncProcess,
     pauseMs: POLL_MS,
     failed: (error) => log.debug('failed to list the volumes', { error: errorMessageOf(error) }),
     log,
@@ -303,7 +303,7 @@ export function createProcessClient(options: {
       // removed because of this report. A hung process confirms nothing, so that another node may take over its shared
       // volumes.
       const confirmed = Object.entries(isHanging() ? {} : (states ?? {})).map(
-        ([id, { copy, ...rest }]): [string, CopyState] => [
+        ([id, { copy, ...rest }]): [string, VolumeCopyReport] => [
           id,
           copy === undefined || (copy.even > 0 && !options.process.hasCopy(id)) ? rest : { ...rest, copy },
         ],

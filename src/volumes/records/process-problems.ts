@@ -34,9 +34,9 @@ const KEYS_MAX = 1000;
 
 type KindName = keyof typeof KINDS;
 /** The causes of the current failures, keyed by kind and then by key. */
-export type ProblemReport = Partial<Record<KindName, Record<string, string>>>;
+export type VolumeProblemReport = Partial<Record<KindName, Record<string, string>>>;
 
-export class ProcessProblems {
+export class VolumeProcessProblems {
   readonly #failing = new Map<KindName, Map<string, string>>();
 
   failed(kind: KindName, key: string, cause: string): void {
@@ -54,13 +54,16 @@ export class ProcessProblems {
     for (const [key, cause] of causes) this.failed(kind, key, cause);
   }
 
-  get report(): ProblemReport {
+  get report(): VolumeProblemReport {
     return Object.fromEntries([...this.#failing].map(([kind, causes]) => [kind, Object.fromEntries(causes)]));
   }
 }
 
 /** Updates the node's list of problems to match a report. */
-export function applyReport(problems: Problems, { before, now }: { before: ProblemReport; now: ProblemReport }): void {
+export function applyVolumeProblemReport(
+  problems: Problems,
+  { before, now }: { before: VolumeProblemReport; now: VolumeProblemReport },
+): void {
   for (const name of Object.keys(KINDS) as KindName[]) {
     for (const key of Object.keys(before[name] ?? {}))
       if (now[name]?.[key] === undefined) problems.ended(KINDS[name], key);

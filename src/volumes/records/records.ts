@@ -2,7 +2,7 @@
  * The records of replicated volumes in the cluster's store, and the address of each node's volume process:
  *
  *   /kontiki/volumes/ID            a `VolumeRecord`
- *   /kontiki/volume-places/NODE    a `VolumePlace`
+ *   /kontiki/volume-places/NODE    a `VolumeProcessEndpoint`
  *
  * Each change is conditional on the revision that it was based on. If two nodes claim a volume at the same time, only
  * one change commits and the other is rejected, so a generation never has two writers. Every stored record must also
@@ -15,8 +15,8 @@ import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/
 import type { Proposer } from '#src/base/store/command.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { refusalOf } from './allowed-changes.ts';
-import type { VolumePlace } from './messages.ts';
+import { checkVolumeRecordChange } from './allowed-changes.ts';
+import type { VolumeProcessEndpoint } from './messages.ts';
 
 const VOLUMES = '/kontiki/volumes/';
 const PLACES = '/kontiki/volume-places/';
@@ -28,7 +28,7 @@ export interface VolumesState {
   /** A token that changes with every change to a record or a process address. */
   mark: string;
   records: readonly VolumeRecord[];
-  places: ReadonlyMap<string, VolumePlace>;
+  places: ReadonlyMap<string, VolumeProcessEndpoint>;
 }
 
 export interface VolumeRecords {
@@ -44,7 +44,7 @@ export interface VolumeRecords {
    */
   change(of: { id: string; revision: number; to: VolumeRecord }, isOfCluster?: boolean): Promise<VolumeRecord>;
   remove(id: string): Promise<void>;
-  setPlace(node: string, place: VolumePlace): Promise<void>;
+  setPlace(node: string, place: VolumeProcessEndpoint): Promise<void>;
 }
 
 export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; reader: StoreReader }): VolumeRecords {
@@ -61,8 +61,10 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
     if (known?.mark === mark) return known;
     known = {
       mark,
-      records: recordsIn(view),
-      places: new Map(places.map(({ key }) => [key.slice(PLACES.length), getClusterRecord<VolumePlace>(view, key)!])),
+      records: listVolumeRecords(view),
+      places: new Map(
+        places.map(({ key }) => [key.slice(PLACES.length), getClusterRecord<VolumeProcessEndpoint>(view, key)!]),
+      ),
     };
     return known;
   }
@@ -87,27 +89,27 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
     );
     if (result?.ok !== true)
       throw new Fault('VOLUME_CHANGED', `the record of the volume ${record.id} was changed meanwhile`, 'later');
-    return recordIn(reader.local(), record.id) ?? record;
+    return getVolumeRecord(reader.local(), record.id) ?? record;
   }
 
   return {
     confirmed: async () => stateOf(await confirm()),
     local: () => stateOf(reader.local()),
-    localRecord: (id) => recordIn(reader.local(), id),
+    localRecord: (id) => getVolumeRecord(reader.local(), id),
     async create(record) {
       if (!ID.test(record.id)) throw new Fault('VOLUME_CHANGE', `'${record.id}' is not a volume name`, 'never');
       const view = await confirm();
-      if (recordIn(view, record.id) !== undefined)
+      if (getVolumeRecord(view, record.id) !== undefined)
         throw new Fault('VOLUME_TAKEN', `there is a volume ${record.id} already`, 'never');
       return await put(view, record);
     },
     async change({ id, revision, to }, isOfCluster = false) {
       const view = await confirm();
-      const before = recordIn(view, id);
+      const before = getVolumeRecord(view, id);
       if (before === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
       if (before.revision !== revision)
         throw new Fault('VOLUME_CHANGED', `the record of the volume ${id} was changed meanwhile`, 'later');
-      const why = isOfCluster ? undefined : refusalOf(before, to);
+      const why = isOfCluster ? undefined : checkVolumeRecordChange(before, to);
       if (why !== undefined)
         throw new Fault('VOLUME_CHANGE', `the volume ${id} cannot be changed in this way: ${why}`, 'never');
       return await put(view, to);
@@ -125,12 +127,12 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
   };
 }
 
-export const recordsIn = (view: StoreView): VolumeRecord[] =>
+export const listVolumeRecords = (view: StoreView): VolumeRecord[] =>
   view
     .range({ from: VOLUMES, to: `${VOLUMES}~`, ...WHOLE_RANGE })
-    .items.flatMap(({ key }) => recordIn(view, key.slice(VOLUMES.length)) ?? []);
+    .items.flatMap(({ key }) => getVolumeRecord(view, key.slice(VOLUMES.length)) ?? []);
 
-export function recordIn(view: StoreView, id: string): VolumeRecord | undefined {
+export function getVolumeRecord(view: StoreView, id: string): VolumeRecord | undefined {
   const record = getClusterRecord<VolumeRecord>(view, VOLUMES + id);
   return record && { ...record, revision: view.get(VOLUMES + id)!.modRevision };
 }

@@ -3,24 +3,30 @@
  * Pure.
  */
 import {
-  isForBackup,
-  mismatchOf,
+  isBackupSnapshot,
+  currentCopyMismatch,
   snapshotsToKeep,
-  type SetAsideView,
+  type SetAsideCopyView,
   type VolumeCopy,
   type VolumeRecord,
   type VolumeView,
 } from '#src/volumes/record.ts';
-import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
-import { audited, isKnown, isOfEarlierCluster, type CopyFacts, type Facts } from './lineage.ts';
-import type { Room } from './messages.ts';
-import { costOfLoss, lastSnapshotsOn } from './placement.ts';
+import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
+import {
+  auditVolumeRecord,
+  isCopyWithinLineage,
+  isOfEarlierCluster,
+  type VolumeCopyMetadata,
+  type CopyMetadataByNode,
+} from './lineage.ts';
+import type { NodeStorageReport } from './messages.ts';
+import { describeNodeLossCost, snapshotsOnlyOnNode } from './placement.ts';
 
 /** The storage reports, keyed by node. Nodes that do not respond are missing. */
-export type Rooms = ReadonlyMap<string, Room>;
+export type NodeStorageReports = ReadonlyMap<string, NodeStorageReport>;
 
 /** The states of a running writer. */
-export const SERVES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
+export const RUNNING_WRITER_STATES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serving']);
 
 const isNamed = ({ copies }: VolumeRecord, node: string): boolean => copies.some((copy) => copy.node === node);
 
@@ -28,8 +34,8 @@ const isNamed = ({ copies }: VolumeRecord, node: string): boolean => copies.some
  * Returns the reported metadata of a volume's copies. A report made under an older revision of the record is ignored,
  * because the copy may have been filled since.
  */
-export function factsOf(record: VolumeRecord, rooms: Rooms): Facts {
-  const facts = new Map<string, CopyFacts>();
+export function reportedCopyMetadata(record: VolumeRecord, rooms: NodeStorageReports): CopyMetadataByNode {
+  const facts = new Map<string, VolumeCopyMetadata>();
   for (const [node, { states }] of rooms) {
     const { copy, revision } = states[record.id] ?? {};
     if (copy !== undefined && (revision === record.revision || !isNamed(record, node))) facts.set(node, copy);
@@ -38,7 +44,7 @@ export function factsOf(record: VolumeRecord, rooms: Rooms): Facts {
 }
 
 /** Returns the responding nodes that have a copy but have not yet reported on it under this revision. */
-export function lateNodes(record: VolumeRecord, rooms: Rooms): string[] {
+export function nodesYetToReport(record: VolumeRecord, rooms: NodeStorageReports): string[] {
   return record.copies.flatMap(({ node }) => {
     const room = rooms.get(node);
     return room?.reportsCopies === true && room.states[record.id]?.revision !== record.revision ? [node] : [];
@@ -49,7 +55,7 @@ export function lateNodes(record: VolumeRecord, rooms: Rooms): string[] {
  * Returns the in-sync copies that their nodes have confirmed. Nodes of earlier releases cannot confirm, and count if
  * they respond.
  */
-export function confirmedCopies(record: VolumeRecord, rooms: Rooms): string[] {
+export function confirmedCopies(record: VolumeRecord, rooms: NodeStorageReports): string[] {
   return record.copies.flatMap(({ node, state, from, isEmpty }) => {
     const room = rooms.get(node);
     if (state !== 'whole' || isEmpty === true || room === undefined) return [];
@@ -61,25 +67,27 @@ export function confirmedCopies(record: VolumeRecord, rooms: Rooms): string[] {
   });
 }
 
-export function viewOf(
+export function buildVolumeView(
   stored: VolumeRecord,
-  rooms: Rooms,
+  rooms: NodeStorageReports,
   cluster: string | undefined,
-  safe: Safeguards = SAFEGUARDS,
+  safe: VolumeSafeguards = VOLUME_SAFEGUARDS,
 ): VolumeView {
   const isUncompared = isOfEarlierCluster(stored, cluster);
-  const facts = factsOf(stored, rooms);
-  const record = isUncompared ? withEmptyCopies(stored, facts) : audited(stored, facts, safe);
+  const facts = reportedCopyMetadata(stored, rooms);
+  const record = isUncompared ? withEmptyCopies(stored, facts) : auditVolumeRecord(stored, facts, safe);
   const { id, bytes, wanted, generation, writer, snapshots } = record;
   const confirmed = isUncompared ? [] : safe.confirmed(confirmedCopies(record, rooms), record);
   const written = rooms.get(writer ?? '')?.states[id];
-  const lostSnapshots = snapshots.filter(({ id: name, nodes }) => nodes?.length === 0 && !isForBackup(name));
-  const setAside = setAsideOf(record, rooms);
+  const lostSnapshots = snapshots.filter(({ id: name, nodes }) => nodes?.length === 0 && !isBackupSnapshot(name));
+  const setAside = listSetAsideCopies(record, rooms);
   const { verifyRequest, verified } = record;
-  const mismatch = mismatchOf(record);
+  const mismatch = currentCopyMismatch(record);
   const undecided = [...rooms].flatMap(([node, { states }]) => {
     const { copy } = states[id] ?? {};
-    return copy !== undefined && copy.even > 0 && (isUncompared || !isKnown(copy, record, node)) ? [node] : [];
+    return copy !== undefined && copy.even > 0 && (isUncompared || !isCopyWithinLineage(copy, record, node))
+      ? [node]
+      : [];
   });
   return {
     id,
@@ -87,7 +95,9 @@ export function viewOf(
     wanted,
     generation,
     ...(writer !== undefined && { writer }),
-    ...(writer !== undefined && rooms.has(writer) && !SERVES.has(written?.state ?? '') && { isUnmounted: true }),
+    ...(writer !== undefined &&
+      rooms.has(writer) &&
+      !RUNNING_WRITER_STATES.has(written?.state ?? '') && { isUnmounted: true }),
     ...(snapshots.length > 0 && { snapshots: snapshots.length }),
     ...(lostSnapshots.length > 0 && { lostSnapshots: lostSnapshots.map((snapshot) => snapshot.id) }),
     ...(record.isDeleted && { isDeleted: true }),
@@ -103,7 +113,7 @@ export function viewOf(
       const lacks = state === 'behind' && isThere ? written?.missing?.[node] : undefined;
       const isUnconfirmed = state === 'whole' && isThere && isEmpty !== true && !confirmed.includes(node);
       const { trouble, receivedMiB } = rooms.get(node)?.states[id] ?? {};
-      const lastSnapshots = lastSnapshotsOn(record, node, (other) => rooms.has(other));
+      const lastSnapshots = snapshotsOnlyOnNode(record, node, (other) => rooms.has(other));
       const missingSnapshots = snapshotsToKeep(record).filter(({ nodes = [] }) => !nodes.includes(node)).length;
       return {
         node,
@@ -119,19 +129,22 @@ export function viewOf(
     }),
     loss: isUncompared
       ? 'not known until its copies are compared with the restored cluster'
-      : costOfLoss(record, (node) => confirmed.includes(node)),
+      : describeNodeLossCost(record, (node) => confirmed.includes(node)),
   };
 }
 
 /** A new machine may have the name of a lost one. The record of a restored cluster then names a copy that has no data. */
-function withEmptyCopies(record: VolumeRecord, facts: Facts): VolumeRecord {
+function withEmptyCopies(record: VolumeRecord, facts: CopyMetadataByNode): VolumeRecord {
   const isEmpty = ({ node, state, from }: VolumeCopy): boolean =>
     record.formatted === true && state === 'whole' && from === undefined && facts.get(node)?.even === 0;
   return { ...record, copies: record.copies.map((copy) => (isEmpty(copy) ? { ...copy, isEmpty: true } : copy)) };
 }
 
 /** Lists a volume's set-aside copies, newest first. */
-export function setAsideOf({ id, copies, discarded = [] }: VolumeRecord, rooms: Rooms): SetAsideView[] {
+export function listSetAsideCopies(
+  { id, copies, discarded = [] }: VolumeRecord,
+  rooms: NodeStorageReports,
+): SetAsideCopyView[] {
   const isTaken = (node: string, name: string): boolean =>
     copies.some((copy) => copy.node === node && copy.from === name) ||
     discarded.some((one) => one.node === node && one.name === name);
@@ -145,7 +158,11 @@ export function setAsideOf({ id, copies, discarded = [] }: VolumeRecord, rooms: 
 }
 
 /** Describes what would be lost if this node left, in phrases such as "the last whole copy of NAME". */
-export function lostWith(node: string, view: VolumeView, snapshots: 'named' | 'unnamed' = 'named'): string[] {
+export function describeLossWithNode(
+  node: string,
+  view: VolumeView,
+  snapshots: 'named' | 'unnamed' = 'named',
+): string[] {
   const { id, claim, copies, setAside = [], undecided = [], isDeleted } = view;
   const own = copies.find((copy) => copy.node === node);
   const hasOther = copies.some(

@@ -8,9 +8,9 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeExtent, VolumeProcess } from '#src/base/ports/volume-process.ts';
-import type { VolumeRecord, VolumeSnapshot } from '#src/volumes/record.ts';
+import type { VolumeRecord, VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords } from './records.ts';
-import type { Question, VolumesCluster } from './messages.ts';
+import type { VolumeClusterRequest, VolumesCluster } from './messages.ts';
 
 /** How long to wait for the volume process, which starts when the first volume is recorded. */
 const READY_MS = 30_000;
@@ -22,7 +22,7 @@ export interface VolumeContent {
    * Takes a crash-consistent snapshot at one moment during the call, with all earlier writes. Repeating a name returns the
    * existing snapshot.
    */
-  snapshot(volume: string, name: string): Promise<VolumeSnapshot>;
+  snapshot(volume: string, name: string): Promise<VolumeSnapshotRecord>;
   /**
    * Yields the non-zero pieces by offset, at most 1 MiB each. With `since`, an older snapshot, yields what may differ from
    * it, including zeros. A slow reader blocks nothing.
@@ -38,7 +38,7 @@ export interface VolumeContent {
   ): Promise<void>;
   drop(volume: string, name: string): Promise<void>;
   /** Lists a volume's snapshots, including unfinished and lost ones, which have no `nodes`. */
-  list(volume: string): Promise<VolumeSnapshot[]>;
+  list(volume: string): Promise<VolumeSnapshotRecord[]>;
 }
 
 export function createVolumeContent(options: {
@@ -71,7 +71,7 @@ export function createVolumeContent(options: {
   }
 
   /** Creates a volume, with retries. In a cluster that had no volumes, the volume processes are only just starting. */
-  async function create(asked: Extract<Question, { create: object }>['create']): Promise<void> {
+  async function create(asked: Extract<VolumeClusterRequest, { create: object }>['create']): Promise<void> {
     const untilMs = clock.monotonicMs() + READY_MS;
     for (;;) {
       try {
@@ -86,7 +86,7 @@ export function createVolumeContent(options: {
   return {
     async snapshot(volume, name) {
       await ready(volume);
-      return (await resultOf({ make: { volume, name } })) as VolumeSnapshot;
+      return (await resultOf({ make: { volume, name } })) as VolumeSnapshotRecord;
     },
     async *read(of) {
       await ready(of.volume);

@@ -3,22 +3,36 @@
  * record.
  */
 import type { VolumeCopy } from '#src/volumes/record.ts';
-import type { Core, Operation, Peer } from './core.ts';
-import { type DiskError, REGION_BYTES, regionsOf, SILENT_MS, type Welcome } from './messages.ts';
-import { answer, end, forget, missed, readFromOne, sendOperation, settle } from './operations.ts';
+import type { CopyPeer, WriterCore, WriterOperation } from './core.ts';
 import {
-  afterReturn,
-  afterTakeover,
-  canCompare,
-  expectedOf,
+  COPY_UNRESPONSIVE_MS,
+  type CopyWelcome,
+  type DiskError,
+  REGION_BYTES,
+  regionsOfByteRange,
+} from './messages.ts';
+import {
+  answerOperation,
+  endWriter,
+  readFromOneCopy,
+  recordMissedWrite,
+  sendOperation,
+  settleOperation,
+  stopWaitingForCopy,
+} from './operations.ts';
+import {
+  copyEntryAfterReturn,
+  copyEntryAfterTakeover,
+  copySupportsComparison,
+  expectedStateFromWelcome,
   isAheadOfVolume,
   isAheadOfWriter,
-  isRolledBack,
+  isCopyRolledBack,
   newestCopy,
   provenSince,
-  UNKNOWN,
+  UNKNOWN_SINCE_MARK,
 } from './proof.ts';
-import { grown } from './snapshot-chain.ts';
+import { extendRegionMarks } from './snapshot-chain.ts';
 
 /**
  * A copy whose disk has not finished an operation for this long is excluded, provided that another copy has finished
@@ -33,10 +47,10 @@ const SET_ASIDE_MS = 2000;
 const HEARTBEAT_MS = 1000;
 const IDLE_HEARTBEAT_MS = 4000;
 
-export function newPeer(core: Core, node: string, nowMs: number): Peer {
+export function createCopyPeer(core: WriterCore, node: string, nowMs: number): CopyPeer {
   const used = [...core.peers.values()].reduce((bits, { bit }) => bits | bit, 0);
   const bit = ~used & (used + 1);
-  const peer: Peer = {
+  const peer: CopyPeer = {
     node,
     bit,
     session: 0,
@@ -54,7 +68,7 @@ export function newPeer(core: Core, node: string, nowMs: number): Peer {
   return peer;
 }
 
-export function greet(core: Core, peer: Peer, nowMs: number): void {
+export function sendHelloToCopy(core: WriterCore, peer: CopyPeer, nowMs: number): void {
   core.session += 1;
   peer.session = core.session;
   peer.link = 'greeted';
@@ -62,32 +76,32 @@ export function greet(core: Core, peer: Peer, nowMs: number): void {
   peer.silentSinceMs ??= nowMs;
   core.send(peer, { type: 'hello', wantsProof: true });
   // Pods do not wait for a copy that is not connected. It receives the missed writes when it is resynced.
-  if ((core.counting & peer.bit) === 0) forget(core, peer, nowMs);
+  if ((core.counting & peer.bit) === 0) stopWaitingForCopy(core, peer, nowMs);
 }
 
-export function beat(core: Core, peer: Peer, nowMs: number): void {
+export function sendCopyHeartbeat(core: WriterCore, peer: CopyPeer, nowMs: number): void {
   peer.beatMs = nowMs;
   peer.silentSinceMs ??= nowMs;
   core.send(peer, { type: 'beat', sentMs: nowMs });
 }
 
 /** Continues without a copy that is behind. The writes it misses are tracked, and the handshake is retried. */
-export function leave(core: Core, peer: Peer, nowMs: number): void {
+export function continueWithoutCopy(core: WriterCore, peer: CopyPeer, nowMs: number): void {
   const isGreeted = peer.link === 'greeted';
   if (!isGreeted) peer.link = 'none';
   peer.joining = undefined;
   core.count();
-  forget(core, peer, nowMs);
-  if (!isGreeted && core.state === 'serving' && peer.trouble === undefined) greet(core, peer, nowMs);
+  stopWaitingForCopy(core, peer, nowMs);
+  if (!isGreeted && core.state === 'serving' && peer.trouble === undefined) sendHelloToCopy(core, peer, nowMs);
 }
 
-function postpone(peer: Peer, nowMs: number, delayMs = RETRY_MS): void {
+function postpone(peer: CopyPeer, nowMs: number, delayMs = RETRY_MS): void {
   peer.trouble = 'failed';
   peer.retryMs = nowMs + delayMs;
 }
 
 /** Handles the handshake of a copy that has reconnected while the volume is in use. */
-export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number): void {
+export function handleReturnedCopy(core: WriterCore, peer: CopyPeer, welcome: CopyWelcome, nowMs: number): void {
   const isEmpty = core.safe.isEmpty(welcome.even);
   core.isDue = true;
   peer.hasReturned = true;
@@ -95,20 +109,21 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
     // The copy is newer than the volume, so it receives no writes until its node has set it aside.
     postpone(peer, nowMs, SET_ASIDE_MS);
     peer.todo = undefined;
-    leave(core, peer, nowMs);
+    continueWithoutCopy(core, peer, nowMs);
     return;
   }
   if (isAheadOfWriter(welcome, core, peer.isWhole ? peer.expected : undefined)) {
-    end(core, 'replaced');
+    endWriter(core, 'replaced');
     return;
   }
-  peer.isUnproven ||= !core.safe.isProven(!isRolledBack(welcome, peer.expected));
-  peer.expected = expectedOf(welcome);
+  peer.isUnproven ||= !core.safe.isProven(!isCopyRolledBack(welcome, peer.expected));
+  peer.expected = expectedStateFromWelcome(welcome);
   if ((welcome.lost || isEmpty || peer.isUnproven) && (peer.isWhole || peer.joining === 'asked')) {
     // The copy lacks acknowledged writes, so it is first marked as behind in the record, and then resynced.
     peer.link = 'none';
     peer.trouble = 'lost';
-    if ([...core.peers.values()].every(({ isWhole, trouble }) => !isWhole || trouble === 'lost')) end(core, 'lost');
+    if ([...core.peers.values()].every(({ isWhole, trouble }) => !isWhole || trouble === 'lost'))
+      endWriter(core, 'lost');
     return;
   }
   const { todo } = peer;
@@ -121,10 +136,10 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
     core.count();
   }
   if (!peer.isWhole && (hasLost || todo === undefined)) planResync(core, peer, welcome);
-  beat(core, peer, nowMs);
+  sendCopyHeartbeat(core, peer, nowMs);
   // A copy that was about to rejoin must not receive the `even` mark that is in flight, because that mark would vouch
   // for data that it has lost.
-  if (hasLost && !peer.isWhole) forget(core, peer, nowMs);
+  if (hasLost && !peer.isWhole) stopWaitingForCopy(core, peer, nowMs);
   else
     for (const operation of core.operations.values())
       if ((operation.waiting & peer.bit) !== 0) sendOperation(core, peer, operation);
@@ -134,10 +149,10 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
  * Lists the regions that a copy may lack: those written since the state that it has proven, or otherwise all that were
  * ever written.
  */
-function planResync(core: Core, peer: Peer, welcome: Welcome): void {
+function planResync(core: WriterCore, peer: CopyPeer, welcome: CopyWelcome): void {
   const entry = core.entryOf(peer);
   const proven = provenSince(entry, welcome, core.safe);
-  const since = core.safe.isEmpty(welcome.even) || peer.isUnproven === true ? UNKNOWN : proven;
+  const since = core.safe.isEmpty(welcome.even) || peer.isUnproven === true ? UNKNOWN_SINCE_MARK : proven;
   const own = core.safe.marksOfReturned(welcome.marks);
   peer.isUnproven = false;
   peer.todo = new Set();
@@ -146,18 +161,18 @@ function planResync(core: Core, peer: Peer, welcome: Welcome): void {
   for (let region = 0; region < core.marks.length; region += 1) {
     const ownMark = own[region] ?? 0;
     if (core.marks[region]! >= since || ownMark >= since) peer.todo.add(region);
-    if (since === UNKNOWN && ownMark > 0 && canCompare(welcome)) peer.toCompare.add(region);
+    if (since === UNKNOWN_SINCE_MARK && ownMark > 0 && copySupportsComparison(welcome)) peer.toCompare.add(region);
   }
 }
 
 /** Schedules a damaged region to be copied again, if another copy has it. */
-export function repair(core: Core, peer: Peer, region: number): void {
+export function scheduleRegionRepair(core: WriterCore, peer: CopyPeer, region: number): void {
   if (core.state !== 'serving' || peer.todo === undefined || !hasOtherCopy(core, peer, region)) return;
   peer.todo.add(region);
   core.isDue = true;
 }
 
-function hasOtherCopy(core: Core, peer: Peer, region: number): boolean {
+function hasOtherCopy(core: WriterCore, peer: CopyPeer, region: number): boolean {
   return [...core.peers.values()].some((other) => other !== peer && other.isWhole && other.todo?.has(region) === false);
 }
 
@@ -165,89 +180,94 @@ function hasOtherCopy(core: Core, peer: Peer, region: number): boolean {
  * Abandons the repairs whose source copies are no longer in sync. The damaged region is then the best data that exists.
  * Waiting would fail reads of its intact blocks, and would block the resync of every other copy.
  */
-export function dropHopelessRepairs(core: Core): void {
+export function dropHopelessRepairs(core: WriterCore): void {
   for (const peer of core.peers.values()) {
     if (!peer.isWhole || core.isGone(peer)) continue;
     for (const region of peer.todo ?? []) if (!hasOtherCopy(core, peer, region)) peer.todo!.delete(region);
   }
 }
 
-export interface Refusal {
-  peer: Peer;
-  operation: Operation;
+export interface CopyDiskFailure {
+  peer: CopyPeer;
+  operation: WriterOperation;
   error: DiskError;
 }
 
-export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, nowMs: number): void {
+export function handleCopyDiskFailure(
+  core: WriterCore,
+  { peer, operation, error }: CopyDiskFailure,
+  nowMs: number,
+): void {
   const isRead = operation.data === undefined && (operation.type === 'read' || operation.type === 'fill');
   core.isDue = true;
   if (operation.comparison !== undefined) {
     operation.comparison.sides.find((side) => side.peer === peer)!.hasFailed = true;
     operation.waiting &= ~peer.bit;
-    settle(core, operation, nowMs);
+    settleOperation(core, operation, nowMs);
     return;
   }
   if (isRead && core.state === 'serving') {
     // Read the block from another copy, and schedule this copy to be repaired from there.
-    const [first, last] = regionsOf(operation.at, operation.length);
+    const [first, last] = regionsOfByteRange(operation.at, operation.length);
     peer.todo!.add(first).add(last);
-    readFromOne(core, operation, nowMs);
+    readFromOneCopy(core, operation, nowMs);
     return;
   }
   const hasOther = [...core.peers.values()].some((one) => one !== peer && one.isWhole && one.trouble === undefined);
   if (!peer.isWhole || hasOther) {
     postpone(peer, nowMs);
-    if (!peer.isWhole && peer.joining !== 'asked') leave(core, peer, nowMs);
+    if (!peer.isWhole && peer.joining !== 'asked') continueWithoutCopy(core, peer, nowMs);
     return;
   }
   // The last in-sync copy cannot be excluded, so the request fails. Other copies may already have the write, so they
   // are resynced with this copy's content of the region.
   operation.waiting &= ~peer.bit;
   const isReported = !operation.isAnswered;
-  if (isReported) answer(core, operation, error);
+  if (isReported) answerOperation(core, operation, error);
   if (operation.type === 'write' && !core.safe.mustEnd(!isReported)) {
-    for (const other of core.peers.values()) if (other !== peer) missed(other, operation);
-    settle(core, operation, nowMs);
+    for (const other of core.peers.values()) if (other !== peer) recordMissedWrite(other, operation);
+    settleOperation(core, operation, nowMs);
   }
   // It is unknown what a failed sync dropped, and the application believes that the data is durable, so the writer
   // stops.
-  else end(core, 'lost');
+  else endWriter(core, 'lost');
 }
 
 /**
  * Detects unresponsive copies, retries handshakes, and renews the leases. `stoodStill` means that this process was
  * paused, so responses may still be unread.
  */
-export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void {
+export function tickCopies(core: WriterCore, stoodStill: boolean, nowMs: number): void {
   const stuck = stoodStill ? 0 : stuckCopies(core, nowMs);
   core.silent = 0;
   const beatMs = core.operations.size + core.held.length > 0 || core.isDirty ? HEARTBEAT_MS : IDLE_HEARTBEAT_MS;
   for (const peer of core.peers.values()) {
     if (stoodStill && peer.silentSinceMs !== undefined) peer.silentSinceMs = nowMs;
-    if (nowMs - (peer.silentSinceMs ?? nowMs) >= SILENT_MS || (stuck & peer.bit) !== 0) core.silent |= peer.bit;
+    if (nowMs - (peer.silentSinceMs ?? nowMs) >= COPY_UNRESPONSIVE_MS || (stuck & peer.bit) !== 0)
+      core.silent |= peer.bit;
   }
   for (const peer of [...core.peers.values()]) {
     const isSilent = (core.silent & peer.bit) !== 0;
     if (isSilent && !peer.isWhole && peer.joining !== 'asked') {
       // Delay the retry, because a slow disk would stall the Pods again at once.
       if ((stuck & peer.bit) !== 0) postpone(peer, nowMs);
-      leave(core, peer, nowMs);
+      continueWithoutCopy(core, peer, nowMs);
     }
     if (peer.trouble === 'failed' && nowMs >= peer.retryMs) {
       peer.trouble = undefined;
-      greet(core, peer, nowMs);
+      sendHelloToCopy(core, peer, nowMs);
     }
-    if (peer.link === 'here' && nowMs - peer.beatMs >= beatMs) beat(core, peer, nowMs);
+    if (peer.link === 'here' && nowMs - peer.beatMs >= beatMs) sendCopyHeartbeat(core, peer, nowMs);
     // Repeat the handshake, because the response may have been sent on a link that has closed.
-    if (peer.link === 'greeted' && nowMs - peer.beatMs >= RETRY_MS) greet(core, peer, nowMs);
+    if (peer.link === 'greeted' && nowMs - peer.beatMs >= RETRY_MS) sendHelloToCopy(core, peer, nowMs);
   }
 }
 
 /** Returns the copies whose disks have stalled, as a bit set. Copies that are behind get a shorter timeout. */
-function stuckCopies(core: Core, nowMs: number): number {
+function stuckCopies(core: WriterCore, nowMs: number): number {
   let stuck = 0;
   for (const { sentMs, waiting } of core.operations.values()) {
-    if (nowMs - sentMs < SILENT_MS) break;
+    if (nowMs - sentMs < COPY_UNRESPONSIVE_MS) break;
     stuck |= nowMs - sentMs < STUCK_MS ? waiting & ~core.counting : waiting;
   }
   return stuck;
@@ -259,15 +279,17 @@ function stuckCopies(core: Core, nowMs: number): number {
  * Whether the copy has responded to a recently sent heartbeat. The arrival time proves nothing, because a response may
  * have been delayed.
  */
-export const isConfirmed = ({ confirmedMs }: Peer, nowMs: number): boolean => nowMs - confirmedMs < SILENT_MS;
+export const hasRecentHeartbeatAck = ({ confirmedMs }: CopyPeer, nowMs: number): boolean =>
+  nowMs - confirmedMs < COPY_UNRESPONSIVE_MS;
 
 /** While a copy is waiting to be marked as behind, sends an immediate heartbeat to the copies that stay in sync. */
-export function askForConfirmation(core: Core, nowMs: number): void {
+export function confirmInSyncCopies(core: WriterCore, nowMs: number): void {
   const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
   if (core.state !== 'greeting' && !whole.some((peer) => core.isGone(peer))) return;
   for (const peer of whole) {
     const isAsked = peer.beatMs > peer.confirmedMs && nowMs - peer.beatMs < HEARTBEAT_MS;
-    if (peer.link === 'here' && !core.isGone(peer) && !isConfirmed(peer, nowMs) && !isAsked) beat(core, peer, nowMs);
+    if (peer.link === 'here' && !core.isGone(peer) && !hasRecentHeartbeatAck(peer, nowMs) && !isAsked)
+      sendCopyHeartbeat(core, peer, nowMs);
   }
 }
 
@@ -275,7 +297,7 @@ export function askForConfirmation(core: Core, nowMs: number): void {
  * Whether a copy's files are new although the volume is not. Until it serves, a writer has only the copies' reports to
  * go by.
  */
-export function mayLackAll(core: Core, { welcome }: Peer): boolean {
+export function mayHaveLostAllData(core: WriterCore, { welcome }: CopyPeer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;
   return core.record.formatted === true || [...core.peers.values()].some((peer) => (peer.welcome?.even ?? 0) > 0);
 }
@@ -284,7 +306,10 @@ export function mayLackAll(core: Core, { welcome }: Peer): boolean {
  * Returns the copies as the record should list them: failed copies are marked as behind, and resynced ones as in sync.
  * Returns undefined if nothing changes.
  */
-export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]; joined: Peer[] } | undefined {
+export function desiredCopies(
+  core: WriterCore,
+  nowMs: number,
+): { copies: VolumeCopy[]; joined: CopyPeer[] } | undefined {
   const peers = [...core.peers.values()];
   // The last in-sync copy is never marked as behind, because the record would then name no copy that has the data. So a
   // copy is excluded only if another in-sync copy is connected, has its files, and has responded to a recently sent
@@ -292,12 +317,16 @@ export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]
   // without being noticed, and the writer could then exclude the only healthy one.
   const isSafe = peers.some(
     (peer) =>
-      peer.isWhole && peer.link === 'here' && isConfirmed(peer, nowMs) && !core.isGone(peer) && !mayLackAll(core, peer),
+      peer.isWhole &&
+      peer.link === 'here' &&
+      hasRecentHeartbeatAck(peer, nowMs) &&
+      !core.isGone(peer) &&
+      !mayHaveLostAllData(core, peer),
   );
   const staying = peers.filter((peer) => peer.isWhole && peer.link === 'here' && !core.isGone(peer));
   const source = core.state === 'greeting' && isSafe ? newestCopy(staying, core.node).welcome : undefined;
   const hasHeardAll = peers.every((peer) => !peer.isWhole || staying.includes(peer));
-  const joined: Peer[] = [];
+  const joined: CopyPeer[] = [];
   let isOther = false;
   const copies = core.record.copies.map((copy): VolumeCopy => {
     const { node } = copy;
@@ -309,8 +338,9 @@ export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]
     }
     if (peer.joining !== 'ready' && peer.joining !== 'asked') {
       let corrected = copy;
-      if (source !== undefined && hasHeardAll) corrected = afterTakeover(copy, source);
-      else if (core.state === 'serving' && peer.hasReturned === true) corrected = afterReturn(copy, peer.welcome!);
+      if (source !== undefined && hasHeardAll) corrected = copyEntryAfterTakeover(copy, source);
+      else if (core.state === 'serving' && peer.hasReturned === true)
+        corrected = copyEntryAfterReturn(copy, peer.welcome!);
       isOther ||= corrected !== copy;
       return corrected;
     }
@@ -326,16 +356,17 @@ export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]
 
 /** Returns the record entry for a copy that is no longer in sync. During a takeover, `source` is the newest copy. */
 function excludedEntry(
-  core: Core,
-  { node, trouble, welcome, isUnproven }: Peer,
-  source: Welcome | undefined,
+  core: WriterCore,
+  { node, trouble, welcome, isUnproven }: CopyPeer,
+  source: CopyWelcome | undefined,
 ): VolumeCopy {
   const isKnownOlder = trouble === 'lost';
   if (isKnownOlder && (isUnproven === true || core.safe.isEmpty(welcome!.even)))
-    return { node, state: 'behind', since: UNKNOWN };
-  if (source === undefined) return { node, state: 'behind', since: Math.max(UNKNOWN, core.durableMark) };
+    return { node, state: 'behind', since: UNKNOWN_SINCE_MARK };
+  if (source === undefined) return { node, state: 'behind', since: Math.max(UNKNOWN_SINCE_MARK, core.durableMark) };
   // The copy may have missed the source's last `even` mark, but not the one before it.
-  const since = source.isMoved === true ? UNKNOWN : Math.max(UNKNOWN, source.floor ?? source.even);
+  const since =
+    source.isMoved === true ? UNKNOWN_SINCE_MARK : Math.max(UNKNOWN_SINCE_MARK, source.floor ?? source.even);
   return { node, state: 'behind', since, continuedFrom: source.even };
 }
 
@@ -343,15 +374,18 @@ function excludedEntry(
  * Reconciles the peers with the record. Returns the peers that were removed, that are no longer in sync, and that are
  * new.
  */
-export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; added: Peer[] } {
+export function reconcilePeersWithRecord(
+  core: WriterCore,
+  nowMs: number,
+): { gone: CopyPeer[]; left: CopyPeer[]; added: CopyPeer[] } {
   const { copies } = core.record;
   const gone = [...core.peers.values()].filter((peer) => !copies.some(({ node }) => node === peer.node));
   for (const { node } of gone) core.peers.delete(node);
-  const left: Peer[] = [];
-  const added: Peer[] = [];
+  const left: CopyPeer[] = [];
+  const added: CopyPeer[] = [];
   for (const { node, state } of copies) {
     let peer = core.peers.get(node);
-    if (peer === undefined) added.push((peer = newPeer(core, node, nowMs)));
+    if (peer === undefined) added.push((peer = createCopyPeer(core, node, nowMs)));
     const { isWhole: wasWhole, joining } = peer;
     peer.isWhole = state === 'whole';
     if (peer.isWhole) peer.joining = undefined;
@@ -370,6 +404,6 @@ export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; a
     }
   }
   core.count();
-  core.marks = grown(core.marks, Math.ceil(core.record.bytes / REGION_BYTES));
+  core.marks = extendRegionMarks(core.marks, Math.ceil(core.record.bytes / REGION_BYTES));
   return { gone, left, added };
 }

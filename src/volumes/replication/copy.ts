@@ -2,12 +2,18 @@
  * The protocol state machine of one volume copy. It obeys the newest writer, and rejects all older ones. The caller
  * performs the disk operations, and reports their results with `finished`.
  */
-import { type DiskError, type FromCopy, LEASE_MS, regionsOf, type ToCopy } from './messages.ts';
-import { grown } from './snapshot-chain.ts';
-import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
+import {
+  type DiskError,
+  type MessageFromCopy,
+  type MessageToCopy,
+  regionsOfByteRange,
+  WRITER_LEASE_MS,
+} from './messages.ts';
+import { extendRegionMarks } from './snapshot-chain.ts';
+import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
 
 /** The header that a copy stores on disk next to its data. */
-export interface CopyHead {
+export interface VolumeCopyHeader {
   /** The newest writer generation that the copy has accepted. */
   generation: number;
   even: number;
@@ -28,7 +34,7 @@ export interface CopyHead {
  * A copy's progress since its `even` mark (proof.ts). It is written before each response, and never synced. It is
  * therefore exact within one boot, but may be outdated after a power cut.
  */
-export interface Progress {
+export interface CopyProgress {
   /** The boot id under which the progress was written, or SYNC_FAILED. */
   life: string;
   /** The number of writes and flushes that the copy has acknowledged. */
@@ -60,8 +66,14 @@ const SMALL_BYTES = 64 * 1024;
  * - `sync` makes all finished writes durable.
  * - `rewrite` reads a region and writes it back. A region that cannot be read is left alone.
  */
-export type DiskWork = { id: number } & (
-  | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; snapshot?: NewSnapshot }
+export type CopyDiskOperation = { id: number } & (
+  | {
+      type: 'note';
+      head: VolumeCopyHeader;
+      marks: [region: number, mark: number][];
+      fresh: number[];
+      snapshot?: NewSnapshot;
+    }
   | { type: 'write'; at: number; data: Uint8Array }
   | { type: 'zero'; at: number; length: number }
   | { type: 'read'; at: number; length: number }
@@ -77,21 +89,21 @@ export interface NewSnapshot {
 }
 
 export interface CopyOutput {
-  messages: { to: string; message: FromCopy }[];
-  work: DiskWork[];
+  messages: { to: string; message: MessageFromCopy }[];
+  work: CopyDiskOperation[];
   /** The new progress, which must be written before the messages are sent. */
-  progress?: Progress;
+  progress?: CopyProgress;
 }
 
-type SessionMessage = Exclude<ToCopy, { type: 'hello' | 'beat' }>;
-type Noted = Extract<ToCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
+type SessionMessage = Exclude<MessageToCopy, { type: 'hello' | 'beat' }>;
+type Noted = Extract<MessageToCopy, { type: 'hello' | 'write' | 'even' | 'bye' }>;
 
-export class Copy {
+export class CopyProtocol {
   readonly #bootId: string;
   #origin: string | undefined;
-  readonly #safe: Safeguards;
-  readonly #progress: Progress;
-  #head: CopyHead;
+  readonly #safe: VolumeSafeguards;
+  readonly #progress: CopyProgress;
+  #head: VolumeCopyHeader;
   #marks: Float64Array;
   #lost: boolean;
   /**
@@ -116,7 +128,10 @@ export class Copy {
   readonly #leases = new Map<string, number>();
   #nextId = 1;
   /** The disk operations in flight, with the messages that each will respond to. */
-  readonly #work = new Map<number, { type: DiskWork['type']; for: ToCopy[]; marks?: [number, number][] }>();
+  readonly #work = new Map<
+    number,
+    { type: CopyDiskOperation['type']; for: MessageToCopy[]; marks?: [number, number][] }
+  >();
   #writing = 0;
   /**
    * The messages that wait for a `note` (a header and mark write), and for a sync. Only one of each runs at a time, as
@@ -125,7 +140,7 @@ export class Copy {
   #unnoted: Noted[] = [];
   #unsynced: { message: SessionMessage; after: number }[] = [];
   /** Writes that are queued or in flight, numbered in order of arrival. */
-  readonly #unwritten = new Map<ToCopy, number>();
+  readonly #unwritten = new Map<MessageToCopy, number>();
   #lastWrite = 0;
   #isNoting = false;
   #isSyncing = false;
@@ -137,19 +152,19 @@ export class Copy {
    * files are replaced or the node gets a new identity.
    */
   constructor(options: {
-    stored?: { head: CopyHead; marks: Float64Array };
-    progress?: Progress | undefined;
+    stored?: { head: VolumeCopyHeader; marks: Float64Array };
+    progress?: CopyProgress | undefined;
     regions: number;
     life: string;
     origin?: string | undefined;
     nowMs: number;
-    safeguards?: Safeguards;
+    safeguards?: VolumeSafeguards;
   }) {
     const { stored, progress, regions, life, origin, nowMs } = options;
     this.#bootId = life;
     this.#origin = origin;
     this.#progress = { life: '', acknowledged: 0, flushGeneration: 0, flushId: 0, ...(stored && progress) };
-    this.#safe = options.safeguards ?? SAFEGUARDS;
+    this.#safe = options.safeguards ?? VOLUME_SAFEGUARDS;
     this.#head = stored?.head ?? { generation: 0, even: 0, life, writers: [] };
     if (this.#head.origin === undefined) this.#head = { ...this.#head, origin };
     this.#marks = new Float64Array(Math.max(regions, stored?.marks.length ?? 0));
@@ -158,10 +173,11 @@ export class Copy {
     this.#lost = this.#safe.hasLost(isInterrupted && this.#unsettledRegions().length > 0);
     if (this.#progress.life === SYNC_FAILED) this.#toRewrite = this.#unsettledRegions();
     // Leases granted before the restart are forgotten, so assume that the last one was granted a moment ago.
-    for (const node of this.#head.writers) this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(LEASE_MS));
+    for (const node of this.#head.writers)
+      this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(WRITER_LEASE_MS));
   }
 
-  receive(from: string, message: ToCopy, nowMs: number): void {
+  receive(from: string, message: MessageToCopy, nowMs: number): void {
     const { generation } = this.#head;
     if (this.#safe.isOld(message.generation, generation)) {
       this.#out.messages.push({ to: from, message: { type: 'refused', generation } });
@@ -176,7 +192,7 @@ export class Copy {
     }
     if (!this.#isCurrent(message)) return;
     if (message.type === 'beat') {
-      this.#leases.set(from, nowMs + LEASE_MS);
+      this.#leases.set(from, nowMs + WRITER_LEASE_MS);
       this.#reply({ type: 'beat', session: message.session, sentMs: message.sentMs });
     } else if (message.type === 'read') {
       this.#start({ id: this.#nextId++, type: 'read', at: message.at, length: message.length }, [message]);
@@ -248,10 +264,10 @@ export class Copy {
 
   /** Sets the volume's new number of regions. Writes to them may arrive before this call. */
   grow(regions: number): void {
-    this.#marks = grown(this.#marks, regions);
+    this.#marks = extendRegionMarks(this.#marks, regions);
   }
 
-  get head(): CopyHead {
+  get head(): VolumeCopyHeader {
     return this.#head;
   }
 
@@ -289,7 +305,7 @@ export class Copy {
     return out;
   }
 
-  #isCurrent({ generation, session }: ToCopy): boolean {
+  #isCurrent({ generation, session }: MessageToCopy): boolean {
     return this.#safe.isCurrent(generation === this.#head.generation && session === this.#session);
   }
 
@@ -311,7 +327,7 @@ export class Copy {
     this.#note();
   }
 
-  #count(message: ToCopy): void {
+  #count(message: MessageToCopy): void {
     const progress = this.#progress;
     if (progress.life !== SYNC_FAILED) progress.life = this.#bootId;
     progress.acknowledged += 1;
@@ -322,16 +338,16 @@ export class Copy {
     this.#out.progress = progress;
   }
 
-  #reply(message: FromCopy): void {
+  #reply(message: MessageFromCopy): void {
     this.#out.messages.push({ to: this.#writer, message });
   }
 
-  #start(work: DiskWork, messages: ToCopy[], marks?: [number, number][]): void {
+  #start(work: CopyDiskOperation, messages: MessageToCopy[], marks?: [number, number][]): void {
     this.#work.set(work.id, { type: work.type, for: messages, ...(marks && { marks }) });
     this.#out.work.push(work);
   }
 
-  #write(message: Extract<ToCopy, { type: 'write' }>): void {
+  #write(message: Extract<MessageToCopy, { type: 'write' }>): void {
     this.#writing += 1;
     const { at, length, data } = message;
     const id = this.#nextId++;
@@ -347,7 +363,7 @@ export class Copy {
    * therefore sent only after those writes have finished and the new generation is durable in the header, so that the
    * fence also survives a restart.
    */
-  #acceptWriter(from: string, message: Extract<ToCopy, { type: 'hello' }>, nowMs: number): void {
+  #acceptWriter(from: string, message: Extract<MessageToCopy, { type: 'hello' }>, nowMs: number): void {
     const { generation, session } = message;
     for (const [node, untilMs] of this.#leases) if (untilMs <= nowMs) this.#leases.delete(node);
     this.#head = { ...this.#head, generation, writers: [...new Set([...this.#leases.keys(), from])] };
@@ -359,7 +375,7 @@ export class Copy {
     this.#note();
   }
 
-  #welcome({ wantsProof }: Extract<ToCopy, { type: 'hello' }>, nowMs: number): void {
+  #welcome({ wantsProof }: Extract<MessageToCopy, { type: 'hello' }>, nowMs: number): void {
     const others = [...this.#leases].filter(([node]) => node !== this.#writer).map(([, untilMs]) => untilMs - nowMs);
     this.#isUnreliable = this.#toRewrite.length > 0;
     const { life, ...progress } = this.#progress;
@@ -381,8 +397,8 @@ export class Copy {
     });
   }
 
-  #isMarked({ at, length, mark }: Extract<ToCopy, { type: 'write' }>): boolean {
-    const [first, last] = regionsOf(at, length);
+  #isMarked({ at, length, mark }: Extract<MessageToCopy, { type: 'write' }>): boolean {
+    const [first, last] = regionsOfByteRange(at, length);
     for (let region = first; region <= last; region += 1) if (!(this.#marks[region]! >= mark)) return false;
     return true;
   }
@@ -429,7 +445,7 @@ export class Copy {
         this.#leases.delete(this.#writer);
         this.#head = { ...this.#head, writers: [...this.#leases.keys()] };
       } else if (message.type === 'write') {
-        const [first, last] = regionsOf(message.at, message.length);
+        const [first, last] = regionsOfByteRange(message.at, message.length);
         this.grow(last + 1);
         const isSmall = message.data !== undefined && message.length < SMALL_BYTES;
         const isNext = first > 0 && this.#marks[first - 1]! >= message.mark;
@@ -443,7 +459,7 @@ export class Copy {
     }
     this.#isNoting = true;
     const changed = [...marks];
-    const work: DiskWork = {
+    const work: CopyDiskOperation = {
       id: this.#nextId++,
       type: 'note',
       head: this.#head,
@@ -458,7 +474,7 @@ export class Copy {
    * Gives the new mark in advance to regions written under the previous one, so that further writes to them need not
    * wait for it.
    */
-  #keepHot({ even, hot }: Extract<ToCopy, { type: 'even' }>, marks: Map<number, number>): void {
+  #keepHot({ even, hot }: Extract<MessageToCopy, { type: 'even' }>, marks: Map<number, number>): void {
     for (let region = 0; region < this.#marks.length && marks.size < hot; region += 1)
       if (this.#marks[region]! >= even - 1 && this.#marks[region]! < even) marks.set(region, even);
   }

@@ -10,9 +10,15 @@
  * work.
  */
 import type { VolumeCopy, VolumeRecord } from '#src/volumes/record.ts';
-import { type DiskError, firstMark, REGION_BYTES, type ToCopy, type Welcome } from './messages.ts';
-import type { Expected } from './proof.ts';
-import type { Safeguards } from './safeguards.ts';
+import {
+  type CopyWelcome,
+  type DiskError,
+  firstMarkOfGeneration,
+  type MessageToCopy,
+  REGION_BYTES,
+} from './messages.ts';
+import type { ExpectedCopyState } from './proof.ts';
+import type { VolumeSafeguards } from './safeguards.ts';
 
 /** The part of the record (`src/volumes/record.ts`) that the protocol uses. */
 export interface WriterRecord extends Pick<VolumeRecord, 'verifyRequest' | 'verified' | 'mismatch'> {
@@ -24,22 +30,22 @@ export interface WriterRecord extends Pick<VolumeRecord, 'verifyRequest' | 'veri
   revision?: number;
 }
 
-export interface Answer {
+export interface WriterResponse {
   request: number;
   data?: Uint8Array;
   error?: DiskError | 'ended';
-  snapshot?: SnapshotAnswer;
+  snapshot?: WriterSnapshotResult;
 }
 
 /** The nodes whose copies keep a snapshot, and the snapshot's mark. */
-export interface SnapshotAnswer {
+export interface WriterSnapshotResult {
   nodes: string[];
   mark: number;
 }
 
 export interface WriterOutput<R extends WriterRecord> {
-  messages: { to: string; message: ToCopy }[];
-  answers: Answer[];
+  messages: { to: string; message: MessageToCopy }[];
+  answers: WriterResponse[];
   /** Writes whose buffers can be freed. */
   freed: number[];
   /**
@@ -55,9 +61,9 @@ export interface WriterOutput<R extends WriterRecord> {
  */
 export type WriterState = 'greeting' | 'evening' | 'serving' | 'ended';
 /** The reason why a writer stopped. `empty` means that the files of all in-sync copies are missing. */
-export type EndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
+export type WriterEndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
 
-export interface Peer {
+export interface CopyPeer {
   readonly node: string;
   /** The copy's bit in bit sets of copies. */
   readonly bit: number;
@@ -84,9 +90,9 @@ export interface Peer {
   confirmedMs: number;
   /** The end of the copy's lease, until which it guarantees that no other writer has started. */
   leaseMs: number;
-  welcome?: Welcome;
+  welcome?: CopyWelcome;
   /** The state that the copy must prove at its next handshake. */
-  expected?: Expected | undefined;
+  expected?: ExpectedCopyState | undefined;
   /** True if `welcome` comes from a handshake made while the writer was serving and after the copy fell behind. */
   hasReturned?: boolean;
   /** True if the copy has failed to prove its state, and its full comparison has not begun yet. */
@@ -107,15 +113,15 @@ export interface ByteRange {
 }
 
 /** A request for the checksums of one region on several copies, between the same two writes. */
-export interface Comparison {
+export interface RegionComparison {
   readonly purpose: 'resync' | 'verification';
   readonly region: number;
   readonly isQuick: boolean;
   /** The copies being compared. For a resync, the source comes first and then the target. */
-  readonly sides: { readonly peer: Peer; readonly session: number; checksums?: Uint8Array; hasFailed?: boolean }[];
+  readonly sides: { readonly peer: CopyPeer; readonly session: number; checksums?: Uint8Array; hasFailed?: boolean }[];
 }
 
-export interface Wanted {
+export interface WriterIoRequest {
   /**
    * The operation type. The last four are the writer's own: `fill` copies a region, `compare` collects its checksums,
    * and `even` and `bye` notify the copies.
@@ -125,12 +131,12 @@ export interface Wanted {
   readonly length: number;
   data?: Uint8Array | undefined;
   readonly request?: number;
-  readonly comparison?: Comparison;
+  readonly comparison?: RegionComparison;
   /** For a `fill` of less than a region, the copy that lacks only this range. */
-  readonly target?: Peer;
+  readonly target?: CopyPeer;
 }
 
-export interface Operation extends Wanted {
+export interface WriterOperation extends WriterIoRequest {
   readonly id: number;
   /**
    * The times when the operation was requested and when it was sent. It may have waited for other operations in
@@ -148,16 +154,16 @@ export interface Operation extends Wanted {
 
 type Without<T> = T extends unknown ? Omit<T, 'generation' | 'session'> : never;
 
-export class Core {
+export class WriterCore {
   readonly node: string;
-  readonly safe: Safeguards;
+  readonly safe: VolumeSafeguards;
   record: WriterRecord;
   state: WriterState = 'greeting';
-  endReason: EndReason | undefined;
+  endReason: WriterEndReason | undefined;
   /** Whether the writer has more work to do before it returns. */
   isDue = false;
 
-  readonly peers = new Map<string, Peer>();
+  readonly peers = new Map<string, CopyPeer>();
   /**
    * Bit sets of copies: `counting` holds those that must have every write, and `silent` those that are unresponsive.
    */
@@ -170,16 +176,16 @@ export class Core {
   session: number;
 
   /** The operations in flight, oldest first. */
-  readonly operations = new Map<number, Operation>();
+  readonly operations = new Map<number, WriterOperation>();
   /** The operations that wait for the takeover or for overlapping operations, in order. */
-  held: Operation[] = [];
+  held: WriterOperation[] = [];
   /** Finished reads that wait for a valid lease. */
-  unleased: Operation[] = [];
+  unleased: WriterOperation[] = [];
   /**
    * Flushes that all disks have finished, but that wait for an earlier acknowledged write to reach a disk, or for
    * `durableMarkNeeded`.
    */
-  behindWrites: Operation[] = [];
+  behindWrites: WriterOperation[] = [];
   /** The number of unanswered requests, and the bytes of write data that copies still need. */
   requests = 0;
   bytes = 0;
@@ -215,24 +221,24 @@ export class Core {
   /** The regions that are currently being sent to the copies that lack them. */
   readonly filling = new Set<number>();
   /** The finished comparisons that are waiting to be evaluated. */
-  readonly compared: Record<Comparison['purpose'], Comparison[]> = { resync: [], verification: [] };
+  readonly compared: Record<RegionComparison['purpose'], RegionComparison[]> = { resync: [], verification: [] };
   /** Regions that no in-sync copy could read, with the time of the next attempt to copy them. */
   readonly unreadable = new Map<number, number>();
 
   closing: 'asked' | 'bye' | undefined;
   out: WriterOutput<WriterRecord> = { messages: [], answers: [], freed: [] };
 
-  constructor(options: { node: string; record: WriterRecord; nowMs: number; safeguards: Safeguards }) {
+  constructor(options: { node: string; record: WriterRecord; nowMs: number; safeguards: VolumeSafeguards }) {
     const { node, record, nowMs, safeguards } = options;
     this.node = node;
     this.safe = safeguards;
     this.record = record;
-    this.mark = this.session = firstMark(record.generation);
+    this.mark = this.session = firstMarkOfGeneration(record.generation);
     this.marks = new Float64Array(Math.ceil(record.bytes / REGION_BYTES));
     this.markedMs = nowMs;
   }
 
-  send(peer: Peer, message: Without<ToCopy>): void {
+  send(peer: CopyPeer, message: Without<MessageToCopy>): void {
     const { generation } = this.record;
     this.out.messages.push({ to: peer.node, message: { ...message, generation, session: peer.session } });
   }
@@ -244,11 +250,11 @@ export class Core {
   }
 
   /** The copy's entry in the record. */
-  entryOf({ node }: Peer): VolumeCopy {
+  entryOf({ node }: CopyPeer): VolumeCopy {
     return this.record.copies.find((copy) => copy.node === node)!;
   }
 
-  isGone({ bit, trouble }: Peer): boolean {
+  isGone({ bit, trouble }: CopyPeer): boolean {
     return trouble !== undefined || (this.silent & bit) !== 0;
   }
 

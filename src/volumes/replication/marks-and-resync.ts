@@ -3,10 +3,16 @@
  * resyncs the copies that are behind.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Comparison, Core, Peer } from './core.ts';
+import type { CopyPeer, RegionComparison, WriterCore } from './core.ts';
 import { differingRanges } from './differences.ts';
-import { begin, beginComparison, caughtUp, release, settleFlushes } from './operations.ts';
-import { canCompare } from './proof.ts';
+import {
+  beginComparison,
+  beginWriterOperation,
+  markRegionResynced,
+  releaseHeldOperations,
+  settleFlushes,
+} from './operations.ts';
+import { copySupportsComparison } from './proof.ts';
 
 /** The interval between new marks, as long as something is being written. */
 const MARK_MS = 5000;
@@ -22,7 +28,7 @@ const FILLS_IDLE = 4;
  * durable there, and equal on all in-sync copies. Marks only rise, and a copy gets `even` only when it lacks no region.
  * If `even` were sent earlier, a later resync would skip a region that was in fact never written to that copy.
  */
-export function beginMark(core: Core, nowMs: number): void {
+export function beginMark(core: WriterCore, nowMs: number): void {
   if (core.markPhase !== undefined) return;
   core.mark += 1;
   core.markedMs = nowMs;
@@ -38,29 +44,29 @@ export function beginMark(core: Core, nowMs: number): void {
  * Whether a resynced copy may rejoin with the next mark. `continuedFrom` must first have been removed from its record
  * entry. Otherwise, with the new mark, the next writer would consider the copy newer than the volume.
  */
-function mayJoin(core: Core, peer: Peer): boolean {
+function mayJoin(core: WriterCore, peer: CopyPeer): boolean {
   const { isWhole, link, joining, todo, trouble } = peer;
   const isFilled = !isWhole && link === 'here' && joining === undefined && todo?.size === 0 && trouble === undefined;
   return isFilled && core.entryOf(peer).continuedFrom === undefined;
 }
 
-export function tickMarks(core: Core, nowMs: number): void {
+export function tickMarks(core: WriterCore, nowMs: number): void {
   if (core.state !== 'serving') return;
   const isFilled = [...core.peers.values()].some((peer) => mayJoin(core, peer));
   if (isFilled || (core.isDirty && nowMs - core.markedMs >= MARK_MS)) beginMark(core, nowMs);
 }
 
 /** Advances a new mark to its next phase, unless it still has to wait. */
-export function stepMark(core: Core, nowMs: number): void {
+export function stepMark(core: WriterCore, nowMs: number): void {
   if (core.markPhase === 'writes' && isOlderDone(core)) {
     core.markPhase = 'flush';
-    begin(core, { type: 'flush', at: 0, length: 0 }, nowMs);
+    beginWriterOperation(core, { type: 'flush', at: 0, length: 0 }, nowMs);
   } else if (core.markPhase === 'flushed') {
     assert(core.syncedMark < core.mark, `the mark ${core.mark} does not follow the synced mark ${core.syncedMark}`);
     core.syncedMark = core.mark;
     core.markPhase = 'even';
     const snapshot = core.pendingSnapshot?.hasBegun === true ? core.pendingSnapshot : undefined;
-    begin(core, { type: 'even', at: 0, length: 0, data: snapshot?.about }, nowMs);
+    beginWriterOperation(core, { type: 'even', at: 0, length: 0, data: snapshot?.about }, nowMs);
   } else if (core.markPhase === 'evened') {
     core.markPhase = undefined;
     core.durableMark = core.syncedMark;
@@ -76,13 +82,16 @@ const isMarkAwaited = ({
   behindWrites,
   durableMark: evened,
   durableMarkNeeded: evenNeeded,
-}: Core): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
+}: WriterCore): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
 
 /**
  * Requests a snapshot of the volume at one point in time. Copies tell old and new writes apart by their marks
  * (snapshot-chain.ts).
  */
-export function askSnapshot(core: Core, { request, about }: { request: number; about: Uint8Array }): void {
+export function requestWriterSnapshot(
+  core: WriterCore,
+  { request, about }: { request: number; about: Uint8Array },
+): void {
   if (core.state === 'ended' || core.closing !== undefined) core.out.answers.push({ request, error: 'ended' });
   else if (core.pendingSnapshot !== undefined) core.out.answers.push({ request, error: 'failed' });
   else {
@@ -91,17 +100,21 @@ export function askSnapshot(core: Core, { request, about }: { request: number; a
   }
 }
 
-function endSnapshot(core: Core, { request, nodes }: NonNullable<Core['pendingSnapshot']>, nowMs: number): void {
+function endSnapshot(
+  core: WriterCore,
+  { request, nodes }: NonNullable<WriterCore['pendingSnapshot']>,
+  nowMs: number,
+): void {
   core.pendingSnapshot = undefined;
   core.requests -= 1;
   // Regions that were repaired meanwhile already have the last mark. New writes get a new one, so that copies can tell
   // them apart.
   core.mark += 1;
   core.out.answers.push({ request, snapshot: { nodes, mark: core.mark } });
-  release(core, nowMs);
+  releaseHeldOperations(core, nowMs);
 }
 
-function isOlderDone(core: Core): boolean {
+function isOlderDone(core: WriterCore): boolean {
   for (const { type, mark } of core.operations.values())
     if (mark < core.mark && (type === 'write' || type === 'fill')) return false;
   // Regions that still differ must keep a mark that shows it, so the `even` mark waits until they are resynced.
@@ -111,7 +124,7 @@ function isOlderDone(core: Core): boolean {
 }
 
 /** Copies regions to the copies that lack them, with less concurrency while the Pods are busy. */
-export function fill(core: Core, nowMs: number): void {
+export function resyncRegions(core: WriterCore, nowMs: number): void {
   for (const comparison of core.compared.resync.splice(0)) narrow(core, comparison);
   if (core.state !== 'evening' && core.state !== 'serving') return;
   const peers = [...core.peers.values()];
@@ -128,13 +141,15 @@ export function fill(core: Core, nowMs: number): void {
       if (nowMs < (core.unreadable.get(region) ?? 0)) continue;
       core.unreadable.delete(region);
       core.filling.add(region);
-      const comparable = sources.filter((source) => !source.todo!.has(region) && canCompare(source.welcome!));
+      const comparable = sources.filter(
+        (source) => !source.todo!.has(region) && copySupportsComparison(source.welcome!),
+      );
       const source = comparable.find(({ node }) => node === core.node) ?? comparable[0];
       const [range] = peer.differences.get(region) ?? [];
       if (peer.toCompare.has(region) && source !== undefined)
         beginComparison(core, { purpose: 'resync', region, isQuick: false, peers: [source, peer] }, nowMs);
-      else if (range === undefined) begin(core, { type: 'fill', ...core.rangeOf(region) }, nowMs);
-      else begin(core, { type: 'fill', ...range, target: peer }, nowMs);
+      else if (range === undefined) beginWriterOperation(core, { type: 'fill', ...core.rangeOf(region) }, nowMs);
+      else beginWriterOperation(core, { type: 'fill', ...range, target: peer }, nowMs);
     }
   }
 }
@@ -143,7 +158,7 @@ export function fill(core: Core, nowMs: number): void {
  * Narrows what a copy lacks of a region to the blocks that differ. Without both checksums, the copy gets the whole
  * region.
  */
-function narrow(core: Core, { region, sides }: Comparison): void {
+function narrow(core: WriterCore, { region, sides }: RegionComparison): void {
   core.filling.delete(region);
   const isCurrent = sides.every(({ peer, session }) => peer.link === 'here' && peer.session === session);
   const [source, target] = sides;
@@ -156,6 +171,6 @@ function narrow(core: Core, { region, sides }: Comparison): void {
   // partial resync. An empty write sets the mark.
   if (ranges.length === 0 && peer.welcome!.marks[region]! < core.marks[region]!)
     ranges.push({ at: whole.at, length: 0 });
-  if (ranges.length === 0) caughtUp(peer, region);
+  if (ranges.length === 0) markRegionResynced(peer, region);
   else peer.differences.set(region, ranges);
 }

@@ -2,9 +2,17 @@
  * A writer's operations, both requested and internal: the order in which they start, which copies must respond, and
  * when they complete.
  */
-import type { Answer, Comparison, Core, EndReason, Operation, Peer, Wanted } from './core.ts';
-import { type DiskError, REGION_BYTES, regionsOf } from './messages.ts';
-import { canCompare } from './proof.ts';
+import type {
+  CopyPeer,
+  RegionComparison,
+  WriterCore,
+  WriterEndReason,
+  WriterIoRequest,
+  WriterOperation,
+  WriterResponse,
+} from './core.ts';
+import { type DiskError, REGION_BYTES, regionsOfByteRange } from './messages.ts';
+import { copySupportsComparison } from './proof.ts';
 
 /** While Pods write, copies mark this many regions in advance. After a crash the next writer compares them too. */
 const HOT_REGIONS = 256;
@@ -14,17 +22,21 @@ const HOT_REGIONS = 256;
  */
 const UNREADABLE_RETRY_MS = 5000;
 
-export function ask(core: Core, wanted: Wanted & { request: number }, nowMs: number): void {
+export function submitWriterRequest(
+  core: WriterCore,
+  wanted: WriterIoRequest & { request: number },
+  nowMs: number,
+): void {
   if (core.state === 'ended' || core.closing !== undefined) {
     core.out.answers.push({ request: wanted.request, error: 'ended' });
     if (wanted.type === 'write') core.out.freed.push(wanted.request);
     return;
   }
   core.requests += 1;
-  begin(core, wanted, nowMs);
+  beginWriterOperation(core, wanted, nowMs);
 }
 
-export function begin(core: Core, wanted: Wanted, nowMs: number): void {
+export function beginWriterOperation(core: WriterCore, wanted: WriterIoRequest, nowMs: number): void {
   const operation = {
     ...wanted,
     id: core.nextId++,
@@ -42,19 +54,19 @@ export function begin(core: Core, wanted: Wanted, nowMs: number): void {
 
 /** Requests the checksums of a region from these copies. The result arrives in `core.compared`. */
 export function beginComparison(
-  core: Core,
-  { peers, ...about }: Omit<Comparison, 'sides'> & { peers: readonly Peer[] },
+  core: WriterCore,
+  { peers, ...about }: Omit<RegionComparison, 'sides'> & { peers: readonly CopyPeer[] },
   nowMs: number,
 ): void {
   const comparison = { ...about, sides: peers.map((peer) => ({ peer, session: peer.session })) };
-  begin(core, { type: 'compare', ...core.rangeOf(about.region), comparison }, nowMs);
+  beginWriterOperation(core, { type: 'compare', ...core.rangeOf(about.region), comparison }, nowMs);
 }
 
 /**
  * Queues an operation behind those that it must follow. These may be acknowledged writes that are still batched in the
  * links (`mayWait`), so a heartbeat is sent to push them and their responses through.
  */
-function hold(core: Core, operation: Operation, nowMs: number): void {
+function hold(core: WriterCore, operation: WriterOperation, nowMs: number): void {
   core.held.push(operation);
   let late = 0;
   for (const other of core.operations.values()) {
@@ -67,7 +79,7 @@ function hold(core: Core, operation: Operation, nowMs: number): void {
       core.send(peer, { type: 'beat', sentMs: nowMs });
 }
 
-function mayStart(core: Core, operation: Operation): boolean {
+function mayStart(core: WriterCore, operation: WriterOperation): boolean {
   if (operation.request !== undefined && core.state !== 'serving') return false;
   if (operation.type === 'write' && core.pendingSnapshot !== undefined && core.safe.mustWaitForSnapshot()) return false;
   // A discard is answered before it starts, and a flush must cover everything that was answered.
@@ -77,13 +89,13 @@ function mayStart(core: Core, operation: Operation): boolean {
   return !core.held.some((other) => mustFollow(core, operation, other));
 }
 
-const isAnswered = (operation: Operation): boolean => operation.isAnswered;
+const isAnswered = (operation: WriterOperation): boolean => operation.isAnswered;
 
 /**
  * Whether an operation must wait for an overlapping one. Reads wait too, because a write in flight may have reached one
  * copy but not the one that is read next.
  */
-function mustFollow(core: Core, operation: Operation, other: Operation): boolean {
+function mustFollow(core: WriterCore, operation: WriterOperation, other: WriterOperation): boolean {
   if (other.type !== 'write' && other.type !== 'fill' && other.type !== 'compare') return false;
   if (operation.type === 'read' && other.type !== 'write') return false;
   const overlaps = operation.at < other.at + other.length && other.at < operation.at + operation.length;
@@ -91,7 +103,7 @@ function mustFollow(core: Core, operation: Operation, other: Operation): boolean
 }
 
 /** Starts operations that were waiting for others. */
-export function release(core: Core, nowMs: number): void {
+export function releaseHeldOperations(core: WriterCore, nowMs: number): void {
   const { held } = core;
   core.held = [];
   for (const operation of held)
@@ -99,13 +111,13 @@ export function release(core: Core, nowMs: number): void {
     else hold(core, operation, nowMs);
 }
 
-function start(core: Core, operation: Operation, nowMs: number): void {
+function start(core: WriterCore, operation: WriterOperation, nowMs: number): void {
   const { type, at, length } = operation;
   core.operations.set(operation.id, operation);
   operation.mark = core.mark;
   operation.sentMs = nowMs;
   if (type === 'read' || type === 'fill') {
-    readFromOne(core, operation, nowMs);
+    readFromOneCopy(core, operation, nowMs);
     return;
   }
   if (operation.comparison !== undefined) {
@@ -114,32 +126,32 @@ function start(core: Core, operation: Operation, nowMs: number): void {
       operation.waiting |= peer.bit;
       sendOperation(core, peer, operation);
     }
-    settle(core, operation, nowMs);
+    settleOperation(core, operation, nowMs);
     return;
   }
   operation.waiting = core.counting;
   if (type === 'write') {
     core.isDirty = true;
-    const [first, last] = regionsOf(at, length);
+    const [first, last] = regionsOfByteRange(at, length);
     const mayAnswer = core.marks.subarray(first, last + 1).every((mark) => mark > 0);
     core.marks.fill(core.mark, first, last + 1);
     // The write can be acknowledged before the copies have it, because flushes and overlapping reads and writes wait
     // for it.
-    if (mayAnswer && !operation.isAnswered) answer(core, operation);
+    if (mayAnswer && !operation.isAnswered) answerOperation(core, operation);
   }
   for (const peer of core.peers.values()) {
     const isHere = peer.link === 'here';
     if (type === 'write' && isHere) operation.waiting |= peer.bit;
     if ((operation.waiting & peer.bit) === 0) {
-      if (type === 'write') missed(peer, operation);
+      if (type === 'write') recordMissedWrite(peer, operation);
     } else if (isHere) sendOperation(core, peer, operation);
   }
 }
 
 /** Reads from the local copy, or from another that has this range in sync. */
-export function readFromOne(core: Core, operation: Operation, nowMs: number): void {
-  const [first, last] = regionsOf(operation.at, operation.length);
-  let source: Peer | undefined;
+export function readFromOneCopy(core: WriterCore, operation: WriterOperation, nowMs: number): void {
+  const [first, last] = regionsOfByteRange(operation.at, operation.length);
+  let source: CopyPeer | undefined;
   let isAnywhere = false;
   for (const peer of core.peers.values()) {
     if (!peer.isWhole || peer.todo?.has(first) === true || peer.todo?.has(last) === true) continue;
@@ -153,9 +165,9 @@ export function readFromOne(core: Core, operation: Operation, nowMs: number): vo
 }
 
 export function sendOperation(
-  core: Core,
-  peer: Peer,
-  { id, type, at, length, data, mark, isAnswered, comparison }: Operation,
+  core: WriterCore,
+  peer: CopyPeer,
+  { id, type, at, length, data, mark, isAnswered, comparison }: WriterOperation,
 ): void {
   if (peer.expected !== undefined) peer.expected.acknowledgedAtMost += 1;
   if (type === 'write' || (type === 'fill' && data !== undefined))
@@ -173,15 +185,15 @@ export function sendOperation(
   else if (type === 'even') {
     // No regions are marked in advance for a snapshot, which would have to save them immediately while writes wait.
     const hot = core.isDirty && data === undefined ? HOT_REGIONS : 0;
-    const floor = canCompare(peer.welcome!) && { floor: core.durableMark };
+    const floor = copySupportsComparison(peer.welcome!) && { floor: core.durableMark };
     core.send(peer, { type, id, even: mark, hot, ...floor, ...(data && { data }) });
   } else core.send(peer, { type, id });
 }
 
 /** Records that a copy has completed its part of an operation. */
-export function done(
-  core: Core,
-  { peer, operation, data }: { peer: Peer; operation: Operation; data?: Uint8Array | undefined },
+export function completeOnCopy(
+  core: WriterCore,
+  { peer, operation, data }: { peer: CopyPeer; operation: WriterOperation; data?: Uint8Array | undefined },
   nowMs: number,
 ): void {
   operation.waiting &= ~peer.bit;
@@ -191,7 +203,7 @@ export function done(
   else if (operation.comparison !== undefined)
     operation.comparison.sides.find((side) => side.peer === peer)!.checksums = data!;
   else if (operation.type === 'fill') {
-    const [region] = regionsOf(operation.at, operation.length);
+    const [region] = regionsOfByteRange(operation.at, operation.length);
     if (operation.data !== undefined) filled(peer, region, operation);
     else {
       operation.data = data;
@@ -203,11 +215,11 @@ export function done(
       }
     }
   }
-  settle(core, operation, nowMs);
+  settleOperation(core, operation, nowMs);
 }
 
 /** Records an acknowledgement, which the copy must account for at its next handshake (proof.ts). */
-function noteAcknowledgement({ expected }: Peer, { type, data, mark }: Operation): void {
+function noteAcknowledgement({ expected }: CopyPeer, { type, data, mark }: WriterOperation): void {
   if (expected === undefined) return;
   const isWrite = type === 'write' || (type === 'fill' && data !== undefined);
   if (isWrite || type === 'flush') expected.acknowledged += 1;
@@ -215,7 +227,7 @@ function noteAcknowledgement({ expected }: Peer, { type, data, mark }: Operation
   if (type === 'even') expected.even = mark;
 }
 
-function filled(peer: Peer, region: number, { at, target }: Operation): void {
+function filled(peer: CopyPeer, region: number, { at, target }: WriterOperation): void {
   if (target !== undefined) {
     // If there is no entry, the copy has missed a write since the comparison, and needs the whole region.
     const left = peer.differences.get(region)?.filter((range) => range.at !== at);
@@ -223,11 +235,11 @@ function filled(peer: Peer, region: number, { at, target }: Operation): void {
     peer.differences.set(region, left);
     if (left.length > 0) return;
   }
-  caughtUp(peer, region);
+  markRegionResynced(peer, region);
 }
 
 /** Records that a copy has the current content of a region. */
-export function caughtUp({ todo, toCompare, differences }: Peer, region: number): void {
+export function markRegionResynced({ todo, toCompare, differences }: CopyPeer, region: number): void {
   todo?.delete(region);
   toCompare.delete(region);
   differences.delete(region);
@@ -241,11 +253,11 @@ export function caughtUp({ todo, toCompare, differences }: Peer, region: number)
  * from a copy without those writes. A read is answered only while all in-sync copies have granted a lease. Otherwise
  * another writer may already have started, and this one would return old data.
  */
-export function settle(core: Core, operation: Operation, nowMs: number): void {
+export function settleOperation(core: WriterCore, operation: WriterOperation, nowMs: number): void {
   const { id, type, waiting, data, request } = operation;
   if (!core.operations.has(id)) return;
   if ((type === 'read' || type === 'fill') && data === undefined) {
-    if (waiting === 0) readFromOne(core, operation, nowMs);
+    if (waiting === 0) readFromOneCopy(core, operation, nowMs);
     return;
   }
   if (!operation.isAnswered && core.safe.mustHave(waiting, core.silent) === 0) {
@@ -256,7 +268,7 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
     ) {
       if (!core.behindWrites.includes(operation)) core.behindWrites.push(operation);
       return;
-    } else answer(core, operation);
+    } else answerOperation(core, operation);
   }
   if (waiting !== 0) return;
   core.operations.delete(id);
@@ -266,7 +278,7 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
     settleFlushes(core, nowMs);
   }
   if (type === 'write' || type === 'fill' || type === 'compare') {
-    if (core.held.length > 0) release(core, nowMs);
+    if (core.held.length > 0) releaseHeldOperations(core, nowMs);
     if (core.markPhase === 'writes') core.isDue = true;
   }
   if (type === 'fill') {
@@ -278,14 +290,14 @@ export function settle(core: Core, operation: Operation, nowMs: number): void {
   } else if ((type === 'flush' && request === undefined) || type === 'even') {
     core.markPhase = type === 'even' ? 'evened' : 'flushed';
     core.isDue = true;
-  } else if (type === 'bye') end(core, 'closed');
+  } else if (type === 'bye') endWriter(core, 'closed');
   if (core.closing !== undefined) core.isDue = true;
 }
 
-export function settleFlushes(core: Core, nowMs: number): void {
+export function settleFlushes(core: WriterCore, nowMs: number): void {
   const flushes = core.behindWrites;
   if (flushes.length > 0) core.behindWrites = [];
-  for (const flush of flushes) settle(core, flush, nowMs);
+  for (const flush of flushes) settleOperation(core, flush, nowMs);
 }
 
 /**
@@ -293,7 +305,7 @@ export function settleFlushes(core: Core, nowMs: number): void {
  * yet. Without that mark, nothing on the disks would show which copies have the flushed writes. marks-and-resync.ts
  * starts the mark.
  */
-function lacksMark(core: Core, { request }: Operation): boolean {
+function lacksMark(core: WriterCore, { request }: WriterOperation): boolean {
   if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;
   core.isDue = true;
   return true;
@@ -303,7 +315,7 @@ function lacksMark(core: Core, { request }: Operation): boolean {
  * Whether a flush must wait for an earlier write. A copy that failed that write may still have completed the flush, and
  * the record still lists it as in sync.
  */
-function isBehindWrites(core: Core, flush: Operation): boolean {
+function isBehindWrites(core: WriterCore, flush: WriterOperation): boolean {
   for (const other of core.operations.values()) {
     if (other === flush) return false;
     if (other.type === 'write' && core.safe.mustHave(other.waiting, core.silent) !== 0) return true;
@@ -311,31 +323,31 @@ function isBehindWrites(core: Core, flush: Operation): boolean {
   return false;
 }
 
-export function settleAll(core: Core, nowMs: number): void {
+export function settleAllOperations(core: WriterCore, nowMs: number): void {
   for (const operation of [...core.operations.values()]) {
     const { type, data, waiting } = operation;
     // Stop waiting for unresponsive copies, because another copy may respond sooner.
     if ((type === 'read' || type === 'fill') && data === undefined) operation.waiting = waiting & ~core.silent;
-    settle(core, operation, nowMs);
+    settleOperation(core, operation, nowMs);
   }
-  answerLeased(core, nowMs);
+  answerLeasedReads(core, nowMs);
 }
 
-function isLeased(core: Core, nowMs: number): boolean {
+function isLeased(core: WriterCore, nowMs: number): boolean {
   for (const { bit, leaseMs } of core.peers.values())
     if ((core.counting & bit) !== 0 && leaseMs <= nowMs) return !core.safe.mustBeLeased();
   return true;
 }
 
-export function answerLeased(core: Core, nowMs: number): void {
+export function answerLeasedReads(core: WriterCore, nowMs: number): void {
   if (core.unleased.length === 0 || !isLeased(core, nowMs)) return;
   const reads = core.unleased;
   core.unleased = [];
-  for (const read of reads) answer(core, read);
+  for (const read of reads) answerOperation(core, read);
   core.isDue = true;
 }
 
-export function answer(core: Core, operation: Operation, error?: Answer['error']): void {
+export function answerOperation(core: WriterCore, operation: WriterOperation, error?: WriterResponse['error']): void {
   operation.isAnswered = true;
   const { request, type, data } = operation;
   if (request === undefined) return;
@@ -345,44 +357,44 @@ export function answer(core: Core, operation: Operation, error?: Answer['error']
 }
 
 /** Fails a read of a range that no copy can read. No copy can be repaired there either. */
-function fail(core: Core, operation: Operation, error: DiskError, nowMs: number): void {
-  const [first, last] = regionsOf(operation.at, operation.length);
+function fail(core: WriterCore, operation: WriterOperation, error: DiskError, nowMs: number): void {
+  const [first, last] = regionsOfByteRange(operation.at, operation.length);
   for (const { isWhole, todo } of core.peers.values())
     for (let region = first; isWhole && region <= last; region += 1) todo?.delete(region);
-  answer(core, operation, error);
+  answerOperation(core, operation, error);
   core.operations.delete(operation.id);
   if (operation.type === 'fill') {
     core.filling.delete(first);
     core.unreadable.set(first, nowMs + UNREADABLE_RETRY_MS);
   }
-  if (core.held.length > 0) release(core, nowMs);
+  if (core.held.length > 0) releaseHeldOperations(core, nowMs);
 }
 
 /** Stops waiting for this copy, and tracks the writes it misses. */
-export function forget(core: Core, peer: Peer, nowMs: number): void {
+export function stopWaitingForCopy(core: WriterCore, peer: CopyPeer, nowMs: number): void {
   for (const operation of [...core.operations.values()]) {
     if ((operation.waiting & peer.bit) === 0) continue;
     operation.waiting &= ~peer.bit;
-    if (operation.type === 'write') missed(peer, operation);
-    settle(core, operation, nowMs);
+    if (operation.type === 'write') recordMissedWrite(peer, operation);
+    settleOperation(core, operation, nowMs);
   }
 }
 
-export function missed({ todo, differences }: Peer, { at, length }: Operation): void {
+export function recordMissedWrite({ todo, differences }: CopyPeer, { at, length }: WriterOperation): void {
   if (todo === undefined) return;
-  const [first, last] = regionsOf(at, length);
+  const [first, last] = regionsOfByteRange(at, length);
   for (let region = first; region <= last; region += 1) {
     todo.add(region);
     differences.delete(region);
   }
 }
 
-export function end(core: Core, reason: EndReason): void {
+export function endWriter(core: WriterCore, reason: WriterEndReason): void {
   if (core.state === 'ended') return;
   core.state = 'ended';
   core.endReason = reason;
   for (const operation of [...core.operations.values(), ...core.held, ...core.unleased])
-    if (!operation.isAnswered) answer(core, operation, 'ended');
+    if (!operation.isAnswered) answerOperation(core, operation, 'ended');
   if (core.pendingSnapshot !== undefined)
     core.out.answers.push({ request: core.pendingSnapshot.request, error: 'ended' });
   core.pendingSnapshot = undefined;

@@ -19,14 +19,14 @@
  * A copy that fails the proof is compared with the source in full.
  */
 import type { VolumeCopy } from '#src/volumes/record.ts';
-import type { Welcome } from './messages.ts';
-import type { Safeguards } from './safeguards.ts';
+import type { CopyWelcome } from './messages.ts';
+import type { VolumeSafeguards } from './safeguards.ts';
 
 /** The `since` value of a copy whose state is unknown. It is below all marks. */
-export const UNKNOWN = 1;
+export const UNKNOWN_SINCE_MARK = 1;
 
 /** The state that a copy has shown to this writer, in its last handshake and in its responses since. */
-export interface Expected {
+export interface ExpectedCopyState {
   even: number;
   /** The highest mark of any write that the copy has acknowledged. */
   mark: number;
@@ -38,27 +38,27 @@ export interface Expected {
 }
 
 /** Whether a copy supports checksums and progress counts. A copy of an earlier release does not. */
-export const canCompare = ({ acknowledged }: Welcome): boolean => acknowledged !== undefined;
+export const copySupportsComparison = ({ acknowledged }: CopyWelcome): boolean => acknowledged !== undefined;
 
-export function expectedOf(welcome: Welcome): Expected {
+export function expectedStateFromWelcome(welcome: CopyWelcome): ExpectedCopyState {
   const { even, acknowledged = 0 } = welcome;
-  return { even, mark: 0, acknowledged, acknowledgedAtMost: acknowledged, isCounted: canCompare(welcome) };
+  return { even, mark: 0, acknowledged, acknowledgedAtMost: acknowledged, isCounted: copySupportsComparison(welcome) };
 }
 
-const highestMark = ({ marks }: Welcome): number => marks.reduce((highest, mark) => Math.max(highest, mark), 0);
+const highestMark = ({ marks }: CopyWelcome): number => marks.reduce((highest, mark) => Math.max(highest, mark), 0);
 
 /**
  * Returns the copy's count if it is comparable with the writer's. After a power cut it is not, and `lost` then
  * indicates that writes may be missing.
  */
-const exactCount = ({ acknowledged, isRebooted }: Welcome, { isCounted }: Expected): number | undefined =>
+const exactCount = ({ acknowledged, isRebooted }: CopyWelcome, { isCounted }: ExpectedCopyState): number | undefined =>
   isCounted && isRebooted !== true ? acknowledged : undefined;
 
 /**
  * Whether a returning copy lacks something that it has acknowledged to this writer, and that a power cut could not have
  * lost.
  */
-export function isRolledBack(welcome: Welcome, expected: Expected | undefined): boolean {
+export function isCopyRolledBack(welcome: CopyWelcome, expected: ExpectedCopyState | undefined): boolean {
   if (welcome.isMoved === true) return true;
   if (expected === undefined) return false;
   if (welcome.even < expected.even || highestMark(welcome) < expected.mark) return true;
@@ -67,18 +67,18 @@ export function isRolledBack(welcome: Welcome, expected: Expected | undefined): 
 
 /** Whether the copy has writes that this writer does not remember, because the writer's machine was rolled back with its memory. */
 export function isAheadOfWriter(
-  welcome: Welcome,
+  welcome: CopyWelcome,
   writer: { mark: number; syncedMark: number },
-  expected: Expected | undefined,
+  expected: ExpectedCopyState | undefined,
 ): boolean {
   if (welcome.even > writer.syncedMark || highestMark(welcome) > writer.mark) return true;
   return expected !== undefined && (exactCount(welcome, expected) ?? 0) > expected.acknowledgedAtMost;
 }
 
 /** Returns the mark from which a copy that is behind may differ, as far as its files prove it. */
-export function provenSince(entry: VolumeCopy, welcome: Welcome, safe: Safeguards): number {
-  const { since = UNKNOWN, continuedFrom = Infinity } = entry;
-  return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN;
+export function provenSince(entry: VolumeCopy, welcome: CopyWelcome, safe: VolumeSafeguards): number {
+  const { since = UNKNOWN_SINCE_MARK, continuedFrom = Infinity } = entry;
+  return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN_SINCE_MARK;
 }
 
 interface CopyMarks {
@@ -91,14 +91,14 @@ interface CopyMarks {
  * Whether an in-sync copy is in the source's state or in the previous one. A writer may have died while it was sending
  * a new mark.
  */
-export function isInStep(copy: CopyMarks, source: CopyMarks): boolean {
+export function isCopyInStepWithSource(copy: CopyMarks, source: CopyMarks): boolean {
   if (copy.isMoved === true || source.isMoved === true) return false;
   return copy.even === source.even || copy.even === (source.floor ?? copy.even);
 }
 
 /** Chooses the copy from which a takeover resyncs the others. `node` is the writer's node. */
-export function newestCopy<C extends { node: string; welcome?: Welcome }>(copies: readonly C[], node: string): C {
-  const hasCounts = copies.every(({ welcome }) => canCompare(welcome!));
+export function newestCopy<C extends { node: string; welcome?: CopyWelcome }>(copies: readonly C[], node: string): C {
+  const hasCounts = copies.every(({ welcome }) => copySupportsComparison(welcome!));
   const rankOf = (copy: C): number[] => {
     const { even, isMoved, flushGeneration = 0, flushId = 0, lost } = copy.welcome!;
     const lastFlush = hasCounts ? [flushGeneration, flushId] : [];
@@ -117,26 +117,26 @@ export function newestCopy<C extends { node: string; welcome?: Welcome }>(copies
  * Corrects a copy's record entry for a takeover from `source`. Returns the same object if it is already correct. If the
  * copy fell behind at a later mark than the source has now, the source must have been rolled back.
  */
-export function afterTakeover(entry: VolumeCopy, source: Welcome): VolumeCopy {
-  const { state, since = UNKNOWN, continuedFrom = UNKNOWN } = entry;
+export function copyEntryAfterTakeover(entry: VolumeCopy, source: CopyWelcome): VolumeCopy {
+  const { state, since = UNKNOWN_SINCE_MARK, continuedFrom = UNKNOWN_SINCE_MARK } = entry;
   if (state === 'whole') return entry;
-  if (Math.max(since, continuedFrom) > Math.max(UNKNOWN, source.even))
-    return { ...entry, since: UNKNOWN, continuedFrom: source.even };
-  return source.isMoved === true && since !== UNKNOWN ? { ...entry, since: UNKNOWN } : entry;
+  if (Math.max(since, continuedFrom) > Math.max(UNKNOWN_SINCE_MARK, source.even))
+    return { ...entry, since: UNKNOWN_SINCE_MARK, continuedFrom: source.even };
+  return source.isMoved === true && since !== UNKNOWN_SINCE_MARK ? { ...entry, since: UNKNOWN_SINCE_MARK } : entry;
 }
 
 /** Whether the copy has seen all in-sync copies reach a later mark than the one from which the volume continued. */
-export const isAheadOfVolume = ({ continuedFrom = Infinity }: VolumeCopy, { floor = 0 }: Welcome): boolean =>
+export const isAheadOfVolume = ({ continuedFrom = Infinity }: VolumeCopy, { floor = 0 }: CopyWelcome): boolean =>
   floor > continuedFrom;
 
 /**
  * Corrects the record entry of a copy that was unreachable during a takeover, using its handshake. Returns the same
  * object if it is already correct.
  */
-export function afterReturn(entry: VolumeCopy, welcome: Welcome): VolumeCopy {
+export function copyEntryAfterReturn(entry: VolumeCopy, welcome: CopyWelcome): VolumeCopy {
   const { continuedFrom, setAsideAt, ...rest } = entry;
   if (continuedFrom === undefined) return entry;
   if (isAheadOfVolume(entry, welcome))
     return setAsideAt === welcome.even ? entry : { ...entry, setAsideAt: welcome.even };
-  return welcome.even > continuedFrom ? { ...rest, since: UNKNOWN } : rest;
+  return welcome.even > continuedFrom ? { ...rest, since: UNKNOWN_SINCE_MARK } : rest;
 }

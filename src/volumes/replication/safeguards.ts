@@ -3,7 +3,7 @@
  * planted bug can replace it. A test shows for each such bug that the simulator finds it.
  */
 
-export const SAFEGUARDS = {
+export const VOLUME_SAFEGUARDS = {
   // ── the copy ────────────────────────────────────────────────────────────────────────────────
 
   /** A writer of an older generation may not know that it was replaced. */
@@ -86,7 +86,7 @@ export const SAFEGUARDS = {
   /** Data that a snapshot needs is saved before it is overwritten. */
   toKeep: (regions: number[]): number[] => regions,
 };
-export type Safeguards = typeof SAFEGUARDS;
+export type VolumeSafeguards = typeof VOLUME_SAFEGUARDS;
 
 const MISTAKES = {
   /** A copy obeys a writer that was replaced. */
@@ -117,7 +117,7 @@ const MISTAKES = {
   'joining-copy-not-waited-for': { countsWhileJoining: () => false },
   'cut-amid-writes': { mustWaitForSnapshot: () => false },
   'cut-overwritten': { toKeep: () => [] },
-} satisfies Record<string, Partial<Safeguards>>;
+} satisfies Record<string, Partial<VolumeSafeguards>>;
 
 export type VolumeMutation = keyof typeof MISTAKES;
 export const VOLUME_MUTATIONS = Object.keys(MISTAKES) as readonly VolumeMutation[];
@@ -131,12 +131,12 @@ const RECORD_MISTAKES = {
   'whole-without-confirmation': {
     confirmed: (_nodes, { copies }) => copies.flatMap(({ node, state }) => (state === 'whole' ? [node] : [])),
   },
-} satisfies Record<string, Partial<Safeguards>>;
+} satisfies Record<string, Partial<VolumeSafeguards>>;
 
-export type RecordMutation = keyof typeof RECORD_MISTAKES;
-export const RECORD_MUTATIONS = Object.keys(RECORD_MISTAKES) as readonly RecordMutation[];
+export type VolumeRecordMutation = keyof typeof RECORD_MISTAKES;
+export const VOLUME_RECORD_MUTATIONS = Object.keys(RECORD_MISTAKES) as readonly VolumeRecordMutation[];
 
-export const safeguardsWith = (mutation?: VolumeMutation | RecordMutation): Safeguards => ({
-  ...SAFEGUARDS,
+export const volumeSafeguardsWith = (mutation?: VolumeMutation | VolumeRecordMutation): VolumeSafeguards => ({
+  ...VOLUME_SAFEGUARDS,
   ...(mutation && { ...MISTAKES, ...RECORD_MISTAKES }[mutation]),
 });

@@ -7,9 +7,9 @@
  * writes, and all reads, are as fast as without a snapshot. A chain of overlay files would avoid the copying, but each
  * read would have to search the chain, and each partial write of a region would need metadata on disk.
  */
-import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
+import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
 
-export interface Snapshot {
+export interface ChainedSnapshot {
   name: string;
   /** The snapshot's mark. It contains exactly the writes with an older mark. */
   mark: number;
@@ -23,21 +23,21 @@ export interface Snapshot {
  * Returns the marks extended to this number of regions. A large volume has megabytes of marks, so they are copied once
  * for a new size rather than for each new region.
  */
-export function grown(marks: Float64Array, regions: number): Float64Array {
+export function extendRegionMarks(marks: Float64Array, regions: number): Float64Array {
   if (regions <= marks.length) return marks;
   const longer = new Float64Array(regions);
   longer.set(marks);
   return longer;
 }
 
-export class SnapshotChain<C extends Snapshot = Snapshot> {
+export class SnapshotChain<C extends ChainedSnapshot = ChainedSnapshot> {
   /** The snapshots, oldest first. */
   #snapshots: C[] = [];
   /** The current mark of each region. */
   #marks: Float64Array;
-  readonly #safe: Safeguards;
+  readonly #safe: VolumeSafeguards;
 
-  constructor(marks: Float64Array, snapshots: readonly C[] = [], safeguards = SAFEGUARDS) {
+  constructor(marks: Float64Array, snapshots: readonly C[] = [], safeguards = VOLUME_SAFEGUARDS) {
     this.#marks = marks;
     this.#snapshots = snapshots.toSorted((a, b) => a.mark - b.mark);
     this.#safe = safeguards;
@@ -81,7 +81,7 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
   }
 
   grow(regions: number): void {
-    this.#marks = grown(this.#marks, regions);
+    this.#marks = extendRegionMarks(this.#marks, regions);
   }
 
   /**

@@ -7,39 +7,39 @@
  * mark is copied from the newest copy. Otherwise reads would depend on which copy responds. Second, every lease of an
  * earlier writer has expired. Otherwise that writer could still return old data while this one accepts new writes.
  */
-import type { Core, Peer } from './core.ts';
-import { firstMark, type Welcome } from './messages.ts';
-import { end, release } from './operations.ts';
+import type { CopyPeer, WriterCore } from './core.ts';
+import { type CopyWelcome, firstMarkOfGeneration } from './messages.ts';
+import { endWriter, releaseHeldOperations } from './operations.ts';
 import { beginMark } from './marks-and-resync.ts';
-import { greet, beat, mayLackAll } from './copies.ts';
-import { afterTakeover, expectedOf, isInStep, newestCopy } from './proof.ts';
+import { sendHelloToCopy, sendCopyHeartbeat, mayHaveLostAllData } from './copies.ts';
+import { copyEntryAfterTakeover, expectedStateFromWelcome, isCopyInStepWithSource, newestCopy } from './proof.ts';
 
 /**
  * Whether a copy already has marks of this generation. The record is then older than the copies, as after a restore of
  * the cluster.
  */
-const isNewer = (core: Core, { welcome }: Peer): boolean => {
-  const first = firstMark(core.record.generation);
+const isNewer = (core: WriterCore, { welcome }: CopyPeer): boolean => {
+  const first = firstMarkOfGeneration(core.record.generation);
   return welcome!.even >= first || welcome!.marks.some((mark) => mark >= first);
 };
 
-export class Takeover {
-  readonly #core: Core;
+export class WriterTakeover {
+  readonly #core: WriterCore;
   /** The earliest time to serve. Before it, another writer may still believe that it is the only one. */
   #serveMs = 0;
   /** Whether a resync has begun, so that copies may already have marks of this writer. */
   #hasResynced = false;
 
-  constructor(core: Core) {
+  constructor(core: WriterCore) {
     this.#core = core;
   }
 
-  welcomed(peer: Peer, welcome: Welcome, nowMs: number): void {
+  welcomed(peer: CopyPeer, welcome: CopyWelcome, nowMs: number): void {
     const core = this.#core;
-    peer.expected = expectedOf(welcome);
+    peer.expected = expectedStateFromWelcome(welcome);
     if (core.state === 'greeting') {
       this.#serveMs = Math.max(this.#serveMs, nowMs + core.safe.waitMs(welcome.busyMs));
-      beat(core, peer, nowMs);
+      sendCopyHeartbeat(core, peer, nowMs);
       core.isDue = true;
     } else if (peer.isWhole) this.restart(nowMs);
   }
@@ -58,7 +58,7 @@ export class Takeover {
     core.markPhase = undefined;
     if (core.pendingSnapshot !== undefined)
       core.pendingSnapshot = { ...core.pendingSnapshot, nodes: [], hasBegun: false };
-    for (const peer of core.peers.values()) if (peer.isWhole) greet(core, peer, nowMs);
+    for (const peer of core.peers.values()) if (peer.isWhole) sendHelloToCopy(core, peer, nowMs);
   }
 
   /** Advances the takeover by one step, unless it still has to wait. */
@@ -72,9 +72,9 @@ export class Takeover {
     const core = this.#core;
     const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
     if (whole.length === 0 || whole.some(({ link }) => link !== 'here')) return;
-    const empty = whole.filter((peer) => mayLackAll(core, peer));
+    const empty = whole.filter((peer) => mayHaveLostAllData(core, peer));
     if (empty.length === whole.length) {
-      end(core, 'empty');
+      endWriter(core, 'empty');
       return;
     }
     if (empty.length > 0) {
@@ -83,19 +83,19 @@ export class Takeover {
       return;
     }
     if (!this.#hasResynced && whole.some((peer) => isNewer(core, peer))) {
-      end(core, 'replaced');
+      endWriter(core, 'replaced');
       return;
     }
     const source = newestCopy(whole, core.node);
     const unproven = whole.filter(
-      (peer) => peer !== source && !core.safe.isProven(isInStep(peer.welcome!, source.welcome!)),
+      (peer) => peer !== source && !core.safe.isProven(isCopyInStepWithSource(peer.welcome!, source.welcome!)),
     );
     for (const peer of unproven) {
       peer.trouble = 'lost';
       peer.isUnproven = true;
     }
     // The record must be corrected before the source gets a new mark, which would hide that it was rolled back.
-    const isRecordRight = core.record.copies.every((copy) => afterTakeover(copy, source.welcome!) === copy);
+    const isRecordRight = core.record.copies.every((copy) => copyEntryAfterTakeover(copy, source.welcome!) === copy);
     if (whole.some(({ trouble }) => trouble === 'lost') || !isRecordRight) return;
     this.#hasResynced = true;
     core.state = 'evening';
@@ -117,11 +117,11 @@ export class Takeover {
     if (core.markPhase !== undefined) return;
     const peers = [...core.peers.values()];
     if (peers.some(({ isWhole, todo }) => isWhole && todo!.size > 0)) return;
-    if (core.syncedMark < firstMark(core.record.generation)) beginMark(core, nowMs);
+    if (core.syncedMark < firstMarkOfGeneration(core.record.generation)) beginMark(core, nowMs);
     else if (nowMs >= this.#serveMs) {
       core.state = 'serving';
-      for (const peer of peers) if (!peer.isWhole) greet(core, peer, nowMs);
-      release(core, nowMs);
+      for (const peer of peers) if (!peer.isWhole) sendHelloToCopy(core, peer, nowMs);
+      releaseHeldOperations(core, nowMs);
     }
   }
 }

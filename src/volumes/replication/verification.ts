@@ -7,19 +7,24 @@
  * own checksums, and nothing shows which has the right bytes, so an automatic repair could overwrite the good copy with
  * the bad one. Only a region that a copy cannot read is fetched from another copy.
  */
-import { awaitsVerification, type Mismatch, type Verified, type VerifyProgress } from '#src/volumes/record.ts';
-import { repair } from './copies.ts';
-import type { Comparison, Core, Peer, WriterRecord } from './core.ts';
+import {
+  awaitsVerification,
+  type VolumeCopyMismatch,
+  type VolumeVerifyProgress,
+  type VolumeVerifyResult,
+} from '#src/volumes/record.ts';
+import { scheduleRegionRepair } from './copies.ts';
+import type { CopyPeer, RegionComparison, WriterCore, WriterRecord } from './core.ts';
 import { differingRanges } from './differences.ts';
 import { beginComparison } from './operations.ts';
-import { canCompare } from './proof.ts';
+import { copySupportsComparison } from './proof.ts';
 
 /** The pace of a background pass: 4 MiB of the volume per second, for which 1 KiB per MiB is read and sent. */
 const REGIONS_PER_TICK = 2;
 /** The number of regions that an unthrottled pass compares concurrently. */
 const CONCURRENT_REGIONS = 2;
 /** The delay before the first pass, so that it does not compete with the starting Pod. */
-export const FIRST_PASS_MS = 10_000;
+export const FIRST_VERIFICATION_DELAY_MS = 10_000;
 const PASS_INTERVAL_MS = 24 * 60 * 60 * 1000;
 /** The number of attempts before a region counts as unreadable. It may be repaired in between. */
 const ATTEMPTS_MAX = 3;
@@ -27,7 +32,7 @@ const ATTEMPTS_MAX = 3;
 interface Pass {
   /** The `kontiki volume verify` request that this pass serves, if any. */
   readonly request: number | undefined;
-  readonly peers: readonly Peer[];
+  readonly peers: readonly CopyPeer[];
   /** The remaining regions. The last one is compared next. */
   readonly regions: number[];
   readonly total: number;
@@ -45,9 +50,9 @@ interface Pass {
   readonly odd: Set<string>;
 }
 
-export class Verification {
+export class CopyVerifier {
   comparedRegions = 0;
-  readonly #core: Core;
+  readonly #core: WriterCore;
   #pass: Pass | undefined;
   #nextPassMs: number;
   #isHurried = false;
@@ -57,14 +62,14 @@ export class Verification {
   /** The number of in-sync copies at the last step. */
   #inSync = Infinity;
   /** The findings to be written to the record. A `mismatch` that is present but undefined must be removed from it. */
-  #findings: { mismatch?: Mismatch | undefined; verified?: Verified } | undefined;
+  #findings: { mismatch?: VolumeCopyMismatch | undefined; verified?: VolumeVerifyResult } | undefined;
 
-  constructor(core: Core, nowMs: number) {
+  constructor(core: WriterCore, nowMs: number) {
     this.#core = core;
-    this.#nextPassMs = nowMs + FIRST_PASS_MS;
+    this.#nextPassMs = nowMs + FIRST_VERIFICATION_DELAY_MS;
   }
 
-  get requestedProgress(): VerifyProgress | undefined {
+  get requestedProgress(): VolumeVerifyProgress | undefined {
     const pass = this.#pass;
     return pass?.request === undefined ? undefined : { done: pass.done, total: pass.total };
   }
@@ -105,7 +110,8 @@ export class Verification {
       if (this.#inFlight > 0) return;
       this.#pass = undefined;
     }
-    if (!peers.every((peer) => peer.link === 'here' && !core.isGone(peer) && canCompare(peer.welcome!))) return;
+    if (!peers.every((peer) => peer.link === 'here' && !core.isGone(peer) && copySupportsComparison(peer.welcome!)))
+      return;
     this.#pass ??= this.#nextPass(peers, nowMs);
     if (this.#pass !== undefined) this.#continue(this.#pass, nowMs);
   }
@@ -120,12 +126,12 @@ export class Verification {
    * Whether a pass may continue. It restarts if the set of in-sync copies has changed, and a background pass gives way
    * to a verify request.
    */
-  #isValid(pass: Pass, peers: readonly Peer[]): boolean {
+  #isValid(pass: Pass, peers: readonly CopyPeer[]): boolean {
     const hasSamePeers = peers.length === pass.peers.length && peers.every((peer) => pass.peers.includes(peer));
     return hasSamePeers && (pass.request !== undefined || this.#request === undefined);
   }
 
-  #nextPass(peers: readonly Peer[], nowMs: number): Pass | undefined {
+  #nextPass(peers: readonly CopyPeer[], nowMs: number): Pass | undefined {
     const { marks, record } = this.#core;
     const request = this.#request;
     const isDue = peers.length > 1 && (this.#isHurried || nowMs >= this.#nextPassMs);
@@ -168,13 +174,13 @@ export class Verification {
     if (regions.length === 0 && this.#inFlight === 0) this.#finish(pass, nowMs);
   }
 
-  #evaluate({ region, isQuick, sides }: Comparison): void {
+  #evaluate({ region, isQuick, sides }: RegionComparison): void {
     const core = this.#core;
     const pass = this.#pass!;
     this.#inFlight -= 1;
     const failed = sides.filter(({ hasFailed }) => hasFailed === true);
     if (failed.length > 0) {
-      if (failed.length < sides.length) for (const { peer } of failed) repair(core, peer, region);
+      if (failed.length < sides.length) for (const { peer } of failed) scheduleRegionRepair(core, peer, region);
       const failures = (pass.failures.get(region) ?? 0) + 1;
       pass.failures.set(region, failures);
       if (failures < ATTEMPTS_MAX) pass.regions.push(region);
@@ -236,7 +242,7 @@ export class Verification {
   }
 }
 
-function mismatchIn(pass: Pass): Mismatch {
+function mismatchIn(pass: Pass): VolumeCopyMismatch {
   const [odd = ''] = pass.odd.size === 1 ? pass.odd : [];
   return { nodes: namesOf(pass), regions: pass.differing, ...(odd !== '' && { odd }) };
 }

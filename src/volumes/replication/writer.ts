@@ -7,52 +7,68 @@
  * Read next: core.ts (its state, and which file does what).
  */
 import { assert } from '#src/base/fault.ts';
-import type { VerifyProgress } from '#src/volumes/record.ts';
+import type { VolumeVerifyProgress } from '#src/volumes/record.ts';
 import {
-  askForConfirmation,
-  greet,
-  leave,
-  meet,
-  refusedByDisk,
-  repair,
-  returned,
+  confirmInSyncCopies,
+  sendHelloToCopy,
+  continueWithoutCopy,
+  reconcilePeersWithRecord,
+  handleCopyDiskFailure,
+  scheduleRegionRepair,
+  handleReturnedCopy,
   tickCopies,
   desiredCopies,
   dropHopelessRepairs,
-  isConfirmed,
+  hasRecentHeartbeatAck,
 } from './copies.ts';
-import { type FromCopy, LEASE_MARGIN_MS, LEASE_MS, REGION_BYTES, regionsOf, SILENT_MS, TICK_MS } from './messages.ts';
-import { Takeover } from './takeover.ts';
 import {
-  Core,
-  type EndReason,
-  type Operation,
+  COPY_UNRESPONSIVE_MS,
+  type MessageFromCopy,
+  REGION_BYTES,
+  regionsOfByteRange,
+  WRITER_LEASE_MARGIN_MS,
+  WRITER_LEASE_MS,
+  WRITER_TICK_MS,
+} from './messages.ts';
+import { WriterTakeover } from './takeover.ts';
+import {
+  WriterCore,
+  type WriterEndReason,
+  type WriterOperation,
   type WriterOutput,
   type WriterRecord,
   type WriterState,
 } from './core.ts';
-import { askSnapshot, beginMark, fill, stepMark, tickMarks } from './marks-and-resync.ts';
-import { answerLeased, ask, begin, done, end, forget, settleAll } from './operations.ts';
-import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
-import { Verification } from './verification.ts';
+import { beginMark, requestWriterSnapshot, resyncRegions, stepMark, tickMarks } from './marks-and-resync.ts';
+import {
+  answerLeasedReads,
+  beginWriterOperation,
+  completeOnCopy,
+  endWriter,
+  settleAllOperations,
+  stopWaitingForCopy,
+  submitWriterRequest,
+} from './operations.ts';
+import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from './safeguards.ts';
+import { CopyVerifier } from './verification.ts';
 
-export type { Answer, SnapshotAnswer, WriterRecord } from './core.ts';
+export type { WriterRecord, WriterResponse, WriterSnapshotResult } from './core.ts';
 
 /** The limits on requests and on bytes of writes in flight, at which `isFull` becomes true. */
-export const REQUESTS_MAX = 256;
-export const BYTES_MAX = 16 * REGION_BYTES;
+export const WRITER_REQUESTS_MAX = 256;
+export const WRITER_BYTES_MAX = 16 * REGION_BYTES;
 /**
  * The writer stops if a request waits this long for copies or the cluster. Shorter outages only delay requests, so that
  * no file system becomes read-only.
  */
-export const PATIENCE_MS = 60_000;
+export const WRITER_REQUEST_TIMEOUT_MS = 60_000;
 /** The retry delay for an unanswered change of the record. */
 const RETRY_MS = 2000;
 
-export class Writer<R extends WriterRecord = WriterRecord> {
-  readonly #core: Core;
-  readonly #takeover: Takeover;
-  readonly #verification: Verification;
+export class VolumeWriter<R extends WriterRecord = WriterRecord> {
+  readonly #core: WriterCore;
+  readonly #takeover: WriterTakeover;
+  readonly #verification: CopyVerifier;
   #tickedMs: number;
   #discards: { request: number; at: number; length: number }[] = [];
   #asked: { revision: number | undefined; text: string; atMs: number } | undefined;
@@ -61,14 +77,14 @@ export class Writer<R extends WriterRecord = WriterRecord> {
    * `record` must be committed, with this node as the writer and a new generation. The caller then opens links to all
    * copies, and reports them with `linked`.
    */
-  constructor(options: { node: string; record: R; nowMs: number; safeguards?: Safeguards }) {
-    const { node, record, nowMs, safeguards = SAFEGUARDS } = options;
+  constructor(options: { node: string; record: R; nowMs: number; safeguards?: VolumeSafeguards }) {
+    const { node, record, nowMs, safeguards = VOLUME_SAFEGUARDS } = options;
     assert(record.writer === node, `the writer in the record is ${record.writer}, not ${node}`);
-    this.#core = new Core({ node, record, nowMs, safeguards });
-    this.#takeover = new Takeover(this.#core);
-    this.#verification = new Verification(this.#core, nowMs);
+    this.#core = new WriterCore({ node, record, nowMs, safeguards });
+    this.#takeover = new WriterTakeover(this.#core);
+    this.#verification = new CopyVerifier(this.#core, nowMs);
     this.#tickedMs = nowMs;
-    meet(this.#core, nowMs);
+    reconcilePeersWithRecord(this.#core, nowMs);
   }
 
   get state(): WriterState {
@@ -80,7 +96,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   get bytes(): number {
     return this.#core.record.bytes;
   }
-  get endReason(): EndReason | undefined {
+  get endReason(): WriterEndReason | undefined {
     return this.#core.endReason;
   }
   /** A counter that increases with every operation sent to the copies. */
@@ -90,14 +106,14 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   /** Whether the caller should stop reading requests until some are answered. */
   get isFull(): boolean {
     const { operations, held, bytes } = this.#core;
-    return operations.size + held.length >= REQUESTS_MAX || bytes >= BYTES_MAX;
+    return operations.size + held.length >= WRITER_REQUESTS_MAX || bytes >= WRITER_BYTES_MAX;
   }
   /** The number of regions that each copy lacks, or undefined for a copy that has not responded yet. */
   get missing(): Record<string, number | undefined> {
     return Object.fromEntries([...this.#core.peers.values()].map(({ node, todo }) => [node, todo?.size]));
   }
   /** The progress of the comparison that `kontiki volume verify` requested, or undefined if none is running. */
-  get verifying(): VerifyProgress | undefined {
+  get verifying(): VolumeVerifyProgress | undefined {
     return this.#verification.requestedProgress;
   }
   /** The number of regions that have been compared between in-sync copies. */
@@ -117,7 +133,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
    * copied, and must not change until it is freed (`take`).
    */
   write(request: number, at: number, data: Uint8Array, nowMs: number): void {
-    ask(this.#core, { type: 'write', at, length: data.length, data, request }, nowMs);
+    submitWriterRequest(this.#core, { type: 'write', at, length: data.length, data, request }, nowMs);
   }
 
   /** Zeroes a range, which then takes no disk space. */
@@ -127,7 +143,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   }
 
   read(request: number, at: number, length: number, nowMs: number): void {
-    ask(this.#core, { type: 'read', at, length, request }, nowMs);
+    submitWriterRequest(this.#core, { type: 'read', at, length, request }, nowMs);
   }
 
   /**
@@ -135,7 +151,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
    * copies.
    */
   flush(request: number, nowMs: number): void {
-    ask(this.#core, { type: 'flush', at: 0, length: 0, request }, nowMs);
+    submitWriterRequest(this.#core, { type: 'flush', at: 0, length: 0, request }, nowMs);
   }
 
   /**
@@ -143,7 +159,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
    * ones. Only one is taken at a time.
    */
   snapshot(request: number, about: Uint8Array, nowMs: number): void {
-    askSnapshot(this.#core, { request, about });
+    requestWriterSnapshot(this.#core, { request, about });
     this.#advance(nowMs, true);
   }
 
@@ -159,13 +175,13 @@ export class Writer<R extends WriterRecord = WriterRecord> {
    */
   close(nowMs: number): void {
     this.#core.closing ??= 'asked';
-    if (this.state !== 'serving') end(this.#core, 'closed');
+    if (this.state !== 'serving') endWriter(this.#core, 'closed');
     this.#advance(nowMs, true);
   }
 
   /** Stops the writer at once, because its record is no longer valid. */
   abandon(): void {
-    end(this.#core, 'replaced');
+    endWriter(this.#core, 'replaced');
   }
 
   take(): WriterOutput<R> {
@@ -180,7 +196,8 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   linked(node: string, nowMs: number): void {
     const peer = this.#core.peers.get(node);
     if (peer === undefined || this.state === 'ended') return;
-    if (peer.isWhole || (this.state === 'serving' && peer.trouble === undefined)) greet(this.#core, peer, nowMs);
+    if (peer.isWhole || (this.state === 'serving' && peer.trouble === undefined))
+      sendHelloToCopy(this.#core, peer, nowMs);
     this.#advance(nowMs);
   }
 
@@ -189,33 +206,33 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     const core = this.#core;
     if (core.state === 'ended' || (record.revision ?? 0) <= (core.record.revision ?? 0)) return;
     if (record.generation !== core.record.generation || record.writer !== core.node) {
-      end(core, 'replaced');
+      endWriter(core, 'replaced');
       return;
     }
     core.record = record;
-    const { gone, left, added } = meet(core, nowMs);
+    const { gone, left, added } = reconcilePeersWithRecord(core, nowMs);
     if (core.state === 'serving') {
       dropHopelessRepairs(core);
-      for (const peer of gone) forget(core, peer, nowMs);
-      for (const peer of left) leave(core, peer, nowMs);
+      for (const peer of gone) stopWaitingForCopy(core, peer, nowMs);
+      for (const peer of left) continueWithoutCopy(core, peer, nowMs);
       // Greet new copies now, because a link to their node may already be open.
-      for (const peer of added) greet(core, peer, nowMs);
+      for (const peer of added) sendHelloToCopy(core, peer, nowMs);
     } else {
       for (const peer of left) peer.link = 'none';
       // Restart the takeover, because the resync source may be among the copies that left.
       if (core.state === 'evening' && left.length + gone.length > 0) this.#takeover.restart(nowMs);
     }
-    settleAll(core, nowMs);
+    settleAllOperations(core, nowMs);
     this.#advance(nowMs, true);
   }
 
-  receive(from: string, message: FromCopy, nowMs: number): void {
+  receive(from: string, message: MessageFromCopy, nowMs: number): void {
     const core = this.#core;
     const peer = core.peers.get(from);
     if (peer === undefined || core.state === 'ended') return;
     if (message.type === 'refused') {
       // If the copy has seen this session before, this process was rolled back with its machine, or has a clone.
-      if (message.generation > core.record.generation || message.session === peer.session) end(core, 'replaced');
+      if (message.generation > core.record.generation || message.session === peer.session) endWriter(core, 'replaced');
       return;
     }
     if (message.session !== peer.session) return;
@@ -223,38 +240,38 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     if (message.type === 'welcome') {
       peer.welcome = message;
       peer.link = 'here';
-      if (core.state === 'serving') returned(core, peer, message, nowMs);
+      if (core.state === 'serving') handleReturnedCopy(core, peer, message, nowMs);
       else this.#takeover.welcomed(peer, message, nowMs);
     } else if (message.type === 'done') {
       const operation = core.operations.get(message.id);
       if (operation === undefined || (operation.waiting & peer.bit) === 0) return;
       const { data, error } = message;
-      if (error === undefined) done(core, { peer, operation, data }, nowMs);
-      else refusedByDisk(core, { peer, operation, error }, nowMs);
-    } else if (message.type === 'damaged') repair(core, peer, message.region);
+      if (error === undefined) completeOnCopy(core, { peer, operation, data }, nowMs);
+      else handleCopyDiskFailure(core, { peer, operation, error }, nowMs);
+    } else if (message.type === 'damaged') scheduleRegionRepair(core, peer, message.region);
     else {
       // A change of the record may have been waiting for this heartbeat response.
-      core.isDue ||= !isConfirmed(peer, nowMs);
+      core.isDue ||= !hasRecentHeartbeatAck(peer, nowMs);
       peer.confirmedMs = message.sentMs;
-      peer.leaseMs = message.sentMs + LEASE_MS - LEASE_MARGIN_MS;
-      answerLeased(core, nowMs);
+      peer.leaseMs = message.sentMs + WRITER_LEASE_MS - WRITER_LEASE_MARGIN_MS;
+      answerLeasedReads(core, nowMs);
     }
     this.#advance(nowMs);
   }
 
-  /** Runs the writer's timers. Call it every `TICK_MS`. */
+  /** Runs the writer's timers. Call it every `WRITER_TICK_MS`. */
   tick(nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended') return;
     // If this process was paused, the copies' responses may be waiting to be read.
-    const stoodStill = nowMs - this.#tickedMs > 4 * TICK_MS;
+    const stoodStill = nowMs - this.#tickedMs > 4 * WRITER_TICK_MS;
     this.#tickedMs = nowMs;
     tickCopies(core, stoodStill, nowMs);
     if (core.state === 'serving' && this.#hasTimedOut(nowMs)) {
-      end(core, core.closing === 'bye' ? 'closed' : 'unreachable');
+      endWriter(core, core.closing === 'bye' ? 'closed' : 'unreachable');
       return;
     }
-    settleAll(core, nowMs);
+    settleAllOperations(core, nowMs);
     tickMarks(core, nowMs);
     this.#verification.tick();
     this.#advance(nowMs, true);
@@ -270,7 +287,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
       this.#takeover.step(nowMs);
       this.#verification.step(nowMs);
       this.#requestRecordChange(nowMs);
-      fill(core, nowMs);
+      resyncRegions(core, nowMs);
       this.#discard(nowMs);
       this.#finish(nowMs);
     }
@@ -285,13 +302,13 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     const core = this.#core;
     if (core.state !== 'serving' && core.state !== 'ended') return;
     for (const { request, at, length } of this.#discards.splice(0)) {
-      const [first, last] = regionsOf(at, length);
+      const [first, last] = regionsOfByteRange(at, length);
       for (let from = first, to = first; core.state === 'serving' && from <= last; from = to) {
         const isWritten = core.marks[from]! > 0;
         while (to <= last && core.marks[to]! > 0 === isWritten) to += 1;
         const start = Math.max(at, from * REGION_BYTES);
         const end = Math.min(at + length, to * REGION_BYTES);
-        if (isWritten) begin(core, { type: 'write', at: start, length: end - start }, nowMs);
+        if (isWritten) beginWriterOperation(core, { type: 'write', at: start, length: end - start }, nowMs);
       }
       core.out.answers.push(core.state === 'ended' ? { request, error: 'ended' } : { request });
     }
@@ -301,7 +318,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   #requestRecordChange(nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended') return;
-    askForConfirmation(core, nowMs);
+    confirmInSyncCopies(core, nowMs);
     const wished = desiredCopies(core, nowMs);
     const findings = this.#verification.unrecorded();
     if (wished === undefined && findings === undefined) return;
@@ -317,9 +334,9 @@ export class Writer<R extends WriterRecord = WriterRecord> {
 
   #hasTimedOut(nowMs: number): boolean {
     const { closing, markedMs, operations, held, unleased } = this.#core;
-    if (closing === 'bye') return nowMs - markedMs >= SILENT_MS;
-    const isOld = ({ request, type, isAnswered, askedMs }: Operation): boolean =>
-      request !== undefined && (!isAnswered || type === 'write') && nowMs - askedMs >= PATIENCE_MS;
+    if (closing === 'bye') return nowMs - markedMs >= COPY_UNRESPONSIVE_MS;
+    const isOld = ({ request, type, isAnswered, askedMs }: WriterOperation): boolean =>
+      request !== undefined && (!isAnswered || type === 'write') && nowMs - askedMs >= WRITER_REQUEST_TIMEOUT_MS;
     return [...operations.values()].some(isOld) || held.some(isOld) || unleased.some(isOld);
   }
 
@@ -331,7 +348,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     else {
       core.closing = 'bye';
       core.markedMs = nowMs;
-      begin(core, { type: 'bye', at: 0, length: 0 }, nowMs);
+      beginWriterOperation(core, { type: 'bye', at: 0, length: 0 }, nowMs);
     }
   }
 }

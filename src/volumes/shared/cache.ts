@@ -3,8 +3,8 @@
  * volume's home server recalls them (leases.ts). mount.ts consults the cache before it sends a request. Pure.
  */
 import { assert } from '#src/base/fault.ts';
-import { LIMITS, type Limits } from './limits.ts';
-import { ATTRIBUTES, ENTRY, entriesIn } from './protocol.ts';
+import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
+import { FUSE_ATTR_BYTES, FUSE_ENTRY_BYTES, readdirPlusEntries } from './protocol.ts';
 
 const NAME_BYTES_MAX = 255;
 const BLOCK_PLACES = 1024;
@@ -57,7 +57,7 @@ interface Folder {
  * Evicts the oldest entries when there are more than `max`. It evicts many at once: a Map skips all deleted entries to find
  * its first one, so evicting one at a time would get slower and slower.
  */
-export function dropOldest<K>(
+export function evictOldestEntries<K>(
   map: ReadonlyMap<K, unknown> & { delete(key: K): unknown },
   max: number,
   drop = (key: K): void => void map.delete(key),
@@ -78,7 +78,7 @@ class Attributes {
   take(): number {
     const free = this.#free.pop();
     if (free !== undefined) return free;
-    if (this.#places % BLOCK_PLACES === 0) this.#blocks.push(Buffer.allocUnsafeSlow(BLOCK_PLACES * ATTRIBUTES));
+    if (this.#places % BLOCK_PLACES === 0) this.#blocks.push(Buffer.allocUnsafeSlow(BLOCK_PLACES * FUSE_ATTR_BYTES));
     return this.#places++;
   }
 
@@ -87,8 +87,8 @@ class Attributes {
   }
 
   at(place: number): Buffer {
-    const from = (place % BLOCK_PLACES) * ATTRIBUTES;
-    return this.#blocks[Math.floor(place / BLOCK_PLACES)]!.subarray(from, from + ATTRIBUTES);
+    const from = (place % BLOCK_PLACES) * FUSE_ATTR_BYTES;
+    return this.#blocks[Math.floor(place / BLOCK_PLACES)]!.subarray(from, from + FUSE_ATTR_BYTES);
   }
 }
 
@@ -137,7 +137,7 @@ function after(node: bigint, nodes: Iterable<bigint>): Iterator<bigint> {
 
 const isFile = (attributes: Buffer): boolean => (attributes.readUInt32LE(60) & S_IFMT) === S_IFREG;
 
-export class Cache {
+export class SharedVolumeCache {
   /** The cached files, in the order in which they were last updated. */
   readonly #files = new Map<bigint, File>();
   #attributes = new Attributes();
@@ -148,9 +148,9 @@ export class Cache {
   /** The number of in-flight requests that change each file. Responses about the file may be stale meanwhile. */
   readonly #changing = new Map<bigint, number>();
 
-  readonly #limits: Limits;
+  readonly #limits: SharedVolumeLimits;
 
-  constructor(limits: Limits = LIMITS) {
+  constructor(limits: SharedVolumeLimits = SHARED_VOLUME_LIMITS) {
     this.#limits = limits;
   }
 
@@ -186,10 +186,10 @@ export class Cache {
   learn(node: bigint, attributes: Buffer, folder = this.#files.get(node)?.folder): void {
     if (this.#changing.has(node)) return;
     const place = this.#files.get(node)?.place ?? this.#attributes.take();
-    attributes.copy(this.#attributes.at(place), 0, 0, ATTRIBUTES);
+    attributes.copy(this.#attributes.at(place), 0, 0, FUSE_ATTR_BYTES);
     this.#files.delete(node);
     this.#files.set(node, { place, isCurrent: true, folder });
-    dropOldest(this.#files, this.#limits.cachedFiles, (oldest) => this.forgetFile(oldest));
+    evictOldestEntries(this.#files, this.#limits.cachedFiles, (oldest) => this.forgetFile(oldest));
   }
 
   learnContent(node: bigint, data: Buffer): void {
@@ -217,9 +217,9 @@ export class Cache {
 
   /** Caches one chunk of a folder listing, with attributes. */
   learnListing(folder: bigint, answer: Buffer): void {
-    for (const { name, node, at } of entriesIn(answer)) {
+    for (const { name, node, at } of readdirPlusEntries(answer)) {
       this.learnName(folder, name, node);
-      this.learn(node, answer.subarray(at + 40, at + ENTRY), folder);
+      this.learn(node, answer.subarray(at + 40, at + FUSE_ENTRY_BYTES), folder);
     }
   }
 

@@ -12,7 +12,7 @@ import {
   S_IXGRP,
   STATX_ALL,
 } from './libc-values.ts';
-import { ATTRIBUTES } from './protocol.ts';
+import { FUSE_ATTR_BYTES } from './protocol.ts';
 
 /** How long a kernel may cache a name or attributes. */
 const VALID_SECONDS = 1n;
@@ -84,7 +84,7 @@ export class FileAttributes {
 
   answer(at: number): Buffer {
     this.#libc.statx(at, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
-    const answer = Buffer.alloc(16 + ATTRIBUTES);
+    const answer = Buffer.alloc(16 + FUSE_ATTR_BYTES);
     answer.writeBigUInt64LE(VALID_SECONDS, 0);
     this.#putAttributes(answer, 16);
     return answer;

@@ -8,8 +8,18 @@ import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-fi
 import { FileAttributes } from './file-attributes.ts';
 import { Inodes } from './inodes.ts';
 import { AT_EMPTY_PATH, AT_REMOVEDIR, EMPTY, pathOf, S_IFMT, S_IFREG } from './libc-values.ts';
-import { LIMITS, type Limits } from './limits.ts';
-import { ENTRY, ERRNO, IS_NEW_AT, nodesIn, O, OP, OPEN_BYTES, versionIn, type Request } from './protocol.ts';
+import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
+import {
+  FUSE_ENTRY_BYTES,
+  SHARED_ERRNO,
+  NEW_FILE_FLAG_OFFSET,
+  decodeFileNumbers,
+  OPEN_FLAG,
+  FUSE_OP,
+  FUSE_OPEN_IN_BYTES,
+  fileContentVersion,
+  type FuseRequest,
+} from './protocol.ts';
 
 const NAMES_BYTES = 64 * 1024;
 const COPY_BYTES_MAX = 16 * 1024 * 1024;
@@ -21,22 +31,22 @@ const OPEN_KILL_SUIDGID = 1;
 
 const textTo = (bytes: Buffer, from: number): [text: Buffer, next: number] => {
   const end = bytes.indexOf(0, from) + 1;
-  if (end === 0) throw new ErrnoError(ERRNO.EINVAL);
+  if (end === 0) throw new ErrnoError(SHARED_ERRNO.EINVAL);
   return [bytes.subarray(from, end), end];
 };
 /** Rejects ACLs, because the client kernels that check permissions would not see them. */
 function refuseAcls(name: Buffer): void {
-  if (name.toString('latin1').startsWith('system.posix_acl')) throw new ErrnoError(ERRNO.EOPNOTSUPP);
+  if (name.toString('latin1').startsWith('system.posix_acl')) throw new ErrnoError(SHARED_ERRNO.EOPNOTSUPP);
 }
 
-export class Files {
+export class HomeFileOperations {
   readonly #libc: SharedVolumeFileSystem;
-  readonly #limits: Limits;
+  readonly #limits: SharedVolumeLimits;
   readonly #inodes: Inodes;
   readonly #attributes: FileAttributes;
   readonly #names = Buffer.allocUnsafeSlow(NAMES_BYTES);
 
-  constructor(fileSystem: SharedVolumeFileSystem, limits: Limits = LIMITS) {
+  constructor(fileSystem: SharedVolumeFileSystem, limits: SharedVolumeLimits = SHARED_VOLUME_LIMITS) {
     this.#limits = limits;
     this.#libc = fileSystem;
     this.#inodes = new Inodes(fileSystem, limits);
@@ -72,76 +82,76 @@ export class Files {
   }
 
   /** Executes a request and returns the response body. Throws a FileError. */
-  answer(request: Request, isDisputed = false): Buffer | Promise<Buffer> {
+  answer(request: FuseRequest, isDisputed = false): Buffer | Promise<Buffer> {
     this.#attributes.isDisputed = isDisputed;
     const { operation, node, body } = request;
     const libc = this.#libc;
     switch (operation) {
-      case OP.LOOKUP:
+      case FUSE_OP.LOOKUP:
         return this.#entry(this.#inodes.folder(node), textTo(body, 0)[0]);
-      case OP.GETATTR:
+      case FUSE_OP.GETATTR:
         return this.#inodes.withNode(node, (at) => this.#attributes.answer(at));
-      case OP.SETATTR:
+      case FUSE_OP.SETATTR:
         return this.#inodes.withNode(node, (at) => this.#attributes.set(at, body));
-      case OP.READLINK:
+      case FUSE_OP.READLINK:
         return this.#inodes.withNode(node, (at) => {
           const target = Buffer.allocUnsafe(4096);
           return target.subarray(0, libc.readlinkat(at, EMPTY, target, 4096n));
         });
-      case OP.SYMLINK:
-      case OP.MKNOD:
-      case OP.MKDIR:
-      case OP.CREATE:
+      case FUSE_OP.SYMLINK:
+      case FUSE_OP.MKNOD:
+      case FUSE_OP.MKDIR:
+      case FUSE_OP.CREATE:
         return this.#make(request);
-      case OP.UNLINK:
-      case OP.RMDIR:
-        libc.unlinkat(this.#inodes.folder(node), textTo(body, 0)[0], operation === OP.RMDIR ? AT_REMOVEDIR : 0);
+      case FUSE_OP.UNLINK:
+      case FUSE_OP.RMDIR:
+        libc.unlinkat(this.#inodes.folder(node), textTo(body, 0)[0], operation === FUSE_OP.RMDIR ? AT_REMOVEDIR : 0);
         return EMPTY.subarray(1);
-      case OP.RENAME:
-      case OP.RENAME2: {
-        const [from, next] = textTo(body, operation === OP.RENAME ? 8 : 16);
+      case FUSE_OP.RENAME:
+      case FUSE_OP.RENAME2: {
+        const [from, next] = textTo(body, operation === FUSE_OP.RENAME ? 8 : 16);
         const to = textTo(body, next)[0];
-        const flags = operation === OP.RENAME ? 0 : body.readUInt32LE(8);
+        const flags = operation === FUSE_OP.RENAME ? 0 : body.readUInt32LE(8);
         // The second folder may evict the first from the cache of open folders.
         const target = this.#inodes.folder(body.readBigUInt64LE(0));
         libc.renameat2(this.#inodes.folder(node), from, target, to, flags);
         return EMPTY.subarray(1);
       }
-      case OP.LINK:
+      case FUSE_OP.LINK:
         return this.#inodes.withNode(body.readBigUInt64LE(0), (at) => {
           const name = textTo(body, 8)[0];
           libc.linkat(at, EMPTY, this.#inodes.folder(node), name, AT_EMPTY_PATH);
           return this.#entry(this.#inodes.folder(node), name);
         });
-      case OP.OPEN:
+      case FUSE_OP.OPEN:
         return this.#retained(node, () =>
           this.#withContent(node, body, this.#opened(node, body.readUInt32LE(0), body.readUInt32LE(4))),
         );
-      case OP.READ:
+      case FUSE_OP.READ:
         return this.#readAt(node, body.readUInt32LE(16), body.readBigInt64LE(8));
-      case OP.WRITE:
+      case FUSE_OP.WRITE:
         return this.#write(request);
-      case OP.STATFS:
+      case FUSE_OP.STATFS:
         return this.#freeSpace();
-      case OP.FSYNC:
-      case OP.FSYNCDIR:
+      case FUSE_OP.FSYNC:
+      case FUSE_OP.FSYNCDIR:
         return this.#sync(node, body);
-      case OP.SYNCFS:
+      case FUSE_OP.SYNCFS:
         return this.#syncAll();
-      case OP.READDIR:
-      case OP.READDIRPLUS:
-        return this.#list(node, body, operation === OP.READDIRPLUS);
-      case OP.BRING:
-        return this.#prefetch(nodesIn(body));
+      case FUSE_OP.READDIR:
+      case FUSE_OP.READDIRPLUS:
+        return this.#list(node, body, operation === FUSE_OP.READDIRPLUS);
+      case FUSE_OP.BRING:
+        return this.#prefetch(decodeFileNumbers(body));
       default:
         return this.#rare(request);
     }
   }
 
-  #rare({ operation, node, body }: Request): Buffer {
+  #rare({ operation, node, body }: FuseRequest): Buffer {
     const libc = this.#libc;
     switch (operation) {
-      case OP.SETXATTR: {
+      case FUSE_OP.SETXATTR: {
         const [name, next] = textTo(body, 8);
         refuseAcls(name);
         const size = body.readUInt32LE(0);
@@ -151,39 +161,39 @@ export class Files {
           return EMPTY.subarray(1);
         });
       }
-      case OP.GETXATTR:
-      case OP.LISTXATTR:
-        if (operation === OP.GETXATTR) refuseAcls(textTo(body, 8)[0]);
+      case FUSE_OP.GETXATTR:
+      case FUSE_OP.LISTXATTR:
+        if (operation === FUSE_OP.GETXATTR) refuseAcls(textTo(body, 8)[0]);
         return this.#inodes.withNode(node, (at) => {
           const size = body.readUInt32LE(0);
           const value = Buffer.alloc(Math.max(8, size));
           const length =
-            operation === OP.GETXATTR
+            operation === FUSE_OP.GETXATTR
               ? libc.getxattr(pathOf(at), textTo(body, 8)[0], value, BigInt(size))
               : libc.listxattr(pathOf(at), value, BigInt(size));
           if (size > 0) return value.subarray(0, length);
           value.writeUInt32LE(length, 0);
           return value;
         });
-      case OP.REMOVEXATTR:
+      case FUSE_OP.REMOVEXATTR:
         return this.#inodes.withNode(node, (at) => {
           libc.removexattr(pathOf(at), textTo(body, 0)[0]);
           return EMPTY.subarray(1);
         });
-      case OP.FALLOCATE:
+      case FUSE_OP.FALLOCATE:
         return this.#inodes.withData(node, (file) => {
           this.#attributes.modify(file, () =>
             libc.fallocate(file, body.readInt32LE(24), body.readBigInt64LE(8), body.readBigInt64LE(16)),
           );
           return EMPTY.subarray(1);
         });
-      case OP.LSEEK:
+      case FUSE_OP.LSEEK:
         return this.#inodes.withData(node, (file) => {
           const answer = Buffer.alloc(8);
           answer.writeBigUInt64LE(BigInt(libc.lseek(file, body.readBigInt64LE(8), body.readInt32LE(16))), 0);
           return answer;
         });
-      case OP.COPY_FILE_RANGE:
+      case FUSE_OP.COPY_FILE_RANGE:
         return this.#inodes.withData(node, (from) =>
           this.#inodes.withData(body.readBigUInt64LE(16), (to) => {
             const wanted = Math.min(Number(body.readBigUInt64LE(40)), COPY_BYTES_MAX);
@@ -198,14 +208,14 @@ export class Files {
           }),
         );
       default:
-        throw new ErrnoError(ERRNO.ENOSYS);
+        throw new ErrnoError(SHARED_ERRNO.ENOSYS);
     }
   }
 
   // ── names ───────────────────────────────────────────────────────────────────────────────────
 
   #entry(folder: number, name: Buffer): Buffer {
-    const entry = Buffer.alloc(ENTRY);
+    const entry = Buffer.alloc(FUSE_ENTRY_BYTES);
     this.#putEntry(entry, 0, folder, name);
     return entry;
   }
@@ -215,34 +225,37 @@ export class Files {
     this.#attributes.putEntry(entry, from, { node, folder, name });
   }
 
-  #make({ operation, node, uid, gid, body }: Request): Buffer {
+  #make({ operation, node, uid, gid, body }: FuseRequest): Buffer {
     const libc = this.#libc;
     const folder = this.#inodes.folder(node);
-    const flags = operation === OP.CREATE ? body.readUInt32LE(0) : 0;
-    const headBytes = { [OP.SYMLINK]: 0, [OP.MKDIR]: 8, [OP.MKNOD]: 16, [OP.CREATE]: 16 }[operation]!;
+    const flags = operation === FUSE_OP.CREATE ? body.readUInt32LE(0) : 0;
+    const headBytes = { [FUSE_OP.SYMLINK]: 0, [FUSE_OP.MKDIR]: 8, [FUSE_OP.MKNOD]: 16, [FUSE_OP.CREATE]: 16 }[
+      operation
+    ]!;
     const [name, next] = textTo(body, headBytes);
-    const modeAt = operation === OP.CREATE ? 4 : 0;
-    const mode = operation === OP.SYMLINK ? 0 : body.readUInt32LE(modeAt);
+    const modeAt = operation === FUSE_OP.CREATE ? 4 : 0;
+    const mode = operation === FUSE_OP.SYMLINK ? 0 : body.readUInt32LE(modeAt);
     let isNew = true;
-    if (operation === OP.SYMLINK) libc.symlinkat(textTo(body, next)[0], folder, name);
-    else if (operation === OP.MKDIR) libc.mkdirat(folder, name, mode);
-    else if (operation === OP.MKNOD) libc.mknodat(folder, name, mode, BigInt(body.readUInt32LE(4)));
+    if (operation === FUSE_OP.SYMLINK) libc.symlinkat(textTo(body, next)[0], folder, name);
+    else if (operation === FUSE_OP.MKDIR) libc.mkdirat(folder, name, mode);
+    else if (operation === FUSE_OP.MKNOD) libc.mknodat(folder, name, mode, BigInt(body.readUInt32LE(4)));
     else
       try {
         libc.mknodat(folder, name, S_IFREG | (mode & 0o7777), 0n);
       } catch (error) {
         // Another machine created the file first.
-        if (!(error instanceof ErrnoError) || error.errno !== ERRNO.EEXIST || (flags & O.EXCL) !== 0) throw error;
+        if (!(error instanceof ErrnoError) || error.errno !== SHARED_ERRNO.EEXIST || (flags & OPEN_FLAG.EXCL) !== 0)
+          throw error;
         isNew = false;
       }
     if (isNew) this.#attributes.setOwner(uid, gid, folder, name);
     const entry = this.#entry(folder, name);
-    if (operation !== OP.CREATE) return entry;
+    if (operation !== FUSE_OP.CREATE) return entry;
     // ext4 flushes a file that was truncated to zero when it is closed, and would do so for each new file.
-    const openFlags = isNew ? flags & ~O.TRUNC : flags;
+    const openFlags = isNew ? flags & ~OPEN_FLAG.TRUNC : flags;
     const file = entry.readBigUInt64LE(0);
     const opened = this.#retained(file, () => this.#opened(file, openFlags, body.readUInt32LE(12)));
-    if (isNew) opened[IS_NEW_AT] = 1;
+    if (isNew) opened[NEW_FILE_FLAG_OFFSET] = 1;
     return Buffer.concat([entry, opened]);
   }
 
@@ -265,7 +278,7 @@ export class Files {
    */
   #opened(node: bigint, flags: number, openFlags: number): Buffer {
     const descriptor = this.#inodes.descriptorOf(node);
-    if ((flags & O.TRUNC) !== 0) {
+    if ((flags & OPEN_FLAG.TRUNC) !== 0) {
       this.#attributes.modify(descriptor, () => this.#libc.truncate(pathOf(descriptor), 0n));
       if ((openFlags & OPEN_KILL_SUIDGID) !== 0) this.#attributes.clearSetId(descriptor);
     }
@@ -278,9 +291,9 @@ export class Files {
    */
   #withContent(node: bigint, body: Buffer, opened: Buffer): Buffer {
     const size = Number(opened.readBigUInt64LE(16 + 8));
-    const isRead = (body.readUInt32LE(0) & (O.ACCMODE | O.TRUNC)) === 0;
+    const isRead = (body.readUInt32LE(0) & (OPEN_FLAG.ACCMODE | OPEN_FLAG.TRUNC)) === 0;
     if (!isRead || size === 0 || size > this.#limits.smallFileBytes) return opened;
-    if (body.toString('latin1', OPEN_BYTES) === versionIn(opened.subarray(16))) return opened;
+    if (body.toString('latin1', FUSE_OPEN_IN_BYTES) === fileContentVersion(opened.subarray(16))) return opened;
     const answer = Buffer.allocUnsafe(opened.length + size);
     opened.copy(answer);
     const content = answer.subarray(opened.length);
@@ -333,7 +346,7 @@ export class Files {
     return this.#inodes.withData(node, (file) => data.subarray(0, this.#libc.pread(file, data, BigInt(size), at)));
   }
 
-  #write({ node, body }: Request): Buffer | Promise<Buffer> {
+  #write({ node, body }: FuseRequest): Buffer | Promise<Buffer> {
     const libc = this.#libc;
     const size = body.readUInt32LE(16);
     const marks = body.readUInt32LE(20);
@@ -341,7 +354,7 @@ export class Files {
     const answer = Buffer.alloc(8);
     this.#inodes.withData(node, (file) => {
       // The calling kernel may not know the file's current length.
-      const at = (flags & O.APPEND) === 0 ? body.readBigInt64LE(8) : this.#attributes.sizeOf(file);
+      const at = (flags & OPEN_FLAG.APPEND) === 0 ? body.readBigInt64LE(8) : this.#attributes.sizeOf(file);
       if ((marks & WRITE_KILL_SUIDGID) !== 0) this.#attributes.clearSetId(file);
       answer.writeUInt32LE(
         this.#attributes.modify(file, () => libc.pwrite(file, body.subarray(40, 40 + size), BigInt(size), at)),
@@ -349,7 +362,7 @@ export class Files {
       );
       return answer;
     });
-    if ((flags & O.DSYNC) === 0) return answer;
+    if ((flags & OPEN_FLAG.DSYNC) === 0) return answer;
     return this.#sync(node, Buffer.alloc(16, 1)).then(() => answer);
   }
 
@@ -363,7 +376,7 @@ export class Files {
       await this.#libc.syncAll();
     } catch {
       // The caller falls back to syncing each file, and so learns which one fails.
-      throw new ErrnoError(ERRNO.ENOSYS);
+      throw new ErrnoError(SHARED_ERRNO.ENOSYS);
     }
     return EMPTY.subarray(1);
   }
@@ -393,7 +406,7 @@ export class Files {
       if (filled === 0) return answer.subarray(0, length);
       for (let at = 0; at < filled; at += this.#names.readUInt16LE(at + 16)) {
         const name = this.#names.subarray(at + 19, this.#names.indexOf(0, at + 19) + 1);
-        const headBytes = isPlus ? ENTRY : 0;
+        const headBytes = isPlus ? FUSE_ENTRY_BYTES : 0;
         const next = length + headBytes + ((24 + name.length - 1 + 7) & ~7);
         if (next > answer.length) return answer.subarray(0, length);
         if (isPlus) {

@@ -1,6 +1,6 @@
 /** Sends the frames of a mount to its home in the order of the calls, and joins those that can wait into one. */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import { together } from './protocol.ts';
+import { batchSharedFrames } from './protocol.ts';
 
 /** Requests that nothing waits for are sent with the next one, or after this delay. */
 const DELAY_MS = 2;
@@ -39,6 +39,6 @@ export class FrameBatcher {
     const frames = this.#delayed;
     this.#delayed = [];
     this.#delayedBytes = 0;
-    if (frames.length > 0) this.#write(together(frames));
+    if (frames.length > 0) this.#write(batchSharedFrames(frames));
   }
 }

@@ -7,14 +7,14 @@
 import { backoffMs } from '#src/base/backoff.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
+import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 
 /** The retry backoff. The pause doubles, because each attempt may make programs wait for a remount. */
 const RETRY = { firstMs: 2000, maxMs: 600_000 };
 
-export interface GrowthHost {
+export interface SharedVolumeGrowerHost {
   clock: Clock;
-  problems: ProcessProblems;
+  problems: VolumeProcessProblems;
   /**
    * Returns the size that the file system must still grow to. Undefined if it has that size, or if this node is not the
    * volume's home server.
@@ -26,13 +26,13 @@ export interface GrowthHost {
   log(message: string): void;
 }
 
-export class Growth {
-  readonly #host: GrowthHost;
+export class SharedVolumeGrower {
+  readonly #host: SharedVolumeGrowerHost;
   /** Volumes with an attempt that is running, or waiting for its timer. */
   readonly #attempts = new Map<string, Timer | undefined>();
   #isStopped = false;
 
-  constructor(host: GrowthHost) {
+  constructor(host: SharedVolumeGrowerHost) {
     this.#host = host;
   }
 

@@ -3,19 +3,28 @@
  * the locks that machines held before. After the home server has changed, it grants no new lock until all machines have
  * had time to reclaim theirs. Pure.
  */
-import { dropOldest } from './cache.ts';
-import { END, LockTable, wholeFile, type Lock } from './locks.ts';
-import { ERRNO, isUnlock, LOCK, lockIn, OFFSET_MAX, OP, type HeldLock, type Request } from './protocol.ts';
-import type { Session } from './session.ts';
+import { evictOldestEntries } from './cache.ts';
+import { LOCK_END_OF_FILE, LockTable, wholeFileLockRange, type SharedFileLock } from './locks.ts';
+import {
+  SHARED_ERRNO,
+  isUnlock,
+  FUSE_LOCK_TYPE,
+  parseLockRequest,
+  FILE_OFFSET_MAX,
+  FUSE_OP,
+  type HeldLock,
+  type FuseRequest,
+} from './protocol.ts';
+import type { MountSession } from './session.ts';
 
 const LOCKS_MAX = 100_000;
 
 interface Asked {
-  session: Session;
-  request: Request;
+  session: MountSession;
+  request: FuseRequest;
 }
 
-const ticketOf = ({ client }: Session, unique: bigint): string => `${client} ${unique}`;
+const ticketOf = ({ client }: MountSession, unique: bigint): string => `${client} ${unique}`;
 
 export class HomeLocks {
   readonly #table = new LockTable((ticket) => this.#woken(ticket));
@@ -29,29 +38,33 @@ export class HomeLocks {
   readonly #granted = new Map<bigint, { any: number; exclusive: number }>();
   /** The logical time at which each machine's locks were last dropped. */
   readonly #dropped = new Map<string, number>();
-  readonly #answer: (session: Session, request: Request, errno: number, body?: Buffer) => void;
+  readonly #answer: (session: MountSession, request: FuseRequest, errno: number, body?: Buffer) => void;
 
-  constructor(hasGrace: boolean, answer: (session: Session, request: Request, errno: number, body?: Buffer) => void) {
+  constructor(
+    hasGrace: boolean,
+    answer: (session: MountSession, request: FuseRequest, errno: number, body?: Buffer) => void,
+  ) {
     this.#delayed = hasGrace ? new Map() : undefined;
     this.#answer = answer;
   }
 
   /** Handles GETLK, SETLK or SETLKW. */
-  ask(session: Session, request: Request): void {
+  ask(session: MountSession, request: FuseRequest): void {
     const { operation, node, body, unique } = request;
-    const wish = lockIn(session.client, node, body);
-    if (operation !== OP.GETLK && isUnlock(body)) {
+    const wish = parseLockRequest(session.client, node, body);
+    if (operation !== FUSE_OP.GETLK && isUnlock(body)) {
       this.#table.free(wish);
       this.#answer(session, request, 0);
     } else if (this.#delayed !== undefined && !this.#table.covers(wish)) this.#keep(this.#delayed, session, request);
-    else if (operation === OP.GETLK) this.#answer(session, request, 0, this.#holderFor(wish, body));
-    else if (this.#table.size >= LOCKS_MAX) this.#answer(session, request, ERRNO.ENOLCK);
-    else if (operation === OP.SETLK && !this.#table.take(wish)) this.#answer(session, request, ERRNO.EAGAIN);
+    else if (operation === FUSE_OP.GETLK) this.#answer(session, request, 0, this.#holderFor(wish, body));
+    else if (this.#table.size >= LOCKS_MAX) this.#answer(session, request, SHARED_ERRNO.ENOLCK);
+    else if (operation === FUSE_OP.SETLK && !this.#table.take(wish))
+      this.#answer(session, request, SHARED_ERRNO.EAGAIN);
     else {
-      const outcome = operation === OP.SETLK ? 'taken' : this.#table.wait(ticketOf(session, unique), wish);
+      const outcome = operation === FUSE_OP.SETLK ? 'taken' : this.#table.wait(ticketOf(session, unique), wish);
       if (outcome === 'taken') this.#grant({ session, request });
       else if (outcome === 'waits') this.#keep(this.#waiting, session, request);
-      else this.#answer(session, request, ERRNO.EDEADLK);
+      else this.#answer(session, request, SHARED_ERRNO.EDEADLK);
     }
   }
 
@@ -65,17 +78,17 @@ export class HomeLocks {
    * Releases locks on close. FLUSH ends the fcntl locks of its process, and RELEASE ends the flock of its open file.
    * Both requests have the owner at the same offset.
    */
-  closed({ client }: Session, { node, body }: Request, kind: Lock['kind']): void {
-    this.#table.free(wholeFile({ client, owner: String(body.readBigUInt64LE(16)), file: node, kind }));
+  closed({ client }: MountSession, { node, body }: FuseRequest, kind: SharedFileLock['kind']): void {
+    this.#table.free(wholeFileLockRange({ client, owner: String(body.readBigUInt64LE(16)), file: node, kind }));
   }
 
-  interrupt(session: Session, unique: bigint): void {
+  interrupt(session: MountSession, unique: bigint): void {
     const asked = this.cancel(session, unique);
-    if (asked !== undefined) this.#answer(session, asked.request, ERRNO.EINTR);
+    if (asked !== undefined) this.#answer(session, asked.request, SHARED_ERRNO.EINTR);
   }
 
   /** Cancels a waiting lock request. Returns it if it was waiting. */
-  cancel(session: Session, unique: bigint): Asked | undefined {
+  cancel(session: MountSession, unique: bigint): Asked | undefined {
     const ticket = ticketOf(session, unique);
     const asked = this.#waiting.get(ticket) ?? this.#delayed?.get(ticket);
     this.#delayed?.delete(ticket);
@@ -92,13 +105,18 @@ export class HomeLocks {
    * of date.
    */
   reclaim(
-    session: Session,
+    session: MountSession,
     held: readonly HeldLock[],
     { pending, isNew }: { pending: ReadonlySet<bigint>; isNew: boolean },
   ): void {
     const { client } = session;
-    const locks = held.map(({ node, end = END, ...lock }): Lock => ({ ...lock, client, file: BigInt(node), end }));
-    const isLost = ({ file, isExclusive }: Lock): boolean =>
+    const locks = held.map(({ node, end = LOCK_END_OF_FILE, ...lock }): SharedFileLock => ({
+      ...lock,
+      client,
+      file: BigInt(node),
+      end,
+    }));
+    const isLost = ({ file, isExclusive }: SharedFileLock): boolean =>
       isNew
         ? (this.#granted.get(file)?.[isExclusive ? 'any' : 'exclusive'] ?? 0) > (this.#dropped.get(client) ?? 0)
         : session.lost.has(file);
@@ -108,13 +126,13 @@ export class HomeLocks {
   }
 
   /** Drops the locks and waiting requests of a machine whose session has ended. */
-  forget(session: Session): void {
+  forget(session: MountSession): void {
     for (const unique of session.running) this.cancel(session, unique);
     this.#dropped.set(session.client, this.#grants);
     this.#table.forget(session.client);
   }
 
-  #keep(among: Map<string, Asked>, session: Session, request: Request): void {
+  #keep(among: Map<string, Asked>, session: MountSession, request: FuseRequest): void {
     session.running.add(request.unique);
     among.set(ticketOf(session, request.unique), { session, request: { ...request, body: Buffer.from(request.body) } });
   }
@@ -126,7 +144,7 @@ export class HomeLocks {
   }
 
   #grant({ session, request }: Asked): void {
-    const lock = lockIn(session.client, request.node, request.body);
+    const lock = parseLockRequest(session.client, request.node, request.body);
     // During the grace period, an owner is granted only locks that it already holds, so these are not recorded as new
     // grants.
     if (this.#delayed === undefined) this.#noteGrant(lock);
@@ -134,23 +152,23 @@ export class HomeLocks {
     this.#answer(session, request, 0);
   }
 
-  #noteGrant({ file, isExclusive }: Lock): void {
+  #noteGrant({ file, isExclusive }: SharedFileLock): void {
     const any = (this.#grants += 1);
     const exclusive = isExclusive ? any : (this.#granted.get(file)?.exclusive ?? 0);
     this.#granted.delete(file);
     this.#granted.set(file, { any, exclusive });
-    dropOldest(this.#granted, LOCKS_MAX);
+    evictOldestEntries(this.#granted, LOCKS_MAX);
   }
 
   /** Builds the response to GETLK, which describes a conflicting lock. */
-  #holderFor(wish: Lock, body: Buffer): Buffer {
+  #holderFor(wish: SharedFileLock, body: Buffer): Buffer {
     const other = this.#table.conflict(wish);
     const answer = Buffer.from(body.subarray(16, 40));
-    if (other === undefined) answer.writeUInt32LE(LOCK.NONE, 16);
+    if (other === undefined) answer.writeUInt32LE(FUSE_LOCK_TYPE.NONE, 16);
     else {
       answer.writeBigUInt64LE(BigInt(other.start), 0);
-      answer.writeBigUInt64LE(other.end === END ? OFFSET_MAX : BigInt(other.end), 8);
-      answer.writeUInt32LE(other.isExclusive ? LOCK.EXCLUSIVE : LOCK.SHARED, 16);
+      answer.writeBigUInt64LE(other.end === LOCK_END_OF_FILE ? FILE_OFFSET_MAX : BigInt(other.end), 8);
+      answer.writeUInt32LE(other.isExclusive ? FUSE_LOCK_TYPE.EXCLUSIVE : FUSE_LOCK_TYPE.SHARED, 16);
       // The pid of a process on another machine means nothing to the caller, so it is reported as 0.
       answer.writeInt32LE(other.client === wish.client ? other.pid : 0, 20);
     }

@@ -8,9 +8,17 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { CLOSED, IDLE, READY, FINISH, FINISHED, writeTo, readFrom } from './home-channel.ts';
-import type { HomeProcess, SharesHost, SharesMachine } from './ports.ts';
-import { FRAME, frame } from './protocol.ts';
+import {
+  HOME_FRAME_LINK_CLOSED,
+  HOME_FRAME_IDLE,
+  HOME_FRAME_READY,
+  HOME_FRAME_FINISH,
+  HOME_FRAME_FINISHED,
+  writeHomePipeFrame,
+  readHomePipeFrames,
+} from './home-channel.ts';
+import type { HomeServerProcess, SharedVolumesHost, SharedVolumesMachine } from './ports.ts';
+import { encodeSharedFrame, SHARED_FRAME } from './protocol.ts';
 import { within } from './within.ts';
 
 const START_MS = 20_000;
@@ -30,7 +38,7 @@ interface OwnMounts {
 
 interface RunningHome {
   path: string;
-  child: HomeProcess;
+  child: HomeServerProcess;
   mounted: string;
   /** The function that sends responses to each machine. */
   clients: Map<string, (frame: Buffer) => void>;
@@ -42,8 +50,8 @@ interface RunningHome {
 
 export class HomeProcesses {
   readonly #folder: string;
-  readonly #host: SharesHost;
-  readonly #machine: SharesMachine;
+  readonly #host: SharedVolumesHost;
+  readonly #machine: SharedVolumesMachine;
   readonly #clock: Clock;
   readonly #mounts: OwnMounts;
   readonly #homes = new Map<string, Promise<RunningHome>>();
@@ -57,7 +65,7 @@ export class HomeProcesses {
    */
   readonly #mountedBefore = new Map<string, string>();
 
-  constructor(folder: string, host: SharesHost, machine: SharesMachine, mounts: OwnMounts) {
+  constructor(folder: string, host: SharedVolumesHost, machine: SharedVolumesMachine, mounts: OwnMounts) {
     this.#folder = folder;
     this.#host = host;
     this.#machine = machine;
@@ -112,17 +120,17 @@ export class HomeProcesses {
     const waiting = this.#renewed.get(id);
     if (waiting !== undefined) {
       // All other requests are retried afterwards.
-      if (bytes[0] === FRAME.HELLO) waiting.set(from, answer);
-      else if (bytes[0] === FRAME.BEAT) answer(bytes);
+      if (bytes[0] === SHARED_FRAME.HELLO) waiting.set(from, answer);
+      else if (bytes[0] === SHARED_FRAME.BEAT) answer(bytes);
       else return;
-      answer(frame(FRAME.WAIT));
+      answer(encodeSharedFrame(SHARED_FRAME.WAIT));
       return;
     }
     const home = this.#ending.has(id) ? undefined : this.#homes.get(id);
     if (home === undefined) {
-      answer(frame(FRAME.ELSEWHERE));
+      answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
       // If the home server was killed but the record still names this node, restart it.
-      if (bytes[0] === FRAME.HELLO)
+      if (bytes[0] === SHARED_FRAME.HELLO)
         void this.#host
           .newest(id)
           .then((record) => (record.writer === this.#host.node ? this.start(id, record) : undefined))
@@ -133,15 +141,15 @@ export class HomeProcesses {
       ({ clients, child, finished }) => {
         // The home server is stopping, so machines will repeat the request with the next one.
         if (finished !== undefined) return;
-        if (bytes[0] === FRAME.HELLO) clients.set(from, answer);
-        if (bytes[0] === FRAME.BEAT || !clients.has(from)) {
+        if (bytes[0] === SHARED_FRAME.HELLO) clients.set(from, answer);
+        if (bytes[0] === SHARED_FRAME.BEAT || !clients.has(from)) {
           // Without a hello on this link, the machine would wait for responses that are never delivered.
-          answer(clients.has(from) ? bytes : frame(FRAME.ELSEWHERE));
+          answer(clients.has(from) ? bytes : encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
           return;
         }
-        writeTo(child.pipe, from, bytes);
+        writeHomePipeFrame(child.pipe, from, bytes);
       },
-      () => answer(frame(FRAME.ELSEWHERE)),
+      () => answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE)),
     );
   }
 
@@ -151,7 +159,7 @@ export class HomeProcesses {
     for (const home of this.#homes.values())
       void home.then(
         ({ clients, child }) => {
-          if (clients.delete(from)) writeTo(child.pipe, from, Buffer.of(CLOSED));
+          if (clients.delete(from)) writeHomePipeFrame(child.pipe, from, Buffer.of(HOME_FRAME_LINK_CLOSED));
         },
         () => undefined,
       );
@@ -203,12 +211,12 @@ export class HomeProcesses {
       this.#mountedBefore.set(id, mounted);
       this.#homes.delete(id);
       if (!this.#host.isWriter(id)) this.diskEnded(id);
-      for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
+      for (const answer of running.clients.values()) answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
     });
-    readFrom(child.pipe, (client, bytes) => {
-      if (bytes[0] === READY) resolve();
-      else if (bytes[0] === IDLE) void this.#leave(id);
-      else if (bytes[0] === FINISHED) running.finished?.();
+    readHomePipeFrames(child.pipe, (client, bytes) => {
+      if (bytes[0] === HOME_FRAME_READY) resolve();
+      else if (bytes[0] === HOME_FRAME_IDLE) void this.#leave(id);
+      else if (bytes[0] === HOME_FRAME_FINISHED) running.finished?.();
       else running.clients.get(client)?.(bytes);
     });
     try {
@@ -258,7 +266,7 @@ export class HomeProcesses {
       await this.start(id, await this.#host.newest(id));
     } finally {
       this.#renewed.delete(id);
-      for (const answer of waiting.values()) answer(frame(FRAME.ELSEWHERE));
+      for (const answer of waiting.values()) answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
     }
   }
 
@@ -269,7 +277,7 @@ export class HomeProcesses {
       const running = await home.catch(() => undefined);
       if (running === undefined) return;
       if (!isCutOff) await finish(this.#clock, running);
-      if (!isAnew) for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
+      if (!isAnew) for (const answer of running.clients.values()) answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
       await endOf(this.#clock, running);
       if (isAnew) {
         // Sync explicitly, because an unmount writes nothing while a container still has the file system (device.ts).
@@ -313,7 +321,7 @@ async function finish(clock: Clock, running: RunningHome): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   running.finished = resolve;
   if (child.hasExited) return;
-  writeTo(child.pipe, '', Buffer.of(FINISH));
+  writeHomePipeFrame(child.pipe, '', Buffer.of(HOME_FRAME_FINISH));
   await within(clock, FINISH_MS, Promise.race([promise, child.exited]));
 }
 

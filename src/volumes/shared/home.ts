@@ -17,38 +17,38 @@
 import { assert, AssertionFailure } from '#src/base/fault.ts';
 import { HomeLocks } from './home-locks.ts';
 import {
-  ALONE_AT,
-  answerTo,
-  bytesOf,
-  CHANGES_NAMES,
-  ENTRY,
-  ERRNO,
-  FRAME,
-  frame,
-  framesIn,
-  isEarly,
-  nodesIn,
-  O,
-  OP,
-  requestIn,
-  together,
-  type Hello,
-  type OpenFile,
-  type Request,
-  type Welcome,
+  DELEGATION_FLAG_OFFSET,
+  encodeFuseResponse,
+  encodeFileNumbers,
+  NAME_CHANGING_OPCODES,
+  FUSE_ENTRY_BYTES,
+  SHARED_ERRNO,
+  SHARED_FRAME,
+  encodeSharedFrame,
+  splitFrameBatch,
+  isEarlyAckedWrite,
+  decodeFileNumbers,
+  OPEN_FLAG,
+  FUSE_OP,
+  parseFuseRequest,
+  batchSharedFrames,
+  type SharedMountHello,
+  type OpenFileCount,
+  type FuseRequest,
+  type HomeWelcome,
 } from './protocol.ts';
-import type { Limits } from './limits.ts';
-import { Leases } from './leases.ts';
-import { isOnce, repeatable, writtenBy, foundIn } from './operations.ts';
-import { Session, type RetainedFiles } from './session.ts';
+import type { SharedVolumeLimits } from './limits.ts';
+import { FileLeaseTable } from './leases.ts';
+import { mustExecuteOnce, responseForRetry, filesWrittenBy, filesFoundInResponse } from './operations.ts';
+import { MountSession, type RetainedFiles } from './session.ts';
 
 /** A machine without a link loses its locks after this time. */
-export const SESSION_MS = 30_000;
+export const HOME_SESSION_TIMEOUT_MS = 30_000;
 /**
  * After the home server has changed, machines have this long to reclaim their locks. They notice the change within a
  * few seconds.
  */
-export const GRACE_MS = 10_000;
+export const LOCK_RECLAIM_GRACE_MS = 10_000;
 /**
  * How long disk errors are held back. An error may mean that another node is now the home server, so machines should
  * learn that first and retry there.
@@ -60,14 +60,14 @@ export interface HomeFiles extends RetainedFiles {
    * Executes a request. `isDisputed` means that other machines have just read the file that it writes, so its
    * modification time must change.
    */
-  answer(request: Request, isDisputed: boolean): Buffer | Promise<Buffer>;
+  answer(request: FuseRequest, isDisputed: boolean): Buffer | Promise<Buffer>;
   /** Looks up a null-terminated name in a folder. */
   child(folder: bigint, name: Buffer): bigint | undefined;
   attributes(node: bigint): Buffer;
   readonly freeBytes: number;
 }
 
-export interface HomeOptions {
+export interface SharedVolumeHomeOptions {
   files: HomeFiles;
   /** A token that changes whenever the file system is remounted. */
   mounted: string;
@@ -77,7 +77,7 @@ export interface HomeOptions {
   node?: string;
   /** True if programs on this machine also use the volume. */
   isUsedHere?: boolean;
-  limits?: Limits;
+  limits?: SharedVolumeLimits;
   send(client: string, frame: Buffer): void;
   nowMs: number;
 }
@@ -90,14 +90,14 @@ const EMPTY = Buffer.alloc(0);
  */
 function errnoOf(error: unknown): number {
   if (error instanceof AssertionFailure) throw error;
-  return (error as { errno?: number }).errno ?? ERRNO.EIO;
+  return (error as { errno?: number }).errno ?? SHARED_ERRNO.EIO;
 }
 
-export class Home {
-  readonly #options: HomeOptions;
-  readonly #sessions = new Map<string, Session>();
+export class SharedVolumeHome {
+  readonly #options: SharedVolumeHomeOptions;
+  readonly #sessions = new Map<string, MountSession>();
   readonly #locks: HomeLocks;
-  readonly #leases: Leases;
+  readonly #leases: FileLeaseTable;
   /** The end of the grace period. Until then, only reclaimed locks are granted. */
   readonly #graceUntilMs: number;
   /** The machines that used the volume before, and may still have writes to resend. */
@@ -112,11 +112,12 @@ export class Home {
   #finished: (() => void) | undefined;
   #nowMs = 0;
 
-  constructor(options: HomeOptions) {
+  constructor(options: SharedVolumeHomeOptions) {
     this.#options = options;
-    const recall = (client: string, nodes: bigint[]): void => this.#send(client, frame(FRAME.RECALL, bytesOf(nodes)));
-    this.#leases = new Leases(recall, options.limits?.leases);
-    this.#graceUntilMs = options.hasGrace ? options.nowMs + GRACE_MS : 0;
+    const recall = (client: string, nodes: bigint[]): void =>
+      this.#send(client, encodeSharedFrame(SHARED_FRAME.RECALL, encodeFileNumbers(nodes)));
+    this.#leases = new FileLeaseTable(recall, options.limits?.leases);
+    this.#graceUntilMs = options.hasGrace ? options.nowMs + LOCK_RECLAIM_GRACE_MS : 0;
     if (options.hasGrace && options.isUsedHere === true) this.#awaited.add(options.node!);
     this.#locks = new HomeLocks(options.hasGrace, (session, request, errno, body) =>
       this.#answer(session, request, errno, body),
@@ -140,40 +141,40 @@ export class Home {
     this.#nowMs = nowMs;
     const content = bytes.subarray(1);
     switch (bytes[0]) {
-      case FRAME.MANY: {
+      case SHARED_FRAME.MANY: {
         const frames: Buffer[] = [];
         this.#answers = { client, frames };
-        for (const one of framesIn(content)) this.receive(client, one, nowMs);
+        for (const one of splitFrameBatch(content)) this.receive(client, one, nowMs);
         this.#answers = undefined;
-        if (frames.length > 0) this.#options.send(client, together(frames));
+        if (frames.length > 0) this.#options.send(client, batchSharedFrames(frames));
         return;
       }
-      case FRAME.HELLO:
-        this.#hello(client, JSON.parse(content.toString()) as Hello, nowMs);
+      case SHARED_FRAME.HELLO:
+        this.#hello(client, JSON.parse(content.toString()) as SharedMountHello, nowMs);
         return;
-      case FRAME.BEAT:
-        this.#send(client, frame(FRAME.BEAT));
+      case SHARED_FRAME.BEAT:
+        this.#send(client, encodeSharedFrame(SHARED_FRAME.BEAT));
         return;
-      case FRAME.BYE:
+      case SHARED_FRAME.BYE:
         this.#forget(client);
         return;
-      case FRAME.REQUEST: {
+      case SHARED_FRAME.REQUEST: {
         const session = this.#sessions.get(client);
         // A machine must send a hello first on each link.
-        if (session !== undefined) this.#request(session, requestIn(content));
+        if (session !== undefined) this.#request(session, parseFuseRequest(content));
         return;
       }
-      case FRAME.TRUST:
+      case SHARED_FRAME.TRUST:
         this.#renewLeases(client, content, nowMs);
         return;
-      case FRAME.OPENED: {
+      case SHARED_FRAME.OPENED: {
         const session = this.#sessions.get(client);
-        for (const { node, count } of JSON.parse(content.toString()) as OpenFile[])
+        for (const { node, count } of JSON.parse(content.toString()) as OpenFileCount[])
           session?.retain(BigInt(node), count);
         return;
       }
-      case FRAME.RECALLED:
-        this.#leases.confirmed(client, nodesIn(content));
+      case SHARED_FRAME.RECALLED:
+        this.#leases.confirmed(client, decodeFileNumbers(content));
         return;
       default:
     }
@@ -194,7 +195,7 @@ export class Home {
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
     for (const [client, { silentSinceMs }] of this.#sessions)
-      if (silentSinceMs !== undefined && nowMs - silentSinceMs > SESSION_MS) this.#forget(client);
+      if (silentSinceMs !== undefined && nowMs - silentSinceMs > HOME_SESSION_TIMEOUT_MS) this.#forget(client);
     this.#leases.tick(nowMs);
     while (this.#failed.length > 0 && nowMs - this.#failed[0]!.sinceMs >= ERROR_DELAY_MS)
       this.#failed.shift()!.answer();
@@ -204,12 +205,12 @@ export class Home {
     this.#locks.endGrace();
   }
 
-  #hello(client: string, hello: Hello, nowMs: number): void {
+  #hello(client: string, hello: SharedMountHello, nowMs: number): void {
     let session = this.#sessions.get(client);
     const isNew = session?.id !== hello.session;
     if (session === undefined || isNew) {
       this.#forget(client);
-      session = new Session(client, hello, this.#options.files);
+      session = new MountSession(client, hello, this.#options.files);
       this.#sessions.set(client, session);
       if (nowMs < this.#graceUntilMs)
         for (const other of [...(hello.others ?? []), ...(session.remembers ? [client] : [])])
@@ -224,8 +225,8 @@ export class Home {
     session.silentSinceMs = undefined;
     session.reopen(hello, pending);
     this.#locks.reclaim(session, hello.locks, { pending, isNew });
-    const welcome: Welcome = { mounted: this.#options.mounted, lost: [...session.lost].map(String) };
-    this.#send(client, frame(FRAME.WELCOME, welcome));
+    const welcome: HomeWelcome = { mounted: this.#options.mounted, lost: [...session.lost].map(String) };
+    this.#send(client, encodeSharedFrame(SHARED_FRAME.WELCOME, welcome));
     if (session.remembers) this.#leases.begin(client, nowMs);
     // Resend the list of other machines, because the last one may have been lost with the link.
     this.#notifyOthers();
@@ -236,8 +237,8 @@ export class Home {
     for (const client of this.#sessions.keys())
       this.#send(
         client,
-        frame(
-          FRAME.OTHERS,
+        encodeSharedFrame(
+          SHARED_FRAME.OTHERS,
           names.filter((name) => name !== client),
         ),
       );
@@ -261,7 +262,7 @@ export class Home {
     const answer = Buffer.alloc(16);
     content.copy(answer, 0, 0, 8);
     answer.writeDoubleLE(this.#options.files.freeBytes / (2 * this.#sessions.size), 8);
-    this.#send(client, frame(FRAME.TRUST, answer));
+    this.#send(client, encodeSharedFrame(SHARED_FRAME.TRUST, answer));
   }
 
   #forget(client: string): void {
@@ -275,38 +276,44 @@ export class Home {
   }
 
   /** Sends a response. `isKnown` means that it may be cached until it is recalled. */
-  #answer(session: Session, { operation, unique }: Request, errno: number, body?: Buffer, isKnown = false): void {
+  #answer(
+    session: MountSession,
+    { operation, unique }: FuseRequest,
+    errno: number,
+    body?: Buffer,
+    isKnown = false,
+  ): void {
     assert(
       this.#sessions.get(session.client) === session,
       'a response is for a mount of % that has ended',
       session.client,
     );
-    const answer = answerTo(unique, errno, body);
+    const answer = encodeFuseResponse(unique, errno, body);
     if (session.running.size > 0) session.running.delete(unique);
-    if (isOnce(operation)) session.keepAnswer(unique, repeatable(operation, answer));
-    this.#send(session.client, frame(isKnown ? FRAME.KNOWN : FRAME.ANSWER, answer));
+    if (mustExecuteOnce(operation)) session.keepAnswer(unique, responseForRetry(operation, answer));
+    this.#send(session.client, encodeSharedFrame(isKnown ? SHARED_FRAME.KNOWN : SHARED_FRAME.ANSWER, answer));
     if (isKnown) this.#leases.shrink();
   }
 
-  #request(session: Session, request: Request): void {
+  #request(session: MountSession, request: FuseRequest): void {
     const { operation, unique } = request;
     if (session.running.size > 0 && session.running.has(unique)) return;
     const known = session.answerTo(unique);
     if (known !== undefined) {
-      this.#send(session.client, frame(FRAME.ANSWER, known));
+      this.#send(session.client, encodeSharedFrame(SHARED_FRAME.ANSWER, known));
       return;
     }
     switch (operation) {
-      case OP.GETLK:
-      case OP.SETLK:
-      case OP.SETLKW:
+      case FUSE_OP.GETLK:
+      case FUSE_OP.SETLK:
+      case FUSE_OP.SETLKW:
         return this.#locks.ask(session, request);
-      case OP.INTERRUPT:
+      case FUSE_OP.INTERRUPT:
         return this.#locks.interrupt(session, request.body.readBigUInt64LE(0));
-      case OP.FLUSH:
+      case FUSE_OP.FLUSH:
         this.#locks.closed(session, request, 'fcntl');
         return this.#answer(session, request, 0);
-      case OP.RELEASE:
+      case FUSE_OP.RELEASE:
         this.#locks.closed(session, request, 'flock');
         if (!session.closed(unique, request.node)) this.#leases.closed(session.client, request.node);
         return this.#answer(session, request, 0);
@@ -319,8 +326,8 @@ export class Home {
    * Postpones a request, and returns the function that restarts it. It restarts from the beginning, because names and
    * leases may change meanwhile.
    */
-  #postpone(session: Session, request: Request): () => void {
-    const writes = isEarly(request) ? 1 : 0;
+  #postpone(session: MountSession, request: FuseRequest): () => void {
+    const writes = isEarlyAckedWrite(request) ? 1 : 0;
     session.running.add(request.unique);
     session.waitingWrites += writes;
     return () => {
@@ -337,17 +344,17 @@ export class Home {
    * acknowledged locally is rejected with ESTALE if another machine has written the file since. Otherwise a machine
    * that was cut off would overwrite newer data when it returns.
    */
-  #start(session: Session, request: Request): void {
+  #start(session: MountSession, request: FuseRequest): void {
     if (this.#finished !== undefined) return;
     const { client } = session;
     try {
-      if (!isEarly(request) && this.#awaited.size > 0) {
+      if (!isEarlyAckedWrite(request) && this.#awaited.size > 0) {
         this.#held.push(this.#postpone(session, { ...request, body: Buffer.from(request.body) }));
-      } else if (request.operation === OP.FSYNC && session.failedWrites > 0) {
+      } else if (request.operation === FUSE_OP.FSYNC && session.failedWrites > 0) {
         // The machine must learn of the failed write first, or its program would consider the data durable.
         this.#failed.push({ sinceMs: this.#nowMs, answer: this.#postpone(session, request) });
-      } else if (isEarly(request) && this.#leases.isOvertaken(client, request.node)) {
-        this.#answer(session, request, ERRNO.ESTALE);
+      } else if (isEarlyAckedWrite(request) && this.#leases.isOvertaken(client, request.node)) {
+        this.#answer(session, request, SHARED_ERRNO.ESTALE);
       } else {
         const { changed, read } = this.#touched(request);
         // A sync or a read must not overtake a write that its machine has already acknowledged, so it waits for the
@@ -357,14 +364,14 @@ export class Home {
       }
     } catch (error) {
       const errno = errnoOf(error);
-      const isNoName = session.remembers && request.operation === OP.LOOKUP && errno === ERRNO.ENOENT;
+      const isNoName = session.remembers && request.operation === FUSE_OP.LOOKUP && errno === SHARED_ERRNO.ENOENT;
       if (isNoName) this.#answer(session, request, errno, undefined, this.#leases.grant(client, [request.node]));
       else this.#refuse(session, request, errno);
     }
   }
 
   /** True if other machines must first give up their leases on these files. */
-  #waits(session: Session, request: Request, changed: bigint[], read: bigint[]): boolean {
+  #waits(session: MountSession, request: FuseRequest, changed: bigint[], read: bigint[]): boolean {
     if (this.#sessions.size === 1) return false;
     let resume: () => void;
     const waits = this.#leases.waits(session.client, changed, read, () => resume());
@@ -372,7 +379,7 @@ export class Home {
     return waits;
   }
 
-  #perform(session: Session, request: Request, changed: readonly bigint[]): void {
+  #perform(session: MountSession, request: FuseRequest, changed: readonly bigint[]): void {
     const { client } = session;
     const { operation, unique, node } = request;
     const isShared = this.#sessions.size > 1;
@@ -382,7 +389,7 @@ export class Home {
         '% changes a file on which another machine has a lease',
         client,
       );
-    const written = writtenBy(request, changed);
+    const written = filesWrittenBy(request, changed);
     const answer = this.#options.files.answer(
       request,
       isShared && written.some((file) => this.#leases.isDisputed(file)),
@@ -393,17 +400,17 @@ export class Home {
       return;
     }
     // The files that the request found are known only from its response.
-    const others = isShared ? foundIn(operation, answer) : [];
+    const others = isShared ? filesFoundInResponse(operation, answer) : [];
     if (others.some((other) => this.#leases.isAloneElsewhere(client, other)))
       if (this.#waits(session, request, [], others)) return;
-    if (operation === OP.OPEN) session.opened(unique, node);
-    if (operation === OP.CREATE) session.opened(unique, answer.readBigUInt64LE(0));
+    if (operation === FUSE_OP.OPEN) session.opened(unique, node);
+    if (operation === FUSE_OP.CREATE) session.opened(unique, answer.readBigUInt64LE(0));
     if (session.remembers) this.#answerAndLease(session, request, answer, changed);
     else this.#answer(session, request, 0, answer);
   }
 
   /** Responds to an asynchronous request: a sync, or a write that includes one. */
-  async #answerLater(session: Session, request: Request, answer: Promise<Buffer>): Promise<void> {
+  async #answerLater(session: MountSession, request: FuseRequest, answer: Promise<Buffer>): Promise<void> {
     session.running.add(request.unique);
     this.#working += 1;
     try {
@@ -417,12 +424,12 @@ export class Home {
     if (this.#working === 0) this.#finished?.();
   }
 
-  #refuse(session: Session, request: Request, errno: number): void {
-    if (errno !== ERRNO.EIO && errno !== ERRNO.EROFS) {
+  #refuse(session: MountSession, request: FuseRequest, errno: number): void {
+    if (errno !== SHARED_ERRNO.EIO && errno !== SHARED_ERRNO.EROFS) {
       this.#answer(session, request, errno);
       return;
     }
-    const writes = isEarly(request) ? 1 : 0;
+    const writes = isEarlyAckedWrite(request) ? 1 : 0;
     session.failedWrites += writes;
     const answer = (): void => {
       session.failedWrites -= writes;
@@ -436,50 +443,50 @@ export class Home {
    * Responds to a machine that caches responses, and grants leases. Its kernel requests a folder's attributes after
    * each change there, so they are included.
    */
-  #answerAndLease(session: Session, request: Request, answer: Buffer, changed: readonly bigint[]): void {
+  #answerAndLease(session: MountSession, request: FuseRequest, answer: Buffer, changed: readonly bigint[]): void {
     const { client } = session;
     const { operation, node, body } = request;
     const leases = this.#leases;
-    const folder = CHANGES_NAMES.has(operation) ? this.#options.files.attributes(node) : EMPTY;
+    const folder = NAME_CHANGING_OPCODES.has(operation) ? this.#options.files.attributes(node) : EMPTY;
     switch (operation) {
-      case OP.GETATTR:
-      case OP.SETATTR:
+      case FUSE_OP.GETATTR:
+      case FUSE_OP.SETATTR:
         this.#answer(session, request, 0, answer, leases.grant(client, [node]));
         return;
-      case OP.WRITE: {
+      case FUSE_OP.WRITE: {
         const attributes = this.#options.files.attributes(node);
         this.#answer(session, request, 0, Buffer.concat([answer, attributes]), leases.grant(client, [node]));
         return;
       }
-      case OP.OPEN:
-      case OP.CREATE: {
-        const file = operation === OP.OPEN ? node : answer.readBigUInt64LE(0);
+      case FUSE_OP.OPEN:
+      case FUSE_OP.CREATE: {
+        const file = operation === FUSE_OP.OPEN ? node : answer.readBigUInt64LE(0);
         const knowsFile = leases.grant(client, [file]);
-        const isKnown = knowsFile && (operation === OP.OPEN || leases.grant(client, [node]));
-        const isWritten = (body.readUInt32LE(0) & O.ACCMODE) !== 0;
+        const isKnown = knowsFile && (operation === FUSE_OP.OPEN || leases.grant(client, [node]));
+        const isWritten = (body.readUInt32LE(0) & OPEN_FLAG.ACCMODE) !== 0;
         if (knowsFile && isWritten && leases.leaveAlone(client, file))
-          answer.writeUInt32LE(1, (operation === OP.OPEN ? 0 : ENTRY) + ALONE_AT);
+          answer.writeUInt32LE(1, (operation === FUSE_OP.OPEN ? 0 : FUSE_ENTRY_BYTES) + DELEGATION_FLAG_OFFSET);
         this.#answer(session, request, 0, Buffer.concat([answer, folder]), isKnown);
         return;
       }
-      case OP.BRING:
-        this.#answer(session, request, 0, answer, leases.grant(client, nodesIn(body)));
+      case FUSE_OP.BRING:
+        this.#answer(session, request, 0, answer, leases.grant(client, decodeFileNumbers(body)));
         return;
-      case OP.UNLINK:
-      case OP.RMDIR:
-      case OP.RENAME:
-      case OP.RENAME2:
+      case FUSE_OP.UNLINK:
+      case FUSE_OP.RMDIR:
+      case FUSE_OP.RENAME:
+      case FUSE_OP.RENAME2:
         // The machine may not know which files had these names, so they are included.
         this.#answer(
           session,
           request,
           0,
-          Buffer.concat([folder, bytesOf(changed.slice(1))]),
+          Buffer.concat([folder, encodeFileNumbers(changed.slice(1))]),
           leases.grant(client, [node]),
         );
         return;
       default: {
-        const found = foundIn(operation, answer);
+        const found = filesFoundInResponse(operation, answer);
         const isKnown = found.length > 0 && leases.grant(client, [node, ...found]);
         this.#answer(session, request, 0, Buffer.concat([answer, folder]), isKnown);
       }
@@ -490,45 +497,47 @@ export class Home {
    * Returns the files that the request changes and that others may have cached, and the files whose latest state it
    * reads.
    */
-  #touched({ operation, node, body }: Request): { changed: bigint[]; read: bigint[] } {
+  #touched({ operation, node, body }: FuseRequest): { changed: bigint[]; read: bigint[] } {
     const child = (folder: bigint, from: number): bigint[] => {
       const name = body.subarray(from, body.indexOf(0, from) + 1);
       const known = this.#options.files.child(folder, name);
       return known === undefined ? [] : [known];
     };
     switch (operation) {
-      case OP.SETATTR:
-      case OP.WRITE:
-      case OP.FALLOCATE:
-      case OP.SETXATTR:
-      case OP.REMOVEXATTR:
-      case OP.SYMLINK:
-      case OP.MKNOD:
-      case OP.MKDIR:
+      case FUSE_OP.SETATTR:
+      case FUSE_OP.WRITE:
+      case FUSE_OP.FALLOCATE:
+      case FUSE_OP.SETXATTR:
+      case FUSE_OP.REMOVEXATTR:
+      case FUSE_OP.SYMLINK:
+      case FUSE_OP.MKNOD:
+      case FUSE_OP.MKDIR:
         return { changed: [node], read: [] };
-      case OP.CREATE: {
+      case FUSE_OP.CREATE: {
         const known = this.#sessions.size === 1 ? [] : child(node, 16);
-        return (body.readUInt32LE(0) & O.TRUNC) === 0
+        return (body.readUInt32LE(0) & OPEN_FLAG.TRUNC) === 0
           ? { changed: [node], read: known }
           : { changed: [node, ...known], read: [] };
       }
-      case OP.OPEN:
-        return (body.readUInt32LE(0) & O.TRUNC) === 0 ? { changed: [], read: [node] } : { changed: [node], read: [] };
-      case OP.UNLINK:
-      case OP.RMDIR:
+      case FUSE_OP.OPEN:
+        return (body.readUInt32LE(0) & OPEN_FLAG.TRUNC) === 0
+          ? { changed: [], read: [node] }
+          : { changed: [node], read: [] };
+      case FUSE_OP.UNLINK:
+      case FUSE_OP.RMDIR:
         return { changed: [node, ...child(node, 0)], read: [] };
-      case OP.RENAME:
-      case OP.RENAME2: {
-        const from = operation === OP.RENAME ? 8 : 16;
+      case FUSE_OP.RENAME:
+      case FUSE_OP.RENAME2: {
+        const from = operation === FUSE_OP.RENAME ? 8 : 16;
         const to = body.readBigUInt64LE(0);
         return { changed: [node, to, ...child(node, from), ...child(to, body.indexOf(0, from) + 1)], read: [] };
       }
-      case OP.LINK:
+      case FUSE_OP.LINK:
         return { changed: [node, body.readBigUInt64LE(0)], read: [] };
-      case OP.COPY_FILE_RANGE:
+      case FUSE_OP.COPY_FILE_RANGE:
         return { changed: [body.readBigUInt64LE(16)], read: [node] };
-      case OP.BRING:
-        return { changed: [], read: nodesIn(body) };
+      case FUSE_OP.BRING:
+        return { changed: [], read: decodeFileNumbers(body) };
       default:
         return { changed: [], read: [node] };
     }

@@ -6,8 +6,8 @@
  * FILEID_INO32_GEN).
  */
 import type { SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
-import type { Limits } from './limits.ts';
-import { ROOT } from './protocol.ts';
+import type { SharedVolumeLimits } from './limits.ts';
+import { FUSE_ROOT_ID } from './protocol.ts';
 
 const O_PATH = 0o10000000;
 /** O_RDONLY with O_NONBLOCK, so that opening a FIFO does not wait for its writer. */
@@ -24,7 +24,7 @@ interface OpenNode {
 
 export class Inodes {
   readonly #libc: SharedVolumeFileSystem;
-  readonly #limits: Limits;
+  readonly #limits: SharedVolumeLimits;
   readonly #root: number;
   readonly #rootNode: bigint;
   readonly #open = new Map<bigint, OpenNode>();
@@ -33,7 +33,7 @@ export class Inodes {
   readonly #handle = Buffer.alloc(8 + 128);
   readonly #mount = Buffer.alloc(8);
 
-  constructor(fileSystem: SharedVolumeFileSystem, limits: Limits) {
+  constructor(fileSystem: SharedVolumeFileSystem, limits: SharedVolumeLimits) {
     this.#limits = limits;
     this.#libc = fileSystem;
     this.#root = fileSystem.root;
@@ -69,13 +69,13 @@ export class Inodes {
     this.#handle.writeUInt32LE(this.#handle.length - 8, 0);
     this.#libc.name_to_handle_at(folder, name, this.#handle, this.#mount, 0);
     const node = this.#handle.readBigUInt64LE(8);
-    return node === this.#rootNode ? ROOT : node;
+    return node === this.#rootNode ? FUSE_ROOT_ID : node;
   }
 
   #openNode(node: bigint, flags: number): number {
     this.#handle.writeUInt32LE(HANDLE_BYTES, 0);
     this.#handle.writeInt32LE(HANDLE_TYPE, 4);
-    this.#handle.writeBigUInt64LE(node === ROOT ? this.#rootNode : node, 8);
+    this.#handle.writeBigUInt64LE(node === FUSE_ROOT_ID ? this.#rootNode : node, 8);
     return this.#libc.open_by_handle_at(this.#root, this.#handle, flags);
   }
 

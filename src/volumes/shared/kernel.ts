@@ -4,11 +4,18 @@
  * mount.ts decides the responses.
  */
 import type { FuseConnection } from './ports.ts';
-import { answerTo, IN_HEAD, OP, OUT_HEAD, requestIn, type Request } from './protocol.ts';
+import {
+  encodeFuseResponse,
+  FUSE_IN_HEADER_BYTES,
+  FUSE_OP,
+  FUSE_OUT_HEADER_BYTES,
+  parseFuseRequest,
+  type FuseRequest,
+} from './protocol.ts';
 
 const WRITE_BYTES_MAX = 1024 * 1024;
 const PAGE_BYTES = 4096;
-export const REQUEST_BYTES_MAX = WRITE_BYTES_MAX + PAGE_BYTES;
+export const SHARED_FUSE_REQUEST_BYTES_MAX = WRITE_BYTES_MAX + PAGE_BYTES;
 /** The maximum number of requests that the kernel sends without waiting for responses. */
 const BACKGROUND_MAX = 64;
 /**
@@ -36,19 +43,19 @@ const NOTIFY_INVAL_INODE = 2;
  */
 const NOTIFY_INC_EPOCH = 8;
 
-export interface KernelOptions {
+export interface SharedFuseKernelOptions {
   /** Handles a request. `bytes` is the entire request, and is overwritten by the next one. */
-  take(request: Request, bytes: Buffer): void;
+  take(request: FuseRequest, bytes: Buffer): void;
   /** Called when the folder was unmounted. */
   ended(): void;
 }
 
-export class Kernel {
+export class SharedFuseKernel {
   readonly #connection: FuseConnection;
-  readonly #options: KernelOptions;
+  readonly #options: SharedFuseKernelOptions;
   #hasEpochs = true;
 
-  constructor(connection: FuseConnection, options: KernelOptions) {
+  constructor(connection: FuseConnection, options: SharedFuseKernelOptions) {
     this.#connection = connection;
     this.#options = options;
   }
@@ -62,12 +69,12 @@ export class Kernel {
   }
 
   #take(bytes: Buffer): void {
-    if (bytes.length < IN_HEAD) return;
-    const request = requestIn(bytes);
-    if (request.operation === OP.INIT) this.answer(request.unique, 0, initAnswer(request));
-    else if (request.operation === OP.DESTROY) this.answer(request.unique, 0);
+    if (bytes.length < FUSE_IN_HEADER_BYTES) return;
+    const request = parseFuseRequest(bytes);
+    if (request.operation === FUSE_OP.INIT) this.answer(request.unique, 0, initAnswer(request));
+    else if (request.operation === FUSE_OP.DESTROY) this.answer(request.unique, 0);
     // FORGET is ignored, because file numbers are inode numbers and no state is kept for them.
-    else if (request.operation !== OP.FORGET && request.operation !== OP.BATCH_FORGET)
+    else if (request.operation !== FUSE_OP.FORGET && request.operation !== FUSE_OP.BATCH_FORGET)
       this.#options.take(request, bytes);
   }
 
@@ -81,7 +88,7 @@ export class Kernel {
   }
 
   answer(unique: bigint, errno: number, body?: Uint8Array): void {
-    this.write(answerTo(unique, errno, body));
+    this.write(encodeFuseResponse(unique, errno, body));
   }
 
   write(answer: Uint8Array): void {
@@ -90,25 +97,25 @@ export class Kernel {
 
   /** Invalidates a file's attributes, so that the kernel requests them again and drops data that has changed. */
   forget(node: bigint): void {
-    const notice = Buffer.alloc(OUT_HEAD + 24);
+    const notice = Buffer.alloc(FUSE_OUT_HEADER_BYTES + 24);
     notice.writeUInt32LE(notice.length, 0);
     notice.writeInt32LE(NOTIFY_INVAL_INODE, 4);
-    notice.writeBigUInt64LE(node, OUT_HEAD);
-    notice.writeBigInt64LE(-1n, OUT_HEAD + 8);
+    notice.writeBigUInt64LE(node, FUSE_OUT_HEADER_BYTES);
+    notice.writeBigInt64LE(-1n, FUSE_OUT_HEADER_BYTES + 8);
     this.write(notice);
   }
 
   /** Invalidates all cached names, so that the kernel looks each up again. */
   forgetNames(): void {
     if (!this.#hasEpochs) return;
-    const notice = Buffer.alloc(OUT_HEAD);
+    const notice = Buffer.alloc(FUSE_OUT_HEADER_BYTES);
     notice.writeUInt32LE(notice.length, 0);
     notice.writeInt32LE(NOTIFY_INC_EPOCH, 4);
     this.#hasEpochs = this.#connection.tryWrite(notice);
   }
 }
 
-function initAnswer({ body }: Request): Buffer {
+function initAnswer({ body }: FuseRequest): Buffer {
   const answer = Buffer.alloc(64);
   answer.writeUInt32LE(7, 0);
   answer.writeUInt32LE(31, 4);

@@ -12,9 +12,9 @@
  * arrive after those of others, and are then rejected.
  */
 import { assert } from '#src/base/fault.ts';
-import { dropOldest } from './cache.ts';
-import { LIMITS } from './limits.ts';
-import { TRUST_MS } from './protocol.ts';
+import { evictOldestEntries } from './cache.ts';
+import { SHARED_VOLUME_LIMITS } from './limits.ts';
+import { CACHE_LEASE_MS } from './protocol.ts';
 
 const RECALLED_AT_ONCE = 1000;
 /** The maximum number of files whose last writer is remembered. */
@@ -23,7 +23,7 @@ const WRITERS_MAX = 100_000;
  * The time after which a machine's leases expire. It includes a margin, because the machines' clocks run at slightly
  * different rates.
  */
-const SILENT_MS = TRUST_MS + 1000;
+const SILENT_MS = CACHE_LEASE_MS + 1000;
 
 interface Waiting {
   nodes: readonly bigint[];
@@ -32,7 +32,7 @@ interface Waiting {
   go: () => void;
 }
 
-export class Leases {
+export class FileLeaseTable {
   /** The machines with a lease on each file. Files with a single machine share its list. */
   readonly #holders = new Map<bigint, readonly string[]>();
   readonly #alone = new Map<bigint, string>();
@@ -61,7 +61,7 @@ export class Leases {
 
   readonly #leasesMax: number;
 
-  constructor(recall: (client: string, nodes: bigint[]) => void, leasesMax = LIMITS.leases) {
+  constructor(recall: (client: string, nodes: bigint[]) => void, leasesMax = SHARED_VOLUME_LIMITS.leases) {
     this.#leasesMax = leasesMax;
     this.#recall = recall;
   }
@@ -116,7 +116,7 @@ export class Leases {
     if (this.#writers.get(node) === client) return;
     this.#writers.delete(node);
     this.#writers.set(node, client);
-    dropOldest(this.#writers, WRITERS_MAX);
+    evictOldestEntries(this.#writers, WRITERS_MAX);
   }
 
   /** Whether this machine's delegated writes to the file are older than another machine's writes. */

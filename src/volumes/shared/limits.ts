@@ -3,7 +3,7 @@
  * reaches them.
  */
 
-export const LIMITS = {
+export const SHARED_VOLUME_LIMITS = {
   /** The limits of a machine's cache. */
   cachedFiles: 100_000,
   cachedNames: 200_000,
@@ -33,4 +33,4 @@ export const LIMITS = {
   prefetchBytes: 1024 * 1024,
 };
 
-export type Limits = Readonly<typeof LIMITS>;
+export type SharedVolumeLimits = Readonly<typeof SHARED_VOLUME_LIMITS>;

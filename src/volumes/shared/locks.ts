@@ -6,9 +6,9 @@
 import { assert } from '#src/base/fault.ts';
 
 /** The range end that means "to the end of the file", however long it becomes. */
-export const END = Infinity;
+export const LOCK_END_OF_FILE = Infinity;
 
-export interface Lock {
+export interface SharedFileLock {
   /** The machine that holds the lock. */
   client: string;
   /** The lock owner: the open file (flock) or the process (fcntl), as numbered by its kernel. */
@@ -24,25 +24,27 @@ export interface Lock {
 
 interface Waiting {
   ticket: string;
-  wish: Lock;
+  wish: SharedFileLock;
 }
 
 /** Returns a range that covers all of an owner's locks on a file. */
-export const wholeFile = (owner: Pick<Lock, 'client' | 'owner' | 'file' | 'kind'>): Lock => ({
+export const wholeFileLockRange = (
+  owner: Pick<SharedFileLock, 'client' | 'owner' | 'file' | 'kind'>,
+): SharedFileLock => ({
   ...owner,
   isExclusive: false,
   start: 0,
-  end: END,
+  end: LOCK_END_OF_FILE,
   pid: 0,
 });
 
-const isSameOwner = (a: Lock, b: Lock): boolean => a.owner === b.owner && a.client === b.client;
-const overlap = (a: Lock, b: Lock): boolean => a.start <= b.end && b.start <= a.end;
-const ownerKeyOf = ({ client, owner }: Lock): string => `${client} ${owner}`;
+const isSameOwner = (a: SharedFileLock, b: SharedFileLock): boolean => a.owner === b.owner && a.client === b.client;
+const overlap = (a: SharedFileLock, b: SharedFileLock): boolean => a.start <= b.end && b.start <= a.end;
+const ownerKeyOf = ({ client, owner }: SharedFileLock): string => `${client} ${owner}`;
 
 export class LockTable {
   /** The held locks, keyed by file. */
-  readonly #held = new Map<bigint, Lock[]>();
+  readonly #held = new Map<bigint, SharedFileLock[]>();
   readonly #waiting = new Map<bigint, Waiting[]>();
   readonly #granted: (ticket: string) => void;
 
@@ -50,7 +52,7 @@ export class LockTable {
     this.#granted = granted;
   }
 
-  get all(): Lock[] {
+  get all(): SharedFileLock[] {
     return [...this.#held.values()].flat();
   }
 
@@ -60,13 +62,13 @@ export class LockTable {
   }
 
   /** Whether an owner has locks of this kind on a file. */
-  has(file: bigint, owner: string, kind: Lock['kind'] = 'fcntl'): boolean {
+  has(file: bigint, owner: string, kind: SharedFileLock['kind'] = 'fcntl'): boolean {
     return this.#held.get(file)?.some((lock) => lock.kind === kind && lock.owner === owner) === true;
   }
 
   /** Whether the owner already holds the whole range, in a lock that is at least as strong. */
-  covers(wish: Lock): boolean {
-    const isEnough = (lock: Lock): boolean =>
+  covers(wish: SharedFileLock): boolean {
+    const isEnough = (lock: SharedFileLock): boolean =>
       lock.kind === wish.kind &&
       isSameOwner(lock, wish) &&
       (lock.isExclusive || !wish.isExclusive) &&
@@ -76,7 +78,7 @@ export class LockTable {
   }
 
   /** Returns a held lock that conflicts with this one. */
-  conflict(wish: Lock): Lock | undefined {
+  conflict(wish: SharedFileLock): SharedFileLock | undefined {
     return this.#held
       .get(wish.file)
       ?.find(
@@ -92,7 +94,7 @@ export class LockTable {
    * Acquires a lock, or returns false if there is a conflict. As with flock(2), the owner has then lost the flock that
    * it tried to convert.
    */
-  take(wish: Lock): boolean {
+  take(wish: SharedFileLock): boolean {
     if (this.conflict(wish) !== undefined) {
       if (wish.kind === 'flock') this.free(wish);
       return false;
@@ -104,7 +106,7 @@ export class LockTable {
   }
 
   /** Acquires a lock or queues the request. Returns `deadlock` if waiting would create a cycle. */
-  wait(ticket: string, wish: Lock): 'taken' | 'waits' | 'deadlock' {
+  wait(ticket: string, wish: SharedFileLock): 'taken' | 'waits' | 'deadlock' {
     if (this.take(wish)) return 'taken';
     if (wish.kind === 'fcntl' && this.#waitsFor(wish, ownerKeyOf(wish))) return 'deadlock';
     const waiting = this.#waiting.get(wish.file);
@@ -126,7 +128,7 @@ export class LockTable {
   }
 
   /** Unlocks this range, as far as its owner holds it. */
-  free(range: Lock): void {
+  free(range: SharedFileLock): void {
     this.#replace(range);
     this.#wake(range.file);
   }
@@ -145,7 +147,7 @@ export class LockTable {
    * Replaces the locks of a machine, without letting waiters in between. Returns the files on which one of the locks
    * conflicts. The machine gets no lock on those files.
    */
-  reclaim(client: string, locks: readonly Lock[]): Set<bigint> {
+  reclaim(client: string, locks: readonly SharedFileLock[]): Set<bigint> {
     const files = new Set<bigint>();
     for (const [file, held] of this.#held) {
       const left = held.filter((lock) => lock.client !== client);
@@ -165,7 +167,7 @@ export class LockTable {
     this.#wake(file);
   }
 
-  #keep(file: bigint, locks: Lock[]): void {
+  #keep(file: bigint, locks: SharedFileLock[]): void {
     if (locks.length === 0) this.#held.delete(file);
     else this.#held.set(file, locks);
   }
@@ -173,13 +175,13 @@ export class LockTable {
   /**
    * Removes the range from its owner's locks and inserts `lock` there, merged with adjacent locks of the same strength.
    */
-  #replace(range: Lock, lock?: Lock): void {
+  #replace(range: SharedFileLock, lock?: SharedFileLock): void {
     assert(
       lock === undefined || this.conflict(lock) === undefined,
       'a lock of % conflicts with a held one',
       range.client,
     );
-    const kept: Lock[] = [];
+    const kept: SharedFileLock[] = [];
     let added = lock && { ...lock };
     for (const held of this.#held.get(range.file) ?? []) {
       if (held.kind !== range.kind || !isSameOwner(held, range)) kept.push(held);
@@ -208,7 +210,7 @@ export class LockTable {
     if (hasShared) this.#wake(file);
   }
 
-  #waitsFor(wish: Lock, person: string, seen = new Set<string>()): boolean {
+  #waitsFor(wish: SharedFileLock, person: string, seen = new Set<string>()): boolean {
     const holders = (this.#held.get(wish.file) ?? []).filter(
       (lock) =>
         lock.kind === 'fcntl' &&

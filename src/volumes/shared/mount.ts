@@ -11,43 +11,49 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { OpenState, ownerIn } from './open-state.ts';
+import { lockOwnerInRequest, OpenFilesAndLocks } from './open-state.ts';
 import { FrameBatcher } from './frame-batcher.ts';
-import { Kernel } from './kernel.ts';
-import { LIMITS, type Limits } from './limits.ts';
-import { LocalAnswers } from './local-answers.ts';
+import { SharedFuseKernel } from './kernel.ts';
+import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
+import { LocalFuseResponder } from './local-answers.ts';
 import {
-  ALONE_AT,
-  ATTRIBUTES,
-  bytesOf,
-  CHANGES_NAMES,
-  EARLY_AT,
-  ENTRY,
-  ERRNO,
-  FRAME,
-  frame,
-  framesIn,
-  IN_HEAD,
-  IS_NEW_AT,
-  isEarly,
-  nameIn,
-  nodesIn,
-  O,
-  OP,
-  OUT_HEAD,
-  requestIn,
-  unlockOf,
-  ROOT,
-  TRUST_MS,
-  type Hello,
-  type Request,
-  type Welcome,
+  DELEGATION_FLAG_OFFSET,
+  FUSE_ATTR_BYTES,
+  encodeFileNumbers,
+  NAME_CHANGING_OPCODES,
+  EARLY_ACK_FLAG_OFFSET,
+  FUSE_ENTRY_BYTES,
+  SHARED_ERRNO,
+  SHARED_FRAME,
+  encodeSharedFrame,
+  splitFrameBatch,
+  FUSE_IN_HEADER_BYTES,
+  NEW_FILE_FLAG_OFFSET,
+  isEarlyAckedWrite,
+  readFuseName,
+  decodeFileNumbers,
+  OPEN_FLAG,
+  FUSE_OP,
+  FUSE_OUT_HEADER_BYTES,
+  parseFuseRequest,
+  encodeUnlockRequest,
+  FUSE_ROOT_ID,
+  CACHE_LEASE_MS,
+  type SharedMountHello,
+  type FuseRequest,
+  type HomeWelcome,
 } from './protocol.ts';
 import { type PendingRequest, PendingRequests } from './pending-requests.ts';
 import type { FuseConnection } from './ports.ts';
-import { Unsynced } from './unsynced.ts';
-import { CHANGES_SESSION, changesOf, removesName, writtenBy } from './operations.ts';
-import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
+import { UnsyncedFileTracker } from './unsynced.ts';
+import { filesChangedBy, filesWrittenBy, mayDeleteFile, SESSION_CHANGING_OPCODES } from './operations.ts';
+import {
+  NAME_CREATING_OPCODES,
+  assignFuseFileHandle,
+  truncateFuseResponse,
+  disableKernelCaching,
+  fullWriteResponse,
+} from './kernel-answers.ts';
 
 const LOCK_WAITS_MAX = 10_000;
 /** After this long without a home server, all pending and new requests fail until there is one. */
@@ -64,40 +70,40 @@ const CAPABILITIES = 'security.capability\0';
 const OWN_FROM = 2n ** 62n;
 
 /** The operations that the home server handles. The kernel stops sending the others after ENOSYS. */
-const FORWARDED: ReadonlySet<number> = new Set(Object.values(OP));
+const FORWARDED: ReadonlySet<number> = new Set(Object.values(FUSE_OP));
 
-export interface MountState {
+export interface SharedMountState {
   session: string;
   /** The unanswered requests, as the kernel wrote them. */
   pending: string[];
-  hello: Hello;
+  hello: SharedMountHello;
   mounted?: string | undefined;
   unsynced: string[];
   /** The files with lost changes that have not been reported to any program yet, each with its errno. */
   lost?: [string, number][];
 }
 
-export interface MountOptions {
+export interface SharedMountOptions {
   connection: FuseConnection;
   clock: Clock;
   random: Random;
-  limits?: Limits;
+  limits?: SharedVolumeLimits;
   /** Called when the volume was unmounted. */
   ended: () => void;
   /** The state handed over by the previous process. */
-  before?: MountState | undefined;
+  before?: SharedMountState | undefined;
 }
 
 export class SharedMount {
   readonly #clock: Clock;
-  readonly #limits: Limits;
-  readonly #kernel: Kernel;
+  readonly #limits: SharedVolumeLimits;
+  readonly #kernel: SharedFuseKernel;
   #isReleasing = false;
   readonly #session: string;
   readonly #pending = new PendingRequests();
-  readonly #held: OpenState;
-  readonly #unsynced: Unsynced;
-  readonly #known: LocalAnswers;
+  readonly #held: OpenFilesAndLocks;
+  readonly #unsynced: UnsyncedFileTracker;
+  readonly #known: LocalFuseResponder;
   /** The time until which the cache may be used, or 0 if the home server sends no recalls. */
   #trustedUntilMs = 0;
   /** The time until which the kernel may still cache attributes whose leases have ended. */
@@ -135,7 +141,7 @@ export class SharedMount {
   #mounted: string | undefined;
   #disconnectedSinceMs: number | undefined;
 
-  constructor({ connection, clock, random, limits = LIMITS, ended, before }: MountOptions) {
+  constructor({ connection, clock, random, limits = SHARED_VOLUME_LIMITS, ended, before }: SharedMountOptions) {
     this.#clock = clock;
     this.#limits = limits;
     this.#frames = new FrameBatcher(clock, (bytes) => this.#send?.(bytes));
@@ -143,17 +149,17 @@ export class SharedMount {
     this.#nextOwn = OWN_FROM + 2n ** 29n * BigInt(random.below(2 ** 32));
     this.#disconnectedSinceMs = clock.monotonicMs();
     this.#unleasedUntilMs = before === undefined ? 0 : clock.monotonicMs() + KERNEL_CACHE_MS;
-    this.#kernel = new Kernel(connection, { take: (request, bytes) => this.#take(request, bytes), ended });
-    this.#held = new OpenState(before?.hello);
-    this.#unsynced = new Unsynced(
+    this.#kernel = new SharedFuseKernel(connection, { take: (request, bytes) => this.#take(request, bytes), ended });
+    this.#held = new OpenFilesAndLocks(before?.hello);
+    this.#unsynced = new UnsyncedFileTracker(
       before?.unsynced.map(BigInt),
       before?.lost?.map(([node, errno]) => [BigInt(node), errno]),
       limits.unsyncedFiles,
     );
-    this.#known = new LocalAnswers({
+    this.#known = new LocalFuseResponder({
       held: this.#held,
       limits,
-      bring: (folder, files) => this.#ask(OP.BRING, folder, files),
+      bring: (folder, files) => this.#ask(FUSE_OP.BRING, folder, files),
     });
     if (before === undefined) return;
     this.#mounted = before.mounted;
@@ -192,7 +198,7 @@ export class SharedMount {
   }
 
   /** The state from which a successor process continues, together with the descriptor. */
-  get state(): MountState {
+  get state(): SharedMountState {
     return {
       session: this.#session,
       // This process's own requests are left out. A successor makes its own, because a response to this process would
@@ -210,7 +216,7 @@ export class SharedMount {
   close(): void {
     // Sync now, because after the unmount nobody is left to request it.
     if (this.#isWelcome && this.#unsynced.all.length > 0) this.#syncAll();
-    this.#sendFrame(frame(FRAME.BYE));
+    this.#sendFrame(encodeSharedFrame(SHARED_FRAME.BYE));
     this.#kernel.close();
   }
 
@@ -223,7 +229,7 @@ export class SharedMount {
     this.#send = send;
     const hello = this.#hello();
     this.#held.takeQuiet();
-    send(frame(FRAME.HELLO, hello));
+    send(encodeSharedFrame(SHARED_FRAME.HELLO, hello));
   }
 
   disconnect(nowMs: number): void {
@@ -236,41 +242,42 @@ export class SharedMount {
     this.#dropLeases();
     this.#isWelcome = false;
     // The kernel sends each interrupt once, and it may be lost with the link.
-    for (const [unique, { isInterrupted }] of this.#pending.all) if (isInterrupted) this.#fail(unique, ERRNO.EINTR);
+    for (const [unique, { isInterrupted }] of this.#pending.all)
+      if (isInterrupted) this.#fail(unique, SHARED_ERRNO.EINTR);
   }
 
   receive(bytes: Buffer, nowMs: number): void {
     this.#unsynced.nowMs = nowMs;
     const content = bytes.subarray(1);
     switch (bytes[0]) {
-      case FRAME.WELCOME:
+      case SHARED_FRAME.WELCOME:
         // The welcome may respond to a hello from before the link was abandoned. It is then ignored, because nothing
         // could be sent to this home server.
-        if (this.#send !== undefined) this.#welcome(JSON.parse(content.toString()) as Welcome);
+        if (this.#send !== undefined) this.#welcome(JSON.parse(content.toString()) as HomeWelcome);
         return;
-      case FRAME.MANY:
-        for (const one of framesIn(content)) this.receive(one, nowMs);
+      case SHARED_FRAME.MANY:
+        for (const one of splitFrameBatch(content)) this.receive(one, nowMs);
         return;
-      case FRAME.ANSWER:
-      case FRAME.KNOWN:
+      case SHARED_FRAME.ANSWER:
+      case SHARED_FRAME.KNOWN:
         // A new mount may get responses to the previous one's requests, which had the same numbers.
-        if (this.hadHome) this.#answered(content, bytes[0] === FRAME.KNOWN && this.#isTrusting);
+        if (this.hadHome) this.#answered(content, bytes[0] === SHARED_FRAME.KNOWN && this.#isTrusting);
         return;
-      case FRAME.RECALL:
-        this.#recalled(nodesIn(content));
+      case SHARED_FRAME.RECALL:
+        this.#recalled(decodeFileNumbers(content));
         return;
-      case FRAME.TRUST:
+      case SHARED_FRAME.TRUST:
         // This responds to a renewal from before the last hello, which has ended those leases.
         if (!this.#isWelcome) return;
         if (!this.#isTrusting) this.#dropLeases();
-        this.#trustedUntilMs = content.readDoubleLE(0) + TRUST_MS;
+        this.#trustedUntilMs = content.readDoubleLE(0) + CACHE_LEASE_MS;
         this.#writableBytes = content.readDoubleLE(8);
         if (this.#needsHello && this.#send !== undefined) this.connect(this.#send);
         return;
-      case FRAME.OTHERS:
+      case SHARED_FRAME.OTHERS:
         this.#others = JSON.parse(content.toString()) as string[];
         return;
-      case FRAME.WAIT:
+      case SHARED_FRAME.WAIT:
         if (this.#disconnectedSinceMs !== undefined) this.#disconnectedSinceMs = nowMs;
         for (const pending of this.#pending.all.values()) pending.sinceMs = nowMs;
         return;
@@ -294,15 +301,15 @@ export class SharedMount {
     if (this.#isWelcome && this.#unsynced.isDue) this.#syncAll();
     const isLate =
       this.#disconnectedSinceMs === undefined
-        ? ({ operation, sinceMs }: PendingRequest) => operation !== OP.SETLKW && nowMs - sinceMs > ANSWER_MS
+        ? ({ operation, sinceMs }: PendingRequest) => operation !== FUSE_OP.SETLKW && nowMs - sinceMs > ANSWER_MS
         : () => nowMs - this.#disconnectedSinceMs! > HOME_MS;
-    for (const [unique, pending] of this.#pending.all) if (isLate(pending)) this.#fail(unique, ERRNO.EIO);
+    for (const [unique, pending] of this.#pending.all) if (isLate(pending)) this.#fail(unique, SHARED_ERRNO.EIO);
   }
 
   #renewLeases(): void {
     const content = Buffer.alloc(8);
     content.writeDoubleLE(this.#clock.monotonicMs(), 0);
-    this.#sendFrame(frame(FRAME.TRUST, content));
+    this.#sendFrame(encodeSharedFrame(SHARED_FRAME.TRUST, content));
   }
 
   get #isTrusting(): boolean {
@@ -324,7 +331,7 @@ export class SharedMount {
 
   #announceOpen(nodes?: readonly bigint[]): void {
     const open = this.#held.takeQuiet(nodes);
-    if (open.length > 0) this.#sendFrame(frame(FRAME.OPENED, open));
+    if (open.length > 0) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.OPENED, open));
   }
 
   /**
@@ -345,18 +352,18 @@ export class SharedMount {
       this.#made.delete(node);
       this.#kernel.forget(node);
     }
-    this.#sendFrame(frame(FRAME.RECALLED, bytesOf(nodes)));
+    this.#sendFrame(encodeSharedFrame(SHARED_FRAME.RECALLED, encodeFileNumbers(nodes)));
   }
 
-  #hello(): Hello {
+  #hello(): SharedMountHello {
     const closing = [...this.#pending.all.values()].flatMap(({ operation, node }) =>
-      operation === OP.RELEASE ? { node: String(node), count: 1 } : [],
+      operation === FUSE_OP.RELEASE ? { node: String(node), count: 1 } : [],
     );
     const pending = [...this.#pending.all.keys()].map(String);
     return { session: this.#session, remembers: true, others: this.#others, closing, pending, ...this.#held.all };
   }
 
-  #welcome({ mounted, lost }: Welcome): void {
+  #welcome({ mounted, lost }: HomeWelcome): void {
     if (this.#mounted !== undefined && this.#mounted !== mounted) {
       this.#unsynced.loseAll();
       this.#known.forgetVersions();
@@ -367,118 +374,119 @@ export class SharedMount {
     this.#disconnectedSinceMs = undefined;
     for (const node of lost) this.#held.lose(BigInt(node));
     for (const [unique, { bytes }] of this.#pending.all)
-      if (this.#isLockLost(requestIn(bytes))) this.#fail(unique, ERRNO.EIO);
-      else this.#send?.(frame(FRAME.REQUEST, bytes));
+      if (this.#isLockLost(parseFuseRequest(bytes))) this.#fail(unique, SHARED_ERRNO.EIO);
+      else this.#send?.(encodeSharedFrame(SHARED_FRAME.REQUEST, bytes));
     // The renewal is sent after the repeated requests, so that the home server knows that it has them all.
     this.#renewLeases();
   }
 
   // ── requests ────────────────────────────────────────────────────────────────────────────────
 
-  #take(request: Request, bytes: Buffer): void {
+  #take(request: FuseRequest, bytes: Buffer): void {
     const { operation, unique, node } = request;
     if (this.#isLockLost(request)) {
-      this.#kernel.answer(unique, ERRNO.EIO);
+      this.#kernel.answer(unique, SHARED_ERRNO.EIO);
       return;
     }
     // The home server must know of each open file before it deletes one, or the file vanishes under its program.
-    const isLocal = this.#isTrusting && (operation !== OP.OPEN || this.#pending.removals === 0);
-    if (removesName(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
+    const isLocal = this.#isTrusting && (operation !== FUSE_OP.OPEN || this.#pending.removals === 0);
+    if (mayDeleteFile(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
     const known = isLocal ? this.#known.answer(request) : undefined;
     if (known !== undefined) {
-      if (operation === OP.OPEN) giveHandle(known, OUT_HEAD);
+      if (operation === FUSE_OP.OPEN) assignFuseFileHandle(known, FUSE_OUT_HEADER_BYTES);
       this.#kernel.write(known);
       return;
     }
     switch (operation) {
-      case OP.GETXATTR:
+      case FUSE_OP.GETXATTR:
         // The kernel requests the capabilities before the first write to each file.
         if (isLocal && this.#made.has(node) && request.body.toString('latin1', 8) === CAPABILITIES) {
-          this.#kernel.answer(unique, ERRNO.ENODATA);
+          this.#kernel.answer(unique, SHARED_ERRNO.ENODATA);
           return;
         }
         break;
-      case OP.INTERRUPT:
+      case FUSE_OP.INTERRUPT:
         this.#interrupt(bytes, request.body.readBigUInt64LE(0));
         return;
-      case OP.FLUSH:
+      case FUSE_OP.FLUSH:
         if (this.#flushHere(request)) return;
         break;
-      case OP.SETLK:
-      case OP.SETLKW:
+      case FUSE_OP.SETLK:
+      case FUSE_OP.SETLKW:
         this.#held.locking(node, request.body);
         break;
-      case OP.FSYNC:
-      case OP.FSYNCDIR:
+      case FUSE_OP.FSYNC:
+      case FUSE_OP.FSYNCDIR:
         if (this.#failLost(request)) return;
         break;
-      case OP.RELEASE:
+      case FUSE_OP.RELEASE:
         if (this.#closed(request)) return;
         break;
-      case OP.SETXATTR:
+      case FUSE_OP.SETXATTR:
         this.#made.delete(node);
         break;
       default:
         if (!FORWARDED.has(operation)) {
-          this.#kernel.answer(unique, ERRNO.ENOSYS);
+          this.#kernel.answer(unique, SHARED_ERRNO.ENOSYS);
           return;
         }
     }
     const isHomeless =
       this.#disconnectedSinceMs !== undefined && this.#clock.monotonicMs() - this.#disconnectedSinceMs > HOME_MS;
     if (isHomeless) {
-      this.#needsHello ||= CHANGES_SESSION.has(operation);
-      this.#kernel.answer(unique, ERRNO.EIO);
+      this.#needsHello ||= SESSION_CHANGING_OPCODES.has(operation);
+      this.#kernel.answer(unique, SHARED_ERRNO.EIO);
       return;
     }
-    if (operation === OP.SETLKW && this.#pending.lockWaits >= LOCK_WAITS_MAX) {
-      this.#kernel.answer(unique, ERRNO.ENOLCK);
+    if (operation === FUSE_OP.SETLKW && this.#pending.lockWaits >= LOCK_WAITS_MAX) {
+      this.#kernel.answer(unique, SHARED_ERRNO.ENOLCK);
       return;
     }
     // Append the cached version, so that the home server need not send content that the kernel already has.
-    const version = operation === OP.OPEN ? this.#known.versionOf(node) : undefined;
+    const version = operation === FUSE_OP.OPEN ? this.#known.versionOf(node) : undefined;
     const copy = version === undefined ? Buffer.from(bytes) : Buffer.concat([bytes, Buffer.from(version, 'latin1')]);
-    if (this.#mayWrite(request)) copy.writeUInt32LE(1, IN_HEAD + EARLY_AT);
+    if (this.#mayWrite(request)) copy.writeUInt32LE(1, FUSE_IN_HEADER_BYTES + EARLY_ACK_FLAG_OFFSET);
     const pending = this.#keep(copy);
-    if (pending.isAnswered) this.#kernel.answer(unique, 0, operation === OP.WRITE ? writtenAll(request) : undefined);
-    if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, copy), pending.isAnswered);
+    if (pending.isAnswered)
+      this.#kernel.answer(unique, 0, operation === FUSE_OP.WRITE ? fullWriteResponse(request) : undefined);
+    if (this.#isWelcome) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.REQUEST, copy), pending.isAnswered);
   }
 
   /**
    * Whether a request uses a file whose lock another machine has taken. A program must not continue with such a file.
    */
-  #isLockLost(request: Request): boolean {
+  #isLockLost(request: FuseRequest): boolean {
     if (!this.#held.hasLost) return false;
     const { operation, node } = request;
-    const uses = operation === OP.READ || operation === OP.SETLK || operation === OP.SETLKW;
-    return (uses ? [node] : writtenBy(request, changesOf(request))).some((file) => this.#held.isLost(file));
+    const uses = operation === FUSE_OP.READ || operation === FUSE_OP.SETLK || operation === FUSE_OP.SETLKW;
+    return (uses ? [node] : filesWrittenBy(request, filesChangedBy(request))).some((file) => this.#held.isLost(file));
   }
 
   /** Sends a request of this process's own to the home server. */
   #ask(operation: number, node: bigint, body: Buffer): void {
-    const bytes = Buffer.concat([Buffer.alloc(IN_HEAD), body]);
+    const bytes = Buffer.concat([Buffer.alloc(FUSE_IN_HEADER_BYTES), body]);
     bytes.writeUInt32LE(bytes.length, 0);
     bytes.writeUInt32LE(operation, 4);
     bytes.writeBigUInt64LE((this.#nextOwn += 2n), 8);
     bytes.writeBigUInt64LE(node, 16);
     this.#keep(bytes);
-    if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, bytes));
+    if (this.#isWelcome) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.REQUEST, bytes));
   }
 
   /** Syncs the whole file system. Programs that close a file without syncing it rely on this. */
   #syncAll(): void {
-    this.#ask(OP.SYNCFS, ROOT, Buffer.alloc(8));
+    this.#ask(FUSE_OP.SYNCFS, FUSE_ROOT_ID, Buffer.alloc(8));
   }
 
   #keep(bytes: Buffer): PendingRequest {
-    const request = requestIn(bytes);
+    const request = parseFuseRequest(bytes);
     const { operation, unique, node } = request;
-    const changes = changesOf(request);
+    const changes = filesChangedBy(request);
     for (const changed of changes) this.#known.memory.begin(changed);
-    if (operation === OP.SYNCFS) this.#unsynced.begin(unique);
-    else if (operation === OP.FSYNC || operation === OP.FSYNCDIR) this.#unsynced.begin(unique, node);
+    if (operation === FUSE_OP.SYNCFS) this.#unsynced.begin(unique);
+    else if (operation === FUSE_OP.FSYNC || operation === FUSE_OP.FSYNCDIR) this.#unsynced.begin(unique, node);
     // A RELEASE is answered at once, because no program waits for a file to be closed.
-    const isAnswered = operation === OP.RELEASE || isEarly(request);
+    const isAnswered = operation === FUSE_OP.RELEASE || isEarlyAckedWrite(request);
     const pending = {
       bytes,
       operation,
@@ -513,8 +521,8 @@ export class SharedMount {
   /** Abandons a request. The home server may have executed it, or may still do so. */
   #fail(unique: bigint, errno: number): void {
     const pending = this.#settle(unique, errno)!;
-    this.#needsHello ||= CHANGES_SESSION.has(pending.operation);
-    if (CHANGES_NAMES.has(pending.operation)) this.#dropLeases();
+    this.#needsHello ||= SESSION_CHANGING_OPCODES.has(pending.operation);
+    if (NAME_CHANGING_OPCODES.has(pending.operation)) this.#dropLeases();
     if (!this.#isHeard(pending, unique, errno)) this.#kernel.answer(unique, errno);
   }
 
@@ -523,7 +531,7 @@ export class SharedMount {
    * lost.
    */
   #isHeard({ isAnswered, operation, node }: PendingRequest, unique: bigint, errno: number): boolean {
-    if (isAnswered && errno !== 0 && operation === OP.WRITE) this.#loseWrite(node, errno);
+    if (isAnswered && errno !== 0 && operation === FUSE_OP.WRITE) this.#loseWrite(node, errno);
     return isAnswered || unique >= OWN_FROM;
   }
 
@@ -532,7 +540,7 @@ export class SharedMount {
     this.#known.forgetVersion(node);
   }
 
-  #failLost({ unique, node }: Request): boolean {
+  #failLost({ unique, node }: FuseRequest): boolean {
     const errno = this.#unsynced.takeLost(node);
     if (errno !== undefined) this.#kernel.answer(unique, errno);
     return errno !== undefined;
@@ -544,20 +552,25 @@ export class SharedMount {
    */
   #interrupt(bytes: Buffer, unique: bigint): void {
     const pending = this.#pending.all.get(unique);
-    if (pending?.operation !== OP.SETLKW) return;
+    if (pending?.operation !== FUSE_OP.SETLKW) return;
     pending.isInterrupted = true;
-    if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, Buffer.from(bytes)));
-    else this.#fail(unique, ERRNO.EINTR);
+    if (this.#isWelcome) this.#sendFrame(encodeSharedFrame(SHARED_FRAME.REQUEST, Buffer.from(bytes)));
+    else this.#fail(unique, SHARED_ERRNO.EINTR);
   }
 
   /**
    * Handles FLUSH locally if possible. Writes are already acknowledged, so closing a file without locks needs no
    * request to the home server.
    */
-  #flushHere(request: Request): boolean {
+  #flushHere(request: FuseRequest): boolean {
     const hadLocks = this.#held.flushed(request);
     if (this.#failLost(request)) {
-      if (hadLocks) this.#ask(OP.SETLK, request.node, unlockOf({ owner: ownerIn(request.body), kind: 'fcntl' }));
+      if (hadLocks)
+        this.#ask(
+          FUSE_OP.SETLK,
+          request.node,
+          encodeUnlockRequest({ owner: lockOwnerInRequest(request.body), kind: 'fcntl' }),
+        );
       return true;
     }
     if (!hadLocks) this.#kernel.answer(request.unique, 0);
@@ -568,21 +581,23 @@ export class SharedMount {
    * Whether a write may be acknowledged locally. That requires a delegated file and reserved space, and the home server
    * then gets the write before any other machine can read the file.
    */
-  #mayWrite({ operation, node, body }: Request): boolean {
-    if (operation !== OP.WRITE || !this.#alone.has(node) || !this.#isTrusting) return false;
+  #mayWrite({ operation, node, body }: FuseRequest): boolean {
+    if (operation !== FUSE_OP.WRITE || !this.#alone.has(node) || !this.#isTrusting) return false;
     const size = body.readUInt32LE(16);
     // An append could be applied twice if the home server's process died in between.
-    if ((body.readUInt32LE(32) & (O.APPEND | O.DSYNC)) !== 0 || size > this.#writableBytes) return false;
+    if ((body.readUInt32LE(32) & (OPEN_FLAG.APPEND | OPEN_FLAG.DSYNC)) !== 0 || size > this.#writableBytes)
+      return false;
     this.#writableBytes -= size;
     return true;
   }
 
   /** Handles RELEASE. Returns true if the home server need not be notified. */
-  #closed(request: Request): boolean {
+  #closed(request: FuseRequest): boolean {
     const locks = this.#held.released(request);
     const isQuiet = this.#held.closed(request);
     // A RELEASE that is sent to the home server ends the flock there. All other locks are released explicitly.
-    for (const lock of locks) if (isQuiet || lock.kind === 'fcntl') this.#ask(OP.SETLK, request.node, unlockOf(lock));
+    for (const lock of locks)
+      if (isQuiet || lock.kind === 'fcntl') this.#ask(FUSE_OP.SETLK, request.node, encodeUnlockRequest(lock));
     if (!this.#held.isOpenThere(request.node)) this.#alone.delete(request.node);
     if (isQuiet) this.#kernel.answer(request.unique, 0);
     return isQuiet;
@@ -599,13 +614,18 @@ export class SharedMount {
     const { operation, node, bytes } = pending;
     const { memory } = this.#known;
     if (isKnown)
-      this.#known.learn({ operation, node, body: bytes.subarray(IN_HEAD) }, answer.subarray(OUT_HEAD), errno);
-    else if (MAKES_NAMES.has(operation) || (errno !== 0 && CHANGES_NAMES.has(operation))) memory.forgetFolder(node);
-    if (operation === OP.SYNCFS) this.#syncsAll = errno !== ERRNO.ENOSYS;
+      this.#known.learn(
+        { operation, node, body: bytes.subarray(FUSE_IN_HEADER_BYTES) },
+        answer.subarray(FUSE_OUT_HEADER_BYTES),
+        errno,
+      );
+    else if (NAME_CREATING_OPCODES.has(operation) || (errno !== 0 && NAME_CHANGING_OPCODES.has(operation)))
+      memory.forgetFolder(node);
+    if (operation === FUSE_OP.SYNCFS) this.#syncsAll = errno !== SHARED_ERRNO.ENOSYS;
     const noted = errno === 0 ? this.#noted(pending, answer, isKnown) : answer;
-    if (!isKnown && errno === 0) askAgain(operation, noted);
+    if (!isKnown && errno === 0) disableKernelCaching(operation, noted);
     // Earlier writes may have been acknowledged here, and then failed at the home server.
-    const isSync = operation === OP.FSYNC || operation === OP.FSYNCDIR;
+    const isSync = operation === FUSE_OP.FSYNC || operation === FUSE_OP.FSYNCDIR;
     const lost = isSync && errno === 0 && unique < OWN_FROM ? this.#unsynced.takeLost(node) : undefined;
     if (lost !== undefined) this.#kernel.answer(unique, lost);
     else if (!this.#isHeard(pending, unique, errno)) this.#kernel.write(noted);
@@ -614,32 +634,33 @@ export class SharedMount {
   /** Records the effect of a request for the next home server. Returns the response for the kernel. */
   #noted({ operation, node, bytes, changes, isAnswered }: PendingRequest, answer: Buffer, isKnown: boolean): Buffer {
     // A new hard link counts only as a change of its folder.
-    for (const changed of operation === OP.LINK ? [node] : changes) this.#changed(changed);
-    const body = bytes.subarray(IN_HEAD);
+    for (const changed of operation === FUSE_OP.LINK ? [node] : changes) this.#changed(changed);
+    const body = bytes.subarray(FUSE_IN_HEADER_BYTES);
     switch (operation) {
-      case OP.OPEN:
-        return this.#opened(node, body.readUInt32LE(0), answer, OUT_HEAD);
-      case OP.CREATE:
+      case FUSE_OP.OPEN:
+        return this.#opened(node, body.readUInt32LE(0), answer, FUSE_OUT_HEADER_BYTES);
+      case FUSE_OP.CREATE:
         return this.#created(body.readUInt32LE(0), answer, isKnown);
-      case OP.RENAME:
-      case OP.RENAME2:
+      case FUSE_OP.RENAME:
+      case FUSE_OP.RENAME2:
         this.#known.renamed(node, operation, body);
         return this.#withoutNames(answer);
-      case OP.UNLINK:
-      case OP.RMDIR:
-        this.#known.memory.forgetName(node, nameIn(body));
+      case FUSE_OP.UNLINK:
+      case FUSE_OP.RMDIR:
+        this.#known.memory.forgetName(node, readFuseName(body));
         return this.#withoutNames(answer);
-      case OP.SYMLINK:
-      case OP.MKNOD:
-      case OP.MKDIR:
-      case OP.LINK:
-        return shortened(answer, OUT_HEAD + ENTRY);
-      case OP.WRITE:
+      case FUSE_OP.SYMLINK:
+      case FUSE_OP.MKNOD:
+      case FUSE_OP.MKDIR:
+      case FUSE_OP.LINK:
+        return truncateFuseResponse(answer, FUSE_OUT_HEADER_BYTES + FUSE_ENTRY_BYTES);
+      case FUSE_OP.WRITE:
         // The program was already told that all of the data was written.
-        if (isAnswered && answer.readUInt32LE(OUT_HEAD) < body.readUInt32LE(16)) this.#loseWrite(node, ERRNO.ENOSPC);
-        return shortened(answer, OUT_HEAD + 8);
-      case OP.SETLK:
-      case OP.SETLKW:
+        if (isAnswered && answer.readUInt32LE(FUSE_OUT_HEADER_BYTES) < body.readUInt32LE(16))
+          this.#loseWrite(node, SHARED_ERRNO.ENOSPC);
+        return truncateFuseResponse(answer, FUSE_OUT_HEADER_BYTES + 8);
+      case FUSE_OP.SETLK:
+      case FUSE_OP.SETLKW:
         // Invalidate the file before the lock is granted, so that the kernel rereads what others may have changed.
         if (this.#held.locked(node, body)) this.#kernel.forget(node);
         return answer;
@@ -653,25 +674,26 @@ export class SharedMount {
    * attributes of their folder.
    */
   #withoutNames(answer: Buffer): Buffer {
-    for (const node of nodesIn(answer.subarray(OUT_HEAD + ATTRIBUTES))) this.#known.memory.forgetFile(node);
-    return shortened(answer, OUT_HEAD);
+    for (const node of decodeFileNumbers(answer.subarray(FUSE_OUT_HEADER_BYTES + FUSE_ATTR_BYTES)))
+      this.#known.memory.forgetFile(node);
+    return truncateFuseResponse(answer, FUSE_OUT_HEADER_BYTES);
   }
 
   #changed(node: bigint): void {
     this.#unsynced.changed(node);
     if (!this.#unsynced.isFull) return;
     if (this.#syncsAll) this.#syncAll();
-    else this.#ask(OP.FSYNC, this.#unsynced.oldest, Buffer.alloc(16));
+    else this.#ask(FUSE_OP.FSYNC, this.#unsynced.oldest, Buffer.alloc(16));
   }
 
   #created(flags: number, answer: Buffer, isKnown: boolean): Buffer {
-    const node = answer.readBigUInt64LE(OUT_HEAD);
-    const isNew = answer[OUT_HEAD + ENTRY + IS_NEW_AT] === 1;
-    if (!isNew && (flags & O.TRUNC) !== 0) {
+    const node = answer.readBigUInt64LE(FUSE_OUT_HEADER_BYTES);
+    const isNew = answer[FUSE_OUT_HEADER_BYTES + FUSE_ENTRY_BYTES + NEW_FILE_FLAG_OFFSET] === 1;
+    if (!isNew && (flags & OPEN_FLAG.TRUNC) !== 0) {
       this.#known.memory.forgetFile(node);
       this.#changed(node);
     }
-    const opened = this.#opened(node, flags, answer, OUT_HEAD + ENTRY);
+    const opened = this.#opened(node, flags, answer, FUSE_OUT_HEADER_BYTES + FUSE_ENTRY_BYTES);
     if (isNew && (isKnown || this.#alone.has(node))) this.#made.add(node);
     if (this.#made.size > this.#limits.newFiles) this.#made.delete(this.#made.values().next().value!);
     return opened;
@@ -682,10 +704,10 @@ export class SharedMount {
     this.#held.opened(node, false);
     // Invalidate the attributes, or the kernel would read only up to the size that it has cached.
     if (this.#clock.monotonicMs() < this.#unleasedUntilMs) this.#kernel.forget(node);
-    if (answer.readUInt32LE(at + ALONE_AT) === 1 && this.#isTrusting) this.#alone.add(node);
-    answer.writeUInt32LE(0, at + ALONE_AT);
+    if (answer.readUInt32LE(at + DELEGATION_FLAG_OFFSET) === 1 && this.#isTrusting) this.#alone.add(node);
+    answer.writeUInt32LE(0, at + DELEGATION_FLAG_OFFSET);
     this.#known.opened(node, flags, answer, at);
-    giveHandle(answer, at);
-    return shortened(answer, at + 16);
+    assignFuseFileHandle(answer, at);
+    return truncateFuseResponse(answer, at + 16);
   }
 }

@@ -3,14 +3,21 @@
  * handshake.
  * Pure; mount.ts reports the events.
  */
-import { END, LockTable, wholeFile, type Lock } from './locks.ts';
-import { isUnlock, lockIn, O, type Hello, type OpenFile, type Request } from './protocol.ts';
+import { LOCK_END_OF_FILE, LockTable, wholeFileLockRange, type SharedFileLock } from './locks.ts';
+import {
+  isUnlock,
+  parseLockRequest,
+  OPEN_FLAG,
+  type SharedMountHello,
+  type OpenFileCount,
+  type FuseRequest,
+} from './protocol.ts';
 
-export const ownerIn = (body: Buffer): string => String(body.readBigUInt64LE(16));
-const listOf = (files: ReadonlyMap<bigint, number>): OpenFile[] =>
+export const lockOwnerInRequest = (body: Buffer): string => String(body.readBigUInt64LE(16));
+const listOf = (files: ReadonlyMap<bigint, number>): OpenFileCount[] =>
   [...files].map(([node, count]) => ({ node: String(node), count }));
 
-export class OpenState {
+export class OpenFilesAndLocks {
   readonly #open = new Map<bigint, number>();
   /** The open counts that have not been reported to the home server. */
   readonly #unreported = new Map<bigint, number>();
@@ -20,21 +27,21 @@ export class OpenState {
   /** Files whose locks another machine has taken. They cannot be used until they are closed. */
   readonly #lost = new Set<bigint>();
 
-  constructor(before?: Hello) {
+  constructor(before?: SharedMountHello) {
     if (before === undefined) return;
     for (const { node, count } of before.open) this.#open.set(BigInt(node), count);
     for (const { node, count } of before.quiet ?? []) this.#unreported.set(BigInt(node), count);
     for (const { node, end, ...lock } of before.locks)
-      this.#locks.take({ ...lock, client: '', file: BigInt(node), end: end ?? END });
+      this.#locks.take({ ...lock, client: '', file: BigInt(node), end: end ?? LOCK_END_OF_FILE });
     for (const node of before.lost ?? []) this.#lost.add(BigInt(node));
     for (const { node, owner, handle } of before.lockers ?? []) this.#noteLocker(BigInt(node), owner, BigInt(handle));
   }
 
-  get all(): Pick<Hello, 'open' | 'quiet' | 'locks' | 'lockers' | 'lost'> {
+  get all(): Pick<SharedMountHello, 'open' | 'quiet' | 'locks' | 'lockers' | 'lost'> {
     const locks = this.#locks.all.map(({ client: _, file, end, ...lock }) => ({
       ...lock,
       node: String(file),
-      ...(end === END ? {} : { end }),
+      ...(end === LOCK_END_OF_FILE ? {} : { end }),
     }));
     const lockers = [...this.#lockers].flatMap(([node, owners]) =>
       [...owners].map(([owner, handle]) => ({ node: String(node), owner, handle: String(handle) })),
@@ -57,10 +64,10 @@ export class OpenState {
   }
 
   /** Records a RELEASE. Returns true if the home server need not be notified. */
-  closed({ node, body }: Request): boolean {
+  closed({ node, body }: FuseRequest): boolean {
     const count = this.#open.get(node) ?? 0;
     const quiet = this.#unreported.get(node) ?? 0;
-    const isQuiet = quiet > 0 && ((body.readUInt32LE(8) & O.ACCMODE) === 0 || quiet >= count);
+    const isQuiet = quiet > 0 && ((body.readUInt32LE(8) & OPEN_FLAG.ACCMODE) === 0 || quiet >= count);
     if (quiet > 1 && isQuiet) this.#unreported.set(node, quiet - 1);
     else if (isQuiet) this.#unreported.delete(node);
     if (count > 1) this.#open.set(node, count - 1);
@@ -81,7 +88,7 @@ export class OpenState {
   }
 
   /** Returns the unreported opens of these files, or of all files, and marks them as reported. */
-  takeQuiet(nodes: readonly bigint[] = [...this.#unreported.keys()]): OpenFile[] {
+  takeQuiet(nodes: readonly bigint[] = [...this.#unreported.keys()]): OpenFileCount[] {
     const files = new Map<bigint, number>();
     for (const node of nodes) {
       const count = this.#unreported.get(node);
@@ -99,7 +106,7 @@ export class OpenState {
    * lock, the next home server would see two conflicting locks and treat one of them as lost.
    */
   locking(node: bigint, body: Buffer): void {
-    const lock = lockIn('', node, body);
+    const lock = parseLockRequest('', node, body);
     if (isUnlock(body)) this.#locks.free(lock);
     else if (this.#locks.covers(lock)) this.#locks.take(lock);
     else if (lock.kind === 'flock') this.#locks.free(lock);
@@ -108,7 +115,7 @@ export class OpenState {
   /** Records a SETLK or SETLKW that the home server has answered. Returns whether a lock was acquired. */
   locked(node: bigint, body: Buffer): boolean {
     if (isUnlock(body)) return false;
-    const lock = lockIn('', node, body);
+    const lock = parseLockRequest('', node, body);
     // Another owner on this machine has released the conflicting range, but the response to that request has not
     // arrived yet.
     for (let other; (other = this.#locks.conflict(lock)) !== undefined;)
@@ -137,14 +144,14 @@ export class OpenState {
    * marks the latter nor unlocks them. But a process has already lost its own locks through FLUSH, so any owner that
    * remains for this handle is the open file.
    */
-  released({ node, body }: Request): Lock[] {
+  released({ node, body }: FuseRequest): SharedFileLock[] {
     const handle = body.readBigUInt64LE(0);
     const owners = [...(this.#lockers.get(node) ?? [])].flatMap(([owner, through]) =>
       through === handle ? [owner] : [],
     );
     const locks = [
-      wholeFile({ client: '', owner: ownerIn(body), file: node, kind: 'flock' }),
-      ...owners.map((owner) => wholeFile({ client: '', owner, file: node, kind: 'fcntl' })),
+      wholeFileLockRange({ client: '', owner: lockOwnerInRequest(body), file: node, kind: 'flock' }),
+      ...owners.map((owner) => wholeFileLockRange({ client: '', owner, file: node, kind: 'fcntl' })),
     ].filter(({ owner, kind }) => this.#locks.has(node, owner, kind));
     for (const owner of owners) this.#forgetLocker(node, owner);
     for (const lock of locks) this.#locks.free(lock);
@@ -152,11 +159,11 @@ export class OpenState {
   }
 
   /** On FLUSH, drops the fcntl locks of the process that closes the file. Returns whether it had any. */
-  flushed({ node, body }: Request): boolean {
-    const owner = ownerIn(body);
+  flushed({ node, body }: FuseRequest): boolean {
+    const owner = lockOwnerInRequest(body);
     this.#forgetLocker(node, owner);
     const hadLocks = this.#locks.has(node, owner);
-    if (hadLocks) this.#locks.free(wholeFile({ client: '', owner, file: node, kind: 'fcntl' }));
+    if (hadLocks) this.#locks.free(wholeFileLockRange({ client: '', owner, file: node, kind: 'fcntl' }));
     return hadLocks;
   }
 

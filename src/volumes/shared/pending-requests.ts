@@ -1,7 +1,7 @@
 /** The requests of a mount that its home has not answered, with the counts by which the mount limits them. */
 import { assert } from '#src/base/fault.ts';
-import { removesName } from './operations.ts';
-import { OP } from './protocol.ts';
+import { mayDeleteFile } from './operations.ts';
+import { FUSE_OP } from './protocol.ts';
 
 export interface PendingRequest {
   bytes: Buffer;
@@ -65,7 +65,7 @@ export class PendingRequests {
 
   #count({ bytes, operation }: PendingRequest, sign: 1 | -1): void {
     this.#bytes += sign * bytes.length;
-    if (operation === OP.SETLKW) this.#lockWaits += sign;
-    if (removesName(operation)) this.#removals += sign;
+    if (operation === FUSE_OP.SETLKW) this.#lockWaits += sign;
+    if (mayDeleteFile(operation)) this.#removals += sign;
   }
 }

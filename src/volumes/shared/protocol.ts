@@ -4,9 +4,9 @@
  * the numbers stay valid at the next home server.
  */
 
-import { END, type Lock } from './locks.ts';
+import { LOCK_END_OF_FILE, type SharedFileLock } from './locks.ts';
 
-export const OP = {
+export const FUSE_OP = {
   LOOKUP: 1,
   FORGET: 2,
   GETATTR: 3,
@@ -50,7 +50,7 @@ export const OP = {
   BRING: 4096,
 } as const;
 
-export const ERRNO = {
+export const SHARED_ERRNO = {
   ENOENT: 2,
   EINTR: 4,
   EIO: 5,
@@ -68,39 +68,39 @@ export const ERRNO = {
 } as const;
 
 /** The operations that change names or attributes, and so are not idempotent. */
-export const CHANGES_NAMES: ReadonlySet<number> = new Set([
-  OP.SYMLINK,
-  OP.MKNOD,
-  OP.MKDIR,
-  OP.UNLINK,
-  OP.RMDIR,
-  OP.RENAME,
-  OP.RENAME2,
-  OP.LINK,
-  OP.CREATE,
+export const NAME_CHANGING_OPCODES: ReadonlySet<number> = new Set([
+  FUSE_OP.SYMLINK,
+  FUSE_OP.MKNOD,
+  FUSE_OP.MKDIR,
+  FUSE_OP.UNLINK,
+  FUSE_OP.RMDIR,
+  FUSE_OP.RENAME,
+  FUSE_OP.RENAME2,
+  FUSE_OP.LINK,
+  FUSE_OP.CREATE,
 ]);
 
-export const IN_HEAD = 40;
-export const OUT_HEAD = 16;
-export const ATTRIBUTES = 88;
-export const ENTRY = 40 + ATTRIBUTES;
-export const ROOT = 1n;
+export const FUSE_IN_HEADER_BYTES = 40;
+export const FUSE_OUT_HEADER_BYTES = 16;
+export const FUSE_ATTR_BYTES = 88;
+export const FUSE_ENTRY_BYTES = 40 + FUSE_ATTR_BYTES;
+export const FUSE_ROOT_ID = 1n;
 /** The offset of a flag in the response to an open, which grants this machine a write delegation (leases.ts). */
-export const ALONE_AT = 12;
+export const DELEGATION_FLAG_OFFSET = 12;
 /**
  * The offset of a flag that replaces the handle in the response to CREATE. It means that no other machine created the
  * file first.
  */
-export const IS_NEW_AT = 0;
+export const NEW_FILE_FLAG_OFFSET = 0;
 /**
  * The offset of a flag in the padding of WRITE. It means that the program already has its response, and may have closed
  * the file.
  */
-export const EARLY_AT = 36;
+export const EARLY_ACK_FLAG_OFFSET = 36;
 /** The flags of open(2), which are the same on x64 and arm64. */
-export const O = { ACCMODE: 3, EXCL: 0o200, TRUNC: 0o1000, APPEND: 0o2000, DSYNC: 0o10000 } as const;
+export const OPEN_FLAG = { ACCMODE: 3, EXCL: 0o200, TRUNC: 0o1000, APPEND: 0o2000, DSYNC: 0o10000 } as const;
 
-export interface Request {
+export interface FuseRequest {
   operation: number;
   /** The request number assigned by the kernel. */
   unique: bigint;
@@ -110,21 +110,21 @@ export interface Request {
   body: Buffer;
 }
 
-export const requestIn = (bytes: Buffer): Request => ({
+export const parseFuseRequest = (bytes: Buffer): FuseRequest => ({
   operation: bytes.readUInt32LE(4),
   unique: bytes.readBigUInt64LE(8),
   node: bytes.readBigUInt64LE(16),
   uid: bytes.readUInt32LE(24),
   gid: bytes.readUInt32LE(28),
-  body: bytes.subarray(IN_HEAD),
+  body: bytes.subarray(FUSE_IN_HEADER_BYTES),
 });
 
-export function answerTo(unique: bigint, errno: number, body?: Uint8Array): Buffer {
-  const answer = Buffer.allocUnsafe(OUT_HEAD + (body?.length ?? 0));
+export function encodeFuseResponse(unique: bigint, errno: number, body?: Uint8Array): Buffer {
+  const answer = Buffer.allocUnsafe(FUSE_OUT_HEADER_BYTES + (body?.length ?? 0));
   answer.writeUInt32LE(answer.length, 0);
   answer.writeInt32LE(-errno, 4);
   answer.writeBigUInt64LE(unique, 8);
-  if (body !== undefined) answer.set(body, OUT_HEAD);
+  if (body !== undefined) answer.set(body, FUSE_OUT_HEADER_BYTES);
   return answer;
 }
 
@@ -132,50 +132,50 @@ export function answerTo(unique: bigint, errno: number, body?: Uint8Array): Buff
  * Returns a file's content version: the size and change times from its attributes. While they are unchanged, so is the
  * content.
  */
-export const versionIn = (attributes: Buffer): string =>
+export const fileContentVersion = (attributes: Buffer): string =>
   attributes.toString('latin1', 8, 16) + attributes.toString('latin1', 32, 60);
 /**
  * The size of the OPEN body as the kernel writes it. The version of the content that the kernel has cached may follow.
  */
-export const OPEN_BYTES = 8;
+export const FUSE_OPEN_IN_BYTES = 8;
 
 /** The largest file offset on Linux. */
-export const OFFSET_MAX = 2n ** 63n - 1n;
-export const LOCK = { SHARED: 0, EXCLUSIVE: 1, NONE: 2 } as const;
+export const FILE_OFFSET_MAX = 2n ** 63n - 1n;
+export const FUSE_LOCK_TYPE = { SHARED: 0, EXCLUSIVE: 1, NONE: 2 } as const;
 const IS_FLOCK = 1;
 
 /** Parses the lock in a GETLK, SETLK or SETLKW request. */
-export function lockIn(client: string, file: bigint, body: Buffer): Lock {
+export function parseLockRequest(client: string, file: bigint, body: Buffer): SharedFileLock {
   const end = body.readBigUInt64LE(24);
   return {
     client,
     owner: String(body.readBigUInt64LE(8)),
     file,
     kind: (body.readUInt32LE(40) & IS_FLOCK) === 0 ? 'fcntl' : 'flock',
-    isExclusive: body.readUInt32LE(32) === LOCK.EXCLUSIVE,
+    isExclusive: body.readUInt32LE(32) === FUSE_LOCK_TYPE.EXCLUSIVE,
     start: Number(body.readBigUInt64LE(16)),
-    end: end >= OFFSET_MAX ? END : Number(end),
+    end: end >= FILE_OFFSET_MAX ? LOCK_END_OF_FILE : Number(end),
     pid: body.readInt32LE(36),
   };
 }
 /** The body of a SETLK that releases all of this owner's locks of one kind on a file. */
-export function unlockOf({ owner, kind }: Pick<Lock, 'owner' | 'kind'>): Buffer {
+export function encodeUnlockRequest({ owner, kind }: Pick<SharedFileLock, 'owner' | 'kind'>): Buffer {
   const body = Buffer.alloc(48);
   body.writeBigUInt64LE(BigInt(owner), 8);
-  body.writeBigUInt64LE(OFFSET_MAX, 24);
-  body.writeUInt32LE(LOCK.NONE, 32);
+  body.writeBigUInt64LE(FILE_OFFSET_MAX, 24);
+  body.writeUInt32LE(FUSE_LOCK_TYPE.NONE, 32);
   body.writeUInt32LE(kind === 'flock' ? IS_FLOCK : 0, 40);
   return body;
 }
 
-export const isUnlock = (body: Buffer): boolean => body.readUInt32LE(32) === LOCK.NONE;
+export const isUnlock = (body: Buffer): boolean => body.readUInt32LE(32) === FUSE_LOCK_TYPE.NONE;
 
 /**
  * The kinds of frames between a machine and the home server. A frame is its kind (u8), followed by a request, a
  * response or JSON.
  */
-export const FRAME = {
-  /** A machine's `Hello`. It is the first frame on every link, and the first after the home server has changed. */
+export const SHARED_FRAME = {
+  /** A machine's `SharedMountHello`. It is the first frame on every link, and the first after the home server has changed. */
   HELLO: 1,
   REQUEST: 2,
   /** The machine has unmounted the volume. */
@@ -187,13 +187,13 @@ export const FRAME = {
    * machine may acknowledge locally.
    */
   TRUST: 5,
-  /** Reports files that the machine has opened without a request, as `OpenFile`[]. */
+  /** Reports files that the machine has opened without a request, as `OpenFileCount`[]. */
   OPENED: 6,
   /** The machine has given up its leases on these files. */
   RECALLED: 7,
   /** A batch of frames, in either direction, each preceded by its length (u32). */
   MANY: 8,
-  /** The home server's `Welcome`. */
+  /** The home server's `HomeWelcome`. */
   WELCOME: 11,
   ANSWER: 12,
   /** The volume is not, or no longer, served by this node. The machine must look it up in the cluster. */
@@ -209,34 +209,39 @@ export const FRAME = {
 } as const;
 
 /** A machine trusts its cache for this long after it last requested a renewal. */
-export const TRUST_MS = 5000;
+export const CACHE_LEASE_MS = 5000;
 
-export const nodesIn = (bytes: Buffer): bigint[] =>
+export const decodeFileNumbers = (bytes: Buffer): bigint[] =>
   Array.from({ length: bytes.length >> 3 }, (_, index) => bytes.readBigUInt64LE(index * 8));
 
-export function bytesOf(nodes: readonly bigint[]): Buffer {
+export function encodeFileNumbers(nodes: readonly bigint[]): Buffer {
   const bytes = Buffer.allocUnsafe(nodes.length * 8);
   nodes.forEach((node, index) => bytes.writeBigUInt64LE(node, index * 8));
   return bytes;
 }
 
 /** Yields the entries of a READDIRPLUS response, without `.` and `..`. `at` is the offset of each entry. */
-export function* entriesIn(answer: Buffer): Generator<{ name: string; node: bigint; at: number }> {
-  for (let at = 0; at + ENTRY + 24 <= answer.length;) {
-    const length = answer.readUInt32LE(at + ENTRY + 16);
+export function* readdirPlusEntries(answer: Buffer): Generator<{ name: string; node: bigint; at: number }> {
+  for (let at = 0; at + FUSE_ENTRY_BYTES + 24 <= answer.length;) {
+    const length = answer.readUInt32LE(at + FUSE_ENTRY_BYTES + 16);
     const node = answer.readBigUInt64LE(at);
-    if (node !== 0n) yield { name: answer.toString('latin1', at + ENTRY + 24, at + ENTRY + 24 + length), node, at };
-    at += ENTRY + ((24 + length + 7) & ~7);
+    if (node !== 0n)
+      yield {
+        name: answer.toString('latin1', at + FUSE_ENTRY_BYTES + 24, at + FUSE_ENTRY_BYTES + 24 + length),
+        node,
+        at,
+      };
+    at += FUSE_ENTRY_BYTES + ((24 + length + 7) & ~7);
   }
 }
 
-export const isEarly = ({ operation, body }: Request): boolean =>
-  operation === OP.WRITE && body.readUInt32LE(EARLY_AT) === 1;
+export const isEarlyAckedWrite = ({ operation, body }: FuseRequest): boolean =>
+  operation === FUSE_OP.WRITE && body.readUInt32LE(EARLY_ACK_FLAG_OFFSET) === 1;
 
 /** Reads a null-terminated name from a request body. */
-export const nameIn = (body: Buffer, from = 0): string => body.toString('latin1', from, body.indexOf(0, from));
+export const readFuseName = (body: Buffer, from = 0): string => body.toString('latin1', from, body.indexOf(0, from));
 
-export function framesIn(content: Buffer): Buffer[] {
+export function splitFrameBatch(content: Buffer): Buffer[] {
   const frames: Buffer[] = [];
   for (let at = 0; at < content.length; at += 4 + frames.at(-1)!.length)
     frames.push(content.subarray(at + 4, at + 4 + content.readUInt32LE(at)));
@@ -244,16 +249,16 @@ export function framesIn(content: Buffer): Buffer[] {
 }
 
 /** Combines several frames into one. */
-export function together(frames: readonly Buffer[]): Buffer {
+export function batchSharedFrames(frames: readonly Buffer[]): Buffer {
   if (frames.length === 1) return frames[0]!;
   const lengths = Buffer.allocUnsafe(frames.length * 4);
   frames.forEach((one, index) => lengths.writeUInt32LE(one.length, index * 4));
   const parts = frames.flatMap((one, index) => [lengths.subarray(index * 4, index * 4 + 4), one]);
-  return Buffer.concat([Buffer.of(FRAME.MANY), ...parts]);
+  return Buffer.concat([Buffer.of(SHARED_FRAME.MANY), ...parts]);
 }
 
 /** A file that programs have open on a machine. */
-export interface OpenFile {
+export interface OpenFileCount {
   node: string;
   count: number;
 }
@@ -277,17 +282,17 @@ export interface HeldLock {
  * abandoned some. If the home server kept its own view, a lost frame could leave a lock that no program holds and that
  * nobody would ever release.
  */
-export interface Hello {
+export interface SharedMountHello {
   /** The id of this mount's session. A different session is unrelated to what was open before. */
   session: string;
-  open: OpenFile[];
+  open: OpenFileCount[];
   /**
    * The open files that no home server has been told about. This is for the machine's next process, not for the home
    * server.
    */
-  quiet?: OpenFile[];
+  quiet?: OpenFileCount[];
   /** The files that are not in `open`, but whose RELEASE is still pending. */
-  closing?: OpenFile[];
+  closing?: OpenFileCount[];
   /** The numbers of the unanswered requests. `open` and `locks` do not include what these have opened and locked. */
   pending?: string[];
   locks: HeldLock[];
@@ -304,14 +309,14 @@ export interface Hello {
   others?: readonly string[];
 }
 
-export interface Welcome {
+export interface HomeWelcome {
   /** A token that changes when the file system was remounted, which means that unsynced data may be lost. */
   mounted: string;
   /** Files whose locks another machine has taken. */
   lost: string[];
 }
 
-export function frame(kind: number, content?: Uint8Array | object): Buffer {
+export function encodeSharedFrame(kind: number, content?: Uint8Array | object): Buffer {
   const bytes =
     content === undefined
       ? Buffer.alloc(0)

@@ -2,21 +2,21 @@
  * A home server's session for one machine's mount: its open files, and as much of its requests as retries need. Pure.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Lock } from './locks.ts';
-import type { Hello } from './protocol.ts';
+import type { SharedFileLock } from './locks.ts';
+import type { SharedMountHello } from './protocol.ts';
 
 /** The number of responses that are kept for a machine's retries. A machine has fewer such requests in flight. */
 const ANSWERS_MAX = 512;
 
 /** A change that a request has made to its machine's state, which the machine learns only from the response. */
-type Effect = { node: bigint; opens: 1 | -1 } | { lock: Lock };
+type Effect = { node: bigint; opens: 1 | -1 } | { lock: SharedFileLock };
 
 export interface RetainedFiles {
   retain(node: bigint, count?: number): void;
   release(node: bigint, count?: number): void;
 }
 
-export class Session {
+export class MountSession {
   readonly client: string;
   readonly id: string;
   /** Whether the machine responds to recalls. */
@@ -48,7 +48,7 @@ export class Session {
   readonly #effects = new Map<bigint, Effect>();
   readonly #files: RetainedFiles;
 
-  constructor(client: string, { session, remembers = false }: Hello, files: RetainedFiles) {
+  constructor(client: string, { session, remembers = false }: SharedMountHello, files: RetainedFiles) {
     this.client = client;
     this.id = session;
     this.remembers = remembers;
@@ -74,13 +74,13 @@ export class Session {
   }
 
   /** Returns the locks that were granted to these requests. */
-  locksOf(pending: ReadonlySet<bigint>): Lock[] {
+  locksOf(pending: ReadonlySet<bigint>): SharedFileLock[] {
     return [...this.#effects].flatMap(([unique, effect]) =>
       pending.has(unique) && 'lock' in effect ? effect.lock : [],
     );
   }
 
-  locked(unique: bigint, lock: Lock): void {
+  locked(unique: bigint, lock: SharedFileLock): void {
     this.#effects.set(unique, { lock });
     this.lost.delete(lock.file);
   }
@@ -114,7 +114,7 @@ export class Session {
   }
 
   /** Replaces the open files with those in a hello, adjusted for what its pending requests have done here. */
-  reopen({ open, closing = [] }: Hello, pending: ReadonlySet<bigint>): void {
+  reopen({ open, closing = [] }: SharedMountHello, pending: ReadonlySet<bigint>): void {
     const counts = new Map<bigint, number>();
     const add = (node: bigint, count: number): void => void counts.set(node, (counts.get(node) ?? 0) + count);
     for (const { node, count } of [...open, ...closing]) add(BigInt(node), count);

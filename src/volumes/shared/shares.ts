@@ -13,10 +13,10 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StagedVolume } from '#src/volumes/process/mounts.ts';
 import { HomeProcesses } from './home-processes.ts';
-import { LIMITS, type Limits } from './limits.ts';
-import { SharedMount, type MountState } from './mount.ts';
-import type { FuseConnection, SharesHost, SharesMachine, StoredMounts } from './ports.ts';
-import { FRAME, frame } from './protocol.ts';
+import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
+import { SharedMount, type SharedMountState } from './mount.ts';
+import type { FuseConnection, SharedVolumesHost, SharedVolumesMachine, StoredMounts } from './ports.ts';
+import { encodeSharedFrame, SHARED_FRAME } from './protocol.ts';
 import { within } from './within.ts';
 
 const TICK_MS = 1000;
@@ -41,7 +41,15 @@ const STOP_MS = 1000;
 const SETTLE_MS = 5;
 
 /** The options that a StorageClass may list in `mountOptions`. */
-export const MOUNT_OPTIONS: readonly string[] = ['ro', 'noatime', 'nodiratime', 'noexec', 'nosuid', 'nodev', 'sync'];
+export const SHARED_MOUNT_OPTIONS: readonly string[] = [
+  'ro',
+  'noatime',
+  'nodiratime',
+  'noexec',
+  'nosuid',
+  'nodev',
+  'sync',
+];
 
 interface Used {
   id: string;
@@ -57,8 +65,8 @@ interface Used {
 }
 
 /** The state of a shared volume that a successor process needs. */
-export interface InheritedFiles {
-  mount?: MountState | undefined;
+export interface InheritedSharedVolume {
+  mount?: SharedMountState | undefined;
   /** The mount token, if this node is the home and its file system stays mounted. */
   mounted?: string | undefined;
 }
@@ -68,15 +76,15 @@ interface Held {
   descriptor: number;
   /** '' for a shared volume's FUSE mount. Otherwise a block device, on which a home server's file system may be. */
   device: string;
-  files?: InheritedFiles;
+  files?: InheritedSharedVolume;
 }
 
-export class Shares {
+export class SharedVolumeManager {
   readonly #folder: string;
-  readonly #host: SharesHost;
-  readonly #machine: SharesMachine;
+  readonly #host: SharedVolumesHost;
+  readonly #machine: SharedVolumesMachine;
   readonly #clock: Clock;
-  readonly #limits: Limits;
+  readonly #limits: SharedVolumeLimits;
   #mounts!: StoredMounts;
   readonly #used = new Map<string, Used>();
   readonly #homes: HomeProcesses;
@@ -85,7 +93,12 @@ export class Shares {
   #ticking: Timer | undefined;
   #isStopped = false;
 
-  constructor(folder: string, host: SharesHost, machine: SharesMachine, limits: Limits = LIMITS) {
+  constructor(
+    folder: string,
+    host: SharedVolumesHost,
+    machine: SharedVolumesMachine,
+    limits: SharedVolumeLimits = SHARED_VOLUME_LIMITS,
+  ) {
     this.#limits = limits;
     this.#machine = machine;
     this.#clock = machine.clock;
@@ -95,7 +108,7 @@ export class Shares {
       isStopped: () => this.#isStopped,
       isUsed: (id) => this.#used.has(id),
       hadHome: (id) => this.#used.get(id)?.mount.hadHome === true || this.#usedBefore.has(id),
-      flagsOf: (id) => this.#mounts.of(id)?.flags.filter((flag) => MOUNT_OPTIONS.includes(flag)) ?? [],
+      flagsOf: (id) => this.#mounts.of(id)?.flags.filter((flag) => SHARED_MOUNT_OPTIONS.includes(flag)) ?? [],
     });
   }
 
@@ -132,7 +145,7 @@ export class Shares {
       await this.#seal(id);
       await this.#machine.unmount(path, { isLazy: true });
       // `ro` is applied to each Pod's own mount instead, so that this mount can be unmounted cleanly.
-      const known = flags.filter((flag) => flag !== 'ro' && MOUNT_OPTIONS.includes(flag));
+      const known = flags.filter((flag) => flag !== 'ro' && SHARED_MOUNT_OPTIONS.includes(flag));
       const connection = await this.#machine.mountFuse(path, ['default_permissions', ...known]);
       const published = this.#mounts.of(id)?.published ?? [];
       await this.#mounts.set({ id, path, type: 'shared', flags, published });
@@ -256,7 +269,7 @@ export class Shares {
 
   // ── a machine that uses a volume ────────────────────────────────────────────────────────────
 
-  #begin(id: string, connection: FuseConnection, before?: MountState): Used {
+  #begin(id: string, connection: FuseConnection, before?: SharedMountState): Used {
     const used: Used = {
       id,
       home: undefined,
@@ -286,7 +299,7 @@ export class Shares {
       used.mount.tick(nowMs);
       if (used.isSeeking && !used.mount.hasHome) continue;
       if (nowMs - used.heardMs > SILENT_MS) this.#lose(used);
-      else this.#sendHome(used, frame(FRAME.BEAT));
+      else this.#sendHome(used, encodeSharedFrame(SHARED_FRAME.BEAT));
     }
   }
 
@@ -305,8 +318,8 @@ export class Shares {
     const used = this.#used.get(id);
     if (used === undefined || used.home !== node) return;
     used.heardMs = this.#clock.monotonicMs();
-    if (bytes[0] === FRAME.WAIT) used.homeSinceMs = used.heardMs;
-    if (bytes[0] === FRAME.ELSEWHERE) this.#lose(used);
+    if (bytes[0] === SHARED_FRAME.WAIT) used.homeSinceMs = used.heardMs;
+    if (bytes[0] === SHARED_FRAME.ELSEWHERE) this.#lose(used);
     else used.mount.receive(bytes, used.heardMs);
   }
 

@@ -7,8 +7,8 @@
  * machine can tell. It marks all tracked files as lost, and the next sync or close of such a file returns an error.
  * Without this, a later `fsync` would succeed for data that no longer exists.
  */
-import { LIMITS } from './limits.ts';
-import { ERRNO } from './protocol.ts';
+import { SHARED_VOLUME_LIMITS } from './limits.ts';
+import { SHARED_ERRNO } from './protocol.ts';
 
 /** Programs must wait for a running sync once the number of unsynced files reaches this multiple of the limit. */
 const WAITING_FACTOR = 4;
@@ -20,7 +20,7 @@ const AGE_MS = 5000;
  */
 const REST_MS_MAX = 30_000;
 
-export class Unsynced {
+export class UnsyncedFileTracker {
   /** The time of each file's first unsynced change, oldest first. */
   #files = new Map<bigint, number>();
   /** The files that are being synced, keyed by the request that syncs them. */
@@ -38,7 +38,11 @@ export class Unsynced {
   nowMs = 0;
 
   /** The age of the changes to `files` is unknown, so they are due for a sync at once. */
-  constructor(files: Iterable<bigint> = [], lost: Iterable<[bigint, number]> = [], filesMax = LIMITS.unsyncedFiles) {
+  constructor(
+    files: Iterable<bigint> = [],
+    lost: Iterable<[bigint, number]> = [],
+    filesMax = SHARED_VOLUME_LIMITS.unsyncedFiles,
+  ) {
     this.#filesMax = filesMax;
     this.#lost = new Map(lost);
     for (const node of files) this.changed(node);
@@ -104,7 +108,7 @@ export class Unsynced {
 
   /** Marks all unsynced changes as lost, because the home server has stopped and its file system was remounted. */
   loseAll(): void {
-    for (const node of this.all) this.#lost.set(node, ERRNO.EIO);
+    for (const node of this.all) this.#lost.set(node, SHARED_ERRNO.EIO);
     this.#files.clear();
     this.#syncing.clear();
   }

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import { OPERATOR_ACTIONS, runVolumeOperatorSim, type OperatorAction } from '#src/lab/sim/volumes/operator.ts';
-import { RECORD_MUTATIONS, type RecordMutation } from '#src/volumes/replication/safeguards.ts';
+import { VOLUME_RECORD_MUTATIONS, type VolumeRecordMutation } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from './seeds.ts';
 
 const FAULTS_MS = 150_000;
@@ -21,7 +21,7 @@ test("under any operator actions, flushed data stays in use or is set aside, and
 });
 
 /** The operator actions that expose each planted bug. */
-const SHOWN_BY: Record<RecordMutation, OperatorAction[]> = {
+const SHOWN_BY: Record<VolumeRecordMutation, OperatorAction[]> = {
   'flush-under-the-old-mark': ['recover'],
   'unknown-writes-overwritten': ['recover'],
   'recorded-size-believed': ['grow', 'restore'],
@@ -30,7 +30,7 @@ const SHOWN_BY: Record<RecordMutation, OperatorAction[]> = {
 };
 const SEEDS_MAX = 300;
 
-for (const mutation of RECORD_MUTATIONS)
+for (const mutation of VOLUME_RECORD_MUTATIONS)
   test(`the volume operator simulation finds the planted bug ${mutation}`, async (t) => {
     const run = { faultsMs: FAULTS_MS, actions: SHOWN_BY[mutation] };
     for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {

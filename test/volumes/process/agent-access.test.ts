@@ -1,14 +1,14 @@
 /** Tests that an agent's messages wait for the cluster's permission, and that this wait is bounded. */
 import test from 'ava';
-import { AgentAccess } from '#src/volumes/process/agent-access.ts';
-import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
+import { AgentVolumeAccess } from '#src/volumes/process/agent-access.ts';
+import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('while the cluster does not answer, AgentAccess reports a problem and eventually rejects every waiting message', async (t) => {
   const { clock, move } = byHand();
-  const problems = new ProcessProblems();
+  const problems = new VolumeProcessProblems();
   let asked = 0;
-  const access = new AgentAccess({
+  const access = new AgentVolumeAccess({
     clock,
     problems,
     recordOf: () => undefined,

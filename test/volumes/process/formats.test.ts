@@ -7,8 +7,8 @@ import { existsSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { command, format } from '#src/volumes/process/device.ts';
-import { EXT4_FEATURES, FORMATS, isHalfFormatted, XFS_BYTES_MIN } from '#src/volumes/process/formats.ts';
+import { format, runVolumeCommand } from '#src/volumes/process/device.ts';
+import { EXT4_FEATURES, FILE_SYSTEM_FORMATTERS, isHalfFormatted, XFS_BYTES_MIN } from '#src/volumes/process/formats.ts';
 import { needs } from '#test/support/needs.ts';
 
 const OLD = process.env['KONTIKI_OLD_E2FSPROGS'];
@@ -31,7 +31,8 @@ function diskOf(t: ExecutionContext, bytes = 32 * 1024 * 1024): string {
 }
 
 async function featuresOf(disk: string): Promise<string[]> {
-  const [, features = ''] = /^Filesystem features: +(.*)$/m.exec(await command('dumpe2fs', ['-h', disk])) ?? [];
+  const [, features = ''] =
+    /^Filesystem features: +(.*)$/m.exec(await runVolumeCommand('dumpe2fs', ['-h', disk])) ?? [];
   return features.split(' ').toSorted();
 }
 
@@ -40,7 +41,9 @@ withExt4('ext4 has the same features whatever the defaults of the machine are', 
   writeFileSync(`${disk}.conf`, NEWER_DEFAULTS);
   const hasOrphanFile = !/ 1\.4[0-6]/.test(spawnSync('/sbin/mke2fs', ['-V'], { encoding: 'utf8' }).stderr);
   const settings = hasOrphanFile ? [`MKE2FS_CONFIG=${disk}.conf`] : [];
-  await FORMATS['ext4']!(disk, (program, args) => command('env', [...settings, program, ...args]));
+  await FILE_SYSTEM_FORMATTERS['ext4']!(disk, (program, args) =>
+    runVolumeCommand('env', [...settings, program, ...args]),
+  );
   t.deepEqual(await featuresOf(disk), EXT4_FEATURES.toSorted());
   if (OLD !== undefined) t.notThrows(() => execFileSync(join(OLD, 'e2fsck'), ['-f', '-p', disk]));
 });
@@ -49,17 +52,19 @@ needs('KONTIKI_OLD_E2FSPROGS', OLD !== undefined)(
   'mke2fs older than 1.47 creates an ext4 file system with the same features',
   async (t) => {
     const disk = diskOf(t);
-    await FORMATS['ext4']!(disk, (_program, args) => command(join(OLD!, 'mke2fs'), ['-t', 'ext4', ...args]));
+    await FILE_SYSTEM_FORMATTERS['ext4']!(disk, (_program, args) =>
+      runVolumeCommand(join(OLD!, 'mke2fs'), ['-t', 'ext4', ...args]),
+    );
     t.deepEqual(await featuresOf(disk), EXT4_FEATURES.toSorted());
-    await command('e2fsck', ['-f', '-p', disk]);
+    await runVolumeCommand('e2fsck', ['-f', '-p', disk]);
   },
 );
 
 withExt4('the error for a failed file system tool shows its error message, not its usage text', async (t) => {
-  await t.throwsAsync(command('mkfs.ext4', ['-q', '-E', 'unknown=1', diskOf(t)]), {
+  await t.throwsAsync(runVolumeCommand('mkfs.ext4', ['-q', '-E', 'unknown=1', diskOf(t)]), {
     message: /failed: Bad option\(s\) specified: unknown$/,
   });
-  await t.throwsAsync(command('resize2fs', ['-y']), { message: /invalid option -- 'y'$/ });
+  await t.throwsAsync(runVolumeCommand('resize2fs', ['-y']), { message: /invalid option -- 'y'$/ });
 });
 
 needs('xfsprogs', existsSync('/sbin/mkfs.xfs'))(
@@ -69,7 +74,7 @@ needs('xfsprogs', existsSync('/sbin/mkfs.xfs'))(
     const first = (): Buffer => execFileSync('head', ['-c', '4096', disk]);
     await format(disk, 'xfs');
     t.false(isHalfFormatted(first(), 'xfs'));
-    await command('xfs_db', ['-x', '-c', 'sb 0', '-c', 'write inprogress 1', disk]);
+    await runVolumeCommand('xfs_db', ['-x', '-c', 'sb 0', '-c', 'write inprogress 1', disk]);
     t.true(isHalfFormatted(first(), 'xfs'));
     await format(disk, 'xfs');
     t.false(isHalfFormatted(first(), 'xfs'));

@@ -3,15 +3,15 @@
  * resolved.
  */
 import test from 'ava';
-import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
-import { Growth } from '#src/volumes/shared/growth.ts';
+import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
+import { SharedVolumeGrower } from '#src/volumes/shared/growth.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 function home() {
   const { clock, move } = byHand();
-  const problems = new ProcessProblems();
+  const problems = new VolumeProcessProblems();
   const volume = { wanted: 2, has: 1, isHere: true, isBusy: true, remounts: 0 };
-  const growth = new Growth({
+  const growth = new SharedVolumeGrower({
     clock,
     problems,
     log: () => undefined,

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import { decodeFromCopy, decodeToCopy, encodeFromCopy, encodeToCopy } from '#src/volumes/process/link-frames.ts';
-import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
+import type { MessageFromCopy, MessageToCopy } from '#src/volumes/replication/messages.ts';
 
 /** Joins the parts of a frame and strips its length prefix. */
 const frameOf = (parts: Uint8Array[]): Buffer => Buffer.concat(parts).subarray(4);
@@ -10,7 +10,7 @@ const SESSION = { generation: 3, session: 7 };
 const WELCOME = { type: 'welcome', session: 7, even: 5, busyMs: 0, lost: true, marks: Float64Array.of(4, 0) } as const;
 const PROOF = { acknowledged: 9, flushGeneration: 3, flushId: 8, isMoved: true, isRebooted: false };
 
-const TO_COPY: [kind: number, ToCopy][] = [
+const TO_COPY: [kind: number, MessageToCopy][] = [
   [0, { type: 'hello', ...SESSION, wantsProof: true }],
   [5, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0 }],
   [8, { type: 'even', ...SESSION, id: 1, even: 5, hot: 0, floor: 4 }],
@@ -23,7 +23,7 @@ for (const [kind, message] of TO_COPY)
     t.like(decodeToCopy(frame), { volume: 'pvc-1', message });
   });
 
-const FROM_COPY: [kind: number, FromCopy][] = [
+const FROM_COPY: [kind: number, MessageFromCopy][] = [
   [0, WELCOME],
   [1, { type: 'refused', generation: 3 }],
   [6, { type: 'refused', ...SESSION }],

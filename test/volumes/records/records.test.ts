@@ -5,25 +5,25 @@
 import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { createProcessClient } from '#src/volumes/records/process-client.ts';
+import { createVolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { createVolumesController } from '#src/volumes/records/controller.ts';
 import { createVolumeRecords } from '#src/volumes/records/records.ts';
-import { UNUSED, type News, type Room } from '#src/volumes/records/messages.ts';
+import { NO_VOLUMES_MARK, type NodeVolumeUpdate, type NodeStorageReport } from '#src/volumes/records/messages.ts';
 import {
-  choosePlaces,
-  costOfLoss,
-  repairedCopies,
-  orderedCopies,
-  REPLACE_MS,
-  type CopiesOrder,
+  chooseCopyNodes,
+  describeNodeLossCost,
+  replaceLostCopies,
+  addOrRemoveCopy,
+  COPY_REPLACE_DELAY_MS,
+  type VolumeCopyCommand,
 } from '#src/volumes/records/placement.ts';
-import { refusalOf } from '#src/volumes/records/allowed-changes.ts';
-import { lostWith, viewOf } from '#src/volumes/records/reports.ts';
+import { checkVolumeRecordChange } from '#src/volumes/records/allowed-changes.ts';
+import { buildVolumeView, describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { Fault } from '#src/base/fault.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
-import { createAudit } from '#src/volumes/records/audit.ts';
+import { createVolumeRecordAudit } from '#src/volumes/records/audit.ts';
 
 const GB = 1024 ** 3;
 const place = (node: string, free: number, zone?: string) => ({ node, freeBytes: free * GB, zone });
@@ -43,7 +43,7 @@ const PLACES: [string, ReturnType<typeof place>[], number, string | undefined, s
 for (const [title, places, count, first, want] of PLACES)
   test(`places: ${title}`, (t) => {
     t.deepEqual(
-      choosePlaces(places, { bytes: 2 * GB, count, first }).map(({ node }) => node),
+      chooseCopyNodes(places, { bytes: 2 * GB, count, first }).map(({ node }) => node),
       want,
     );
   });
@@ -110,14 +110,14 @@ const CHANGES: [string, VolumeRecord, VolumeRecord, RegExp | undefined][] = [
 ];
 for (const [title, before, to, want] of CHANGES)
   test(`changes: ${title}`, (t) => {
-    const why = refusalOf(before, to);
+    const why = checkVolumeRecordChange(before, to);
     if (want === undefined) t.is(why, undefined);
     else t.regex(why ?? '', want);
   });
 
 const three = { ...RECORD, copies: [...RECORD.copies, { node: 'c', state: 'whole' as const }] };
 const snapshots = [{ id: 's', at: '', bytes: GB, nodes: ['b'] }];
-const ORDERS: [string, VolumeRecord, CopiesOrder, string[], string[] | RegExp][] = [
+const ORDERS: [string, VolumeRecord, VolumeCopyCommand, string[], string[] | RegExp][] = [
   ['a further copy goes to the emptiest disk', RECORD, { add: '' }, ['a', 'b', 'c', 'd'], ['a', 'b', 'c']],
   ['… or where it is wanted', RECORD, { add: 'd' }, ['a', 'b', 'c', 'd'], ['a', 'b', 'd']],
   ['a node has one copy', RECORD, { add: 'b' }, ['a', 'b', 'c'], /b has a copy of it already/],
@@ -165,7 +165,7 @@ const ORDERS: [string, VolumeRecord, CopiesOrder, string[], string[] | RegExp][]
 for (const [title, record, order, there, want] of ORDERS)
   test(`orders: ${title}`, (t) => {
     const places = there.map((node) => place(node, 5));
-    const result = (): VolumeRecord => orderedCopies(record, order, places);
+    const result = (): VolumeRecord => addOrRemoveCopy(record, order, places);
     if (want instanceof RegExp) {
       t.throws(result, { message: want });
       return;
@@ -178,15 +178,15 @@ const behind = { ...RECORD, copies: [RECORD.copies[0]!, { node: 'b', state: 'beh
 const MENDS: [string, VolumeRecord, Record<string, number>, string[], string[] | undefined][] = [
   ['nobody is away', RECORD, {}, ['a', 'b', 'c'], undefined],
   ['a node that is away for a moment keeps its copy', behind, { b: 1000 }, ['a', 'c'], undefined],
-  ['one that is away for long is replaced', behind, { b: REPLACE_MS }, ['a', 'c'], ['a', 'c']],
+  ['one that is away for long is replaced', behind, { b: COPY_REPLACE_DELAY_MS }, ['a', 'c'], ['a', 'c']],
   [
     '… and stays, too, if it alone has a snapshot',
     { ...behind, snapshots },
-    { b: REPLACE_MS },
+    { b: COPY_REPLACE_DELAY_MS },
     ['a', 'c'],
     ['a', 'c', 'b'],
   ],
-  ['… not where there is no other node', behind, { b: REPLACE_MS }, ['a'], undefined],
+  ['… not where there is no other node', behind, { b: COPY_REPLACE_DELAY_MS }, ['a'], undefined],
   ['a node that has left the cluster holds no copy', behind, { b: Infinity }, ['a'], ['a']],
   ['a whole copy stays until the writer has said that it is behind', RECORD, { b: Infinity }, ['a', 'c'], undefined],
   ['the last whole copy is waited for', behind, { a: Infinity }, ['b', 'c'], undefined],
@@ -195,7 +195,7 @@ const MENDS: [string, VolumeRecord, Record<string, number>, string[], string[] |
 for (const [title, record, away, there, want] of MENDS)
   test(`mending: ${title}`, (t) => {
     const places = there.map((node) => place(node, 5));
-    const copies = repairedCopies(record, { awayMs: (node) => away[node] ?? 0, places });
+    const copies = replaceLostCopies(record, { awayMs: (node) => away[node] ?? 0, places });
     t.deepEqual(
       copies?.map(({ node }) => node),
       want,
@@ -204,21 +204,21 @@ for (const [title, record, away, there, want] of MENDS)
 
 test('costOfLoss describes for the user what the loss of a node would do to a volume', (t) => {
   t.is(
-    costOfLoss(RECORD, () => true),
+    describeNodeLossCost(RECORD, () => true),
     'any node may be lost',
   );
   t.is(
-    costOfLoss(RECORD, (node) => node === 'b'),
+    describeNodeLossCost(RECORD, (node) => node === 'b'),
     'the loss of b loses the data',
   );
   t.is(
-    costOfLoss(behind, (node) => node === 'b'),
+    describeNodeLossCost(behind, (node) => node === 'b'),
     'cannot be used until a is back',
   );
 });
 
 /** Builds a fake cluster. `states` has the volume states that each node's volume process reports. */
-function cluster(rooms: Record<string, number>, states: Record<string, Room['states']> = {}) {
+function cluster(rooms: Record<string, number>, states: Record<string, NodeStorageReport['states']> = {}) {
   const replica = memoryReplica();
   const records = createVolumeRecords(replica);
   const peers = {
@@ -228,7 +228,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, Room['sta
         freeBytes: rooms[node] * GB,
         states: states[node] ?? {},
         reportsCopies: node in states,
-      } satisfies Room);
+      } satisfies NodeStorageReport);
     },
   };
   const attached = new Set<string>();
@@ -294,7 +294,7 @@ test('when no server can store volumes, an agent still cannot take over or delet
 
 test('a shared volume gets another file server only when the cluster cannot reach the current one', async (t) => {
   const rooms: Record<string, number> = { a: 5, b: 9 };
-  const states: Record<string, Room['states']> = { a: { 'pvc-1': { state: 'serving' } } };
+  const states: Record<string, NodeStorageReport['states']> = { a: { 'pvc-1': { state: 'serving' } } };
   const { keeper } = cluster(rooms, states);
   for (const node of ['a', 'b']) await keeper.answer(node, { place: { address: '192.0.2.1:1' } });
   const made = (await keeper.answer('a', {
@@ -330,10 +330,10 @@ test('a volume record is created only once, can be changed only from its latest 
   t.true(changed.revision! > revision);
   const late = keeper.answer('b', { change: { id: 'pvc-1', revision, to: { ...taken, writer: 'b' } } });
   t.is((await t.throwsAsync<Fault>(late)).code, 'VOLUME_CHANGED');
-  const news = (await keeper.answer('b', { look: true })) as News;
+  const news = (await keeper.answer('b', { look: true })) as NodeVolumeUpdate;
   t.deepEqual(news.records, [changed]);
   t.is(news.peers['b'], '192.0.2.1:98');
-  t.deepEqual(((await keeper.answer('c', { look: true })) as News).records, []);
+  t.deepEqual(((await keeper.answer('c', { look: true })) as NodeVolumeUpdate).records, []);
   const { mark } = records.local();
   await keeper.answer('a', { remove: 'pvc-1' });
   t.deepEqual(records.local().records, []);
@@ -348,7 +348,7 @@ test('a volume record is created only once, can be changed only from its latest 
 const FACTS = { bytes: GB, generation: 4, even: 4 * 2 ** 32 + 5, cluster: 'before', cuts: [] };
 
 test('after a cluster restore, a volume gets no writer until its copies have reported, and continues from the newest copy', async (t) => {
-  const states: Record<string, Room['states']> = { a: {}, c: {} };
+  const states: Record<string, NodeStorageReport['states']> = { a: {}, c: {} };
   const { records, keeper } = cluster({ a: 5, c: 5 }, states);
   for (const node of ['a', 'b', 'c']) await keeper.answer(node, { place: { address: `${node}:1` } });
   const { revision = 0, ...stored } = await records.create({ ...FREE, formatted: true, cluster: 'before' });
@@ -378,15 +378,15 @@ test('after a cluster restore, a volume without a record gets one from its copie
 
 test('lostWith lists the volumes and snapshots of a leaving node that no confirmed copy on another node has', (t) => {
   const record = { ...FREE, snapshots, formatted: true, revision: 1 };
-  const roomWith = (copy: typeof FACTS | object): Room => ({
+  const roomWith = (copy: typeof FACTS | object): NodeStorageReport => ({
     freeBytes: 0,
     reportsCopies: true,
     states: { 'pvc-1': { revision: 1, copy: { ...FACTS, ...copy } } },
   });
   const lost = (node: string, a: object, b: object): string[] =>
-    lostWith(
+    describeLossWithNode(
       node,
-      viewOf(
+      buildVolumeView(
         record,
         new Map([
           ['a', roomWith(a)],
@@ -404,7 +404,10 @@ test('a new machine with the name of a lost one does not have the last copy of a
   const record = { ...FREE, formatted: true, revision: 1, cluster: 'before' };
   const lostWithMark = (even: number): string[] => {
     const states = { 'pvc-1': { revision: 1, copy: { ...FACTS, even } } };
-    return lostWith('a', viewOf(record, new Map([['a', { freeBytes: 0, reportsCopies: true, states }]]), 'now'));
+    return describeLossWithNode(
+      'a',
+      buildVolumeView(record, new Map([['a', { freeBytes: 0, reportsCopies: true, states }]]), 'now'),
+    );
   };
   t.deepEqual(lostWithMark(0), []);
   t.true(lostWithMark(FACTS.even).includes('the last whole copy of pvc-1'));
@@ -422,7 +425,7 @@ test("a node's volume process exits five minutes after the cluster's last volume
   let started = 0;
   const told: object[] = [];
   const peers: Record<string, string> = {};
-  const carrier = createProcessClient({
+  const carrier = createVolumeProcessSupervisor({
     process: {
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
@@ -459,7 +462,7 @@ test("a node's volume process exits five minutes after the cluster's last volume
   carrier.start();
   await advance(1000);
   t.deepEqual([started, peers['a']], [1, '192.0.2.1:7444']);
-  mark = UNUSED;
+  mark = NO_VOLUMES_MARK;
   await advance(4 * 60_000);
   t.false(told.some((said) => 'end' in said));
   await advance(2 * 60_000);
@@ -474,7 +477,7 @@ test("a node's volume process exits five minutes after the cluster's last volume
 
 test('a node does not confirm a volume copy whose file is gone, even before its volume process has noticed', async (t) => {
   const copy = { bytes: GB, generation: 1, even: 1, cuts: [] };
-  const carrier = createProcessClient({
+  const carrier = createVolumeProcessSupervisor({
     process: {
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
@@ -506,7 +509,7 @@ test('a hung volume process is reported as a node problem and confirms no copy, 
   let problems = {} as object | undefined;
   let pings = 0;
   let say: (message: object) => void;
-  const carrier = createProcessClient({
+  const carrier = createVolumeProcessSupervisor({
     process: {
       program: { id: 'same', command: [] },
       exchange: () => t.fail() as never,
@@ -552,8 +555,8 @@ test('a hung volume process is reported as a node problem and confirms no copy, 
 test('a volume whose copies were all found empty gets no new writer', async (t) => {
   const copies = [{ node: 'a', state: 'whole', isEmpty: true } as const];
   const record = { id: 'pvc-1', bytes: GB, wanted: 1, generation: 1, snapshots: [], copies, cluster: 'c' };
-  const records = { localRecord: () => record } as unknown as Parameters<typeof createAudit>[0]['records'];
-  const audit = createAudit({ records, cluster: 'c', rooms: () => t.fail() as never, log: memoryLog() });
+  const records = { localRecord: () => record } as unknown as Parameters<typeof createVolumeRecordAudit>[0]['records'];
+  const audit = createVolumeRecordAudit({ records, cluster: 'c', rooms: () => t.fail() as never, log: memoryLog() });
   await t.throwsAsync(audit.beforeWriter('pvc-1', { ...record, writer: 'a', generation: 2 }), { message: /had data/ });
   await t.notThrowsAsync(audit.beforeWriter('pvc-1', { ...record, isDeleted: true }));
 });

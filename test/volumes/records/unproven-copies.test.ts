@@ -2,8 +2,8 @@
 import test from 'ava';
 
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { audited, type CopyFacts } from '#src/volumes/records/lineage.ts';
-import { costOfLoss, orderedCopies } from '#src/volumes/records/placement.ts';
+import { auditVolumeRecord, type VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
+import { addOrRemoveCopy, describeNodeLossCost } from '#src/volumes/records/placement.ts';
 
 const RECORD: VolumeRecord = {
   id: 'pvc-1',
@@ -17,7 +17,7 @@ const RECORD: VolumeRecord = {
     { node: 'b', state: 'whole' },
   ],
 };
-const NEWEST: CopyFacts = { bytes: 2 ** 20, generation: 1, even: 20, floor: 19, cuts: [] };
+const NEWEST: VolumeCopyMetadata = { bytes: 2 ** 20, generation: 1, even: 20, floor: 19, cuts: [] };
 
 for (const [condition, facts, wanted] of [
   ['has the same mark', {}, { state: 'whole' }],
@@ -30,28 +30,28 @@ for (const [condition, facts, wanted] of [
       ['a', { ...NEWEST, ...facts }],
       ['b', NEWEST],
     ]);
-    t.deepEqual(audited(RECORD, reports).copies, [{ node: 'a', ...wanted }, RECORD.copies[1]]);
+    t.deepEqual(auditVolumeRecord(RECORD, reports).copies, [{ node: 'a', ...wanted }, RECORD.copies[1]]);
   });
 
 test('when all unused copies were moved, one stays in sync and the other is compared with it', (t) => {
   const reports = new Map(['a', 'b'].map((node) => [node, { ...NEWEST, isMoved: true }]));
-  t.deepEqual(audited(RECORD, reports).copies, [RECORD.copies[0], { node: 'b', state: 'behind', since: 1 }]);
+  t.deepEqual(auditVolumeRecord(RECORD, reports).copies, [RECORD.copies[0], { node: 'b', state: 'behind', since: 1 }]);
 });
 
 test('a volume whose copies differ is not reported as safe to fail over, and removing one of them clears the mismatch', (t) => {
   const record = { ...RECORD, mismatch: { nodes: ['a', 'b'], regions: 3 } };
   t.regex(
-    costOfLoss(record, () => true),
+    describeNodeLossCost(record, () => true),
     /^its copies differ/,
   );
-  t.false('mismatch' in orderedCopies(record, { remove: 'b' }, [{ node: 'a', freeBytes: 0 }]));
+  t.false('mismatch' in addOrRemoveCopy(record, { remove: 'b' }, [{ node: 'a', freeBytes: 0 }]));
 });
 
 test('while two volume copies may still differ, removing a third requests a comparison, and adding a copy is rejected', (t) => {
   const copies = [...RECORD.copies, { node: 'c', state: 'whole' as const }];
   const record = { ...RECORD, copies, mismatch: { nodes: ['a', 'b', 'c'], regions: 1, odd: 'c' } };
   const places = ['a', 'b', 'c'].map((node) => ({ node, freeBytes: 2 ** 30 }));
-  const left = orderedCopies(record, { remove: 'b' }, places);
+  const left = addOrRemoveCopy(record, { remove: 'b' }, places);
   t.like(left, { mismatch: { nodes: ['a', 'c'], odd: undefined }, verifyRequest: 1 });
-  t.throws(() => orderedCopies(left, { add: 'b' }, places), { message: /^its copies differ/ });
+  t.throws(() => addOrRemoveCopy(left, { add: 'b' }, places), { message: /^its copies differ/ });
 });

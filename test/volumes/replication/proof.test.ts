@@ -1,7 +1,7 @@
 /** Tests that tell volume copies whose disks were rolled back from copies that were only unreachable. */
 import test from 'ava';
 
-import { COMPARED_BLOCK_BYTES, REGION_BYTES, SILENT_MS } from '#src/volumes/replication/messages.ts';
+import { COMPARED_BLOCK_BYTES, COPY_UNRESPONSIVE_MS, REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { REGIONS, Volume } from './volume.ts';
 
 /** A time that is long enough for the writer to advance its mark twice. */
@@ -33,7 +33,7 @@ test('a copy that returns after a reboot gets only the regions written meanwhile
   t.is(volume.states(), 'a whole, b behind');
   volume.restart('b', { life: '2' });
   volume.reconnect('b');
-  volume.pass(SILENT_MS);
+  volume.pass(COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
   t.is(volume.disks.get('b')!.writtenBytes, REGION_BYTES);
@@ -48,7 +48,7 @@ test('a copy that was rolled back while it was behind is compared in full, and g
   commit(volume, 5, 3);
   volume.restart('b', { files: monday, life: '2' });
   volume.reconnect('b');
-  volume.pass(SILENT_MS);
+  volume.pass(COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
   t.is(hashedRegions(volume, 'b'), REGIONS);
@@ -62,7 +62,7 @@ test('a region that is equal again after two writes gets a new mark on the compa
   commit(volume, 2, 1);
   volume.restart('b', { files: monday, life: '2' });
   volume.reconnect('b');
-  volume.pass(SILENT_MS);
+  volume.pass(COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.is(volume.disks.get('b')!.writtenBytes, 0);
   t.true(volume.disks.get('b')!.marks[2]! >= volume.disks.get('a')!.marks[2]!);
@@ -80,7 +80,7 @@ for (const [how, life] of [
     volume.restart('b', { files: before, life });
     volume.reconnect('b');
     t.is(volume.states(), 'a whole, b behind');
-    volume.pass(SILENT_MS);
+    volume.pass(COPY_UNRESPONSIVE_MS);
     t.is(volume.states(), 'a whole, b whole');
     t.true(volume.areEqual('a', 'b'));
   });
@@ -91,7 +91,7 @@ test('an in-sync copy whose process restarts with unflushed writes stays in sync
   const { changes } = volume;
   volume.restart('b', {});
   volume.reconnect('b');
-  volume.pass(SILENT_MS);
+  volume.pass(COPY_UNRESPONSIVE_MS);
   t.is(volume.changes, changes);
 });
 
@@ -102,7 +102,7 @@ test('a folder from a backup with current marks and old data is compared in full
   volume.restart('b', { files: { ...volume.disks.get('b')!.image(), data }, origin: 'restored' });
   volume.open('b');
   t.deepEqual([...volume.ask('read', 2 * REGION_BYTES + 7, 1)!.data!], [2]);
-  volume.pass(SILENT_MS);
+  volume.pass(COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
 });
@@ -148,7 +148,7 @@ test('a copy that was only unreachable during a takeover is neither set aside no
   commit(volume, 3, 3);
   volume.restart('a', { life: '2' });
   volume.reconnect('a');
-  volume.pass(SILENT_MS);
+  volume.pass(COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b whole');
   t.true(volume.areEqual('a', 'b'));
   t.is(hashedRegions(volume, 'a'), 0);

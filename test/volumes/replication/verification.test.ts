@@ -1,7 +1,7 @@
 /** Tests of the comparison between volume copies that are recorded as in sync. */
 import test from 'ava';
 
-import { REGION_BYTES, TICK_MS } from '#src/volumes/replication/messages.ts';
+import { REGION_BYTES, WRITER_TICK_MS } from '#src/volumes/replication/messages.ts';
 import { REGIONS, Volume } from './volume.ts';
 
 const PASS_MS = 20_000;
@@ -32,7 +32,7 @@ test('the background comparison takes two regions per tick, and rests after a pa
   volume.disks.get('b')!.data.set(volume.disks.get('a')!.data);
   const { changes } = volume;
   volume.pass(PASS_MS, () => volume.writer.comparedRegions > 0);
-  volume.pass(TICK_MS);
+  volume.pass(WRITER_TICK_MS);
   t.is(volume.writer.comparedRegions, 4);
   volume.pass(10 * PASS_MS);
   t.is(volume.writer.comparedRegions, REGIONS);
@@ -91,7 +91,7 @@ test('a volume with a mismatch is compared again as soon as a replacement for on
   volume.add('c');
   volume.edit({ copies: [volume.record.copies[0]!, { node: 'c', state: 'behind' }] });
   t.truthy(volume.record.mismatch);
-  volume.pass(4 * TICK_MS);
+  volume.pass(4 * WRITER_TICK_MS);
   t.is(volume.states(), 'a whole, c whole');
   t.false('mismatch' in volume.record);
 });

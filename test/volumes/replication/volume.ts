@@ -1,32 +1,43 @@
 /** Test fixture: the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
-import { crcsOf, hashesOf } from '#src/volumes/process/block-sums.ts';
-import { Copy, type CopyHead, type DiskWork, type Progress } from '#src/volumes/replication/copy.ts';
-import { type DiskError, LEASE_MS, REGION_BYTES, TICK_MS, type ToCopy } from '#src/volumes/replication/messages.ts';
-import { Writer, type Answer, type WriterRecord } from '#src/volumes/replication/writer.ts';
+import { blockComparisonHashes, blockCrcs } from '#src/volumes/process/block-sums.ts';
+import {
+  type CopyDiskOperation,
+  type CopyProgress,
+  CopyProtocol,
+  type VolumeCopyHeader,
+} from '#src/volumes/replication/copy.ts';
+import {
+  type DiskError,
+  type MessageToCopy,
+  REGION_BYTES,
+  WRITER_LEASE_MS,
+  WRITER_TICK_MS,
+} from '#src/volumes/replication/messages.ts';
+import { VolumeWriter, type WriterResponse, type WriterRecord } from '#src/volumes/replication/writer.ts';
 
 export const REGIONS = 8;
 
 /** The files that a volume copy has on its disk. */
 export interface Files {
   data: Uint8Array;
-  head?: CopyHead;
+  head?: VolumeCopyHeader;
   marks: Float64Array;
-  progress?: Progress;
+  progress?: CopyProgress;
 }
 
 export class Disk implements Files {
   data: Uint8Array = new Uint8Array(REGIONS * REGION_BYTES);
-  head?: CopyHead;
+  head?: VolumeCopyHeader;
   marks: Float64Array = new Float64Array(REGIONS);
-  progress?: Progress;
+  progress?: CopyProgress;
   /**
    * `refuse` returns the error with which the disk fails an operation, if any. `work` lists the operations that were
    * requested.
    */
-  refuse: (work: DiskWork) => DiskError | undefined = () => undefined;
-  work: DiskWork[] = [];
+  refuse: (work: CopyDiskOperation) => DiskError | undefined = () => undefined;
+  work: CopyDiskOperation[] = [];
 
-  do(work: DiskWork): { data?: Uint8Array; error?: DiskError } {
+  do(work: CopyDiskOperation): { data?: Uint8Array; error?: DiskError } {
     this.work.push(work);
     const error = this.refuse(work);
     if (error !== undefined) return { error };
@@ -37,7 +48,9 @@ export class Disk implements Files {
       for (const [region, mark] of work.marks) this.marks[region] = mark;
     }
     if (work.type === 'checksums')
-      return { data: (work.isQuick ? crcsOf : hashesOf)(this.data.subarray(work.at, work.at + work.length)) };
+      return {
+        data: (work.isQuick ? blockCrcs : blockComparisonHashes)(this.data.subarray(work.at, work.at + work.length)),
+      };
     return work.type === 'read' ? { data: this.data.slice(work.at, work.at + work.length) } : {};
   }
 
@@ -56,13 +69,13 @@ export class Disk implements Files {
 export class Volume {
   nowMs = 0;
   record: WriterRecord;
-  writer!: Writer;
+  writer!: VolumeWriter;
   readonly disks = new Map<string, Disk>();
-  readonly copies = new Map<string, Copy>();
+  readonly copies = new Map<string, CopyProtocol>();
   readonly down = new Set<string>();
   /** Nodes that are never asked for a proof, as if they ran an earlier release. */
   readonly earlier = new Set<string>();
-  readonly answers = new Map<number, Answer>();
+  readonly answers = new Map<number, WriterResponse>();
   changes = 0;
   #next = 1;
 
@@ -74,7 +87,7 @@ export class Volume {
 
   add(node: string): void {
     this.disks.set(node, new Disk());
-    this.copies.set(node, new Copy({ regions: REGIONS, life: '1', origin: 'first', nowMs: this.nowMs }));
+    this.copies.set(node, new CopyProtocol({ regions: REGIONS, life: '1', origin: 'first', nowMs: this.nowMs }));
   }
 
   /**
@@ -89,7 +102,7 @@ export class Volume {
     const { head, marks, progress } = disk;
     const stored = head && { stored: { head, marks } };
     this.disks.set(node, disk);
-    this.copies.set(node, new Copy({ ...stored, progress, regions: REGIONS, life, origin, nowMs: this.nowMs }));
+    this.copies.set(node, new CopyProtocol({ ...stored, progress, regions: REGIONS, life, origin, nowMs: this.nowMs }));
   }
 
   /** Makes the node reachable again, over a new link. */
@@ -103,11 +116,11 @@ export class Volume {
   open(node: string): number {
     const { revision, generation } = this.record;
     this.record = { ...this.record, generation: generation + 1, writer: node, revision: revision! + 1 };
-    this.writer = new Writer({ node, record: this.record, nowMs: this.nowMs });
+    this.writer = new VolumeWriter({ node, record: this.record, nowMs: this.nowMs });
     for (const one of this.copies.keys()) this.writer.linked(one, this.nowMs);
     this.pump();
     const beganMs = this.nowMs;
-    this.pass(2 * LEASE_MS, () => this.writer.state === 'serving');
+    this.pass(2 * WRITER_LEASE_MS, () => this.writer.state === 'serving');
     return this.nowMs - beganMs;
   }
 
@@ -120,13 +133,13 @@ export class Volume {
 
   pass(ms: number, isEnough = (): boolean => false): void {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs && !isEnough();) {
-      this.nowMs += TICK_MS;
+      this.nowMs += WRITER_TICK_MS;
       this.writer.tick(this.nowMs);
       this.pump();
     }
   }
 
-  ask(type: 'write' | 'read' | 'flush', at = 0, bytes: number | number[] = []): Answer | undefined {
+  ask(type: 'write' | 'read' | 'flush', at = 0, bytes: number | number[] = []): WriterResponse | undefined {
     const request = this.#next++;
     if (type === 'write') this.writer.write(request, at, Uint8Array.from(bytes as number[]), this.nowMs);
     else if (type === 'read') this.writer.read(request, at, bytes as number, this.nowMs);
@@ -157,7 +170,7 @@ export class Volume {
     }
   }
 
-  #deliver(to: string, message: ToCopy): void {
+  #deliver(to: string, message: MessageToCopy): void {
     const copy = this.copies.get(to)!;
     const disk = this.disks.get(to)!;
     const isPlain = message.type === 'hello' && this.earlier.has(to);

@@ -1,8 +1,13 @@
 /** Tests of the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
 import test from 'ava';
 
-import { Copy } from '#src/volumes/replication/copy.ts';
-import { LEASE_MS, REGION_BYTES, SILENT_MS, TICK_MS } from '#src/volumes/replication/messages.ts';
+import { CopyProtocol } from '#src/volumes/replication/copy.ts';
+import {
+  COPY_UNRESPONSIVE_MS,
+  REGION_BYTES,
+  WRITER_LEASE_MS,
+  WRITER_TICK_MS,
+} from '#src/volumes/replication/messages.ts';
 import type { WriterRecord } from '#src/volumes/replication/writer.ts';
 import { REGIONS, Volume } from './volume.ts';
 
@@ -51,9 +56,9 @@ test('flushes wait for an unresponsive copy until the record marks it as behind,
   t.truthy(volume.ask('write', 5, [7]));
   t.is(volume.ask('flush'), undefined);
   t.is(volume.ask('read', 5, 1), undefined, 'nor is it read before all have it');
-  volume.pass(SILENT_MS - TICK_MS);
+  volume.pass(COPY_UNRESPONSIVE_MS - WRITER_TICK_MS);
   t.is(volume.states(), 'a whole, b whole');
-  volume.pass(3 * TICK_MS);
+  volume.pass(3 * WRITER_TICK_MS);
   t.is(volume.states(), 'a whole, b behind');
   t.truthy(volume.answers.get(REGIONS + 2));
   t.deepEqual([...volume.answers.get(REGIONS + 3)!.data!], [7]);
@@ -80,7 +85,7 @@ test("a cleanly closed volume is taken over at once, and an open one only after 
   t.is(volume.writer.endReason, 'closed');
   t.is(volume.open('b'), 0);
   const ms = volume.open('a');
-  t.true(ms > LEASE_MS - 2 * TICK_MS && ms <= LEASE_MS + TICK_MS, `${ms} ms`);
+  t.true(ms > WRITER_LEASE_MS - 2 * WRITER_TICK_MS && ms <= WRITER_LEASE_MS + WRITER_TICK_MS, `${ms} ms`);
   t.is(volume.open('a'), 0, 'a node knows that its own writer is gone');
 });
 
@@ -96,7 +101,7 @@ test('a damaged block is read from another copy and is repaired', (t) => {
     return isDamaged && type === 'read' ? 'damaged' : undefined;
   };
   t.deepEqual([...volume.ask('read', 100, 3)!.data!], [4, 5, 6]);
-  volume.pass(TICK_MS);
+  volume.pass(WRITER_TICK_MS);
   t.deepEqual([...disk.data.subarray(100, 103)], [4, 5, 6]);
   t.is(volume.states(), 'a whole, b whole');
 });
@@ -117,7 +122,7 @@ test('a region that the last in-sync copy cannot read is retried slowly, and the
   volume.open('a');
   volume.down.add('b');
   volume.ask('write', 0, [1]);
-  volume.pass(2 * SILENT_MS);
+  volume.pass(2 * COPY_UNRESPONSIVE_MS);
   for (let region = 1; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
   const disk = volume.disks.get('a')!;
   let attempts = 0;
@@ -203,7 +208,7 @@ test('a volume grows while in use, and a new copy receives only the regions that
 });
 
 test('a copy that is told its new size allocates the marks for all new regions', (t) => {
-  const copy = new Copy({ regions: 1, life: '1', nowMs: 0 });
+  const copy = new CopyProtocol({ regions: 1, life: '1', nowMs: 0 });
   copy.grow(1000);
   const { marks } = copy;
   copy.receive('a', { type: 'hello', generation: 1, session: 1 }, 0);
@@ -272,7 +277,7 @@ test('a copy whose files are gone is refilled completely, and no read returns it
   t.is(volume.states(), 'a whole, b whole');
   t.true(isEqual());
   volume.down.add('b');
-  volume.pass(2 * SILENT_MS);
+  volume.pass(2 * COPY_UNRESPONSIVE_MS);
   t.is(volume.states(), 'a whole, b behind');
   volume.down.delete('b');
   volume.add('b');
@@ -304,7 +309,7 @@ test('a volume that has had data is not served when the only reachable copies ha
   t.is(volume.states(), 'a whole, b whole');
   volume.down.delete('a');
   volume.writer.linked('a', volume.nowMs);
-  volume.pass(2 * LEASE_MS);
+  volume.pass(2 * WRITER_LEASE_MS);
   t.deepEqual([...volume.ask('read', 0, 1)!.data!], [7]);
 
   volume.add('a');

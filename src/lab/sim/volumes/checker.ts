@@ -3,7 +3,7 @@
  * exception is that a new writer may drop unflushed writes if the previous writer was not closed cleanly; dropped
  * writes must never reappear.
  */
-import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
+import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import type { Prng } from '../random.ts';
@@ -162,7 +162,7 @@ export class VolumeCutChecker {
   readonly #prng: Prng;
   readonly #checker: VolumeChecker;
   /** The pending cut requests, keyed by request number, which is also the cut's name. */
-  readonly #asked = new Map<number, { writer: Writer; startMs: number }>();
+  readonly #asked = new Map<number, { writer: VolumeWriter; startMs: number }>();
   readonly #content = new Map<string, { cells: readonly number[]; nodes: string[] }>();
   readonly #rounds: RecurringAction;
   #next = -1;
@@ -211,7 +211,7 @@ export class VolumeCutChecker {
     this.#sim.act(node, process, (writer, nowMs) => writer.snapshot(request, about, nowMs));
   }
 
-  answered(answer: Answer): void {
+  answered(answer: WriterResponse): void {
     const { request, snapshot } = answer;
     const asked = this.#asked.get(request);
     this.#asked.delete(request);

@@ -2,11 +2,11 @@
  * The disk of one volume copy in the simulator. It consists of 64 KiB cells, each holding the number of the write that
  * filled it. After a power cut, each cell may hold any of its values since the last sync.
  */
-import type { CopyHead, DiskWork, NewSnapshot, Progress } from '#src/volumes/replication/copy.ts';
+import type { CopyDiskOperation, CopyProgress, NewSnapshot, VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
 import { type DiskError, REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { UNKNOWN } from '#src/volumes/replication/proof.ts';
-import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
-import { type Snapshot, SnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
+import { UNKNOWN_SINCE_MARK } from '#src/volumes/replication/proof.ts';
+import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
+import { type ChainedSnapshot, SnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
 import type { Prng } from '../random.ts';
 
 export const SIM_VOLUME_CELL_BYTES = 2 ** 16;
@@ -29,14 +29,14 @@ export interface CopyDiskImage {
   durable: number[];
   unsynced: { cell: number; value: number }[];
   stored: SimCopyDisk['stored'];
-  progress: Progress | undefined;
-  durableProgress: Progress | undefined;
+  progress: CopyProgress | undefined;
+  durableProgress: CopyProgress | undefined;
   life: number;
   origin: number;
   snapshots: SimSnapshot[];
 }
 
-interface SimSnapshot extends Snapshot {
+interface SimSnapshot extends ChainedSnapshot {
   /** The original content of the regions overwritten since the snapshot, keyed by region. */
   kept: Map<number, number[]>;
 }
@@ -50,16 +50,16 @@ export class SimCopyDisk {
   readonly #unsynced: { cell: number; value: number }[] = [];
   readonly #durable: number[];
   readonly #prng: Prng;
-  readonly #underWay = new Set<DiskWork>();
-  stored: { head: CopyHead; marks: Float64Array } | undefined;
+  readonly #underWay = new Set<CopyDiskOperation>();
+  stored: { head: VolumeCopyHeader; marks: Float64Array } | undefined;
   /** The id of the machine's current boot, which changes when it loses power. */
   life = 1;
   /** The id of the current set of files, which changes when they are replaced. */
   origin = 1;
   /** The counter for `life` and `origin`, so that no id repeats after a rollback. */
   #lastNumber = 1;
-  progress: Progress | undefined;
-  #durableProgress: Progress | undefined;
+  progress: CopyProgress | undefined;
+  #durableProgress: CopyProgress | undefined;
   /** True if the copy has older content than it once acknowledged, and has not been in sync since. */
   isRolledBack = false;
   isFull = false;
@@ -70,9 +70,9 @@ export class SimCopyDisk {
   /** An extra delay for each disk operation. */
   slowMs = 0;
   #cuts: SnapshotChain<SimSnapshot>;
-  readonly #safeguards: Safeguards;
+  readonly #safeguards: VolumeSafeguards;
 
-  constructor(regions: number, prng: Prng, safeguards: Safeguards) {
+  constructor(regions: number, prng: Prng, safeguards: VolumeSafeguards) {
     this.#prng = prng;
     this.#safeguards = safeguards;
     this.#cuts = new SnapshotChain(new Float64Array(regions), [], safeguards);
@@ -81,7 +81,7 @@ export class SimCopyDisk {
   }
 
   /** Begins a disk operation. Call the returned `end` after `ms` to complete it. */
-  begin(work: DiskWork): { ms: number; end: () => { data?: Uint8Array; error?: DiskError } | undefined } {
+  begin(work: CopyDiskOperation): { ms: number; end: () => { data?: Uint8Array; error?: DiskError } | undefined } {
     this.#underWay.add(work);
     const finished = this.#unsynced.length;
     const syncs = work.type === 'sync' || work.type === 'note';
@@ -155,7 +155,8 @@ export class SimCopyDisk {
     this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], life: this.life, origin, snapshots: [] });
     // Mark regions that have data but no mark, as src/volumes/process/unmarked-data.ts does.
     const { marks } = this.stored!;
-    for (const region of marks.keys()) if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN;
+    for (const region of marks.keys())
+      if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN_SINCE_MARK;
     this.stop();
   }
 
@@ -176,7 +177,7 @@ export class SimCopyDisk {
     this.#durable.fill(0);
   }
 
-  #end(work: DiskWork, finished: number): { data?: Uint8Array; error?: DiskError } {
+  #end(work: CopyDiskOperation, finished: number): { data?: Uint8Array; error?: DiskError } {
     if (work.type === 'read' || work.type === 'checksums') {
       const from = work.at / SIM_VOLUME_CELL_BYTES;
       for (let cell = from; cell < from + work.length / SIM_VOLUME_CELL_BYTES; cell += 1)
@@ -210,7 +211,7 @@ export class SimCopyDisk {
     return { error: 'failed' };
   }
 
-  #write({ at, data }: DiskWork & { type: 'write' }, isDone: () => boolean): void {
+  #write({ at, data }: CopyDiskOperation & { type: 'write' }, isDone: () => boolean): void {
     (data as CellData).cells.forEach((value, index) => {
       if (!isDone()) return;
       const cell = at / SIM_VOLUME_CELL_BYTES + index;
@@ -220,7 +221,7 @@ export class SimCopyDisk {
     });
   }
 
-  #note({ head, marks, snapshot }: DiskWork & { type: 'note' }, isDone: () => boolean): void {
+  #note({ head, marks, snapshot }: CopyDiskOperation & { type: 'note' }, isDone: () => boolean): void {
     if (!this.#keep(marks, snapshot, isDone)) return;
     const old = this.stored;
     const stored = {

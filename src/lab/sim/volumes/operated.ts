@@ -5,12 +5,17 @@
  * Read next: operator.ts (the operator's actions), histories.ts (the invariants).
  */
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
-import { corrected } from '#src/volumes/records/audit.ts';
-import { audited, isOfEarlierCluster, isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
-import type { Room } from '#src/volumes/records/messages.ts';
-import { repairedCopies, type Place } from '#src/volumes/records/placement.ts';
-import { factsOf, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
-import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
+import { correctVolumeRecord } from '#src/volumes/records/audit.ts';
+import {
+  auditVolumeRecord,
+  isOfEarlierCluster,
+  isCopyWithinLineage,
+  type VolumeCopyMetadata,
+} from '#src/volumes/records/lineage.ts';
+import type { NodeStorageReport } from '#src/volumes/records/messages.ts';
+import { replaceLostCopies, type CopyCandidateNode } from '#src/volumes/records/placement.ts';
+import { reportedCopyMetadata, buildVolumeView, type NodeStorageReports } from '#src/volumes/records/reports.ts';
+import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 import type { Prng } from '../random.ts';
 import type { SimCopyDisk } from './disk.ts';
 import { SimVolume } from './world.ts';
@@ -28,7 +33,7 @@ const FORGOTTEN_MS = 5000;
 export interface SimCopyFolder {
   disk: SimCopyDisk;
   bytes: number;
-  label?: Pick<CopyFacts, 'cluster' | 'lineage'>;
+  label?: Pick<VolumeCopyMetadata, 'cluster' | 'lineage'>;
 }
 
 interface Holder {
@@ -40,7 +45,7 @@ interface Holder {
   admitted?: string | undefined;
   hasDropped?: boolean;
   unnamedMs?: number | undefined;
-  room?: Room | undefined;
+  room?: NodeStorageReport | undefined;
 }
 
 export class OperatedVolume extends SimVolume {
@@ -49,11 +54,17 @@ export class OperatedVolume extends SimVolume {
   readonly holders = new Map<string, Holder>();
   /** Nodes that were removed from the cluster. */
   readonly gone = new Set<string>();
-  readonly #safe: Safeguards;
+  readonly #safe: VolumeSafeguards;
   readonly #prng: Prng;
   #names = 0;
 
-  constructor(options: { prng: Prng; record: VolumeRecord; nodes: string[]; regions: number; safeguards: Safeguards }) {
+  constructor(options: {
+    prng: Prng;
+    record: VolumeRecord;
+    nodes: string[];
+    regions: number;
+    safeguards: VolumeSafeguards;
+  }) {
     super(options);
     this.#safe = options.safeguards;
     this.#prng = options.prng.fork('operated');
@@ -102,7 +113,7 @@ export class OperatedVolume extends SimVolume {
     holder.record = record;
     if (this.isAbandoned(record) || holder.admitted !== epoch) holder.admitted = undefined;
     for (const one of record.discarded ?? []) if (one.node === name) holder.setAside.delete(one.name);
-    const isSafe = (): boolean => isKnown(this.#factsOf(name), record, name, this.#safe);
+    const isSafe = (): boolean => isCopyWithinLineage(this.#factsOf(name), record, name, this.#safe);
     if (copy !== undefined) holder.unnamedMs = undefined;
     if (this.isAbandoned(record)) this.#report(name, record);
     else if (copy === undefined) {
@@ -138,7 +149,7 @@ export class OperatedVolume extends SimVolume {
     if (wasRunning) this.start(name);
   }
 
-  #factsOf(name: string): CopyFacts {
+  #factsOf(name: string): VolumeCopyMetadata {
     const { generation, even } = this.nodes.get(name)!.process!.copy.head;
     return { ...factsIn(this.holders.get(name)!.own), generation, even };
   }
@@ -158,19 +169,19 @@ export class OperatedVolume extends SimVolume {
 
   // ── the leader (src/volumes/records/audit.ts, keeper.ts) ────────────────────────────────────
 
-  get rooms(): Rooms {
+  get rooms(): NodeStorageReports {
     const answering = [...this.nodes.values()].filter(({ process, hasCluster }) => process !== undefined && hasCluster);
-    const unreported: Room = { freeBytes: Infinity, reportsCopies: true, states: {} };
+    const unreported: NodeStorageReport = { freeBytes: Infinity, reportsCopies: true, states: {} };
     return new Map(answering.map(({ name }) => [name, this.holders.get(name)!.room ?? unreported]));
   }
 
-  get places(): Place[] {
+  get places(): CopyCandidateNode[] {
     return [...this.rooms.keys()].map((node) => ({ node, freeBytes: 2 ** 40 }));
   }
 
   /** The view that `kontiki volume` shows. */
   get view(): VolumeView {
-    return viewOf(this.record, this.rooms, this.cluster, this.#safe);
+    return buildVolumeView(this.record, this.rooms, this.cluster, this.#safe);
   }
 
   /** Stores the new record if it differs from the current one. */
@@ -179,7 +190,7 @@ export class OperatedVolume extends SimVolume {
   }
 
   correct(): void {
-    this.put(corrected(this.record, this.rooms, this.cluster, this.#safe));
+    this.put(correctVolumeRecord(this.record, this.rooms, this.cluster, this.#safe));
   }
 
   #lead(): void {
@@ -187,9 +198,9 @@ export class OperatedVolume extends SimVolume {
     const isAwaited = this.record.copies.some(({ node }) => !rooms.has(node) && !this.gone.has(node));
     if (!isAwaited || !this.isAbandoned(this.record)) this.correct();
     if (this.isAbandoned(this.record)) return;
-    const record = audited(this.record, factsOf(this.record, rooms), this.#safe);
+    const record = auditVolumeRecord(this.record, reportedCopyMetadata(this.record, rooms), this.#safe);
     const awayMs = (node: string): number => (this.gone.has(node) ? Infinity : rooms.has(node) ? 0 : 1);
-    const copies = repairedCopies(record, { awayMs, places: this.places });
+    const copies = replaceLostCopies(record, { awayMs, places: this.places });
     if (copies !== undefined) this.put({ ...record, copies });
   }
 
@@ -201,7 +212,7 @@ export class OperatedVolume extends SimVolume {
   }
 }
 
-function factsIn({ disk, bytes, label }: SimCopyFolder): CopyFacts {
+function factsIn({ disk, bytes, label }: SimCopyFolder): VolumeCopyMetadata {
   const { generation = 0, even = 0 } = disk.stored?.head ?? {};
   return { ...label, bytes, generation, even, cuts: disk.cutNames };
 }

@@ -6,12 +6,12 @@
  */
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import { ordered } from '#src/volumes/records/controller.ts';
-import { withSetAside } from '#src/volumes/records/lineage.ts';
-import type { CopiesOrder } from '#src/volumes/records/placement.ts';
-import { lostWith } from '#src/volumes/records/reports.ts';
+import { applyCopyCommand } from '#src/volumes/records/controller.ts';
+import { continueFromSetAsideCopy } from '#src/volumes/records/lineage.ts';
+import type { VolumeCopyCommand } from '#src/volumes/records/placement.ts';
+import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { safeguardsWith, type RecordMutation } from '#src/volumes/replication/safeguards.ts';
+import { volumeSafeguardsWith, type VolumeRecordMutation } from '#src/volumes/replication/safeguards.ts';
 import { FaultScheduler, RecurringAction, type FaultRecord } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
@@ -58,7 +58,7 @@ export interface VolumeOperatorResult {
 export async function runVolumeOperatorSim(options: {
   seed: number;
   faultsMs: number;
-  mutation?: RecordMutation;
+  mutation?: VolumeRecordMutation;
   actions?: readonly OperatorAction[];
   log?: (line: string) => void;
 }): Promise<VolumeOperatorResult> {
@@ -70,7 +70,7 @@ export async function runVolumeOperatorSim(options: {
     prng: prng.fork('world'),
     nodes: NODES,
     regions: REGIONS,
-    safeguards: safeguardsWith(mutation),
+    safeguards: volumeSafeguardsWith(mutation),
     record: { ...about, copies, cluster: 'cluster-0', revision: 1 },
   });
   if (log !== undefined) sim.log = (line) => log(`${sim.world.nowMs().toFixed(1)} ${line}`);
@@ -232,7 +232,7 @@ class Operator {
     const sim = this.#sim;
     const { cluster, rooms } = sim;
     const epoch = sim.record.lineage?.epoch;
-    if (rooms.get(name)?.states[OPERATED_VOLUME_ID] === undefined || lostWith(name, sim.view).length > 0)
+    if (rooms.get(name)?.states[OPERATED_VOLUME_ID] === undefined || describeLossWithNode(name, sim.view).length > 0)
       return undefined;
     sim.gone.add(name);
     let isAway = true;
@@ -278,12 +278,12 @@ class Operator {
     return () => late.forEach((one) => sim.start(one));
   }
 
-  #order(order: CopiesOrder): void {
+  #order(order: VolumeCopyCommand): void {
     const sim = this.#sim;
     const { record, rooms, places, cluster } = sim;
     const lostBefore = sim.view.lostSnapshots?.length ?? 0;
     try {
-      sim.put(ordered(record, order, { rooms, places, cluster }));
+      sim.put(applyCopyCommand(record, order, { rooms, places, cluster }));
     } catch (error) {
       if (!isFault(error, 'VOLUME_COPIES')) throw error;
     }
@@ -300,7 +300,12 @@ class Operator {
       chosen &&
       sim.rooms.get(chosen.node)!.states[OPERATED_VOLUME_ID]!.setAside!.find(({ name }) => name === chosen.name)!;
     if (found === undefined) return;
-    sim.put(withSetAside({ ...sim.record, cluster: sim.cluster }, chosen!.node, { ...found.facts!, name: found.name }));
+    sim.put(
+      continueFromSetAsideCopy({ ...sim.record, cluster: sim.cluster }, chosen!.node, {
+        ...found.facts!,
+        name: found.name,
+      }),
+    );
   }
 
   #discard(): void {

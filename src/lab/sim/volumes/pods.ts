@@ -1,6 +1,6 @@
 /** The Pods of a simulated volume, which write, read and flush. The checker sees every response. */
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
+import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { VolumeChecker } from './checker.ts';
@@ -58,17 +58,17 @@ interface Request {
 /** The simulated Pods. Each serving writer has its own Pod, including a writer that was replaced without knowing it. */
 export class SimVolumePods {
   readonly checker: VolumeChecker;
-  answeredCut: (answer: Answer) => void = () => undefined;
+  answeredCut: (answer: WriterResponse) => void = () => undefined;
   acknowledged = 0;
   flushes = 0;
   reads = 0;
   readonly #sim: SimVolume;
   readonly #prng: Prng;
   readonly #load: Load;
-  readonly #requests = new Map<Writer, Map<number, Request>>();
-  readonly #generations = new Map<Writer, number>();
+  readonly #requests = new Map<VolumeWriter, Map<number, Request>>();
+  readonly #generations = new Map<VolumeWriter, number>();
   /** The data of writes that copies may still read. */
-  readonly #written = new Map<Writer, Map<number, CellData>>();
+  readonly #written = new Map<VolumeWriter, Map<number, CellData>>();
   readonly #rounds: RecurringAction;
   #next = 1;
 
@@ -137,7 +137,7 @@ export class SimVolumePods {
     }
   }
 
-  #serves(writer: Writer): void {
+  #serves(writer: VolumeWriter): void {
     if (this.#generations.has(writer)) return;
     this.#generations.set(writer, writer.generation);
     this.#sim.isUsed = true;
@@ -174,7 +174,7 @@ export class SimVolumePods {
     });
   }
 
-  #answered(writer: Writer, answer: Answer): void {
+  #answered(writer: VolumeWriter, answer: WriterResponse): void {
     const { request, data, error } = answer;
     if (request < 0) this.answeredCut(answer);
     const asked = this.#requests.get(writer)?.get(request);

@@ -4,7 +4,7 @@
  * equal, and hold everything that was flushed.
  */
 import { awaitsVerification } from '#src/volumes/record.ts';
-import { safeguardsWith, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
+import { type VolumeMutation, volumeSafeguardsWith } from '#src/volumes/replication/safeguards.ts';
 import { FaultScheduler, type FaultRecord } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
@@ -100,7 +100,7 @@ export function prepareVolumeRun(options: VolumeRunOptions): PreparedVolumeRun {
     record: { bytes: SIM_VOLUME_REGIONS * 2 ** 20, generation: 0, copies, revision: 1 },
     nodes: NODES,
     regions: SIM_VOLUME_REGIONS,
-    safeguards: safeguardsWith(mutation),
+    safeguards: volumeSafeguardsWith(mutation),
   });
   const { world } = sim;
   if (log !== undefined) sim.log = (line) => log(`${world.nowMs().toFixed(1)} ${line}`);

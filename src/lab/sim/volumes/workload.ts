@@ -3,7 +3,7 @@
  * another, or, while no Pod uses the volume, the repair of its copies. This file also assigns the volume to a node, as
  * the kubelet and attacher do.
  */
-import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
+import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { type CellData, cellDataOf, SIM_VOLUME_CELL_BYTES } from './disk.ts';
@@ -22,7 +22,7 @@ interface Pod {
   /** The size of the volume when it was mounted. */
   bytes: number;
   /** The handler for the response that the Pod is waiting for. */
-  next?: ((answer: Answer) => void) | undefined;
+  next?: ((answer: WriterResponse) => void) | undefined;
 }
 
 export class OperatedVolumeWorkload {
@@ -32,7 +32,7 @@ export class OperatedVolumeWorkload {
   readonly #sim: OperatedVolume;
   readonly #prng: Prng;
   readonly #histories: VolumeHistoryChecker;
-  readonly #pods = new WeakMap<Writer, Pod>();
+  readonly #pods = new WeakMap<VolumeWriter, Pod>();
   readonly #drained: string[] = [];
   #isSnapshotWanted = false;
   #servedMs = 0;
@@ -110,14 +110,14 @@ export class OperatedVolumeWorkload {
     else if (sim.record.formatted === true) this.#write(node, pod);
   }
 
-  #ask(node: SimVolumeNode, pod: Pod, next: Pod['next'], ask: (writer: Writer, nowMs: number) => void): void {
+  #ask(node: SimVolumeNode, pod: Pod, next: Pod['next'], ask: (writer: VolumeWriter, nowMs: number) => void): void {
     pod.next = next;
     this.#sim.act(node, node.process!, ask);
   }
 
   #read(node: SimVolumeNode, pod: Pod): void {
     const { generation } = node.process!.writer!;
-    const next = ({ data }: Answer): void => {
+    const next = ({ data }: WriterResponse): void => {
       pod.cells.push(...(data as CellData).cells);
       if (pod.cells.length * SIM_VOLUME_CELL_BYTES === pod.bytes) this.#histories.read(pod.cells, generation);
     };
@@ -149,7 +149,7 @@ export class OperatedVolumeWorkload {
     const { generation } = node.process!.writer!;
     const { cluster } = sim;
     this.#isSnapshotWanted = false;
-    const next = ({ snapshot }: Answer): void => {
+    const next = ({ snapshot }: WriterResponse): void => {
       const { record } = sim;
       if (record.generation !== generation || record.cluster !== cluster || sim.cluster !== cluster) return;
       sim.put({ ...record, snapshots: [...record.snapshots, { id, at: '', bytes: pod.bytes, ...snapshot! }] });

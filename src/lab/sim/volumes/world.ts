@@ -3,10 +3,16 @@
  * cluster that some nodes may not reach. The replication cores are the real ones. Messages on a link keep their order,
  * wait while the link is cut, and may arrive late after the link has closed.
  */
-import { Copy } from '#src/volumes/replication/copy.ts';
-import { type FromCopy, REGION_BYTES, SILENT_MS, TICK_MS, type ToCopy } from '#src/volumes/replication/messages.ts';
-import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
-import { type Answer, Writer, type WriterRecord } from '#src/volumes/replication/writer.ts';
+import { CopyProtocol } from '#src/volumes/replication/copy.ts';
+import {
+  COPY_UNRESPONSIVE_MS,
+  type MessageFromCopy,
+  type MessageToCopy,
+  REGION_BYTES,
+  WRITER_TICK_MS,
+} from '#src/volumes/replication/messages.ts';
+import type { VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
+import { VolumeWriter, type WriterRecord, type WriterResponse } from '#src/volumes/replication/writer.ts';
 import { createSimWorld, type NodeClock, type SimWorld } from '../clock.ts';
 import { SimRunner } from '../engine.ts';
 import type { Prng } from '../random.ts';
@@ -20,8 +26,8 @@ const LATE_MS = 8000;
 
 export interface SimCopyProcess {
   clock: NodeClock;
-  copy: Copy;
-  writer: Writer | undefined;
+  copy: CopyProtocol;
+  writer: VolumeWriter | undefined;
   /** True if a sync has failed and no handshake has followed yet. */
   hasFailedSync?: boolean;
 }
@@ -59,19 +65,25 @@ export class SimVolume extends SimRunner {
   /** True once a Pod has used the volume. The next record change stores this. */
   isUsed = false;
   log: (line: string) => void = () => undefined;
-  answered: (node: SimVolumeNode, writer: Writer, answer: Answer) => void = () => undefined;
+  answered: (node: SimVolumeNode, writer: VolumeWriter, answer: WriterResponse) => void = () => undefined;
   /** Called when the data of a write is no longer needed. */
-  freed: (writer: Writer, request: number) => void = () => undefined;
-  closed: (writer: Writer) => void = () => undefined;
+  freed: (writer: VolumeWriter, request: number) => void = () => undefined;
+  closed: (writer: VolumeWriter) => void = () => undefined;
   /** Called just before this node's copy changes its data. */
   writing: (name: string) => void = () => undefined;
   /** Called when the record has changed. */
   changed: () => void = () => undefined;
   readonly #prng: Prng;
-  readonly #safeguards: Safeguards;
+  readonly #safeguards: VolumeSafeguards;
   readonly #regions: number;
 
-  constructor(options: { prng: Prng; record: WriterRecord; nodes: string[]; regions: number; safeguards: Safeguards }) {
+  constructor(options: {
+    prng: Prng;
+    record: WriterRecord;
+    nodes: string[];
+    regions: number;
+    safeguards: VolumeSafeguards;
+  }) {
     super();
     const { prng, record, nodes, regions, safeguards } = options;
     this.#prng = prng;
@@ -114,7 +126,7 @@ export class SimVolume extends SimRunner {
     if (node.process !== undefined) return;
     const clock = this.world.clock({ driftPpm: this.#prng.below(2000) - 1000 });
     const { stored, progress, life, origin } = node.disk;
-    const copy = new Copy({
+    const copy = new CopyProtocol({
       ...(stored && { stored: { head: stored.head, marks: stored.marks.slice() } }),
       progress,
       regions: this.#regions,
@@ -144,7 +156,7 @@ export class SimVolume extends SimRunner {
    */
   isSpare(name: string): boolean {
     const { process, endedMs } = this.nodes.get(name)!;
-    if (process !== undefined || this.world.nowMs() - endedMs < SILENT_MS + 2 * TICK_MS) return false;
+    if (process !== undefined || this.world.nowMs() - endedMs < COPY_UNRESPONSIVE_MS + 2 * WRITER_TICK_MS) return false;
     const hasOther = ({ copies }: WriterRecord): boolean =>
       copies.some(
         ({ node, state }) =>
@@ -165,7 +177,7 @@ export class SimVolume extends SimRunner {
       this.#withCluster(this.nodes.get(name)!, () => {
         if (this.nodes.get(name)!.process !== process) return;
         const nowMs = process.clock.monotonicMs();
-        process.writer = new Writer({ node: name, record: committed, nowMs, safeguards: this.#safeguards });
+        process.writer = new VolumeWriter({ node: name, record: committed, nowMs, safeguards: this.#safeguards });
         // As in the volume process: a newer record may have arrived before the writer began.
         process.writer.learn(this.nodes.get(name)!.record ?? committed, nowMs);
         for (const to of this.nodes.keys()) this.#open(process, name, to);
@@ -175,7 +187,7 @@ export class SimVolume extends SimRunner {
   }
 
   /** Passes an input to this process's writer and carries out the resulting work. */
-  act(node: SimVolumeNode, process: SimCopyProcess, input: (writer: Writer, nowMs: number) => void): void {
+  act(node: SimVolumeNode, process: SimCopyProcess, input: (writer: VolumeWriter, nowMs: number) => void): void {
     const { writer, clock } = process;
     if (writer === undefined) return;
     input(writer, clock.monotonicMs());
@@ -192,10 +204,10 @@ export class SimVolume extends SimRunner {
     });
   }
 
-  #tick(node: SimVolumeNode, process: SimCopyProcess, writer: Writer): void {
+  #tick(node: SimVolumeNode, process: SimCopyProcess, writer: VolumeWriter): void {
     if (process.writer !== writer || writer.state === 'ended') return;
     this.act(node, process, (one, nowMs) => one.tick(nowMs));
-    process.clock.after(TICK_MS, () => this.#tick(node, process, writer));
+    process.clock.after(WRITER_TICK_MS, () => this.#tick(node, process, writer));
   }
 
   /** Makes this node's copy report its damaged regions to the writer. */
@@ -261,7 +273,7 @@ export class SimVolume extends SimRunner {
     from.clock.run(() => this.act(this.nodes.get(writer)!, from, (one, nowMs) => one.linked(copy, nowMs)));
   }
 
-  #send(from: SimCopyProcess, copy: string, message: ToCopy): void {
+  #send(from: SimCopyProcess, copy: string, message: MessageToCopy): void {
     const link = [...this.#links].find((one) => one.from === from && one.names[1] === copy && one.isOpen);
     if (link === undefined) return;
     const { to, names } = link;
@@ -310,14 +322,14 @@ export class SimVolume extends SimRunner {
    * Checks that after a failed sync the copy returns no data until a handshake has reported the loss, because the error
    * may never reach the writer.
    */
-  #checkAfterFailedSync({ to, names }: Link, message: FromCopy): void {
+  #checkAfterFailedSync({ to, names }: Link, message: MessageFromCopy): void {
     if (message.type === 'welcome') to.hasFailedSync = false;
     const isRead = message.type === 'done' && message.data !== undefined && 'cells' in message.data;
     if (isRead || (message.type === 'welcome' && !message.lost))
       this.report({ kind: 'lost', message: `${names[1]} answers as if its sync had not failed` });
   }
 
-  #reply(copy: SimCopyProcess, writer: string, message: FromCopy): void {
+  #reply(copy: SimCopyProcess, writer: string, message: MessageFromCopy): void {
     const link = [...this.#links].find((one) => one.to === copy && one.names[0] === writer && one.isOpen);
     if (link === undefined) return;
     const { from, names } = link;

@@ -2,8 +2,8 @@
 import { closeSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { pipeClass } from '#src/volumes/process/fuse.ts';
-import { REQUEST_BYTES_MAX } from '#src/volumes/shared/kernel.ts';
+import { loadPipeHandleClass } from '#src/volumes/process/fuse.ts';
+import { SHARED_FUSE_REQUEST_BYTES_MAX } from '#src/volumes/shared/kernel.ts';
 import type { FuseConnection } from '#src/volumes/shared/ports.ts';
 
 export class LinuxFuseConnection implements FuseConnection {
@@ -18,11 +18,11 @@ export class LinuxFuseConnection implements FuseConnection {
   }
 
   async serve(events: Parameters<FuseConnection['serve']>[0]): Promise<void> {
-    const Pipe = await pipeClass();
+    const Pipe = await loadPipeHandleClass();
     const handle = new Pipe(0);
     const code = handle.open(this.descriptor);
     if (code !== 0) throw new Error(`the descriptor of a FUSE folder cannot be watched: error ${code}`);
-    const buffer = Buffer.allocUnsafeSlow(REQUEST_BYTES_MAX);
+    const buffer = Buffer.allocUnsafeSlow(SHARED_FUSE_REQUEST_BYTES_MAX);
     const callback = (length: number): boolean => {
       events.take(buffer.subarray(0, length));
       return !this.#isPaused;

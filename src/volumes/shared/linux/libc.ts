@@ -3,8 +3,8 @@ import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
-import { command } from '#src/volumes/process/device.ts';
-import { ERRNO } from '#src/volumes/shared/protocol.ts';
+import { runVolumeCommand } from '#src/volumes/process/device.ts';
+import { SHARED_ERRNO } from '#src/volumes/shared/protocol.ts';
 
 const FUNCTIONS = {
   open_by_handle_at: ['i32', 'buffer', 'i32'],
@@ -59,17 +59,17 @@ export function openHomeFileSystem(folder: string): SharedVolumeFileSystem {
       try {
         await promisify(isDataOnly ? fdatasync : fsync)(descriptor);
       } catch (error) {
-        throw new ErrnoError(-((error as NodeJS.ErrnoException).errno ?? -ERRNO.EIO));
+        throw new ErrnoError(-((error as NodeJS.ErrnoException).errno ?? -SHARED_ERRNO.EIO));
       }
     },
     // Syncs through an external program. Neither Node nor a call from this thread can do it while other requests are
     // being answered.
     async syncAll() {
       try {
-        await command('sync', ['-f', folder]);
+        await runVolumeCommand('sync', ['-f', folder]);
       } catch {
         // The program does not report an errno.
-        throw new ErrnoError(ERRNO.EIO);
+        throw new ErrnoError(SHARED_ERRNO.EIO);
       }
     },
   };

@@ -4,8 +4,8 @@
  */
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import { isForBackup } from '#src/volumes/record.ts';
-import { TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
+import { isBackupSnapshot } from '#src/volumes/record.ts';
+import { REPLICATED_TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { SimVolumeClaim, type VolumeProcessSim } from './claim.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
@@ -35,7 +35,9 @@ export async function createSimClaim(sim: VolumeProcessSim): Promise<SimVolumeCl
   const places = [...sim.records.local().places.values()].filter(({ address }) => address !== undefined).length;
   await sim.retry(() =>
     bytes >= CSI_BYTES_MIN
-      ? createByCsi(sim, claim, { accessibilityRequirements: { preferred: [{ segments: { [TOPOLOGY_KEY]: node } }] } })
+      ? createByCsi(sim, claim, {
+          accessibilityRequirements: { preferred: [{ segments: { [REPLICATED_TOPOLOGY_KEY]: node } }] },
+        })
       : sim.controller.answer('n1', { create: { id: claim.id, bytes, copies, node } }),
   );
   const nodes = sim.record(claim.id)!.copies.map((copy) => copy.node);
@@ -94,7 +96,7 @@ export async function deleteSimClaimSnapshot(
 ): Promise<void> {
   claim.snapshots.delete(name);
   await sim.retry<unknown>(() =>
-    isForBackup(name)
+    isBackupSnapshot(name)
       ? sim.server().inNode(({ content }) => content.drop(claim.id, name))
       : sim.server().call('Controller/DeleteSnapshot', { snapshotId: `${claim.id}@${name}` }),
   );
@@ -107,7 +109,7 @@ export async function deleteSimClaim(sim: VolumeProcessSim, claim: SimVolumeClai
   claim.isReady = false;
   await sim.retry(() => sim.server().call('Controller/DeleteVolume', { volumeId: claim.id }));
   // The snapshots of users outlive their volume.
-  for (const name of [...claim.snapshots.keys()].filter((one) => !isForBackup(one))) {
+  for (const name of [...claim.snapshots.keys()].filter((one) => !isBackupSnapshot(one))) {
     const read = (): Promise<void> => readAndCheckSnapshot(sim, { claim, name, node: sim.server() });
     await sim.retry(read, () => !isSimSnapshotLost(sim, claim, name));
     await deleteSimClaimSnapshot(sim, claim, name);
@@ -118,7 +120,7 @@ export async function deleteSimClaim(sim: VolumeProcessSim, claim: SimVolumeClai
 
 /** Creates a new volume from a snapshot of this volume or from its current content. */
 async function clone(sim: VolumeProcessSim, from: SimVolumeClaim): Promise<void> {
-  const names = [...from.snapshots.keys()].filter((name) => !isForBackup(name));
+  const names = [...from.snapshots.keys()].filter((name) => !isBackupSnapshot(name));
   const name = names.length > 0 && sim.prng.chance(0.6) ? sim.pick(names) : undefined;
   const bytes = Math.max(CSI_BYTES_MIN, from.bytes);
   const claim = new SimVolumeClaim(sim, { id: `pvc-${sim.next()}`, isBlock: from.isBlock, bytes });

@@ -4,9 +4,9 @@
  */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
-import { Links } from '#src/volumes/process/links.ts';
+import { VolumeLinks } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { Question } from '#src/volumes/records/messages.ts';
+import type { VolumeClusterRequest } from '#src/volumes/records/messages.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { orderSimCopyChange, takeSimClaimSnapshot } from './actions.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
@@ -94,7 +94,7 @@ async function badCalls(sim: VolumeProcessSim, { id: volumeId, capability }: Sim
 
 type Change = (record: VolumeRecord) => Partial<VolumeRecord>;
 
-function changeOf(sim: VolumeProcessSim, id: string, change: Change): Question {
+function changeOf(sim: VolumeProcessSim, id: string, change: Change): VolumeClusterRequest {
   const record = sim.record(id)!;
   return { change: { id, revision: record.revision!, to: { ...record, ...change(record) } } };
 }
@@ -135,7 +135,7 @@ async function badChanges(sim: VolumeProcessSim, { id }: SimVolumeClaim): Promis
 
 async function exceedRights(sim: VolumeProcessSim, claim: SimVolumeClaim, agent: string): Promise<void> {
   const { id } = claim;
-  const questions: (() => Question)[] = [
+  const questions: (() => VolumeClusterRequest)[] = [
     () => ({ create: { id: 'bad', bytes: REGION_BYTES, copies: 1 } }),
     () => ({ remove: id }),
     () => ({ remove: 'unclaimed' }),
@@ -154,7 +154,7 @@ async function exceedRights(sim: VolumeProcessSim, claim: SimVolumeClaim, agent:
   const life = new SimProcessIncarnation(agent, sim.world.clock());
   const answers: string[] = [];
   const ignore = (): void => undefined;
-  const links = new Links(
+  const links = new VolumeLinks(
     { clock: life.clock, network: sim.network.portFor(life) },
     {
       received: ignore,

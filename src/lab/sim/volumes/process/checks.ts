@@ -1,7 +1,7 @@
 /** What must become true once the faults have ended, and what the disks must then hold. */
 import { Backoff } from '#src/base/backoff.ts';
-import { awaitsVerification, isForBackup, snapshotsToKeep } from '#src/volumes/record.ts';
-import { lostWith } from '#src/volumes/records/reports.ts';
+import { awaitsVerification, isBackupSnapshot, snapshotsToKeep } from '#src/volumes/record.ts';
+import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { deleteSimClaimSnapshot } from './actions.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { writeNumberInPage } from './ledger.ts';
@@ -147,7 +147,7 @@ function checkCopies(sim: VolumeProcessSim, claim: SimVolumeClaim): void {
     const isOnly = files.length === 1 && files[0]!.node === name;
     const aside = view.setAside?.some(({ node }) => node === name) === true ? 1 : 0;
     const losses = aside + (isOnly ? 1 + snapshotsToKeep(record).length : 0);
-    sim.expectEqual(`the number of losses without ${name}`, lostWith(name, view).length, losses);
+    sim.expectEqual(`the number of losses without ${name}`, describeLossWithNode(name, view).length, losses);
   }
   if (sim.isCalm && pod !== undefined)
     sim.expectEqual(`the number of writes to ${id} that hold memory`, pod.device.file?.lent.size, 0);
@@ -156,7 +156,7 @@ function checkCopies(sim: VolumeProcessSim, claim: SimVolumeClaim): void {
 /** Reads each snapshot completely on one node, and as a diff on another. */
 async function checkSnapshots(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const lost = [...claim.snapshots.keys()].filter((name) => isSimSnapshotLost(sim, claim, name));
-  const shown = lost.filter((name) => !isForBackup(name));
+  const shown = lost.filter((name) => !isBackupSnapshot(name));
   sim.expectEqual('the lost snapshots', (sim.view(claim.id)!.lostSnapshots ?? []).toSorted(), shown.toSorted());
   for (const name of lost) await deleteSimClaimSnapshot(sim, claim, name);
   const names = [...claim.snapshots].toSorted(([, a], [, b]) => a.order - b.order).map(([name]) => name);

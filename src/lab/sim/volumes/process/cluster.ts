@@ -9,10 +9,10 @@ import { createLoop, pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { createVolumesController, type VolumesController } from '#src/volumes/records/controller.ts';
-import { UNUSED, type Room, type VolumesCluster } from '#src/volumes/records/messages.ts';
-import { REPLACE_MS } from '#src/volumes/records/placement.ts';
+import { NO_VOLUMES_MARK, type NodeStorageReport, type VolumesCluster } from '#src/volumes/records/messages.ts';
+import { COPY_REPLACE_DELAY_MS } from '#src/volumes/records/placement.ts';
 import { createVolumeRecords, type VolumeRecords } from '#src/volumes/records/records.ts';
-import { viewOf } from '#src/volumes/records/reports.ts';
+import { buildVolumeView } from '#src/volumes/records/reports.ts';
 import { createSimWorld } from '../../clock.ts';
 import { type SimHost, SynchronousSimRunner } from '../../engine.ts';
 import type { SimViolation } from '../../history.ts';
@@ -160,7 +160,9 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
   view(id: string): VolumeView | undefined {
     const record = this.record(id);
     const there = this.nodes.filter(({ name }) => this.reaches(name));
-    return record && viewOf(record, new Map(there.map((node) => [node.name, this.#room(node)])), this.clusterId);
+    return (
+      record && buildVolumeView(record, new Map(there.map((node) => [node.name, this.#room(node)])), this.clusterId)
+    );
   }
 
   sleep(ms: number): Promise<void> {
@@ -238,13 +240,13 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
     if (this.#mark?.revision !== revision) {
       const { mark, records, places } = this.records.local();
       const hasProcesses = [...places.values()].some(({ address }) => address !== undefined);
-      const text = records.length + this.claims.size > 0 ? mark : hasProcesses ? UNUSED : undefined;
+      const text = records.length + this.claims.size > 0 ? mark : hasProcesses ? NO_VOLUMES_MARK : undefined;
       this.#mark = { revision, text };
     }
     return this.#mark.text;
   }
 
-  #room({ running }: SimVolumeMachine): Room {
+  #room({ running }: SimVolumeMachine): NodeStorageReport {
     return cloneViaJson(running!.client.room());
   }
 
@@ -288,7 +290,8 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
       isAttached: (id, node) => this.claims.get(id)?.attachedTo === node,
       isClaimed: (id) => this.claims.has(id),
     }));
-    const awayMs = (node: string): number => (this.reaches(node) ? 0 : this.longAway.has(node) ? REPLACE_MS : 1);
+    const awayMs = (node: string): number =>
+      this.reaches(node) ? 0 : this.longAway.has(node) ? COPY_REPLACE_DELAY_MS : 1;
     const auditAndRepair = async (): Promise<void> => {
       if (this.#markNow() === undefined) return;
       await controller.audit(awayMs);

@@ -4,13 +4,13 @@ import { pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
-import { answerFor } from '#src/volumes/process/content.ts';
+import { createContentRequestHandler } from '#src/volumes/process/content.ts';
 import { csiCalls, type CsiCalls, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
-import type { Inherited } from '#src/volumes/process/handover.ts';
-import type { Machine, SharedVolumes } from '#src/volumes/process/machine.ts';
+import type { InheritedVolume } from '#src/volumes/process/handover.ts';
+import type { SharedVolumes, VolumeProcessMachine } from '#src/volumes/process/machine.ts';
 import { VolumesProcess } from '#src/volumes/process/process.ts';
 import type { VolumesCluster } from '#src/volumes/records/messages.ts';
-import { createProcessClient, type ProcessClient } from '#src/volumes/records/process-client.ts';
+import { createVolumeProcessSupervisor, type VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import type { VolumeRecords } from '#src/volumes/records/records.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
 import type { SimWorld } from '../../clock.ts';
@@ -69,7 +69,7 @@ export interface RunningVolumeProcess {
 
 export interface RunningVolumeNode {
   life: SimProcessIncarnation;
-  client: ProcessClient;
+  client: VolumeProcessSupervisor;
   content: VolumeContent;
   port: VolumeProcess;
   log: SimLog;
@@ -115,7 +115,7 @@ export class SimVolumeMachine {
     const log = createSimLog(clock, ({ message, fields }) => this.#sim.logged(this.name, message, fields));
     const cluster = this.#sim.clusterFor(life);
     const port = this.#processPort(life);
-    const client = createProcessClient({
+    const client = createVolumeProcessSupervisor({
       process: port,
       cluster,
       clock,
@@ -223,7 +223,7 @@ export class SimVolumeMachine {
   }
 
   /** Runs a volume process in the same way as src/cli/commands/volumes.ts. */
-  #run(life: SimProcessIncarnation, inherited?: Inherited[]): void {
+  #run(life: SimProcessIncarnation, inherited?: InheritedVolume[]): void {
     const openFiles = new Set<VolumeFileHandle>();
     const log = (message: string): void => this.#sim.logged(this.name, message);
     const volumes: VolumesProcess = new VolumesProcess({
@@ -243,7 +243,7 @@ export class SimVolumeMachine {
         running.csi = csiCalls(volumes);
         return Promise.resolve(() => Promise.resolve((running.csi = undefined)));
       },
-      answerFor: (agent) => answerFor(volumes, agent),
+      answerFor: (agent) => createContentRequestHandler(volumes, agent),
       gone: () => life.end(),
     });
     const running: RunningVolumeProcess = { life, volumes, openFiles };
@@ -254,7 +254,10 @@ export class SimVolumeMachine {
     });
   }
 
-  async #handOver(from: SimProcessIncarnation, volumes: Parameters<Machine['handOver']>[2]): Promise<void> {
+  async #handOver(
+    from: SimProcessIncarnation,
+    volumes: Parameters<VolumeProcessMachine['handOver']>[2],
+  ): Promise<void> {
     const held = volumes.held();
     const life = this.#spawn();
     const cancel = (): void => life.end();

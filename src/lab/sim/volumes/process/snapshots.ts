@@ -1,5 +1,5 @@
 /** Reads snapshots as backups do, and checks that each keeps the content that it had at first. */
-import { isForBackup } from '#src/volumes/record.ts';
+import { isBackupSnapshot } from '#src/volumes/record.ts';
 import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';
 import { writeNumberInPage } from './ledger.ts';
@@ -53,6 +53,7 @@ export async function readAndCheckSnapshot(
 export function isSimSnapshotLost(sim: VolumeProcessSim, { id }: SimVolumeClaim, name: string): boolean {
   const snapshot = sim.record(id)?.snapshots.find((one) => one.id === name);
   const isGone = snapshot === undefined || snapshot.nodes?.length === 0;
-  if (isGone && !sim.mayLoseSnapshots && !isForBackup(name)) sim.fail('lost', `the snapshot ${name} of ${id} is lost`);
+  if (isGone && !sim.mayLoseSnapshots && !isBackupSnapshot(name))
+    sim.fail('lost', `the snapshot ${name} of ${id} is lost`);
   return isGone;
 }

@@ -2,8 +2,8 @@
  * Scenarios that could legitimately lose data if combined with other faults, or whose outcome is exactly known. Each
  * starts from a healthy state, checks its own progress, and ends in a healthy state again.
  */
-import { isForBackup } from '#src/volumes/record.ts';
-import { lostWith } from '#src/volumes/records/reports.ts';
+import { isBackupSnapshot } from '#src/volumes/record.ts';
+import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import type { CommittedLogEntry } from '../../search/federation/log.ts';
 import { createSimClaim, deleteSimClaim, growSimClaim, takeSimClaimSnapshot } from './actions.ts';
 import { checkBadVolumeRequests, expectRejection } from './bad-requests.ts';
@@ -305,7 +305,10 @@ async function fork(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void>
     view.setAside?.map(({ node }) => node),
     [ahead.name],
   );
-  sim.expect(lostWith(ahead.name, view).length > 0, `${ahead.name} may leave with a copy that is set aside`);
+  sim.expect(
+    describeLossWithNode(ahead.name, view).length > 0,
+    `${ahead.name} may leave with a copy that is set aside`,
+  );
   if (sim.prng.chance(0.7)) {
     harm(sim);
     await sim.retry(() => sim.controller.choose(sim.record(id)!, { use: ahead.name }));
@@ -359,7 +362,7 @@ async function interruptFetch(sim: VolumeProcessSim, { id }: SimVolumeClaim, nod
 
 /** Checks that reading a damaged part of a fetched snapshot fails, and never returns the damaged data. */
 async function rotSnapshot(sim: VolumeProcessSim, claim: SimVolumeClaim, node: SimVolumeMachine): Promise<void> {
-  const snapshot = sim.record(claim.id)!.snapshots.findLast(({ id }) => !isForBackup(id))!;
+  const snapshot = sim.record(claim.id)!.snapshots.findLast(({ id }) => !isBackupSnapshot(id))!;
   const folder = `${simCopyFolderPath(claim.id)}/snapshots/${snapshot.mark}`;
   const file = node.disk.fileAt(`${folder}/${node.disk.namesIn(folder).find((name) => name !== 'head')}`);
   if (file === undefined) return;
