@@ -25,7 +25,7 @@ import { SERVER_V8_FLAGS } from '../src/cli/local/processes.ts';
 import { COMPILE_AHEAD_FLAGS } from './compile-ahead.ts';
 import { buildDebianPackage } from './debian.ts';
 import { buildContainerImage, canMakeImage } from './image.ts';
-import { bundleModules } from './joining.ts';
+import { bundleModules } from './bundling.ts';
 import { copyProductionPackages } from './packages.ts';
 import { appendFiles, packFolder } from './packing.ts';
 

@@ -19,7 +19,7 @@ import {
 const KEPT = 6;
 
 async function keepJoined(): Promise<void> {
-  const { bundleModules } = await import('./joining.ts');
+  const { bundleModules } = await import('./bundling.ts');
   await keepManifests();
   const state = hashSourceState();
   const made = join(BUNDLE_CACHE_DIRECTORY, `.${state}-${process.pid}`);

@@ -16,7 +16,7 @@ import {
 } from '../src/cli/joined.ts';
 import { findProgramCommit } from '../src/host/commit.ts';
 import { manifestToJsonLines } from '../src/host/manifests.ts';
-import { bundleQuickCommands } from './joining.ts';
+import { bundleQuickCommands } from './bundling.ts';
 
 const TARGET = 'dist';
 const PAGE = 'src/page';

@@ -10,7 +10,7 @@ import {
   type TargetScale,
 } from '#actors/autoscaler/plan.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
-import type { IntentContext } from '#actors/controllers/acts.ts';
+import type { IntentContext } from '#actors/controllers/intent-context.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';

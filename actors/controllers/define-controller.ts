@@ -20,10 +20,10 @@ import {
   createIntentContext,
   type IntentContext,
   recordControllerEvent,
-} from './acts.ts';
+} from './intent-context.ts';
 import type { ControllerConfig, ControllerContext } from './context.ts';
 import type { Informers } from './informers.ts';
-import { BATCH_WRITES_MAX } from './lots.ts';
+import { BATCH_WRITES_MAX } from './write-batches.ts';
 import type { WakeSource } from './wakes.ts';
 
 interface Definition<T extends KubeObject, Input, I extends ActorIntent> extends ControllerIdentity {

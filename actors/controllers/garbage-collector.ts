@@ -11,7 +11,7 @@ import type { Informer } from '#src/client/informer.ts';
 import { isFenced } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
-import { BATCH_WRITES_MAX } from './lots.ts';
+import { BATCH_WRITES_MAX } from './write-batches.ts';
 import { resourceName } from '#src/api/resources.ts';
 import { splitApiVersion, type ApiKind } from '#src/api/kinds.ts';
 import type { Client } from '#src/client/client.ts';

@@ -5,7 +5,7 @@ import { isPodTerminal, observedGenerationOf } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
-import type { IntentContext } from './acts.ts';
+import type { IntentContext } from './intent-context.ts';
 
 /**
  * Creates all Pods at once. After a failure it uses doubling batches (slow start), so that a quota does not reject 500

@@ -2,7 +2,7 @@
 import type { RevisionIntent, RevisionsInput } from '#actors/revisions.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
-import type { IntentContext } from './acts.ts';
+import type { IntentContext } from './intent-context.ts';
 import { CONTROLLER_INDEX, type Informers } from './informers.ts';
 import { CONTROLLER_REVISIONS } from '#src/api/resources.ts';
 

@@ -25,7 +25,7 @@ import {
   type DaemonPodChanges,
   type DaemonNode,
   type DaemonSetPlanContext,
-} from './places.ts';
+} from './daemon-nodes.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { StateTable } from '../life.ts';
 

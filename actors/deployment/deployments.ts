@@ -1,5 +1,5 @@
 /** The Deployment controller, which maintains a ReplicaSet for each template. The decisions are in life.ts. */
-import type { IntentContext } from '#actors/controllers/acts.ts';
+import type { IntentContext } from '#actors/controllers/intent-context.ts';
 import { defineMachineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';

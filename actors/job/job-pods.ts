@@ -2,7 +2,7 @@
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-loop.ts';
 import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
-import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { hasTrackingFinalizer } from '#actors/job/pods.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, type OwnerReference } from '#src/api/object.ts';

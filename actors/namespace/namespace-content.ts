@@ -5,7 +5,7 @@
  */
 import { isFenced } from '#actors/controllers/actor-host.ts';
 import { uniqueKindsByStorage } from '#actors/controllers/custom-informers.ts';
-import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { resourceName } from '#src/api/resources.ts';

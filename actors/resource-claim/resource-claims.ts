@@ -2,7 +2,7 @@
  * The ResourceClaim controller, which releases claims that their Pods no longer need. `planDeviceClaim` makes the
  * decisions.
  */
-import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import type { WakeSource } from '#actors/controllers/wakes.ts';
 import { deviceClaimsOf, POD_CLAIM_NAME_ANNOTATION, RESOURCE_CLAIM_FINALIZER } from '#src/api/device-claims.ts';
 import type {

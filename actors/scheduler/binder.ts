@@ -13,7 +13,7 @@ import { createEventRecorder, type EventInput, type EventRecorder } from '#src/c
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
-import { writeUntilOutcomeKnown, type LeaderWriteContext } from './sure-writes.ts';
+import { writeUntilOutcomeKnown, type LeaderWriteContext } from './write-retries.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { PREEMPTION_BY_SCHEDULER_REASON } from './preemption.ts';

@@ -9,7 +9,7 @@ import type { ServerCache } from '#src/client/cache.ts';
 import { type ResourceRef, DISRUPTION_BUDGETS, NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { type ChangeHandler, objectCacheKey } from '#src/client/object-copy.ts';
-import { createDeviceInformers } from './devices/copies.ts';
+import { createDeviceInformers } from './devices/device-informers.ts';
 import type { SchedulingEvent } from './framework.ts';
 import { PodGroupIndex, podGroupKeyOf, type PodGroupMembership } from './pod-groups.ts';
 import type { PodInfo } from './pod-info.ts';

@@ -6,7 +6,7 @@
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { type FitDiagnosis, formatFitError, formatNoPreemption, formatPreemptionError } from './fit-error.ts';
 import type { SchedulerProfile } from './framework.ts';
-import type { NodeSearchState } from './node-answers.ts';
+import type { NodeSearchState } from './node-result-cache.ts';
 import { findBestNode } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
 import {

@@ -15,7 +15,7 @@ import {
 import type { YieldIfDue } from './placer.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import type { QueuedPod } from './queue.ts';
-import type { LeaderWriteContext } from './sure-writes.ts';
+import type { LeaderWriteContext } from './write-retries.ts';
 import { groupQueuedPods } from './waiting-groups.ts';
 
 /** The most nodes checked in one slice. It alone bounds the slice where the clock does not advance (virtual time). */

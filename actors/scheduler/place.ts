@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { type FitDiagnosis, formatFitError, formatPreemptionError } from './fit-error.ts';
 import type { FilterFailure, NodeFilter, SchedulerProfile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
-import { NodeSearchState, type NodeResultCache } from './node-answers.ts';
+import { NodeSearchState, type NodeResultCache } from './node-result-cache.ts';
 import { buildPodInfo, type PodInfo } from './pod-info.ts';
 import { profileOf } from './profiles.ts';
 import { SchedulerSnapshot } from './snapshot.ts';

@@ -18,7 +18,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { PolicyEngine } from '#src/base/ports/policies.ts';
 import { schedulePodGroup, type SchedulingDecision } from './decide.ts';
 import { type DeviceLists, DeviceTracker } from './devices/devices.ts';
-import { NodeSearchState } from './node-answers.ts';
+import { NodeSearchState } from './node-result-cache.ts';
 import { buildPodInfo } from './pod-info.ts';
 import { compilePolicy } from './policy.ts';
 import type { PreemptionVictim } from './preemption.ts';

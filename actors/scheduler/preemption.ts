@@ -8,7 +8,7 @@ import { findCondition } from '#src/api/object.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import type { FitDiagnosis } from './fit-error.ts';
 import type { SchedulerProfile } from './framework.ts';
-import type { NodeSearchState, PreemptionCandidate } from './node-answers.ts';
+import type { NodeSearchState, PreemptionCandidate } from './node-result-cache.ts';
 import type { NodeInfo } from './node-info.ts';
 import { prepareFilters, filterWithNominatedPods, type PreparedFilters } from './place.ts';
 import type { PodInfo } from './pod-info.ts';

@@ -26,7 +26,7 @@ import { createClaimWriter } from './devices/claim-writes.ts';
 import { DeviceTracker } from './devices/devices.ts';
 import { explainPodPlacement, type PlacementExplanation } from './explain.ts';
 import { exportSchedulerMetrics } from './metrics.ts';
-import { NodeSearchState } from './node-answers.ts';
+import { NodeSearchState } from './node-result-cache.ts';
 import { createSchedulingPass } from './pass.ts';
 import {
   createPodPlacer,

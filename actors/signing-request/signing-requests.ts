@@ -2,7 +2,7 @@
  * The CertificateSigningRequest controller, which approves kubelets' requests, signs approved ones, and deletes expired
  * ones.
  */
-import type { IntentContext } from '#actors/controllers/acts.ts';
+import type { IntentContext } from '#actors/controllers/intent-context.ts';
 import { formatTime, findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { CertificateSigningRequest, SubjectAccessReview } from '#src/api/objects/access.ts';
 import { Fault } from '#src/base/fault.ts';

@@ -2,7 +2,7 @@
  * The StatefulSet controller, whose Pods have stable names and their own claims. The decisions are in
  * actors/statefulset/plan.ts.
  */
-import type { IntentContext } from '#actors/controllers/acts.ts';
+import type { IntentContext } from '#actors/controllers/intent-context.ts';
 import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';
 import type {
   StatefulPodToCreate,

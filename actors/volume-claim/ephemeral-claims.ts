@@ -5,7 +5,7 @@
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-loop.ts';
 import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
-import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';

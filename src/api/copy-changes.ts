@@ -5,7 +5,7 @@
  */
 import { typeNameOf } from './kinds.ts';
 import { deepEqual, type KubeObject } from './object.ts';
-import { restoreEmptyCollections } from './patch/emptied.ts';
+import { restoreEmptyCollections } from './patch/empty-collections.ts';
 import { computeStrategicMergePatch } from './patch/strategic-difference.ts';
 import { COPY_EDITS_ANNOTATION, FEDERATION_MANAGER, OWNER_CLUSTER_LABEL } from './well-known.ts';
 

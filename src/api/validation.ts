@@ -20,7 +20,7 @@ import { VALIDATION_CAUSES_MAX, ValidationCauses } from './validation/causes.ts'
 import { validateEphemeralUpdate } from './validation/ephemeral.ts';
 import { valueAtPath } from './validation/field-path.ts';
 import { validateMetadata, validateMetadataUpdate } from './validation/metadata.ts';
-import { toKubernetesCauses } from './validation/reported.ts';
+import { toKubernetesCauses } from './validation/kubernetes-causes.ts';
 import { validateResize } from './validation/resize.ts';
 import { validatorsOfKind } from './validation/rules.ts';
 import { checkImmutableFields } from './validation/fields/changes.ts';

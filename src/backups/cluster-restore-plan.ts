@@ -39,7 +39,7 @@ import {
 import { missingContentReason, needsBackup } from './coverage.ts';
 import { BACKUP_STATUS_CONFIG_MAP } from './record.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
-import type { StoreValueDecryptor } from './sealed-values.ts';
+import type { StoreValueDecryptor } from './encrypted-values.ts';
 import { isRestorePlaceholderClaim } from './set-aside.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 

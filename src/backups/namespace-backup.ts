@@ -14,7 +14,7 @@ import { decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { BackupHeader, VerifiedBackup } from './backup.ts';
 import { loadStoreFromBackup } from './read-store.ts';
-import { createBackupDecryptor } from './sealed-values.ts';
+import { createBackupDecryptor } from './encrypted-values.ts';
 import { restorableKinds, type RestoreItem, type ObjectWithKind } from './namespace.ts';
 
 const VOLUME_RECORDS = '/kontiki/volumes/';

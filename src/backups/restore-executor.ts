@@ -41,7 +41,7 @@ const SERVED_MS = 30_000;
 /** The maximum number of retries after conflicts with controllers that write the same objects. */
 const CONFLICTS_MAX = 20;
 
-/** The content of volumes in a backup (volume-work.ts). */
+/** The content of volumes in a backup (volume-backups.ts). */
 export interface BackupVolumeReader {
   /** Looks up a volume's content; undefined if the backup has none. */
   find(id: string): Promise<BackupVolumeContent | undefined>;

@@ -46,7 +46,7 @@ import {
 } from './restore.ts';
 import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_METHOD } from './settings.ts';
 import type { BackupTarget } from './target.ts';
-import type { VolumeBackupService } from './volume-work.ts';
+import type { VolumeBackupService } from './volume-backups.ts';
 import type { BackupWriteRequest } from './writer.ts';
 
 const METHOD = 'backups.restore';

@@ -9,7 +9,7 @@
  * CUT is the name of a volume snapshot. An index is a line of JSON (IndexHeader), followed by the encrypted list of
  * extents: four numbers each, in pages of 4096 bytes. It names all packs that it needs, so that no backup depends on an
  * older index.
- * Read next: volume-work.ts (which node uploads the data).
+ * Read next: volume-backups.ts (which node uploads the data).
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';

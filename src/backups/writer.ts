@@ -19,7 +19,7 @@ import {
 import type { S3Credentials } from './s3-signature.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
-import type { BackupVolumeSnapshots, VolumeBackupService } from './volume-work.ts';
+import type { BackupVolumeSnapshots, VolumeBackupService } from './volume-backups.ts';
 import { createS3BackupTarget } from './s3-target.ts';
 import { createDirectoryBackupTarget } from './directory-target.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Watches a child process: when it has ended, and what it last wrote to its error output.
- * Read next: kept-companion.ts (starts a process again).
+ * Read next: supervised-child.ts (starts a process again).
  */
 
 /** The parts of Node's streams and child processes that are needed here. */

@@ -9,7 +9,7 @@
  */
 import type { Disk } from '#src/base/ports/disk.ts';
 import { Fault } from '#src/base/fault.ts';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { LeafCertificate, PublicTrust } from './pki.ts';
 
 export interface StoredNodeIdentity {

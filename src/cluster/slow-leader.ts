@@ -3,7 +3,7 @@
  * disk and for its round trip to a majority, whereas a slow follower delays nobody. A leader that is merely busy stays
  * and reports it, since its work would move with the leadership. The decision is pure; the loop runs on the leader.
  */
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -14,7 +14,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Http, HttpHeaders, HttpOpenOptions, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
-import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import { filterForwardedHeaders, filterRemoteResponseHeaders } from '#src/server/apiserver/far-clusters.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { OtherCluster } from './answers.ts';

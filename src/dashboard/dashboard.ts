@@ -31,7 +31,7 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
-import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import {
   type NodeHttpRoute,
   requirePathPermission,
@@ -53,7 +53,7 @@ import type { OverviewSource } from './overview.ts';
 import type { ObjectHistory } from './past/past.ts';
 import { type DashboardSessions, readBearerToken } from './sessions.ts';
 import type { StorageSummarizer } from './storage/storage.ts';
-import { DashboardRequestLimiter } from './user-turns.ts';
+import { DashboardRequestLimiter } from './request-limiter.ts';
 
 export interface PageFile {
   bytes: Uint8Array;

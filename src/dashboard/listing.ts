@@ -1,6 +1,6 @@
 /** Finds out which objects a user may list, with one check for each namespace. */
 import type { ApiKind } from '#src/api/kinds.ts';
-import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 

@@ -3,7 +3,7 @@
  * not list are omitted and reported in `hidden`.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client, Identity } from '#src/client/client.ts';

@@ -28,7 +28,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { DASHBOARD_SERVER_IDENTITY } from './lists.ts';
 import type { PortForwardTicket } from './answers.ts';
-import { isDashboardCookie } from '#src/base/own-cookies.ts';
+import { isDashboardCookie } from '#src/base/dashboard-cookies.ts';
 
 /** A forwarded port that is unused for this long is closed. */
 const UNUSED_MS = 30 * 60_000;

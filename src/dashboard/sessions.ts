@@ -12,7 +12,11 @@ import type { HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { clientCertificateIdentity, isImpersonating } from '#src/server/apiserver/authenticate.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { type DashboardUser, issueDashboardToken, readDashboardToken } from '#src/server/registry/tokens/person.ts';
+import {
+  type DashboardUser,
+  issueDashboardToken,
+  readDashboardToken,
+} from '#src/server/registry/tokens/dashboard-tokens.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 
 /** How long the login URL that `kontiki ui` prints stays valid. */

@@ -13,7 +13,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
-import type { ProposalMessage } from '#src/consensus/replica/received.ts';
+import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { decodeCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
 import { bindPeerMethods } from './fencing.ts';

@@ -2,7 +2,7 @@
  * A witness: a member without a cluster, on an ordinary disk. Its vote breaks the tie when two clusters are partitioned. It
  * dials the clusters, so it needs no open port.
  */
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { encodeHex } from '#src/cluster/join.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Http } from '#src/base/ports/http.ts';

@@ -13,7 +13,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { writeClusterFile } from './cluster-files.ts';
 import { AGENT_STATUS_FILE, saveNodeAddresses } from './last-addresses.ts';
-import { startIdleGc } from './spare-memory.ts';
+import { startIdleGc } from './idle-gc.ts';
 import { runNodeUntilExit } from './running.ts';
 import { createInProcessTelemetry } from './in-process-telemetry.ts';
 import { announceSuccessor } from './waiting-proxy.ts';

@@ -5,7 +5,7 @@
 import { linkSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { createDisk, mkdirDurably } from '#src/drivers/disk/disk.ts';
 import { gitIgnoreDirectory } from './git-ignore.ts';
 

@@ -25,7 +25,7 @@ import { readProcessStats } from './machine.ts';
 import { manifestsVersion, readFederationKinds, readManifests } from './manifests.ts';
 import { keepProblemsFile } from './problems-file.ts';
 import { runNodeUntilExit } from './running.ts';
-import { startIdleGc } from './spare-memory.ts';
+import { startIdleGc } from './idle-gc.ts';
 import { announceSuccessor } from './waiting-proxy.ts';
 import { createHostDrivers, logWriterOptions, type NodeProcessOptions } from './world.ts';
 

@@ -9,7 +9,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { DataDirectory } from '#src/drivers/disk/disk.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';

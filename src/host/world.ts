@@ -30,7 +30,7 @@ import { type CpuAndMemory, requireCapacityForPods } from '#src/node/capacity-se
 import type { NodeConfig } from '#src/node/config.ts';
 import type { HostUsage } from '#src/node/node.ts';
 import type { HostInfo, NodeOptions } from '#src/node/options.ts';
-import { createBackupDiskInspector } from './backup-place.ts';
+import { createBackupDiskInspector } from './backup-disk.ts';
 import { findProgramCommit, programId } from './commit.ts';
 import type { SaveCodeCache } from './compiled.ts';
 import { createCredentialProviders } from './credential-providers.ts';

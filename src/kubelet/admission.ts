@@ -12,7 +12,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { checkPodAdmission, type PodAdmissionRejection } from './admission-rules.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { AdmissionCandidate, AdmitPod, KubeletDependencies } from './parts.ts';
-import type { PodWorkerContext } from './pod/pod-side.ts';
+import type { PodWorkerContext } from './pod/pod-worker-context.ts';
 import { isCritical } from './preemption.ts';
 
 const NODES = { group: '', version: 'v1', resource: 'nodes' };

@@ -4,7 +4,7 @@
  * Read next: loaded-images.ts (the cluster's list), image-installer.ts (how a node follows it), image-transfer.ts (the
  * streams).
  */
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

@@ -62,8 +62,8 @@ import {
   type TestContainerRequest,
 } from './test-container.ts';
 import { createVolumeRemover, type VolumeRemover } from './volumes/claims.ts';
-import { createNodeHostFolders } from './volumes/own-folders.ts';
-import { createExposedVolumes } from './volumes/shown-volumes.ts';
+import { createNodeHostFolders } from './volumes/node-host-folders.ts';
+import { createExposedVolumes } from './volumes/exposed-volumes.ts';
 import { PodWorkers } from './workers.ts';
 
 const NOT_STARTED: ExpiringProblemKind = {

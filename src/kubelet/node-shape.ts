@@ -1,7 +1,7 @@
 /** Builds the desired Node object from the kubelet's settings and what was observed about the machine. Pure. */
 import { PROBLEMS_ANNOTATION, truncateNodeProblems } from '#src/api/node-problems.ts';
 import type { Node, NodeStatus } from '#src/api/objects/node.ts';
-import { ipv6PodRangeFor } from '#src/api/second-family.ts';
+import { ipv6PodRangeFor } from '#src/api/dual-stack.ts';
 import {
   CACHE_TTL_ANNOTATION,
   HOSTNAME_LABEL,

@@ -22,8 +22,8 @@ import type { RuntimeView } from './runtime-view.ts';
 import type { PodReferences } from './spec/environment.ts';
 import type { MeasuredPod } from './stats/disk-meter.ts';
 import type { StatusWriter } from './status-writer.ts';
-import type { NodeHostFolders } from './volumes/own-folders.ts';
-import type { ExposedVolumes } from './volumes/shown-volumes.ts';
+import type { NodeHostFolders } from './volumes/node-host-folders.ts';
+import type { ExposedVolumes } from './volumes/exposed-volumes.ts';
 
 /** Resources that a container reserves on its node. */
 export interface ReservedResources {

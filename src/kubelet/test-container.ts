@@ -10,7 +10,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { KubeletDependencies } from './parts.ts';
-import { runtimeLabelsOfPod } from './pod/pod-side.ts';
+import { runtimeLabelsOfPod } from './pod/pod-worker-context.ts';
 import { buildSandboxSpec } from './spec/sandbox-spec.ts';
 
 const NAME = 'self-test';

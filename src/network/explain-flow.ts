@@ -10,7 +10,7 @@ import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
-import { cidrBaseAddress } from '#src/api/second-family.ts';
+import { cidrBaseAddress } from '#src/api/dual-stack.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
 import { machineAddressOf } from './node-facts.ts';

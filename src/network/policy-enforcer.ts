@@ -10,7 +10,7 @@ import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { ipv6AddressFor } from '#src/api/second-family.ts';
+import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

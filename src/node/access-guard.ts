@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpClientIdentity, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
 import { ACCESS_GROUP_PREFIX, type ClientCertificateRegistry } from '#src/cluster/access.ts';
-import type { DashboardUser } from '#src/server/registry/tokens/person.ts';
+import type { DashboardUser } from '#src/server/registry/tokens/dashboard-tokens.ts';
 import { createOpenSessions } from './open-sessions.ts';
 
 /** The minimum time between two records of a certificate's use, and so the precision of its last-used time. */

@@ -18,7 +18,7 @@ import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverag
 import { rehearseRestore, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';
 import { createRestoreService } from '#src/backups/restores.ts';
 import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
-import { createVolumeBackupService } from '#src/backups/volume-work.ts';
+import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
 import { serveBackups } from '#src/backups/writer.ts';
 import { createS3BackupTarget } from '#src/backups/s3-target.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';

@@ -4,7 +4,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
 import { bootstrapCluster, type ClusterAccess, type NewCluster } from '#src/cluster/cluster.ts';
 import {

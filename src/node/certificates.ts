@@ -6,7 +6,7 @@
  */
 import { parseCidr } from '#src/api/cidr.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { currentServingAuthority } from '#src/cluster/cluster.ts';
 import { JOIN_TOKEN_FILE, readDiskTextFile, writeKeys, type NodeKeys } from '#src/cluster/identity.ts';
 import { replaceTokenAuthority } from '#src/cluster/join.ts';

@@ -3,7 +3,7 @@
  * and what is expected.
  */
 import { isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
-import { cidrsOverlap, ipv6RangeFault, type Ipv6Ranges } from '#src/api/second-family.ts';
+import { cidrsOverlap, ipv6RangeFault, type Ipv6Ranges } from '#src/api/dual-stack.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/log-file.ts';

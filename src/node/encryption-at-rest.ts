@@ -7,7 +7,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { EncryptionAtRest } from '#src/server/registry/encryption/encryption.ts';
 

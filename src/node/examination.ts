@@ -2,7 +2,7 @@
  * Serves `kontiki doctor`: GET /cluster/v1/examination on any node, which queries all other members over the peer
  * links. With `?own` the node reports only on itself, which is used for a member that the others cannot reach.
  */
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { clockFinding, type DiagnosticFinding, type ExaminedPeer } from '#src/cluster/findings.ts';

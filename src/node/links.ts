@@ -3,7 +3,7 @@
  * preparing its network.
  * Read next: bootstrap.ts.
  */
-import { ipv6AddressFor, ipv6PodRangeFor, type Ipv6Ranges } from '#src/api/second-family.ts';
+import { ipv6AddressFor, ipv6PodRangeFor, type Ipv6Ranges } from '#src/api/dual-stack.ts';
 import {
   checkDirectoryUsable,
   countBoot,

@@ -6,7 +6,7 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, NAMESPACES, PODS } from '#src/api/resources.ts';
-import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import { sendReply, type RouteCall, type NodeHttpRoute } from '#src/server/apiserver/route.ts';
 import type { Identity } from '#src/client/client.ts';
 import { pause } from '#src/base/loop.ts';
@@ -23,7 +23,7 @@ import {
   restartEntry,
 } from '#src/telemetry/log-entries.ts';
 import { type LogQuery, parseLogQuery } from '#src/telemetry/log-query.ts';
-import type { LogCursor, LogFilter, LogResponse } from '#src/telemetry/log-questions.ts';
+import type { LogCursor, LogFilter, LogResponse } from '#src/telemetry/log-requests.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { StoredTraceSpan, TraceSearchRequest } from '#src/telemetry/traces/span.ts';
 import { createNamespaceHistoryFilter, UNFILTERED_HISTORY, type NamespaceHistoryFilter } from './own-history.ts';

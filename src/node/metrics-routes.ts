@@ -9,7 +9,7 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { withWebhookAuthorization } from '#src/server/apiserver/consult.ts';
+import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import {
   requirePathPermission,
   type RouteCall,

@@ -4,7 +4,7 @@
  */
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import { withBearerInHeader } from '#src/server/apiserver/bearer-protocol.ts';
-import { type DashboardUser, peekSessionUser } from '#src/server/registry/tokens/person.ts';
+import { type DashboardUser, peekSessionUser } from '#src/server/registry/tokens/dashboard-tokens.ts';
 
 const WHY = 'the dashboard session has ended';
 /** RFC 6455 §7.4.1: closed because of the server's policy. */

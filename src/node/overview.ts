@@ -3,7 +3,7 @@
  * that moment, so that a member that has just failed is not counted. If there is no leader, the receiving node does the
  * same and reports its own view.
  */
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import {

@@ -6,7 +6,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { LoggedContainerRun, LogResponse } from '#src/telemetry/log-questions.ts';
+import type { LoggedContainerRun, LogResponse } from '#src/telemetry/log-requests.ts';
 import type { StoredTraceSpan } from '#src/telemetry/traces/span.ts';
 
 export interface NamespaceHistoryFilter {

@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';

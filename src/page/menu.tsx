@@ -3,9 +3,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { discoveredKindOf } from './cluster/kinds.ts';
 import { dashboardSession, signOut } from './cluster/session.ts';
-import { canSearchLogs } from './logs/question.ts';
+import { canSearchLogs } from './logs/log-query.ts';
 import { useStore } from './parts/store.ts';
-import { KontikiLogo } from './raft.tsx';
+import { KontikiLogo } from './logo.tsx';
 import { clusterHref, currentPageRoute, groupFromUrlPart, listHref, shownRemoteCluster, viewHref } from './route.ts';
 
 interface Entry {

@@ -17,9 +17,9 @@ import { useEffect, useState } from 'preact/hooks';
 import { loadDiscoveredKinds, discoveredKinds, discoveredKindOf, type DiscoveredKind } from './cluster/kinds.ts';
 import { waitOrReconnect } from './cluster/live-table.ts';
 import { isNodeReachable } from './cluster/request.ts';
-import { clearPermissions } from './cluster/rights.ts';
+import { clearPermissions } from './cluster/permissions.ts';
 import { ObjectFinderDialog } from './finder.tsx';
-import { canSearchLogs, detectLogSearch } from './logs/question.ts';
+import { canSearchLogs, detectLogSearch } from './logs/log-query.ts';
 import { NavigationMenu } from './menu.tsx';
 import { useKeyboardShortcuts } from './parts/keys.ts';
 import { NoticeBox } from './parts/notice.tsx';
@@ -32,7 +32,7 @@ import { ListView } from './views/list.tsx';
 import { MembersView } from './views/members.tsx';
 import { ObjectView } from './object/object.tsx';
 import { OverviewView } from './views/overview.tsx';
-import { KontikiLogo } from './raft.tsx';
+import { KontikiLogo } from './logo.tsx';
 
 const AGAIN_MS = 2_000;
 

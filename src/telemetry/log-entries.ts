@@ -4,7 +4,7 @@
  */
 import type { Event } from '#src/api/objects/event.ts';
 import type { StoredTraceSpan } from '#src/telemetry/traces/span.ts';
-import type { LogFilter, LoggedContainerRun, LogResponse } from './log-questions.ts';
+import type { LogFilter, LoggedContainerRun, LogResponse } from './log-requests.ts';
 
 interface Entry {
   /** The time in RFC 3339, with microseconds. */

@@ -5,7 +5,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { LogFilter } from './log-questions.ts';
+import type { LogFilter } from './log-requests.ts';
 import { compileLogPattern } from './pattern.ts';
 
 export const LOG_QUERY_LINES_DEFAULT = 1000;

@@ -13,7 +13,7 @@ import { formatLabels } from '#src/api/selectors.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import { buildMetricSeriesQuery, buildMetricSumQuery, type MetricSumRequest } from './metric-questions.ts';
+import { buildMetricSeriesQuery, buildMetricSumQuery, type MetricSumRequest } from './metric-queries.ts';
 import type { Telemetry } from './telemetry.ts';
 
 export const CUSTOM_METRICS_GROUP = 'custom.metrics.k8s.io';

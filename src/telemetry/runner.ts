@@ -1,6 +1,6 @@
 /** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
 import { Fault } from '#src/base/fault.ts';
-import { superviseChild } from '#src/base/kept-companion.ts';
+import { superviseChild } from '#src/base/supervised-child.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';

@@ -7,7 +7,7 @@
  * Never: sockets or files, except in process/ and the subsystems that it hosts.
  * Read next: process/parts.ts (the requests that the process handles), between-nodes.ts.
  */
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

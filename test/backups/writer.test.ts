@@ -5,7 +5,7 @@
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
-import { findUnmountedFstabEntry } from '#src/host/backup-place.ts';
+import { findUnmountedFstabEntry } from '#src/host/backup-disk.ts';
 import { BACKUP_WRITE_METHOD, type BackupWriteRequest, serveBackups } from '#src/backups/writer.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 

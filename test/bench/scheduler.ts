@@ -4,7 +4,7 @@
  * registry, watches and the scheduler's loop in one process, from the first Pod's creation until all Pods are bound.
  */
 import { findPreemptionVictims } from '#actors/scheduler/preemption.ts';
-import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import { profileOf } from '#actors/scheduler/profiles.ts';

@@ -33,7 +33,7 @@ const FILE_MB = 64;
 const IDLE_MS = 5000;
 /**
  * The time until the volume process is idle. Before that it checksums what was written and releases memory
- * (src/host/spare-memory.ts).
+ * (src/host/idle-gc.ts).
  */
 const SETTLED_MS = 75_000;
 const CLIENTS = [1, 8];

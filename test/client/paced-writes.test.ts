@@ -1,6 +1,6 @@
 /** Tests how many writes the controllers keep in flight. */
 import test from 'ava';
-import { createBatchedWriter } from '#actors/controllers/lots.ts';
+import { createBatchedWriter } from '#actors/controllers/write-batches.ts';
 import { CONFIG_MAPS, EVENTS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';

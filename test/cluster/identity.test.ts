@@ -1,6 +1,6 @@
 /** Tests the errors for a data directory whose identity files are unreadable. */
 import test from 'ava';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { countBoot, readIdentity } from '#src/cluster/identity.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 

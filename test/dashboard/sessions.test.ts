@@ -2,7 +2,7 @@
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { DASHBOARD_REQUESTS_PER_USER_MAX, DashboardRequestLimiter } from '#src/dashboard/user-turns.ts';
+import { DASHBOARD_REQUESTS_PER_USER_MAX, DashboardRequestLimiter } from '#src/dashboard/request-limiter.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';

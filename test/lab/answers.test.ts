@@ -10,7 +10,7 @@ import {
   type LeadershipEvidence,
   type LeadershipHistory,
   type RoleLogRecord,
-} from '#src/lab/account.ts';
+} from '#src/lab/leadership-history.ts';
 import { buildFigureFiles, buildReportFigures, reportOf } from '#src/lab/report.ts';
 import {
   checkExpectations,

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { HttpRequest, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
 import { createOpenSessions } from '#src/node/open-sessions.ts';
-import { issueDashboardToken } from '#src/server/registry/tokens/person.ts';
+import { issueDashboardToken } from '#src/server/registry/tokens/dashboard-tokens.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 

@@ -5,7 +5,7 @@ import test from 'ava';
 import type { Event } from '#src/api/objects/event.ts';
 import { mergeLogs, mergeTraceSpans, type NodeLogResponse } from '#src/telemetry/log-entries.ts';
 import { parseLogQuery, parseTimeParameterUs } from '#src/telemetry/log-query.ts';
-import type { LoggedContainerRun } from '#src/telemetry/log-questions.ts';
+import type { LoggedContainerRun } from '#src/telemetry/log-requests.ts';
 import { parseLogSettings, resolveLogSecret } from '#src/telemetry/logs/settings.ts';
 import { secretNamesIn } from '#src/telemetry/settings-object.ts';
 import { protobufFields, ProtobufWriter } from '#src/base/protobuf.ts';

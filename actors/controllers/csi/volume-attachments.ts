@@ -13,7 +13,7 @@ import {
 import { csiControllerCapabilities, volumeAttachCapability } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_DRIVERS, CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
-import type { IntentContext } from '../acts.ts';
+import type { IntentContext } from '../intent-context.ts';
 import { defineController } from '../define-controller.ts';
 import type { Informers } from '../informers.ts';
 import type { WakeSource } from '../wakes.ts';

@@ -9,8 +9,8 @@ import type { Write, Client } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodBinding } from '../binder.ts';
 import type { PodInfo } from '../pod-info.ts';
-import { writeUntilOutcomeKnown, type LeaderWriteContext } from '../sure-writes.ts';
-import { RESOURCE_CLAIMS_RESOURCE } from './copies.ts';
+import { writeUntilOutcomeKnown, type LeaderWriteContext } from '../write-retries.ts';
+import { RESOURCE_CLAIMS_RESOURCE } from './device-informers.ts';
 import { CLAIM_CONSUMERS_MAX, type DeviceTracker } from './devices.ts';
 
 export interface ResourceClaimWriter {

@@ -1,7 +1,7 @@
 /**
  * Tracks which device is allocated to which claim. It includes stored allocations, written ones that the watch has not
  * delivered yet, and decided ones that are not written yet.
- * Owns: the device accounting. Pure; copies.ts feeds it.
+ * Owns: the device accounting. Pure; device-informers.ts feeds it.
  * Read next: allocate.ts (the devices that exist, the choice of devices), claim-writes.ts (the writes).
  */
 import type { AllocationResult, DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';

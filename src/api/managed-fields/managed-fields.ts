@@ -7,7 +7,7 @@
  */
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeKind } from '../decode.ts';
-import { resetFieldPaths, subresourceWritablePaths } from '../endpoints.ts';
+import { resetFieldPaths, subresourceWritablePaths } from '../writable-fields.ts';
 import type { ApiKind } from '../kind.ts';
 import { deepEqual, type KubeObject, type ManagedFieldsEntry } from '../object.ts';
 import {

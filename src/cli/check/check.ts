@@ -25,7 +25,7 @@ import {
   notMeasuredResult,
 } from './results.ts';
 import { type ClusterCheckRun, runCheckTest, withFreshDeadline } from './run.ts';
-import { planNodeTestSetup, startNodeTestSetup, type RunningNodeTestSetup } from './sites.ts';
+import { planNodeTestSetup, startNodeTestSetup, type RunningNodeTestSetup } from './node-setup.ts';
 
 /**
  * The longest sequence of timed steps: the two Pods of a claim test, each with one step to start its container and one

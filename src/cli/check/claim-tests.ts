@@ -22,7 +22,7 @@ import {
   retryUntilDeadline,
   type ClusterCheckRun,
 } from './run.ts';
-import type { NodeTestSetup } from './sites.ts';
+import type { NodeTestSetup } from './node-setup.ts';
 
 /** The claim size for Kontiki's own storage: the minimum size of a replicated volume. */
 const OWN_SIZE = '16Mi';

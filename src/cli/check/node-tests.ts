@@ -17,7 +17,7 @@ import {
 } from './pods.ts';
 import { type CheckTestResult, notMeasuredResult } from './results.ts';
 import { createCheckObject, checkCollectionPath, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
-import type { RunningNodeTestSetup } from './sites.ts';
+import type { RunningNodeTestSetup } from './node-setup.ts';
 
 const OUTSIDE_TIMEOUT_MS = 2000;
 const OUTSIDE_BYTES_MAX = 65_536;

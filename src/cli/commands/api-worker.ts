@@ -9,7 +9,7 @@ import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createUnixSocketForwarder } from '#src/drivers/http/unix-socket-forward.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { startIdleGc } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/idle-gc.ts';
 import { createApiWorker, type ToApiWorker } from '#src/node/api-workers/worker.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';

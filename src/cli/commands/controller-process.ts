@@ -9,7 +9,7 @@ import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { startIdleGc } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/idle-gc.ts';
 import type { ToControllerProcess } from '#src/node/controller-process/messages.ts';
 import { createControllerProcess } from '#src/node/controller-process/process.ts';
 import { UsageError } from '../usage.ts';

@@ -21,7 +21,7 @@ import {
 } from '../usage.ts';
 import { parseValiditySeconds } from './token.ts';
 import { FederationRelay } from '#src/federation/relay/relay.ts';
-import { startIdleGc } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/idle-gc.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 
 const TIMEOUT_MS = 60_000;

@@ -8,7 +8,7 @@ import type { ToProxyWorker } from '#src/network/ingress/process/workers.ts';
 import { createExtraProxyWorker, type ExtraProxyWorker } from '#src/network/ingress/process/worker.ts';
 import { createIngressProxy, type IngressProxy } from '#src/network/ingress/process/proxy.ts';
 import { socketHandover } from '#src/drivers/socket-handover.ts';
-import { startIdleGc } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/idle-gc.ts';
 import { untilOtherHolder } from '#src/host/waiting-proxy.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';

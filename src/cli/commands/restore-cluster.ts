@@ -19,9 +19,9 @@ import type { ClusterRestoreProgress, ClusterRestoreResult } from '#src/backups/
 import { createDirectoryBackupTarget } from '#src/backups/directory-target.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import { createS3BackupTarget } from '#src/backups/s3-target.ts';
-import { createBackupDecryptor } from '#src/backups/sealed-values.ts';
+import { createBackupDecryptor } from '#src/backups/encrypted-values.ts';
 import type { BackupTarget } from '#src/backups/target.ts';
-import { findVolumeBackupIndex } from '#src/backups/volume-work.ts';
+import { findVolumeBackupIndex } from '#src/backups/volume-backups.ts';
 import { assert, Fault, isFault } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';

@@ -4,7 +4,7 @@
  * also load the agent's code.
  */
 import { createClock } from '#src/drivers/clock.ts';
-import { startIdleGc } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/idle-gc.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { MessageToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';

@@ -10,7 +10,7 @@ import { resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
 import { programId } from '#src/host/commit.ts';
-import { startIdleGc } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/idle-gc.ts';
 import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';
 

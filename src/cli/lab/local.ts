@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/account.ts';
+import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/leadership-history.ts';
 import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import { worldOfVariant, type Experiment, type Outcome, type Run, type LabVariant } from '#src/lab/experiment.ts';

@@ -6,7 +6,7 @@ import { shrinkRun } from '#src/lab/shrink.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
-import { createDeterministicRunner } from '#src/lab/sim/lab/own-code.ts';
+import { createDeterministicRunner } from '#src/lab/sim/lab/deterministic-code.ts';
 import { coreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { resolvePlantedBugs } from './programs.ts';

@@ -1,6 +1,6 @@
 /** The nodes, ports and runtime of a local cluster: from the flags at its first start, and from its directory afterwards. */
 import { readdirSync } from 'node:fs';
-import { TEMP_FILE_SUFFIX } from '#src/base/ports/whole-file.ts';
+import { TEMP_FILE_SUFFIX } from '#src/base/ports/atomic-file.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isNonEmptyFile, pathExistsOrThrow, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { rangeSettings } from './range-flags.ts';

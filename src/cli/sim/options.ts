@@ -2,7 +2,7 @@
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
-import type { PlantedSiteBug } from '#src/lab/sim/sites/mistakes.ts';
+import type { PlantedSiteBug } from '#src/lab/sim/sites/planted-bugs.ts';
 
 export const SIM_TIERS = ['nodes', 'consensus', 'federation'] as const;
 

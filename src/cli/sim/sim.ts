@@ -8,7 +8,7 @@
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { readFederationKinds } from '#src/host/manifests.ts';
 import { faultProfiles } from '#src/lab/sim/faults.ts';
-import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/mistakes.ts';
+import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/planted-bugs.ts';
 import { runSitesSimulation, type SitesResult } from '#src/lab/sim/sites/run.ts';
 import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
 import { outputFlags } from '../output-flags.ts';

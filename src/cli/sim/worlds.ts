@@ -15,7 +15,7 @@ import {
 } from '#src/lab/sim/search/cases.ts';
 import type { RaftCodeUnderTest } from '#src/lab/sim/search/core/blueprints.ts';
 import { createCoreSearchWorld } from '#src/lab/sim/search/core/world.ts';
-import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
+import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/planted-bugs.ts';
 import { createFederationSearchWorld } from '#src/lab/sim/search/federation/world.ts';
 import { createLogSearchWorld, LOG_CASE_SCHEMA } from '#src/lab/sim/search/log/world.ts';
 import { createReplicasSearchWorld } from '#src/lab/sim/search/replicas.ts';

@@ -10,7 +10,7 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from './notes.ts';
+import { readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from './marker-files.ts';
 
 const NOTE = 'doubt';
 

@@ -27,7 +27,7 @@ import {
 } from './format.ts';
 import { endMarkerFile, segmentIdOf, segmentName } from './names.ts';
 import { type FoundSegment, type RecoveredWalContents, endMarkerSeed, LogTerms } from './segments.ts';
-import { readToleratingBadSectors, type UnreadableRange } from './worn-file.ts';
+import { readToleratingBadSectors, type UnreadableRange } from './bad-sectors.ts';
 
 /** The state of the log after its records were replayed. */
 export type ReplayedWalState = Pick<RecoveredWalContents, 'entries' | 'snapshot' | 'hardState'>;

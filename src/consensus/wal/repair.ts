@@ -11,10 +11,10 @@
  */
 import type { Disk } from '#src/base/ports/disk.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { Wal } from './interface.ts';
 import { damagedDirectory, isWalFileName, repairedDirectory } from './names.ts';
-import { isWalMarkerName, readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from './notes.ts';
+import { isWalMarkerName, readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from './marker-files.ts';
 import { salvageLog, type SalvagedLog } from './salvage.ts';
 import { readSnapshotFile } from './snapshot-file.ts';
 import type { WalContext } from './safeguards.ts';

@@ -21,7 +21,7 @@ import { NewestVote } from './newest-vote.ts';
 import { isTailUnreadable, readWalBatch, readEndMarker, replayRecord, type ReplayedWalState } from './recovery.ts';
 import { measureSnapshotFile, verifySnapshotFile } from './snapshot-file.ts';
 import type { WalContext } from './safeguards.ts';
-import { readToleratingBadSectors } from './worn-file.ts';
+import { readToleratingBadSectors } from './bad-sectors.ts';
 
 export interface SalvagedLog {
   hardState: HardState;

@@ -30,7 +30,7 @@ import {
 } from './names.ts';
 import type { WalContext, WritableWalContext } from './safeguards.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { UnreadableRange } from './worn-file.ts';
+import type { UnreadableRange } from './bad-sectors.ts';
 
 /**
  * The maximum number of spare files: as many as a busy log uses between two snapshots (about 160 MB). Further released

@@ -9,7 +9,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { SnapshotRecord } from './format.ts';
-import { type BadSectorTolerantFile, openToleratingBadSectors } from './worn-file.ts';
+import { type BadSectorTolerantFile, openToleratingBadSectors } from './bad-sectors.ts';
 
 const headerBytes = 8;
 /**

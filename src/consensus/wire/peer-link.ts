@@ -4,7 +4,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
-import { createPeerRequestServer } from './answers.ts';
+import { createPeerRequestServer } from './request-server.ts';
 import { checkHello, decodePeerFrame, type PeerHello, type PeerMessage } from './frames.ts';
 import { LinkHeartbeat } from './heartbeat.ts';
 import { estimateBytes, FrameOutbox } from './outbox.ts';

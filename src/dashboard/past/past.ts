@@ -20,7 +20,7 @@ import type { Identity } from '#src/client/client.ts';
 import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
 import { computedRawObject, decodeObjectAsKind } from '#src/server/registry/raw.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
+import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
 import { parseTimeParameterUs } from '#src/telemetry/log-query.ts';
 import type {
   ChangesBetweenRequest,
@@ -29,7 +29,7 @@ import type {
   ObjectHistoryRange,
   ObjectsAtTimeResponse,
   PreviousObjectVersion,
-} from '#src/telemetry/object-questions.ts';
+} from '#src/telemetry/object-requests.ts';
 import { createListChecker, listCheckerWithWebhook } from '../listing.ts';
 import { type ChangedObject, type HistoryDiffResponse, type ChangedField } from '../answers.ts';
 import { redactSecretValues } from './recorder.ts';

@@ -13,13 +13,13 @@ import { TimeSlicer } from '#src/base/slices.ts';
 import { type StoredValue, storedValueByteLength, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeStoredObject } from '#src/server/registry/bytes.ts';
-import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
+import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
 import { skimManagedFields } from '#src/server/registry/skim-metadata.ts';
 import type {
   ObjectChangesRequest,
   ObjectHistoryRange,
   PreviousObjectVersion,
-} from '#src/telemetry/object-questions.ts';
+} from '#src/telemetry/object-requests.ts';
 
 const EVERY_MS = 5_000;
 /** How often the recorder reports that nothing has changed. An idle cluster only renews Leases. */

@@ -35,7 +35,7 @@ export function listenForPlugins(
     open.add(socket);
     socket.on('close', () => open.delete(socket));
     socket.on('error', () => socket.destroy());
-    take ??= import('./answers.ts').then(({ createPluginGrpcServer }) => createPluginGrpcServer(answers));
+    take ??= import('./grpc-server.ts').then(({ createPluginGrpcServer }) => createPluginGrpcServer(answers));
     take.then(
       (accept) => accept(socket),
       (error: unknown) => {

@@ -1,5 +1,5 @@
 /** Applies OverridePolicies and ClusterOverridePolicies, which make an object's copies differ between clusters. */
-import { type ResourceSelector, selectorMatchPrecision } from '#src/api/claims.ts';
+import { type ResourceSelector, selectorMatchPrecision } from '#src/api/policy-selection.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { matchesCluster } from './affinity.ts';
 import type { PlacementCluster } from './member.ts';

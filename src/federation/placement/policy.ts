@@ -1,7 +1,7 @@
 /**
  * The supported fields of the policies in `policy.karmada.io/v1alpha1`. The CRDs explicitly reject the other fields.
  */
-import type { ResourceSelector } from '#src/api/claims.ts';
+import type { ResourceSelector } from '#src/api/policy-selection.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 

@@ -1,5 +1,5 @@
 /** Runs a node's relay process while its cluster has a relay table, and restarts the process if it dies. */
-import { superviseChild, type SupervisedChild } from '#src/base/kept-companion.ts';
+import { superviseChild, type SupervisedChild } from '#src/base/supervised-child.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';

@@ -18,7 +18,7 @@ import { type ClusterName, memberRecords, sharedPrefixRangeEnd } from '#src/fede
 import { ACCEPTANCE_WATCHED_TYPES, CopyAuthorizer, formatAcceptCommand } from '#src/federation/workloads/acceptance.ts';
 import { CLUSTER_UNREACHABLE_AFTER_MS } from '#src/federation/workloads/members.ts';
 import { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
-import { RoundScheduler } from '#src/federation/workloads/pace.ts';
+import { RoundScheduler } from '#src/federation/workloads/round-scheduler.ts';
 import { objectRecords, shareRecords } from '#src/federation/workloads/records.ts';
 import { LocalObjectCache } from '#src/federation/workloads/local-objects.ts';
 import type { WorkloadsOptions } from '#src/federation/workloads/round.ts';

@@ -14,7 +14,7 @@
  * privileges.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { isPropagatable } from '#src/api/claims.ts';
+import { isPropagatable } from '#src/api/policy-selection.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding, SubjectAccessReview } from '#src/api/objects/access.ts';
@@ -50,7 +50,7 @@ import {
   type ReceivingClusterContext,
   type RequiredPermission,
   requiredPermissionsOf,
-} from './required-rights.ts';
+} from './required-permissions.ts';
 
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
 /**

@@ -2,7 +2,7 @@
  * Plans a cluster's work for the placements that include it: the copies to write and delete, and the status to report
  * about them. Pure.
  */
-import { isPropagationSuspended } from '#src/api/claims.ts';
+import { isPropagationSuspended } from '#src/api/policy-selection.ts';
 import { recordedCopyEdits } from '#src/api/copy-changes.ts';
 import { idleSpecPatch, localClusterView } from '#src/api/local-share.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';

@@ -1,7 +1,7 @@
 /**
  * Carries a change that a user makes to a copy back to the original object in the owner cluster (`home`). Pure.
  *
- *   1. note     The write to the copy records the change on it, with an increasing id (`src/api/claims.ts`).
+ *   1. note     The write to the copy records the change on it, with an increasing id (`src/api/policy-selection.ts`).
  *   2. report   The copy's cluster appends an edit to the shared record and sets `heard` to that id, in one conditional write.
  *               Notes are removed from the copy only when `heard` covers them.
  *   3. take     The owner cluster applies each edit to its object, and records author and id on the object in the same write.
@@ -14,7 +14,7 @@
 import { copyEditsAfter, type PropagatedCopyEdit, recordedCopyEdits } from '#src/api/copy-changes.ts';
 import { typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { restoreEmptyCollections } from '#src/api/patch/emptied.ts';
+import { restoreEmptyCollections } from '#src/api/patch/empty-collections.ts';
 import { applyMergePatch, computeMergePatch } from '#src/api/patch/merge-patch.ts';
 import { computeStrategicMergePatch } from '#src/api/patch/strategic-difference.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';

@@ -1,6 +1,6 @@
 /** The work of an owner cluster (`home`): it publishes its objects, and applies the edits made to their copies. */
 import { isApiError } from '#src/api/api-error.ts';
-import { findGoverningPolicy, isPropagationSuspended } from '#src/api/claims.ts';
+import { findGoverningPolicy, isPropagationSuspended } from '#src/api/policy-selection.ts';
 import { EDITABLE_COPY_KINDS } from '#src/api/copy-changes.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';

@@ -2,7 +2,7 @@
  * Writes what users see of a propagated object in its owner cluster: its aggregated status, its ResourceBinding, and
  * Events.
  */
-import { isPropagationSuspended } from '#src/api/claims.ts';
+import { isPropagationSuspended } from '#src/api/policy-selection.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';

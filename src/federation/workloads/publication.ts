@@ -1,5 +1,5 @@
 /** Computes what an owner cluster publishes: the objects that its policies select. Pure. */
-import { findGoverningPolicy, isPropagatable, selectorMatchPrecision } from '#src/api/claims.ts';
+import { findGoverningPolicy, isPropagatable, selectorMatchPrecision } from '#src/api/policy-selection.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';

@@ -37,7 +37,7 @@ export interface ObjectRecord {
   policy?: { uid: string; name: string; namespace?: string; spec: PropagationSpec };
   /** The changes made to copies in other clusters, as merge patches, kept until the original has them (edit-log.ts). */
   edits?: object[];
-  /** For each cluster, the id of its copy's last change that this record contains (`src/api/claims.ts`). */
+  /** For each cluster, the id of its copy's last change that this record contains (`src/api/policy-selection.ts`). */
   heard?: Record<ClusterName, string>;
   /** The edits that the original rejected, kept until it changes. Clusters of earlier releases read this field. */
   refused?: object[];

@@ -47,7 +47,7 @@ import { OwnerStatusWriter } from './home-status.ts';
 import { KARMADA_CLUSTER_TYPE, LocalObjectCache, POLICY_TYPES } from './local-objects.ts';
 import { performCopyStep, removeExcessFields } from './local-writes.ts';
 import { ObjectErrors } from './object-errors.ts';
-import { RoundScheduler } from './pace.ts';
+import { RoundScheduler } from './round-scheduler.ts';
 import { PlacementPlanner } from './placements.ts';
 import {
   apiVersionKindOf,

@@ -6,7 +6,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';
 import { CSI_NODES, NODES } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import type { RegisteredCsiDriver } from './driver-facts.ts';
+import type { RegisteredCsiDriver } from './driver-capabilities.ts';
 
 const NODE_IDS = 'csi.volume.kubernetes.io/nodeid';
 

@@ -6,7 +6,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
 import { readCsiNode, writeCsiNode, writeCsiNodeMetadata } from './csi-node.ts';
-import { type CsiNodeDriverClient, queryCsiDriver, type RegisteredCsiDriver } from './driver-facts.ts';
+import { type CsiNodeDriverClient, queryCsiDriver, type RegisteredCsiDriver } from './driver-capabilities.ts';
 
 const RETRY_MS = 5_000;
 /** How long drivers that were registered with an earlier process have to register again. */

@@ -2,7 +2,7 @@
 import { capabilityForDriver, type VolumeCapability } from '#src/api/csi-volumes.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import type { CsiNodeDriverClient } from './driver-facts.ts';
+import type { CsiNodeDriverClient } from './driver-capabilities.ts';
 
 export interface CsiVolume {
   podUid: string;

@@ -2,7 +2,7 @@
  * The nodes of one machine come under pressure together. They agree on a single Pod of the machine to evict, whereas
  * each on its own would evict one of its Pods.
  */
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findInvalidField, isFlag, isText, matchesShape, oneOfCheck } from '#src/base/shape.ts';
 import { compareEvictionRanks, type EvictionRank, PRESSURE_RESOURCES, type PressureResource } from './pressure.ts';

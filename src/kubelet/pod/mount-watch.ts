@@ -7,7 +7,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { PodSandbox } from './pod-sandbox.ts';
-import type { PodWorkerContext } from './pod-side.ts';
+import type { PodWorkerContext } from './pod-worker-context.ts';
 import type { TrackedContainer } from './tracked.ts';
 
 const CHECK_MS = 2000;

@@ -17,7 +17,7 @@ import { ContainerStopper, resumedGraceDeadlineMs } from './stop-container.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import type { TrackedContainer } from './tracked.ts';
 import type { PodSandbox } from './pod-sandbox.ts';
-import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-side.ts';
+import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-worker-context.ts';
 import { startContainerProbes } from './probes.ts';
 
 /** The timeout of a postStart hook, after which its container is given up. Kubernetes has no such limit, and hangs. */

@@ -2,7 +2,7 @@
  * What a Pod's worker reports to other components: Events, the Pod's status, and the information that containers get.
  */
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
-import { ipv6AddressFor } from '#src/api/second-family.ts';
+import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { allocatableOf } from '../config.ts';
 import type { KubeletDependencies } from '../parts.ts';

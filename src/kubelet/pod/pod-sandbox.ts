@@ -1,5 +1,5 @@
 /** Creates, adopts, releases and cleans up the sandbox of one Pod, with its network and volumes. */
-import { ipv6AddressFor } from '#src/api/second-family.ts';
+import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
@@ -11,7 +11,7 @@ import { findUnsupportedPodField } from '../spec/refused-fields.ts';
 import { requiredVolumeNames } from '../spec/resolve.ts';
 import { isStaticPod } from '../static-pods.ts';
 import { createPodTokens, type PodTokens } from '../volumes/tokens.ts';
-import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-side.ts';
+import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-worker-context.ts';
 import { ensurePodImage } from '../pull.ts';
 import { buildSandboxSpec } from '../spec/sandbox-spec.ts';
 import { mountVolumes, type MountedVolumes, type VolumeSources } from '../volumes/volumes.ts';

@@ -32,7 +32,7 @@ import { type StorageLimitWatch, watchStorageLimits } from './size-limits.ts';
 import { describePodWorker, PodResize, type PodWorkerView } from './resize.ts';
 import { isPodInitialized, stopTracking, trackContainer, trackContainers, type TrackedContainer } from './tracked.ts';
 import { CONTAINER_GRACE_SECONDS_MIN, PodContainers } from './pod-containers.ts';
-import { EarlyPodTermination, POD_EVICTED_REASON, type PodWorkerContext } from './pod-side.ts';
+import { EarlyPodTermination, POD_EVICTED_REASON, type PodWorkerContext } from './pod-worker-context.ts';
 import { PodSandbox } from './pod-sandbox.ts';
 import { StopRecord } from './stop-record.ts';
 import { tryAdmitPod } from '../admission.ts';

@@ -9,7 +9,7 @@ import type { KubeletDependencies, ReservedResources } from '../parts.ts';
 import { containerRuntimeResources } from '../spec/environment.ts';
 import { checkResizeFits, reservedResourcesOf, sumReservedResources } from './claimed-resources.ts';
 import type { PodJournalEntry, PodTransitionJournal } from './journal.ts';
-import type { PodWorkerContext } from './pod-side.ts';
+import type { PodWorkerContext } from './pod-worker-context.ts';
 import type { ResizeView } from './status.ts';
 import { isMainContainer, type TrackedContainer } from './tracked.ts';
 

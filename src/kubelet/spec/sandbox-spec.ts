@@ -2,7 +2,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SAFE_SYSCTLS } from '#src/api/scalars.ts';
-import { ipv6AddressFor } from '#src/api/second-family.ts';
+import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';

@@ -25,7 +25,7 @@ import {
 import { memoryVolumeBytes, requiredVolumeNames } from '../spec/resolve.ts';
 import { openClaimVolume, reconcileMountedClaim } from './claims.ts';
 import { findLeftoverVolume } from './leftover-volumes.ts';
-import type { NodeHostFolders } from './own-folders.ts';
+import type { NodeHostFolders } from './node-host-folders.ts';
 import type { PodTokens } from './tokens.ts';
 
 export type VolumeFilesByPath = Record<string, VolumeFile>;

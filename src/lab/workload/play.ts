@@ -10,7 +10,7 @@ import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { createEventTraceHash, type EventTraceHash } from '#src/lab/sim/state-checks.ts';
 import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
 import type { NodeInfo } from '#actors/scheduler/node-info.ts';
-import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';
 import { buildPodInfo, type PodInfo } from '#actors/scheduler/pod-info.ts';
 import { compilePolicy, type PolicyNode, type PolicyPod, type SchedulingPolicy } from '#actors/scheduler/policy.ts';

@@ -2,7 +2,7 @@
  * Keeps this node's ingress proxy running while there is traffic to serve. If the proxy dies, it is restarted with the
  * complete routing table.
  */
-import { superviseChild } from '#src/base/kept-companion.ts';
+import { superviseChild } from '#src/base/supervised-child.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';

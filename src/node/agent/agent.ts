@@ -16,13 +16,13 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RelayListener } from '#src/base/ports/relay.ts';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { createCache } from '#src/client/cache.ts';
 import {
   createOfflineCachingClient,
   type ListStore,
   type OfflineCachingClient,
-} from '#src/client/remote/remembered.ts';
+} from '#src/client/remote/offline-cache.ts';
 import { createRemoteClient } from '#src/client/remote/remote-client.ts';
 import { describeAgentKeys } from '#src/cluster/agent-keys.ts';
 import { writeIdentity } from '#src/cluster/identity.ts';

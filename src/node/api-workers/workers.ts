@@ -5,7 +5,7 @@
  * Owns: the number of workers, which one gets a connection, and what a worker is sent.
  * Read next: feed.ts (the state), worker.ts (the other side).
  */
-import { superviseChild, type SupervisedChild } from '#src/base/kept-companion.ts';
+import { superviseChild, type SupervisedChild } from '#src/base/supervised-child.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { MetricSeriesDelta } from '#src/base/metrics.ts';

@@ -4,7 +4,7 @@
  * can change nothing.
  */
 import { Fault } from '#src/base/fault.ts';
-import { superviseChild } from '#src/base/kept-companion.ts';
+import { superviseChild } from '#src/base/supervised-child.ts';
 import { writeRelayedLogLine } from '#src/base/log-relay.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Metrics, MetricSeriesDelta } from '#src/base/metrics.ts';

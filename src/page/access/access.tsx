@@ -17,7 +17,7 @@ import {
   type RbacNamedRef,
 } from './who-may.ts';
 import { useMemo, useState } from 'preact/hooks';
-import { GrantRoleForm } from './give.tsx';
+import { GrantRoleForm } from './grant-role.tsx';
 import { discoveredKindOf, discoveredKinds } from '../cluster/kinds.ts';
 import { DataTable, type DataTableColumn } from '../parts/table.tsx';
 

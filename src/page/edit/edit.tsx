@@ -7,7 +7,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage, type ApiRejectionError } from '../cluster/request.ts';
-import { isActionAllowed } from '../cluster/rights.ts';
+import { isActionAllowed } from '../cluster/permissions.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { createYamlEditor, type YamlEditor } from './editor.ts';
 import { isSameJsonValue } from './merge.ts';

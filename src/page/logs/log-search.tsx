@@ -6,7 +6,7 @@ import { NoticeBox } from '../parts/notice.tsx';
 import { useKeyboardShortcuts } from '../parts/keys.ts';
 import { useStore } from '../parts/store.ts';
 import { currentPageRoute, navigateTo, viewHref } from '../route.ts';
-import { isFollowingLogs, logSearchPath } from './question.ts';
+import { isFollowingLogs, logSearchPath } from './log-query.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
 import { StatusIcon, type StatusTone } from '../parts/state.tsx';
 import { LongTable, type DataTableColumn } from '../parts/table.tsx';

@@ -4,7 +4,7 @@ import { useRef, useState } from 'preact/hooks';
 import { apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { fetchClusterJson, requestErrorMessage, type ApiRejectionError } from '../cluster/request.ts';
-import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import { ChangeDialog, ConflictNotice } from '../edit/change-dialog.tsx';
 import {
   preserveLineEndings,

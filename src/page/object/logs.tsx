@@ -5,7 +5,7 @@ import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluste
 import type { PageObject } from '../cluster/live-object.ts';
 import { sharedLiveTable } from '../cluster/live-table.ts';
 import { requestErrorMessage } from '../cluster/request.ts';
-import { canSearchLogs } from '../logs/question.ts';
+import { canSearchLogs } from '../logs/log-query.ts';
 import { countText } from '../parts/amounts.ts';
 import { useStickToBottom } from '../parts/at-end.ts';
 import { saveBlobAsFile } from '../parts/save.ts';

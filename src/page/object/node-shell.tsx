@@ -10,7 +10,7 @@ import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { waitOrReconnect } from '../cluster/live-table.ts';
 import { ApiRejectionError, fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
-import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
 import { valueAtPath } from './facts.tsx';

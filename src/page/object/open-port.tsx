@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { PortForwardTicket } from '#src/dashboard/answers.ts';
 import { discoveredKindOf } from '../cluster/kinds.ts';
 import { fetchClusterJson, requestErrorMessage } from '../cluster/request.ts';
-import { isActionAllowed } from '../cluster/rights.ts';
+import { isActionAllowed } from '../cluster/permissions.ts';
 
 type Props = { namespace: string; port: number } & ({ pod: string } | { service: string; portName: string });
 

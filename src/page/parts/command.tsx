@@ -1,7 +1,7 @@
 /** Shows a one-line command to run elsewhere, with a copy button. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { makeKeyboardScrollable } from './reachable.ts';
+import { makeKeyboardScrollable } from './keyboard-scroll.ts';
 
 const SAID_MS = 2_000;
 

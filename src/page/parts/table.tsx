@@ -6,7 +6,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
 import { useStickToBottom } from './at-end.ts';
-import { makeKeyboardScrollable } from './reachable.ts';
+import { makeKeyboardScrollable } from './keyboard-scroll.ts';
 
 export interface DataTableColumn<T> {
   title: string;

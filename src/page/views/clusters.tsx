@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { OtherCluster, OverviewResponse } from '#src/dashboard/answers.ts';
 import { discoveredKindOf } from '../cluster/kinds.ts';
-import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import { waitOrReconnect } from '../cluster/live-table.ts';
 import { fetchClusterJson, fetchFromCluster, requestErrorMessage } from '../cluster/request.ts';
 import type { WriteStep } from '../edit/steps.ts';

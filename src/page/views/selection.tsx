@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { LiveTableRow } from '../cluster/live-table.ts';
-import { isActionAllowed, permissionsStore, type UserAction } from '../cluster/rights.ts';
+import { isActionAllowed, permissionsStore, type UserAction } from '../cluster/permissions.ts';
 import { LazyComponent } from '../parts/lazy.tsx';
 import { ObservableValue, useStore } from '../parts/store.ts';
 import type { DataTableColumn } from '../parts/table.tsx';

@@ -10,7 +10,7 @@ import type { StoredApiService } from '#src/server/registry/api-services.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { API_BODY_BYTES_MAX, API_BODY_TIMEOUT_MS } from './body.ts';
 import type { ApiExchange } from './exchange.ts';
-import { joinBytePieces } from './list-answer.ts';
+import { joinBytePieces } from './list-response.ts';
 import { booleanQueryParam } from './query.ts';
 import type { ApiRequestTarget, ParsedApiPath, ResourceRoute } from './request-path.ts';
 import { createStreamIdleTimer } from './stream-socket.ts';

@@ -2,7 +2,7 @@
  * The HTTP side of the API: routes, authentication, negotiation, tables, discovery, OpenAPI, watches, logs.
  * Owns: everything about HTTP in the API. Only this folder turns faults into Status objects.
  * Imports: std, ports, api, registry, wire's streams. Never: the store, replica, timers of its own.
- * Read next: gate.ts (what every request passes), request-info.ts (the path grammar), resources.ts (verbs), list-answer.ts, watch-answer.ts, status.ts.
+ * Read next: gate.ts (what every request passes), request-info.ts (the path grammar), resources.ts (verbs), list-response.ts, watch-response.ts, status.ts.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -46,7 +46,7 @@ import { createNonResourceHandler, type PathHandler, type PathSettings } from '.
 import { handleResourceRequest } from './resources.ts';
 import { pathNotFoundError } from './status.ts';
 import { serveResourceUpgrade } from './upgrades.ts';
-import { WatchFrameCache } from './watch-answer.ts';
+import { WatchFrameCache } from './watch-response.ts';
 
 export type { VersionInfo } from './paths.ts';
 

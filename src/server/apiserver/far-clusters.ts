@@ -13,7 +13,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { authorizeAggregatedRequest, forwardedRequestBody } from './aggregated.ts';
 import type { ApiExchange } from './exchange.ts';
-import { joinBytePieces } from './list-answer.ts';
+import { joinBytePieces } from './list-response.ts';
 import { relayRawConnection } from './proxy.ts';
 import { type ParsedApiPath, parseRequestTarget, type ResourceRoute } from './request-path.ts';
 

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
-import { NotPermittedError } from '#src/server/registry/access-questions.ts';
+import { NotPermittedError } from '#src/server/registry/authorization-queries.ts';
 import { WebhookCallError } from '#src/server/registry/admission/webhook-failures.ts';
 import { yieldIfLargeWrite } from '#src/server/registry/large-writes.ts';
 import { ExternalWaitTimer } from '#src/server/registry/waits.ts';
@@ -30,7 +30,7 @@ import {
 } from './authenticate.ts';
 import { withBearerInHeader } from './bearer-protocol.ts';
 import { API_BODY_BYTES_MAX } from './body.ts';
-import { withWebhookAuthorization } from './consult.ts';
+import { withWebhookAuthorization } from './webhook-authorization.ts';
 import { RequestDeadlines } from './deadlines.ts';
 import { ApiExchange } from './exchange.ts';
 import { createPriorityAndFairness, type FairnessSeat, type PriorityAndFairness } from './fairness/fairness.ts';
@@ -53,7 +53,7 @@ import {
 } from './route.ts';
 import { NOT_READY_RETRY_AFTER_SECONDS, pathNotFoundError, toApiError, toFailureStatus } from './status.ts';
 import { isWebSocket } from './stream-negotiation.ts';
-import { negotiateWebSocketFraming, webSocketResponse } from './web-socket-answer.ts';
+import { negotiateWebSocketFraming, webSocketResponse } from './web-socket-response.ts';
 
 /** The maximum number of concurrent watches and followed logs. */
 export const LONG_RUNNING_REQUESTS_MAX = 20_000;

@@ -55,7 +55,7 @@ function isJson(type: string): boolean {
 
 /**
  * Returns the first requested form that is in `allowed`; undefined if there is none (406). Protobuf is only an encoding
- * of whole objects (protobuf-answer.ts); tables and metadata are sent as JSON.
+ * of whole objects (protobuf-response.ts); tables and metadata are sent as JSON.
  */
 export function negotiatePresentation(
   accept: string | undefined,

@@ -9,7 +9,7 @@ import { badRequest } from '#src/server/registry/refusals.ts';
 import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { ApiExchange } from './exchange.ts';
 import { kubeletErrorToApiError, openKubeletStream } from './kubelet-stream.ts';
-import { writeAndYield } from './list-answer.ts';
+import { writeAndYield } from './list-response.ts';
 import { booleanQueryParam } from './query.ts';
 import type { ResourceRoute } from './request-path.ts';
 

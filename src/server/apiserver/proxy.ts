@@ -6,7 +6,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind, ApiVerb } from '#src/api/kinds.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { isDashboardCookie, withoutDashboardCookies } from '#src/base/own-cookies.ts';
+import { isDashboardCookie, withoutDashboardCookies } from '#src/base/dashboard-cookies.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
@@ -16,7 +16,7 @@ import { connectOptionsOf } from './connect-options.ts';
 import type { ApiExchange, ResponseHeaders } from './exchange.ts';
 import { findInHeaderList, type HeaderList, type PodHttpResponse, sendHttpOverStream } from './http-client.ts';
 import { type KubeletPathRequest, serveKubeletPath, serveKubeletUpgrade } from './kubelet/paths.ts';
-import { writeAndYield } from './list-answer.ts';
+import { writeAndYield } from './list-response.ts';
 import { type ProxiedPageAddress, rewriteLink } from './proxy-links.ts';
 import { PAGE_ENCODINGS, rewriteProxiedPage } from './proxy-page.ts';
 import {

@@ -21,7 +21,7 @@ import type { RegistryVerbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
 import type { ApiExchange } from './exchange.ts';
 import type { BindingRequestBody, EvictionRequestBody } from './intake.ts';
-import { joinBytePieces, sendList } from './list-answer.ts';
+import { joinBytePieces, sendList } from './list-response.ts';
 import { sendPodLogs } from './pod-logs.ts';
 import {
   includeObjectOf,
@@ -44,7 +44,7 @@ import { proxyRequest } from './proxy.ts';
 import type { ResourceRoute } from './request-path.ts';
 import { closeWatchWhenStale, markStaleResponse } from './state-age.ts';
 import { pathNotFoundError, successStatus } from './status.ts';
-import { sendWatch, type WatchFrameCache } from './watch-answer.ts';
+import { sendWatch, type WatchFrameCache } from './watch-response.ts';
 
 export interface ResourceContext {
   clock: Clock;

@@ -14,7 +14,7 @@ import type { RegistryCore } from './core.ts';
 import { decodeStoredObject, utf8 } from './bytes.ts';
 import { objectStoreKey } from './keys.ts';
 import { findReadyServiceEndpoint, WEBHOOK_RESPONSE_BYTES_MAX } from './webhook-client.ts';
-import { withoutDashboardCookies } from '#src/base/own-cookies.ts';
+import { withoutDashboardCookies } from '#src/base/dashboard-cookies.ts';
 
 export interface AggregatedApiRequest {
   method: string;

@@ -1,5 +1,5 @@
 /** Authorizes non-resource paths: by roles with nonResourceURLs, with health checks open to everybody. */
-import { type AuthorizationGrant, NotPermittedError, type Rbac } from './access-questions.ts';
+import { type AuthorizationGrant, NotPermittedError, type Rbac } from './authorization-queries.ts';
 import { hasUnlimitedAccess } from './authorize.ts';
 import { nonResourceUrlMatches, type PathAccessQuery } from './path-rules.ts';
 

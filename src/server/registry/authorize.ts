@@ -4,7 +4,7 @@
  * Each step may allow a request; none can deny it.
  */
 import type { Identity } from '#src/client/client.ts';
-import { type AuthorizationAttributes, type AuthorizationGrant, NotPermittedError } from './access-questions.ts';
+import { type AuthorizationAttributes, type AuthorizationGrant, NotPermittedError } from './authorization-queries.ts';
 import { builtInRuleAllows, COMPONENT_ACCESS_RULES } from './fixed-rules.ts';
 import { matchingNodeRuleIndex } from './node-authorizer.ts';
 import { qualifiedResourceName } from './refusals.ts';

@@ -4,7 +4,7 @@ import type { ApiError, StatusCause } from '#src/api/api-error.ts';
 import { parseCidr } from '#src/api/cidr.ts';
 import { ipAddressErrors } from '#src/api/names.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { cidrBaseAddress } from '#src/api/second-family.ts';
+import { cidrBaseAddress } from '#src/api/dual-stack.ts';
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { StoreKey } from '#src/base/store/command.ts';

@@ -4,7 +4,7 @@
  */
 import type { PolicyRule } from '#src/api/objects/access.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { AuthorizationGrant, RoleGrant } from './access-questions.ts';
+import type { AuthorizationGrant, RoleGrant } from './authorization-queries.ts';
 
 /** Returns why a request is allowed, as shown in `status.reason` of a SubjectAccessReview. */
 export function describeGrant(grant: AuthorizationGrant, { user, groups }: Identity): string {

@@ -1,6 +1,6 @@
 /** Impersonation (`kubectl --as`): each user name, group, uid and extra value needs the verb `impersonate`. */
 import type { Identity } from '#src/client/client.ts';
-import type { Rbac } from './access-questions.ts';
+import type { Rbac } from './authorization-queries.ts';
 import { requireAllowed } from './authorize.ts';
 import { serviceAccountGroups } from './tokens/claims.ts';
 

@@ -9,7 +9,7 @@ import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { WriteDraft } from './admission/attributes.ts';
-import { templateFingerprintOf, type TemplateFingerprint } from './alike.ts';
+import { templateFingerprintOf, type TemplateFingerprint } from './validation-cache.ts';
 import type { RegistryCoreSubset } from './core.ts';
 import { LARGE_OBJECT_BYTES } from './large-writes.ts';
 import { withManagedFields } from './metadata.ts';

@@ -1,5 +1,5 @@
 /** Which metadata a write decides, and which the system keeps. Pure. */
-import { writableMetadataParts } from '#src/api/endpoints.ts';
+import { writableMetadataParts } from '#src/api/writable-fields.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { NamedObject } from './raw.ts';

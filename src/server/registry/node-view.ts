@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { NotPermittedError } from './access-questions.ts';
+import { NotPermittedError } from './authorization-queries.ts';
 import { isRequestAuthorized } from './authorize.ts';
 import { watchConvertedObjects } from './conversion.ts';
 import { awaitFreshView, type RegistryCore } from './core.ts';

@@ -7,7 +7,7 @@ import type { ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, Subject 
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Rbac, ResourceAccessQuery, RoleGrant, RoleRefLike } from './access-questions.ts';
+import type { Rbac, ResourceAccessQuery, RoleGrant, RoleRefLike } from './authorization-queries.ts';
 import { objectStoreKey } from './keys.ts';
 import { hasDefaultRoles, nonResourceUrlMatches } from './path-rules.ts';
 import type { DecodedCache, NamedObject } from './raw.ts';

@@ -21,7 +21,7 @@ import { isFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { invalidObjectError, validateFields } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isSelectorOperator } from '#src/api/validation/vocabulary.ts';
-import type { AuthorizationQuery, Rbac } from './access-questions.ts';
+import type { AuthorizationQuery, Rbac } from './authorization-queries.ts';
 import { pathGrantOf } from './authorize-path.ts';
 import { findAuthorizationGrant, hasFixedRules, isRequestAuthorized } from './authorize.ts';
 import { describeGrant } from './grants.ts';

@@ -15,7 +15,7 @@ import type {
   AuthorizationAttributes,
   AuthorizationQuery,
   WebhookAccessDecision,
-} from './access-questions.ts';
+} from './authorization-queries.ts';
 import type { AccessWebhookSettings } from './config.ts';
 import { ReviewResponseCache, sendWebhookReview } from './review-server.ts';
 

@@ -15,8 +15,8 @@ import {
   type TimeSeries,
 } from '../series/series.ts';
 import { unpackJson, unpackResponseBatch, unpackSeries } from './pack.ts';
-import type { SeriesSelectRequest } from './answers.ts';
-import type { PartialResultGuard } from './silence.ts';
+import type { SeriesSelectRequest } from './peer-handlers.ts';
+import type { PartialResultGuard } from './partial-result-guard.ts';
 
 type AskOthers = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<NodeTelemetryResponses>;
 

@@ -18,7 +18,7 @@ import type { SeriesLabelMatcher, SeriesStore, TimeSeries } from '../series/seri
 import { type ClusterViewSources, createClusterViews } from './cluster-views.ts';
 import { METRICS_RESPONSE_MS_MAX, type PrometheusResponseData, truncateToLimit } from './data.ts';
 import { formatFederationPage } from './federate.ts';
-import { createPartialResultGuard } from './silence.ts';
+import { createPartialResultGuard } from './partial-result-guard.ts';
 import { listAlertmanagers, prometheusStatusPage, seriesCardinalityStats, type StatusSources } from './status.ts';
 import { invalidParameterError, PrometheusParams } from './params.ts';
 import { createClusterSeriesSource, labelSetKey, type ClusterSeriesSource } from './all-nodes-source.ts';

@@ -14,7 +14,7 @@ import {
   type TargetCandidate,
   type TargetDiscoveryContext,
 } from './found-targets.ts';
-import { isSelectedByMonitor } from './monitor-places.ts';
+import { isSelectedByMonitor } from './monitor-candidates.ts';
 import {
   parseScrapeLimits,
   parseRelabelings,

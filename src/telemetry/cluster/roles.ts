@@ -20,7 +20,7 @@ import {
   serviceMetaLabels,
   servicePortMetaLabels,
 } from './meta-labels.ts';
-import { portsNotInService } from './monitor-places.ts';
+import { portsNotInService } from './monitor-candidates.ts';
 
 export interface KubernetesDiscovery {
   role?: string;

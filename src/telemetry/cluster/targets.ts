@@ -15,7 +15,7 @@ import {
   type TargetCandidate,
   type TargetDiscoveryContext,
 } from './found-targets.ts';
-import { podMonitorCandidates, serviceMonitorCandidates } from './monitor-places.ts';
+import { podMonitorCandidates, serviceMonitorCandidates } from './monitor-candidates.ts';
 import {
   type MonitorEndpoint,
   parseRelabelings,

@@ -6,7 +6,7 @@ import {
   type LoggedContainerRun,
   type LogResponse,
   type LogSearchRequest,
-} from '#src/telemetry/log-questions.ts';
+} from '#src/telemetry/log-requests.ts';
 import type { StoredLogLine } from './line.ts';
 import type { LogHistory, Run } from './store/history.ts';
 import { compileLogSearch } from './store/line-match.ts';

@@ -9,7 +9,7 @@
 import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import type { LogFollowRequest, LogSearchRequest } from '#src/telemetry/log-questions.ts';
+import type { LogFollowRequest, LogSearchRequest } from '#src/telemetry/log-requests.ts';
 import type { OtlpLogRecord } from '#src/telemetry/otlp/records.ts';
 import type { ContainerOutputResponse, TelemetryPodInfo } from '#src/telemetry/pod-facts.ts';
 import type { ReceiverState } from '#src/telemetry/receiver-state.ts';

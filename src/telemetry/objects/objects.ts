@@ -22,7 +22,7 @@ import type {
   ObjectsAtTimeRequest,
   ObjectsAtTimeResponse,
   PreviousObjectVersion,
-} from '#src/telemetry/object-questions.ts';
+} from '#src/telemetry/object-requests.ts';
 import { OBJECT_HISTORY_MB_DEFAULT } from '#src/telemetry/settings.ts';
 import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { expiredBeforeMs, isInFuture, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';

@@ -13,7 +13,7 @@ import type { LogPipelineStats } from '#src/telemetry/logs/logs.ts';
 import { type ReceiverState, emitReceiverStates } from '#src/telemetry/receiver-state.ts';
 import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
 import { watchClockJumps } from '#src/base/stored-time.ts';
-import { createSeriesRequestHandlers } from '../api/answers.ts';
+import { createSeriesRequestHandlers } from '../api/peer-handlers.ts';
 import type { TargetMetadata } from '../api/cluster-views.ts';
 import { packJson } from '../api/pack.ts';
 import { metadataOfTargets } from '../api/status.ts';

@@ -3,7 +3,7 @@ import { chmod, mkdir, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { status } from '@grpc/grpc-js';
-import { createPluginGrpcServer } from '#src/drivers/plugins/answers.ts';
+import { createPluginGrpcServer } from '#src/drivers/plugins/grpc-server.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { shortenSocketPath } from '#src/drivers/plugins/socket-path.ts';

@@ -1,5 +1,5 @@
 /** The server side of replicated volumes. It handles the nodes' requests, and places copies. */
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';

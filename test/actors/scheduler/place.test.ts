@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { schedulePodGroup, schedulePodGroupInSteps, type SchedulingContext } from '#actors/scheduler/decide.ts';
-import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';

@@ -10,7 +10,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
 import { schedulePodGroup } from '#actors/scheduler/decide.ts';
-import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { compilePolicy, type PolicyNode, type SchedulingPolicy } from '#actors/scheduler/policy.ts';

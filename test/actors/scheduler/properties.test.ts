@@ -8,7 +8,7 @@ import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { schedulePodGroup } from '#actors/scheduler/decide.ts';
 import { explainPodPlacement } from '#actors/scheduler/explain.ts';
-import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';

@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
 import { decodeLinkResponseHead, encodeLinkResponseHead } from '#src/client/remote/link-requests.ts';
 import { createRemoteClient, type RemoteApiRequest } from '#src/client/remote/remote-client.ts';
-import { createOfflineCachingClient, type ListStore } from '#src/client/remote/remembered.ts';
+import { createOfflineCachingClient, type ListStore } from '#src/client/remote/offline-cache.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';

@@ -7,7 +7,7 @@ import { encodeConfiguration, leaveJoint, nextConfiguration } from '#src/consens
 import { RaftLog } from '#src/consensus/raft/log.ts';
 import type { RaftConfiguration, RaftEntry } from '#src/consensus/raft/types.ts';
 import { PeerAddressAnnouncer } from '#src/consensus/replica/members/members.ts';
-import { writeWalMarker } from '#src/consensus/wal/notes.ts';
+import { writeWalMarker } from '#src/consensus/wal/marker-files.ts';
 import { Cluster, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };

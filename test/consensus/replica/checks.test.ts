@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { Fault } from '#src/base/fault.ts';
-import { writeWalMarker } from '#src/consensus/wal/notes.ts';
+import { writeWalMarker } from '#src/consensus/wal/marker-files.ts';
 import { REFILL_METHOD } from '#src/consensus/replica/state/refill.ts';
 import { Cluster, put } from './cluster.ts';
 

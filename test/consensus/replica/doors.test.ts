@@ -1,6 +1,6 @@
 import test from 'ava';
 import { addRetentionSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
-import type { ProposalMessage } from '#src/consensus/replica/received.ts';
+import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { QUEUE_CALLS_MAX } from '#src/consensus/replica/settings.ts';

@@ -1,7 +1,7 @@
 /** Tests writer sessions: what is remembered of dead writers, and the error when a session has been forgotten. */
 import test from 'ava';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { ProposalMessage } from '#src/consensus/replica/received.ts';
+import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import type { Fault } from '#src/base/fault.ts';

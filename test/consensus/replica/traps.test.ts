@@ -1,6 +1,6 @@
 /** Tests the pitfalls in docs/developers/raft-traps.md that concern the layer between the Raft core and the node. */
 import test from 'ava';
-import { validateRaftMessage } from '#src/consensus/replica/received.ts';
+import { validateRaftMessage } from '#src/consensus/replica/message-validation.ts';
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
 import { LeaderBatch } from '#src/consensus/replica/writes/leader-batch.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';

@@ -1,7 +1,7 @@
 /** Tests writes as a caller on a node sees them (writes/writes.ts), with a fake leader. */
 import test from 'ava';
 
-import type { ProposalMessage } from '#src/consensus/replica/received.ts';
+import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import {
   IN_FLIGHT_ITEMS_MAX,

@@ -1,6 +1,6 @@
 /**
  * Tests of disks that acknowledge writes they then lose, and of disks that misdirect writes, on one node of a run
- * (src/lab/sim/consensus/rot.ts).
+ * (src/lab/sim/consensus/corruption.ts).
  */
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';

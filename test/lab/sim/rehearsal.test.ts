@@ -11,7 +11,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 import { simulateRestore, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
-import { isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
+import { isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
 

@@ -4,7 +4,7 @@ import test from 'ava';
 import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
-import { PLANTED_SITE_BUGS, type PlantedSiteBug, SITE_BUG_VIOLATION_KINDS } from '#src/lab/sim/sites/mistakes.ts';
+import { PLANTED_SITE_BUGS, type PlantedSiteBug, SITE_BUG_VIOLATION_KINDS } from '#src/lab/sim/sites/planted-bugs.ts';
 import { runSitesSimulation, SitesRun } from '#src/lab/sim/sites/run.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
 import { isLong, seedsOf } from './seeds.ts';

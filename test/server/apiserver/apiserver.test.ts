@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { EXEMPT_REQUESTS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import { API_BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
-import { STALLED_READER_MS } from '#src/server/apiserver/list-answer.ts';
+import { STALLED_READER_MS } from '#src/server/apiserver/list-response.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeLengthFrame } from '#src/base/length-frames.ts';

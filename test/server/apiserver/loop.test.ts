@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { OPENAPI_V2_STEPS_PER_TURN } from '#src/server/apiserver/openapi-v2.ts';
-import { WatchFrameCache } from '#src/server/apiserver/watch-answer.ts';
+import { WatchFrameCache } from '#src/server/apiserver/watch-response.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import { objectStoreKey } from '#src/server/registry/keys.ts';

@@ -1,7 +1,7 @@
 /** Tests of dual-stack Services: which IP families and addresses they get, and what is rejected. */
 import test from 'ava';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { ipv6AddressFor, ipv6PodRangeFor, ipv6RangeFault } from '#src/api/second-family.ts';
+import { ipv6AddressFor, ipv6PodRangeFor, ipv6RangeFault } from '#src/api/dual-stack.ts';
 import { formatIpv6, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { createSeriesRequestHandlers } from '#src/telemetry/api/answers.ts';
+import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { packJson, packSeries, unpackSeries } from '#src/telemetry/api/pack.ts';
 import { createPrometheusApi } from '#src/telemetry/api/prometheus.ts';
 import { metadataOfTargets } from '#src/telemetry/api/status.ts';

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import type { LogResponse } from '#src/telemetry/log-questions.ts';
+import type { LogResponse } from '#src/telemetry/log-requests.ts';
 import type { MessageFromTelemetry } from '#src/telemetry/messages.ts';
 import { createLogSubsystem } from '#src/telemetry/logs/logs.ts';
 import { createTelemetryProcess, type TelemetryProcess } from '#src/telemetry/process/process.ts';

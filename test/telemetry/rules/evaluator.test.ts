@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { createSeriesRequestHandlers } from '#src/telemetry/api/answers.ts';
+import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
 import { readExpression } from '#src/telemetry/promql/promql.ts';
 import { createRuleEvaluator, type RuleEvaluator } from '#src/telemetry/rules/evaluator.ts';

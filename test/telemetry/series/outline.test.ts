@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { createSeriesRequestHandlers } from '#src/telemetry/api/answers.ts';
+import { createSeriesRequestHandlers } from '#src/telemetry/api/peer-handlers.ts';
 import { createClusterSeriesSource } from '#src/telemetry/api/all-nodes-source.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { evaluatePromql, QUERY_LIMITS, type QueryTime } from '#src/telemetry/promql/promql.ts';

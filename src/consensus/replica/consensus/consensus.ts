@@ -10,7 +10,7 @@ import type { ConfigurationChange, NodeId, RaftEntry, RaftMessage } from '#src/c
 import { Fault } from '#src/base/fault.ts';
 import { isSetVersion } from '#src/consensus/store/codec.ts';
 import type { ReplicaContext } from '../parts.ts';
-import { validateRaftMessage } from '../received.ts';
+import { validateRaftMessage } from '../message-validation.ts';
 import { AdaptiveElectionTimeout } from './election-pace.ts';
 import { LeaderWait } from './leader-wait.ts';
 import { LogRepair, type StartupLogDamage } from './log-repair.ts';

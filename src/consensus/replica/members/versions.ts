@@ -16,7 +16,7 @@ import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
 import type { ProposedEntryId, RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { ReplicaStateMachine } from '../state/state.ts';
-import { type SupportedCommandVersions, validateSupportedVersions } from '../received.ts';
+import { type SupportedCommandVersions, validateSupportedVersions } from '../message-validation.ts';
 import { VERSION_POLL_INTERVAL_MS, VERSION_QUERY_TIMEOUT_MS } from '../settings.ts';
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 

@@ -17,7 +17,7 @@ import { DeepHash } from '#src/consensus/store/hash.ts';
 import type { AppliedItem, Checkpoint } from '#src/consensus/store/store.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
-import { type StateCheckMessage, validateStateCheckMessage } from '../received.ts';
+import { type StateCheckMessage, validateStateCheckMessage } from '../message-validation.ts';
 import { DEEP_HASH_CHUNK_PAUSE_MS, STATE_CHECK_ROUNDS_MAX, STATE_CHECK_TIMEOUT_MS } from '../settings.ts';
 
 export const STATE_CHECK_CHANNEL = 'replica.check';

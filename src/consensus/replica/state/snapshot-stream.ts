@@ -23,7 +23,7 @@ import type { WalSnapshotReader } from '#src/consensus/wal/wal.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { StateSnapshotter } from './snapshots.ts';
-import { type SnapshotHeader, validateSnapshotHeader } from '../received.ts';
+import { type SnapshotHeader, validateSnapshotHeader } from '../message-validation.ts';
 import { StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 

@@ -6,7 +6,7 @@
 import type { CommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { assembleBatchItem } from '#src/consensus/store/codec.ts';
-import type { ProposalMessage } from '../received.ts';
+import type { ProposalMessage } from '../message-validation.ts';
 import * as limits from '../settings.ts';
 import { isLargeProposeCall, type ProposeCall } from './calls.ts';
 

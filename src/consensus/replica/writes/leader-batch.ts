@@ -8,7 +8,7 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { BATCH_HEADER_BYTES, encodeCommand, ITEM_HEADER_BYTES, joinBatchItems } from '#src/consensus/store/codec.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
-import { type ProposalMessage, validateProposalMessage } from '../received.ts';
+import { type ProposalMessage, validateProposalMessage } from '../message-validation.ts';
 import { ENTRY_BYTES_MAX, UNAPPLIED_BYTES_MAX } from '../settings.ts';
 
 export const PROPOSE_METHOD = 'replica.propose';

@@ -29,7 +29,7 @@ import type { ReplicaStateMachine } from '../state/state.ts';
 import * as limits from '../settings.ts';
 import { PendingProposeCalls, type ProposeCall, unknownOutcomeFault } from './calls.ts';
 import { buildProposalMessage, groupItemsIntoMessages, type InFlightBatchItem, ItemsInFlight } from './items.ts';
-import type { ProposalMessage } from '../received.ts';
+import type { ProposalMessage } from '../message-validation.ts';
 import { LeaderBatch, PROPOSE_METHOD } from './leader-batch.ts';
 
 /** The fault codes after which the proposal is certainly not in the leader's log. After any other failure it may be. */

@@ -12,7 +12,7 @@ import { findLastWalBatch } from './last-write.ts';
 import { isDiskUnwritable, MachineFaults } from './machine-faults.ts';
 import { GroupNetworkFaults } from './network-faults.ts';
 import { calmPeerNetworkQuality } from './network.ts';
-import { CorruptionFaults } from './rot.ts';
+import { CorruptionFaults } from './corruption.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { FaultScheduler, type FaultRecord } from '../engine.ts';
 import { simSectorBytes } from '../inode.ts';

@@ -3,8 +3,8 @@ import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
-import { FakeSyncFaults } from './lies.ts';
-import type { CorruptionFaults } from './rot.ts';
+import { FakeSyncFaults } from './fake-syncs.ts';
+import type { CorruptionFaults } from './corruption.ts';
 
 /** The length of a stall, which exceeds the longest interruption that a lease read tolerates. */
 const stallMs = 60;

@@ -14,7 +14,7 @@ import type { CoreMaker } from '../cores/core.ts';
 import type { FaultRecord, SimHost } from '../engine.ts';
 import type { FaultProfile } from '../faults.ts';
 import type { SimViolation } from '../history.ts';
-import { createDeterministicRunner, wrapDeterministically } from '../lab/own-code.ts';
+import { createDeterministicRunner, wrapDeterministically } from '../lab/deterministic-code.ts';
 import { GroupFaultInjector } from './faults.ts';
 import { mustRejoinGroup, SimGroup } from './group.ts';
 import { type ConsensusKnobs, drawConsensusKnobs } from './knobs.ts';

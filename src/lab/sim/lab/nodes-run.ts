@@ -20,7 +20,7 @@ import { haveSameAppliedIndex, readFinalNodeStates } from '../run.ts';
 import { createEventTraceHash } from '../state-checks.ts';
 import { ApiLoadGenerator, type ApiLoadHost } from './api-load.ts';
 import { PROCESS_FAULT_KINDS } from './faults.ts';
-import { createDeterministicRunner } from './own-code.ts';
+import { createDeterministicRunner } from './deterministic-code.ts';
 import { createSimPolicies } from './policies.ts';
 import { RolloutMeter } from './rollouts.ts';
 import { podHostsOfCluster, RunningPodMeter } from './running-pods.ts';

@@ -19,7 +19,7 @@ import type { SimHost } from '../engine.ts';
 import { createEventTraceHash } from '../state-checks.ts';
 import { LabFaultInjector } from './faults.ts';
 import { GroupLoadGenerator, endingForViolations, formatViolationReasons } from './load.ts';
-import { createDeterministicRunner, wrapDeterministically } from './own-code.ts';
+import { createDeterministicRunner, wrapDeterministically } from './deterministic-code.ts';
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 
 /** The time that pending requests get to complete after the measured period. */

@@ -9,7 +9,7 @@ import type { Outcome, Run } from '#src/lab/experiment.ts';
 import { FaultScheduler } from '../engine.ts';
 import type { SimNode } from '../node.ts';
 import { FederationInvariantChecks } from '../sites/rules.ts';
-import { FederationUsers } from '../sites/shop.ts';
+import { FederationUsers } from '../sites/users.ts';
 import { beginSiteFault, type SiteFaultKind } from '../sites/site-faults.ts';
 import { type SimSite, SimSites } from '../sites/sites.ts';
 import { createEventTraceHash } from '../state-checks.ts';

@@ -9,7 +9,7 @@
 import { readSharedRecords, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { PlacementRecord } from '#src/federation/workloads/records.ts';
 import type { SimRuntimeHost } from '../runtime-host.ts';
-import { type FederationUsers, sharedKeyOfWorkload, SITE_WORKLOAD_NAMES, type SiteWorkloadName } from './shop.ts';
+import { type FederationUsers, sharedKeyOfWorkload, SITE_WORKLOAD_NAMES, type SiteWorkloadName } from './users.ts';
 import type { SimSite, SimSites } from './sites.ts';
 import { formatSiteCounts } from './story.ts';
 

@@ -13,9 +13,9 @@ import type { LinkLatency } from '../connection.ts';
 import type { SimViolation } from '../history.ts';
 import { describeSimNodes } from '../node.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { PLANTED_SITE_BUGS, type PlantedSiteBug, plantSiteBug, SITE_BUG_VIOLATION_KINDS } from './mistakes.ts';
+import { PLANTED_SITE_BUGS, type PlantedSiteBug, plantSiteBug, SITE_BUG_VIOLATION_KINDS } from './planted-bugs.ts';
 import { FederationInvariantChecks } from './rules.ts';
-import { FederationUsers, SITE_WORKLOAD_NAMES } from './shop.ts';
+import { FederationUsers, SITE_WORKLOAD_NAMES } from './users.ts';
 import { beginLeaderFault, beginSiteFault, leaderNodeOfSite, type SiteFaultKind } from './site-faults.ts';
 import { type SimSite, SimSites } from './sites.ts';
 

@@ -22,10 +22,10 @@ import {
 } from './downstream.ts';
 import { Http1BodyReader } from './body.ts';
 import type { ReadForwardedOrigin } from './forwarded.ts';
-import { ResponseWriter } from './outbox.ts';
+import { ResponseWriter } from './response-writer.ts';
 import { coarseClock } from './pod-link.ts';
 import { readIntoSharedBuffer } from './read-buffer.ts';
-import type { ArraySetMember } from './roster.ts';
+import type { ArraySetMember } from './array-set.ts';
 
 export const REQUEST_HEAD_BYTES_MAX = 32_768;
 /** The longest time from the first byte of a head to its end. */

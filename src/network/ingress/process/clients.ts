@@ -5,7 +5,7 @@ import type { ConnectionOrigin, HandleProxyRequest } from './downstream.ts';
 import { Http1ClientConnection } from './client.ts';
 import type { TrustedForwarders } from './forwarded.ts';
 import type { Http2Connections } from './http2.ts';
-import { ArraySet } from './roster.ts';
+import { ArraySet } from './array-set.ts';
 
 export interface ProxyClientConnections {
   /** Starts serving a new connection. `bytes` have already been read from it. */

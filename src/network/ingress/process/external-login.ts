@@ -13,7 +13,7 @@ import { type DownstreamClient, headerField, type ProxyRequest } from './downstr
 import type { PodBalancer } from './balance.ts';
 import type { IngressPorts } from './listen.ts';
 import { expandNginxVariables } from './redirects.ts';
-import type { AccessGranted, ProxyAccessDecision } from './verdict.ts';
+import type { AccessGranted, ProxyAccessDecision } from './access-decision.ts';
 
 const ASK_MS_MAX = 10_000;
 const CONNECT_MS_MAX = 5000;

@@ -13,7 +13,7 @@ import type { MirroredRequest, RequestMirror } from './mirrored-requests.ts';
 import { coarseClock, type PodRequest, PROXY_TICK_MS, type UpstreamEvents, type UpstreamLink } from './pod-link.ts';
 import { applyRequestHeaderChange } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
-import type { ArraySet, ArraySetMember } from './roster.ts';
+import type { ArraySet, ArraySetMember } from './array-set.ts';
 import { withStrictTransport } from './strict-transport.ts';
 
 const CONNECT_MS_DEFAULT = 5000;

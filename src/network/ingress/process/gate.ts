@@ -21,7 +21,7 @@ import { requestBodyBytesMaxOf } from './forward.ts';
 import type { BasicAuthChecker } from './logins.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
 import { gatewayRedirect, redirectTo, redirectToHttps, redirectToRewriteTarget } from './redirects.ts';
-import type { AccessGranted, ProxyAccessDecision } from './verdict.ts';
+import type { AccessGranted, ProxyAccessDecision } from './access-decision.ts';
 
 export const isLocalReply = (verdict: ProxyAccessDecision): verdict is LocalProxyReply => 'status' in verdict;
 

@@ -35,9 +35,9 @@ import { createPassthroughForwarder, type PassthroughLogEntry } from './passthro
 import { podRequestFor } from './pod-request.ts';
 import type { PodConnectionPool } from './pods.ts';
 import type { ClientRateLimiter } from './rate-limits.ts';
-import { ArraySet } from './roster.ts';
+import { ArraySet } from './array-set.ts';
 import { withStrictTransport } from './strict-transport.ts';
-import type { ProxyAccessDecision } from './verdict.ts';
+import type { ProxyAccessDecision } from './access-decision.ts';
 import { SELF_TEST_HOST } from '#src/network/ingress/route.ts';
 
 const COUNTER_LETTERS = 12;

@@ -6,7 +6,7 @@ import { assert } from '#src/base/fault.ts';
 import type { TransactionCondition, StoreOperation, StoreKey, StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { TemplateFingerprint } from '../alike.ts';
+import type { TemplateFingerprint } from '../validation-cache.ts';
 import type { AdmissionContext, WriteContext } from '../core.ts';
 import type { SystemField } from '../metadata.ts';
 import type { NamedObject } from '../raw.ts';

@@ -4,7 +4,7 @@
  * responds. While its policy suspends it, the part that runs here stays unchanged, whatever is written. Users' changes
  * to a propagated copy are recorded on that copy.
  */
-import { findGoverningPolicy, isPropagationSuspended, type SelectingPolicy } from '#src/api/claims.ts';
+import { findGoverningPolicy, isPropagationSuspended, type SelectingPolicy } from '#src/api/policy-selection.ts';
 import { EDITABLE_COPY_KINDS, nextCopyEditsAnnotation } from '#src/api/copy-changes.ts';
 import { idleSpecPatch, localClusterView } from '#src/api/local-share.ts';
 import { deepEqual } from '#src/api/object.ts';

@@ -4,7 +4,7 @@
  * and decrypted when the registry reads them, so conditions, revisions, watches and replica hashes work as for any
  * other value.
  * Owns: the records below /kontiki/sealing/.
- * Read next: keyring.ts (the format of a value, the records), opened-view.ts, keeper.ts (the leader's work), orders.ts
+ * Read next: keyring.ts (the format of a value, the records), decrypting-view.ts, keeper.ts (the leader's work), orders.ts
  * (the operator's commands).
  */
 import { pause } from '#src/base/loop.ts';
@@ -31,9 +31,9 @@ import {
   Keyring,
   resourceKeyPrefixOf,
 } from './keyring.ts';
-import { DecryptingStoreView, ValueDecrypter } from './opened-view.ts';
+import { DecryptingStoreView, ValueDecrypter } from './decrypting-view.ts';
 import { createEncryptionAdmin, type EncryptionAdmin } from './orders.ts';
-import { encryptValueHalves } from './sealed-value.ts';
+import { encryptValueHalves } from './encrypted-value.ts';
 
 /** How long Secrets of a new cluster wait for the first key. */
 const FIRST_KEY_MS = 10_000;

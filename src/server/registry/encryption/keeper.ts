@@ -34,14 +34,14 @@ import {
   putEncryptionRecord,
   resourceKeyPrefixOf,
 } from './keyring.ts';
-import type { ValueDecrypter } from './opened-view.ts';
+import type { ValueDecrypter } from './decrypting-view.ts';
 import {
   type DataEncryptionKey,
   dataKeyIdOf,
   encryptValueHalves,
   isEncryptedValue,
   splitValueHalves,
-} from './sealed-value.ts';
+} from './encrypted-value.ts';
 
 /** The command version at which all members can read encrypted values. */
 export const ENCRYPTION_COMMAND_VERSION = 3;

@@ -23,7 +23,7 @@ import {
   type TransactionCondition,
 } from '#src/base/store/command.ts';
 import { FIRST_KEY, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { DATA_KEY_ID_LENGTH, type DataEncryptionKey } from './sealed-value.ts';
+import { DATA_KEY_ID_LENGTH, type DataEncryptionKey } from './encrypted-value.ts';
 
 export const ENCRYPTION_SETTINGS_KEY = '/kontiki/sealing/settings';
 export const ACTIVE_DATA_KEY_PREFIX = '/kontiki/sealing/key/';

@@ -23,8 +23,8 @@ import {
   putEncryptionRecord,
   resourceKeyPrefixOf,
 } from './keyring.ts';
-import { displayNameOfStoreKey } from './opened-view.ts';
-import { dataKeyIdOf, isEncryptedValue } from './sealed-value.ts';
+import { displayNameOfStoreKey } from './decrypting-view.ts';
+import { dataKeyIdOf, isEncryptedValue } from './encrypted-value.ts';
 
 const DEADLINE_MS = 10_000;
 const SCAN_OBJECTS = 256;

@@ -6,7 +6,7 @@
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 import { utf8 } from '../bytes.ts';
-import type { DashboardUser } from './person.ts';
+import type { DashboardUser } from './dashboard-tokens.ts';
 
 const SPENT = '/kontiki/spent-tokens/';
 /**

@@ -8,7 +8,7 @@ import { awaitFreshView, type RegistryCore } from '../core.ts';
 import { lookUpCoreObject } from './bound-objects.ts';
 import { identityFromClaims, parseServiceAccountClaims, type ServiceAccountClaims } from './claims.ts';
 import { decodeJwt, type Jwt, TOKEN_CHARACTERS_MAX } from './jwt.ts';
-import { type DashboardUser, isDashboardToken, verifyDashboardJwt } from './person.ts';
+import { type DashboardUser, isDashboardToken, verifyDashboardJwt } from './dashboard-tokens.ts';
 import { isTokenRevoked } from './spent-tokens.ts';
 import {
   acceptedTokenKeys,

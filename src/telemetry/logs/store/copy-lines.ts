@@ -3,7 +3,7 @@
  * lines are removed by copying the rest.
  */
 import { unpackLogBlock } from './block.ts';
-import type { TrigramIndexer } from './match.ts';
+import type { TrigramIndexer } from './trigrams.ts';
 import type { LogSegment } from './segment.ts';
 
 const BLOCKS_PER_STEP = 8;

@@ -22,7 +22,7 @@ import {
   removeLogFile,
   setAsideDamagedLogFile,
 } from './files.ts';
-import { createTrigramIndexer, type TrigramIndexer } from './match.ts';
+import { createTrigramIndexer, type TrigramIndexer } from './trigrams.ts';
 import { classifySqliteError, type LogSegment, openLogSegment } from './segment.ts';
 import { shrinkLogHistory } from './shrink.ts';
 import {

@@ -5,7 +5,7 @@
 import { createContext, Script } from 'node:vm';
 import { Fault } from '#src/base/fault.ts';
 import { compileLogPattern } from '#src/telemetry/pattern.ts';
-import type { TrigramIndexer } from './match.ts';
+import type { TrigramIndexer } from './trigrams.ts';
 
 /** The time that an expression may take for the lines of one block. */
 const EXPRESSION_MS_MAX = 200;

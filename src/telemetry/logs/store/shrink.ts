@@ -16,7 +16,7 @@ import {
   removeLogFile,
   replaceLogFiles,
 } from './files.ts';
-import type { TrigramIndexer } from './match.ts';
+import type { TrigramIndexer } from './trigrams.ts';
 import { classifySqliteError, type LogSegment, openLogSegment } from './segment.ts';
 import {
   findHeavyLogConsumers,

@@ -2,7 +2,7 @@
 import type { ContainerLogLine } from '../line.ts';
 import { packLogBlock } from './block.ts';
 import type { LogSegment } from './segment.ts';
-import type { TrigramIndexer } from './match.ts';
+import type { TrigramIndexer } from './trigrams.ts';
 import type { LogSource } from './sources.ts';
 
 /** The number of new lines at which a run's lines are compressed into a block. */

@@ -7,7 +7,7 @@ import test from 'ava';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { loadWorld, SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { FederatedFieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
-import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
+import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/planted-bugs.ts';
 import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
 import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
 import type { SearchCase } from '#src/lab/sim/search/world.ts';

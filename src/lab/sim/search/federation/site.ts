@@ -22,7 +22,7 @@ import type { SimHost } from '../../engine.ts';
 import { createSimLog } from '../../log.ts';
 import { createPrng, createSimRandom } from '../../random.ts';
 import { CommittedLog, LaggingStore, type CommittedLogEntry } from './log.ts';
-import type { PlantedFederationBug } from './mistakes.ts';
+import type { PlantedFederationBug } from './planted-bugs.ts';
 
 /** The maximum number of events without time advancing. Exceeding it indicates an endless loop. */
 const EVENTS_MAX = 100_000;

@@ -20,7 +20,7 @@ import { readSharedSimRecord } from '../../sites/shared-records.ts';
 import type { GuaranteeViolation, SearchRun, SearchSituation, SearchWorld } from '../world.ts';
 import { FederatedFieldHistory } from './field-history.ts';
 import { CommittedLog, type CommittedLogEntry } from './log.ts';
-import { plantedBugForMutation, type FederationMutation } from './mistakes.ts';
+import { plantedBugForMutation, type FederationMutation } from './planted-bugs.ts';
 import { FederationSearchSite, type FederationSearchContext } from './site.ts';
 import {
   PROPAGATED_OBJECT_NAME,

@@ -10,7 +10,7 @@ import type { RawObject } from '#src/server/registry/raw.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { RawWatch, RawWatchEvent } from '#src/server/registry/watch.ts';
 import type { ApiExchange } from './exchange.ts';
-import { joinBytePieces, LIST_CHUNK_BYTES, STALLED_READER_MS } from './list-answer.ts';
+import { joinBytePieces, LIST_CHUNK_BYTES, STALLED_READER_MS } from './list-response.ts';
 import {
   PARTIAL_METADATA_SUFFIX,
   metadataOnlyFormOf,
@@ -18,7 +18,7 @@ import {
   tableFor,
   type Presenter,
 } from './present.ts';
-import { PROTOBUF_WATCH_TYPE, protobufWatchFrame, wantsProtobuf } from './protobuf-answer.ts';
+import { PROTOBUF_WATCH_TYPE, protobufWatchFrame, wantsProtobuf } from './protobuf-response.ts';
 import { toApiError, toFailureStatus } from './status.ts';
 
 /** The maximum number of bytes that the client has not read yet; beyond it the watch is closed. */

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { discoveredKindOf } from '../cluster/kinds.ts';
-import { isActionAllowed, permissionsStore } from '../cluster/rights.ts';
+import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import type { WriteStep, WriteStepOutcome } from '../edit/steps.ts';
 import { UndoNotice } from '../object/undo-notice.tsx';
 import { LazyComponent } from '../parts/lazy.tsx';

@@ -5,8 +5,8 @@
  */
 import { crc32c } from '#src/base/crc32c.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
-import { openToleratingBadSectors } from './worn-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
+import { openToleratingBadSectors } from './bad-sectors.ts';
 
 const NOTE_BYTES_MAX = 64 * 1024;
 const suffix = '.json';

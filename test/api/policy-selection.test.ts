@@ -1,6 +1,6 @@
 /** Tests which federation policy applies to an object, and when a placement must leave a cluster. */
 import test from 'ava';
-import { findGoverningPolicy } from '#src/api/claims.ts';
+import { findGoverningPolicy } from '#src/api/policy-selection.ts';
 import type { PropagationPolicy, PropagationSpec } from '#src/federation/placement/policy.ts';
 import { clusterEvictionTimeMs, isClusterTaintTolerated } from '#src/federation/placement/taints.ts';
 

@@ -11,7 +11,7 @@ import type { RawList } from '#src/server/registry/read.ts';
 import { SharedTimeSlicer, waitForSharedSlice } from '#src/base/shared-slices.ts';
 import type { ApiExchange } from './exchange.ts';
 import { PARTIAL_METADATA_SUFFIX, partialMetadataPrefix, tableFor, type Presenter } from './present.ts';
-import { sendProtobufList } from './protobuf-answer.ts';
+import { sendProtobufList } from './protobuf-response.ts';
 
 /** Bytes that are sent before other work may run. */
 export const LIST_CHUNK_BYTES = 256 * 1024;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { fanOut } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/fan-out.ts';
 import { drained } from '../support/virtual.ts';
 
 test('askEach queries each node once, at most 32 at a time, and returns the responses in node order', async (t) => {

@@ -6,7 +6,7 @@ import { SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation
 import type { ObjectRecord, PlacementRecord } from '#src/federation/workloads/records.ts';
 import type { SimViolation } from '../history.ts';
 import { readSharedSimRecord, sharedRecordOperation, unchangedSinceCondition } from './shared-records.ts';
-import { type FederationUsers, sharedKeyOfWorkload } from './shop.ts';
+import { type FederationUsers, sharedKeyOfWorkload } from './users.ts';
 import type { SimSites } from './sites.ts';
 
 const DEADLINE_MS = 5000;

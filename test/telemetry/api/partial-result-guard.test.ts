@@ -1,6 +1,6 @@
 /** Tests of the sums that autoscalers read while some nodes are unresponsive. */
 import test from 'ava';
-import { createPartialResultGuard, UNRESPONSIVE_NODE_MS_MAX } from '#src/telemetry/api/silence.ts';
+import { createPartialResultGuard, UNRESPONSIVE_NODE_MS_MAX } from '#src/telemetry/api/partial-result-guard.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const QUEUE = [{ name: '__name__', type: '=', value: 'queue_length' }] as const;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { chooseIdleCollection } from '#src/host/spare-memory.ts';
+import { chooseIdleCollection } from '#src/host/idle-gc.ts';
 
 const MB = 1024 * 1024;
 const IDLE = { sinceAllMs: Infinity, use: 0.01, heapBytes: 40 * MB, mayStandStill: true, hasWorked: false };

@@ -5,8 +5,8 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
-import { joinBytePieces } from './list-answer.ts';
-import { PROTOBUF_WATCH_TYPE } from './protobuf-answer.ts';
+import { joinBytePieces } from './list-response.ts';
+import { PROTOBUF_WATCH_TYPE } from './protobuf-response.ts';
 import { negotiateWebSocket, splitHeaderList } from './stream-negotiation.ts';
 import { CLIENT_BUFFERED_BYTES_MAX, clientDrained } from './stream-socket.ts';
 

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
-import { createExposedVolumes } from '#src/kubelet/volumes/shown-volumes.ts';
+import { createExposedVolumes } from '#src/kubelet/volumes/exposed-volumes.ts';
 import { memoryPlugins } from '#test/support/csi-driver.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 

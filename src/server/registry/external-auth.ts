@@ -3,7 +3,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { assert, errorMessageOf } from '#src/base/fault.ts';
-import type { AccessWebhook } from './access-questions.ts';
+import type { AccessWebhook } from './authorization-queries.ts';
 import { ReviewResponseCache, sendWebhookReview } from './review-server.ts';
 import { createIssuerKeys } from './tokens/issuer-keys.ts';
 import { TOKEN_CHARACTERS_MAX } from './tokens/jwt.ts';

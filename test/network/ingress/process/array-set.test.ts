@@ -1,5 +1,5 @@
 import test from 'ava';
-import { ArraySet, type ArraySetMember } from '#src/network/ingress/process/roster.ts';
+import { ArraySet, type ArraySetMember } from '#src/network/ingress/process/array-set.ts';
 
 test('a Roster contains exactly the members added and not removed, even when they are removed during iteration', (t) => {
   const roster = new ArraySet<ArraySetMember & { name: string }>();

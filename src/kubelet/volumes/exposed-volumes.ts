@@ -12,7 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { createPodResourceSweeper } from '../devices.ts';
 import type { ClaimReferences } from './claims.ts';
-import { HOST_PATHS_INCOMPLETE } from './own-folders.ts';
+import { HOST_PATHS_INCOMPLETE } from './node-host-folders.ts';
 
 const FOLDERS = /^\/var\/lib\/kubelet(\/pods)?\/?$/;
 

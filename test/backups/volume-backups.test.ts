@@ -1,6 +1,6 @@
 /** Tests the cleanup of the snapshots that backups leave on volumes that are no longer backed up. */
 import test from 'ava';
-import { createVolumeBackupService } from '#src/backups/volume-work.ts';
+import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeContent } from '#src/volumes/records/volume-content.ts';
 import { byHand } from '../support/hand-clock.ts';

@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { NotPermittedError } from '../registry/access-questions.ts';
+import { NotPermittedError } from '../registry/authorization-queries.ts';
 
 /**
  * The maximum number of webhook calls per request. One request may need several permissions, for example to impersonate

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { superviseChild } from '#src/base/kept-companion.ts';
+import { superviseChild } from '#src/base/supervised-child.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { memoryLog } from '../support/memory-log.ts';

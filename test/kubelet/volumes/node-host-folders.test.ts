@@ -1,6 +1,6 @@
 /** Tests of what a Pod sees when it mounts host directories that belong to its node. */
 import test from 'ava';
-import { createNodeHostFolders } from '#src/kubelet/volumes/own-folders.ts';
+import { createNodeHostFolders } from '#src/kubelet/volumes/node-host-folders.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 

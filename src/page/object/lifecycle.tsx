@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import { decisionText, machineEventText, stateText, transitionText } from '#src/base/state-texts.ts';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
-import { makeKeyboardScrollable } from '../parts/reachable.ts';
+import { makeKeyboardScrollable } from '../parts/keyboard-scroll.ts';
 import { LiveAge } from '../parts/time.tsx';
 import { useWhy, type WhyTransition } from './why.tsx';
 

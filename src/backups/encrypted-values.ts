@@ -4,7 +4,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Keyring } from '#src/server/registry/encryption/keyring.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { dataKeyIdOf, decryptStoredValue, isEncryptedValue } from '#src/server/registry/encryption/sealed-value.ts';
+import { dataKeyIdOf, decryptStoredValue, isEncryptedValue } from '#src/server/registry/encryption/encrypted-value.ts';
 
 export type StoreValueDecryptor = (key: StoreKey, value: StoredValue) => StoredValue;
 export function createBackupDecryptor(store: KeyValueStore, crypto: Crypto, clusterKey: string): StoreValueDecryptor {

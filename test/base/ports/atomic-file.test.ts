@@ -1,6 +1,6 @@
 /** Tests the atomic writing of small files that startup depends on, with a power cut at every moment of the write. */
 import test from 'ava';
-import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 import { runEvents } from '#test/support/virtual.ts';
 

@@ -15,7 +15,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { EncryptedValueOutline, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import { skimOutline } from '../skim-fields.ts';
 import { encryptedKeyPrefixes, type Keyring } from './keyring.ts';
-import { type DataEncryptionKey, dataKeyIdOf, decryptStoredValue, isEncryptedValue } from './sealed-value.ts';
+import { type DataEncryptionKey, dataKeyIdOf, decryptStoredValue, isEncryptedValue } from './encrypted-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 
