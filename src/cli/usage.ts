@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { ALL_ADDRESSES, isHostNameOrIpv4 } from '#src/node/addresses.ts';
+import { ALL_ADDRESSES, isHostNameOrIpv4 } from '#src/node/settings/addresses.ts';
 import { defaultDataDirectory, findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './machine/default-data.ts';
 
 /** The command line is wrong; the usage line is printed with it. */

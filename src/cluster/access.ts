@@ -43,7 +43,7 @@ export interface AccessRecord {
   /** When the certificate was issued. Absent if an earlier release issued it. */
   madeMs?: number;
   scope?: AccessScope;
-  /** The group to which the certificate's permissions are bound (node/certificate-routes.ts). */
+  /** The group to which the certificate's permissions are bound (node/routes/certificate-routes.ts). */
   group?: string;
   expiresMs?: number;
   /** When the certificate was last used, accurate to a day. */

@@ -53,7 +53,7 @@ export const memberNameOf = ({ member, nodeName }: Pick<StoredNodeIdentity, 'mem
 
 /**
  * A node's certificates and keys, including those that decrypt the private keys in the store (own-key.ts). The running
- * node updates this object in place (node/certificates.ts), so read its fields when they are needed.
+ * node updates this object in place (node/credentials/certificates.ts), so read its fields when they are needed.
  */
 export interface NodeKeys extends ClusterKeyring {
   peer: LeafCertificate;

@@ -3,7 +3,7 @@
  * other servers fetch it. When every server has stored it, one transaction re-encrypts all private keys in the store:
  *
  *   wanted      an operator has requested a rotation; the key does not exist yet
- *   spreading   the servers fetch it (node/own-certificates.ts) and report that they have it (rotation.ts)
+ *   spreading   the servers fetch it (node/credentials/own-certificates.ts) and report that they have it (rotation.ts)
  *   stable      the new key encrypts; the former key decrypts older data
  *
  * The next key is never in the store, so the former key cannot reveal it. A leader that lacks the next key generates

@@ -2,7 +2,7 @@
  * The cluster key, which encrypts the private keys in the store: those of the trust roots, of encrypted Secrets, and of
  * the links to other clusters. The store contains only the key's id; each server has the key itself in `pki.json`.
  * During and after a rotation a server has several keys, because a node may read data that was encrypted earlier.
- * Read next: own-key-rotation.ts (the rotation), node/own-certificates.ts (how a server fetches the next key).
+ * Read next: own-key-rotation.ts (the rotation), node/credentials/own-certificates.ts (how a server fetches the next key).
  */
 import { isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';

@@ -1,7 +1,7 @@
 /**
  * The trust roots (CAs) of a cluster, and which root signs what. The roots are separate, so that one can be lost or
  * renewed without the others. Every server has all of them, and therefore renews its own certificates
- * (node/certificates.ts).
+ * (node/credentials/certificates.ts).
  * Read next: rotation.ts (how a root is rotated).
  */
 import { joinPems, splitPemBlocks } from '#src/base/pem.ts';

@@ -11,7 +11,7 @@ import { createAcme } from '#src/drivers/acme/acme.ts';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
-import { apiAddressOf } from '#src/node/config.ts';
+import { apiAddressOf } from '#src/node/settings/config.ts';
 import { createKontikiNode, type KontikiNode } from '#src/node/node.ts';
 import { KUBELET_PORT } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { writeClusterFile } from './cluster-files.ts';

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { ALL_ADDRESSES } from '#src/node/addresses.ts';
-import type { NodeConfig } from '#src/node/config.ts';
+import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
+import type { NodeConfig } from '#src/node/settings/config.ts';
 import { writeClusterFile } from './cluster-files.ts';
 
 const NOT_NOTED: ExpiringProblemKind = {

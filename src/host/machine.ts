@@ -7,9 +7,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { arch, type NetworkInterfaceInfo, networkInterfaces, release } from 'node:os';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { eventLoopLagSeconds } from '#src/drivers/clock.ts';
-import { ALL_ADDRESSES } from '#src/node/addresses.ts';
-import type { NodeConfig } from '#src/node/config.ts';
-import type { NodeProcessStats } from '#src/node/metrics.ts';
+import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
+import type { NodeConfig } from '#src/node/settings/config.ts';
+import type { NodeProcessStats } from '#src/node/health/metrics.ts';
 import type { HostInfo } from '#src/node/node.ts';
 
 /** The ranges that the host already routes, so that the cluster can choose others. */

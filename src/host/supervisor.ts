@@ -11,7 +11,7 @@ const STOP_MS = 120_000;
 const ASK_MS = 5000;
 
 /**
- * The environment variable that the unit of an installed node sets (src/node/founding.ts). It is not a flag, because
+ * The environment variable that the unit of an installed node sets (src/node/membership/founding.ts). It is not a flag, because
  * earlier releases would reject that.
  */
 export const INSTALLED_VARIABLE = 'KONTIKI_INSTALLED';

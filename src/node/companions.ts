@@ -14,11 +14,11 @@ import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import { createPodTelemetryHandlers } from '#src/telemetry/pods.ts';
 import { readLogSettingsWithSecrets } from '#src/telemetry/settings.ts';
 import { createTelemetry, type Telemetry, type TelemetryClusterFeed } from '#src/telemetry/telemetry.ts';
-import { apiAddressOf } from './config.ts';
+import { apiAddressOf } from './settings/config.ts';
 import type { ServerContext } from './shared-parts.ts';
-import { kubeletSettings } from './kubelet-settings.ts';
-import { isLoopbackHost } from './network-address.ts';
-import { type BuiltInMetricApis, createMetricApiFallback } from './own-metric-apis.ts';
+import { kubeletSettings } from './settings/kubelet-settings.ts';
+import { isLoopbackHost } from './network/network-address.ts';
+import { type BuiltInMetricApis, createMetricApiFallback } from './routes/own-metric-apis.ts';
 import { versionInfo } from './version.ts';
 
 export function createNodeIngress(

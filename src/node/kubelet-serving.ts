@@ -7,8 +7,8 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
-import type { NodeIdentity } from './bootstrap.ts';
-import type { NodeCertificates } from './certificates.ts';
+import type { NodeIdentity } from './membership/bootstrap.ts';
+import type { NodeCertificates } from './credentials/certificates.ts';
 
 const NO_SERVER: ExpiringProblemKind = {
   part: 'kubelet-server',

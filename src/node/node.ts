@@ -3,7 +3,7 @@
  * simulator.
  * Owns: the order of starting and stopping.
  * Imports: everything but drivers, sim and cli.
- * Read next: bootstrap.ts (a new cluster, or join one), parts.ts (the parts of a node).
+ * Read next: membership/bootstrap.ts (a new cluster, or join one), parts.ts (the parts of a node).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { issueKubeconfigCredentials, type ClusterAccess } from '#src/cluster/cluster.ts';
@@ -18,10 +18,10 @@ import {
   settingsForMemory,
 } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
-import { openAgentApi } from './agents.ts';
-import { type NodeIdentity, removeJoinRecord } from './bootstrap.ts';
-import { nodeProcessMemoryBytes } from './capacity-settings.ts';
-import { serveStoreClients } from './store-clients.ts';
+import { openAgentApi } from './membership/agents.ts';
+import { type NodeIdentity, removeJoinRecord } from './membership/bootstrap.ts';
+import { nodeProcessMemoryBytes } from './settings/capacity-settings.ts';
+import { serveStoreClients } from './membership/store-clients.ts';
 import {
   announceStop,
   CLOSE_API_TIMEOUT_MS,
@@ -31,31 +31,31 @@ import {
   type RunShutdownStep,
 } from './shutdown-steps.ts';
 import { startKubeletServer } from './kubelet-serving.ts';
-import { createMemberGuard, type MemberGuard } from './member-guard.ts';
-import { sharedApiAddressOf } from './moving-addresses.ts';
+import { createMemberGuard, type MemberGuard } from './membership/member-guard.ts';
+import { sharedApiAddressOf } from './network/moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
-import { kubeletSettings } from './kubelet-settings.ts';
-import type { NodeAddresses } from './network-address.ts';
+import { kubeletSettings } from './settings/kubelet-settings.ts';
+import type { NodeAddresses } from './network/network-address.ts';
 import { createNodeComponents, type NodeComponents } from './parts.ts';
-import { buildNodeStatus, type KontikiNodeStatus } from './status.ts';
+import { buildNodeStatus, type KontikiNodeStatus } from './health/status.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
 import { createReplicaLatencyMeter, type ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
-import { NodeFederation, type WithFederation } from './federation.ts';
+import { NodeFederation, type WithFederation } from './federation/federation.ts';
 import type { NodeBootContext } from './shared-parts.ts';
-import { ensureValidPeerCertificate } from './own-certificates.ts';
-import { openNodeLinks, prepareNetwork } from './links.ts';
+import { ensureValidPeerCertificate } from './credentials/own-certificates.ts';
+import { openNodeLinks, prepareNetwork } from './membership/links.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { ApiServer } from '#src/server/apiserver/apiserver.ts';
-import type { NodeCertificates } from './certificates.ts';
-import { ALL_ADDRESSES } from './addresses.ts';
-import type { NodeConfig, NodeTimes } from './config.ts';
+import type { NodeCertificates } from './credentials/certificates.ts';
+import { ALL_ADDRESSES } from './settings/addresses.ts';
+import type { NodeConfig, NodeTimes } from './settings/config.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { CONSENSUS_DIRECTORY } from './rebuild.ts';
+import { CONSENSUS_DIRECTORY } from './recovery/rebuild.ts';
 import { formatKontikiVersion } from './version.ts';
 
 export type { HostInfo, HostUsage, NodeOptions } from './options.ts';
-export type { KontikiNodeStatus } from './status.ts';
+export type { KontikiNodeStatus } from './health/status.ts';
 
 export interface KontikiNode {
   /** Starts the node. Faults: those of its components, each with a remedy. */
@@ -343,7 +343,7 @@ async function begin({
 
 /**
  * Starts the API's listeners, including the one for Pods. The serving certificate covers these addresses
- * (certificates.ts).
+ * (credentials/certificates.ts).
  */
 async function startServing(options: {
   config: NodeConfig;

@@ -14,8 +14,8 @@ import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
 import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
 import type { NodeOwnUsage } from '#src/kubelet/stats/usage.ts';
 import type { CompressionCodec } from '#src/backups/volumes.ts';
-import type { NodeConfig } from './config.ts';
-import type { NodeProcessStats } from './metrics.ts';
+import type { NodeConfig } from './settings/config.ts';
+import type { NodeProcessStats } from './health/metrics.ts';
 
 /**
  * Measures CPU time and memory: of the whole machine if the node has it to itself, or of the process if several nodes
@@ -31,7 +31,7 @@ export interface HostInfo {
   /** The size of the disk that holds the node's data, if known. */
   diskBytes?: number;
   pid: number;
-  /** Whether the node runs as the machine's installed service (founding.ts). */
+  /** Whether the node runs as the machine's installed service (membership/founding.ts). */
   isInstalled?: boolean;
   /** The full hash of the commit from which this program was built, if known. */
   commit?: string | undefined;

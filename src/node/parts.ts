@@ -1,7 +1,7 @@
 /**
  * The components of a node, and the identity under which each acts. Each component is created once, from those above
  * it.
- * Read next: duties.ts (what the leader does), routes.ts (/cluster/v1).
+ * Read next: leader/duties.ts (what the leader does), routes/routes.ts (/cluster/v1).
  */
 import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/unstarted.ts';
 import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
@@ -25,34 +25,34 @@ import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import type { NodeIdentity } from './bootstrap.ts';
-import { nodeProcessMemoryBytes } from './capacity-settings.ts';
-import { createPressureWatch, type PressureWatch } from './pressure.ts';
-import type { NodeCertificates } from './certificates.ts';
-import { clockAheadMs, type ClockWatch, createClockWatch } from './clock-watch.ts';
-import { createDiskSpaceMonitor, type DiskSpaceMonitor } from './disk-space.ts';
-import { exportNodeMetrics, exportProgramMetrics } from './metrics.ts';
-import { floatingAddresses, sharedApiAddressOf } from './moving-addresses.ts';
-import { CLUSTER_KEY_ENCRYPTED_FIELDS } from './own-key.ts';
-import type { BuiltInMetricApis } from './own-metric-apis.ts';
-import { createEncryptionAtRestWorker, type EncryptionAtRestWorker } from './encryption-at-rest.ts';
-import { createUnreachableNodeMonitor, type UnreachableNodeMonitor } from './unreachable-nodes.ts';
-import { requestMemberStatus } from './overview.ts';
-import { apiAddressOf } from './config.ts';
-import { apiPortForPods } from './network-address.ts';
-import { createLeaderDuties, type LeaderDuties } from './duties.ts';
-import { createServerControllers } from './leader-controllers.ts';
-import type { LeaderDutiesOptions } from './leader-objects.ts';
-import type { NodeFederation, WithFederation } from './federation.ts';
-import { memberHealthStateOf, noLeaderReason, unreadyReason } from './status.ts';
-import { createNodeRegistration, type NodeRegistration } from './registration.ts';
+import type { NodeIdentity } from './membership/bootstrap.ts';
+import { nodeProcessMemoryBytes } from './settings/capacity-settings.ts';
+import { createPressureWatch, type PressureWatch } from './health/pressure.ts';
+import type { NodeCertificates } from './credentials/certificates.ts';
+import { clockAheadMs, type ClockWatch, createClockWatch } from './health/clock-watch.ts';
+import { createDiskSpaceMonitor, type DiskSpaceMonitor } from './health/disk-space.ts';
+import { exportNodeMetrics, exportProgramMetrics } from './health/metrics.ts';
+import { floatingAddresses, sharedApiAddressOf } from './network/moving-addresses.ts';
+import { CLUSTER_KEY_ENCRYPTED_FIELDS } from './credentials/own-key.ts';
+import type { BuiltInMetricApis } from './routes/own-metric-apis.ts';
+import { createEncryptionAtRestWorker, type EncryptionAtRestWorker } from './credentials/encryption-at-rest.ts';
+import { createUnreachableNodeMonitor, type UnreachableNodeMonitor } from './leader/unreachable-nodes.ts';
+import { requestMemberStatus } from './health/overview.ts';
+import { apiAddressOf } from './settings/config.ts';
+import { apiPortForPods } from './network/network-address.ts';
+import { createLeaderDuties, type LeaderDuties } from './leader/duties.ts';
+import { createServerControllers } from './leader/leader-controllers.ts';
+import type { LeaderDutiesOptions } from './leader/leader-objects.ts';
+import type { NodeFederation, WithFederation } from './federation/federation.ts';
+import { memberHealthStateOf, noLeaderReason, unreadyReason } from './health/status.ts';
+import { createNodeRegistration, type NodeRegistration } from './membership/registration.ts';
 import { versionInfo } from './version.ts';
-import { createServerVolumes, type ServerVolumes } from './volumes.ts';
-import { createNodeRoutes } from './all-routes.ts';
-import { createServerBackups } from './backups.ts';
+import { createServerVolumes, type ServerVolumes } from './storage/volumes.ts';
+import { createNodeRoutes } from './routes/all-routes.ts';
+import { createServerBackups } from './recovery/backups.ts';
 import type { BackupSchedule } from '#src/backups/schedule.ts';
 import { createBuiltInMetricApis, createNodeIngress, createServerTelemetry } from './companions.ts';
-import { createAgentReportServer, type AgentReportServer } from './agents.ts';
+import { createAgentReportServer, type AgentReportServer } from './membership/agents.ts';
 import { createApiWorkers, type ApiWorkers } from './api-workers/workers.ts';
 import { createServerContext, type NodeBootContext, type ServerContext } from './shared-parts.ts';
 import {

@@ -44,16 +44,16 @@ import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
 import { parseLogSettings } from '#src/telemetry/logs/settings.ts';
 import { validateMetricsSettings } from '#src/telemetry/settings-object.ts';
 import { listVolumeRecords } from '#src/volumes/records/records.ts';
-import { type AccessGuard, createAccessGuard } from './access-guard.ts';
-import type { NodeIdentity } from './bootstrap.ts';
-import { createNodeCertificates, type NodeCertificates } from './certificates.ts';
-import type { NodeConfig } from './config.ts';
-import { cordonWarnings } from './cordon-warnings.ts';
-import type { PreparedNetwork } from './links.ts';
-import { sharedApiAddressOf } from './moving-addresses.ts';
+import { type AccessGuard, createAccessGuard } from './credentials/access-guard.ts';
+import type { NodeIdentity } from './membership/bootstrap.ts';
+import { createNodeCertificates, type NodeCertificates } from './credentials/certificates.ts';
+import type { NodeConfig } from './settings/config.ts';
+import { cordonWarnings } from './storage/cordon-warnings.ts';
+import type { PreparedNetwork } from './membership/links.ts';
+import { sharedApiAddressOf } from './network/moving-addresses.ts';
 import type { NodeOptions } from './options.ts';
-import { createClusterKeySync } from './own-key.ts';
-import type { KontikiNodeStatus } from './status.ts';
+import { createClusterKeySync } from './credentials/own-key.ts';
+import type { KontikiNodeStatus } from './health/status.ts';
 
 /** The context that exists before a node's components are created. */
 export interface NodeBootContext extends PreparedNetwork {

@@ -12,7 +12,7 @@
  *
  * Both sides are warmed up for 3 s with 50 clients before the first round, since V8 compiles while it runs. The Kontiki
  * client uses a certificate that an administrator gets from POST /cluster/v1/client-certificate
- * (src/node/client-address.ts).
+ * (src/node/network/client-address.ts).
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

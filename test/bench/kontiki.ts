@@ -20,7 +20,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import { CLIENT_GET_METHOD, CLIENT_PROPOSE_METHOD, type ClientResult } from '#src/node/store-clients.ts';
+import { CLIENT_GET_METHOD, CLIENT_PROPOSE_METHOD, type ClientResult } from '#src/node/membership/store-clients.ts';
 
 const project = fileURLToPath(new URL('../../', import.meta.url));
 const exec = promisify(execFile);

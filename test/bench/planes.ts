@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { clusterStatus } from '#src/cli/commands/status.ts';
-import { KUBERNETES_TIMES } from '#src/node/times.ts';
+import { KUBERNETES_TIMES } from '#src/node/settings/times.ts';
 import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { startKontiki } from './kontiki.ts';
 

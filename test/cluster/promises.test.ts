@@ -9,8 +9,8 @@ import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { describeFaultTolerance } from '#src/cluster/voters.ts';
 import type { RunningGroupNode } from '#src/lab/sim/consensus/group-state.ts';
-import { diskFullAlarm } from '#src/node/disk-space.ts';
-import { type ClusterOverview, createClusterOverview } from '#src/node/overview.ts';
+import { diskFullAlarm } from '#src/node/health/disk-space.ts';
+import { type ClusterOverview, createClusterOverview } from '#src/node/health/overview.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { SimHost } from '#src/lab/sim/engine.ts';
 import { SimGroup } from '#src/lab/sim/consensus/group.ts';
@@ -97,7 +97,7 @@ class State {
     return nodes.get(b)?.process?.replica !== undefined && !network.isCut(a, b) && !network.isCut(b, a);
   }
 
-  /** Builds the status that the node reports to the overview, as src/node/status.ts does. */
+  /** Builds the status that the node reports to the overview, as src/node/health/status.ts does. */
   #statusOf({ id, process }: RunningGroupNode): KontikiNodeStatus {
     const { full, spaceBytes } = process.disk.faults;
     const isDiskFull = diskFullAlarm(full ? 0 : spaceBytes) !== undefined;

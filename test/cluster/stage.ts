@@ -4,7 +4,7 @@ import { describeSimNodes, simApiPort, type SimNode } from '#src/lab/sim/node.ts
 import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/lab/sim/cluster.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
-import type { NodeConfig } from '#src/node/config.ts';
+import type { NodeConfig } from '#src/node/settings/config.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { settle } from '#test/support/virtual.ts';
 

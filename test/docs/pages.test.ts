@@ -7,7 +7,7 @@ import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
 import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { PACKAGE_UNIT } from '#src/cli/machine/unit.ts';
-import { KUBERNETES_TIMES } from '#src/node/config.ts';
+import { KUBERNETES_TIMES } from '#src/node/settings/config.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
 

@@ -9,7 +9,7 @@ import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
 import { NGINX_ANNOTATION_RULES } from '#src/network/ingress/annotation-rules.ts';
 import { handlingFromAnnotations, NGINX_ANNOTATION_PREFIX } from '#src/network/ingress/annotations.ts';
-import { parseNodeConfig } from '#src/node/config.ts';
+import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { BUILTIN_METRIC_RULES } from '#src/telemetry/process/metrics.ts';
 
 const root = new URL('../../', import.meta.url);
@@ -71,7 +71,12 @@ test('node-settings.md has every setting of a node, and no other', (t) => {
 
 test('checks.md lists every check of kontiki doctor, every test of kontiki check and every file of kontiki report', (t) => {
   const examinations = readdirSync(new URL('src/host/examination/', root)).map((name) => `host/examination/${name}`);
-  const others = ['node/examination.ts', 'cluster/findings.ts', 'cli/commands/doctor.ts', 'cli/machine/preflight.ts'];
+  const others = [
+    'node/health/examination.ts',
+    'cluster/findings.ts',
+    'cli/commands/doctor.ts',
+    'cli/machine/preflight.ts',
+  ];
   const code = [...examinations, ...others].map((path) => read(`src/${path}`)).join('\n');
   const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) =>
     name.replace(/\$\{.*/, name.startsWith('port ') ? 'NUMBER' : 'NAME'),

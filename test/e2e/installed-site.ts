@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import type { VolumesView } from '#src/node/volumes.ts';
+import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { eventually, PROJECT } from '#test/support/lab.ts';
 import { createSystemdMachines, type SystemdMachine, type SystemdMachines } from '#test/support/systemd-machines.ts';
 

@@ -11,7 +11,7 @@ import { loseMachine } from '#test/support/lost-machine.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 import { bringShopBack, closeShop, moveShop } from './restored.ts';
-import type { VolumesView } from '#src/node/volumes.ts';
+import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 
 /**

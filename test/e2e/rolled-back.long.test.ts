@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import type { VolumesView } from '#src/node/volumes.ts';
+import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { canMakeNetns, eventually, PROJECT, type Lab, type Output } from '#test/support/lab.ts';

@@ -8,7 +8,7 @@ import { prepareToJoin } from '#src/cli/local/rejoin.ts';
 import { writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { writeMissingSettings } from '#src/cli/local/first-start.ts';
 import { clusterFileLayoutOf, type ClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
-import { parseNodeTimes } from '#src/node/config.ts';
+import { parseNodeTimes } from '#src/node/settings/config.ts';
 import { tracePower } from '#test/support/power-trace.ts';
 
 const shape: ClusterTopology = {

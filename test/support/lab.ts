@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
-import type { NodeTimes } from '#src/node/config.ts';
+import type { NodeTimes } from '#src/node/settings/config.ts';
 import { shareCompiled } from './compiled.ts';
 import { killWhere, PREFIX, reap, removeTree } from './reap.ts';
 import { inTurn } from './turn.ts';

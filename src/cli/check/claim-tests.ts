@@ -11,7 +11,7 @@ import {
   storageClassNameOf,
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
-import type { VolumesView } from '#src/node/volumes.ts';
+import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { runCheckPod } from './pods.ts';
 import { type CheckTestResult, notMeasuredResult, PASSED_RESULT } from './results.ts';
 import {

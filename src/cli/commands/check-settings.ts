@@ -3,7 +3,7 @@
  * the file.
  */
 import { isMap, isScalar, type Document, type LineCounter } from 'yaml';
-import { parseNodeConfig } from '#src/node/config.ts';
+import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { isFault } from '#src/base/fault.ts';
 import { readSettingsDocument } from '#src/host/user-files.ts';
 import { inlineSettingsFiles } from './node-settings.ts';

@@ -6,7 +6,7 @@ import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { ImageDelivery } from '#src/kubelet/images.ts';
 import { loadedImageEngineName } from '#src/client/loaded-images.ts';
-import type { ImageList } from '#src/node/image-routes.ts';
+import type { ImageList } from '#src/node/routes/image-routes.ts';
 import { formatTextTable } from '../help.ts';
 import { nodesByReachability, readAdminCredentials, requestFailureReason } from '../local/admin.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
-import { ALL_ADDRESSES } from '#src/node/addresses.ts';
+import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
 import { requireLinux } from '../container/placement.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { rejoinCluster } from '../machine/anew.ts';

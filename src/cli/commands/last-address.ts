@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { API_ADDRESS_FILE, PEER_ADDRESS_FILE } from '#src/host/last-addresses.ts';
-import { isHostNameOrIpv4 } from '#src/node/addresses.ts';
+import { isHostNameOrIpv4 } from '#src/node/settings/addresses.ts';
 import { hostFlag, type ParsedFlags, portFlags } from '../usage.ts';
 
 interface Place {

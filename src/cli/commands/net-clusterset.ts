@@ -3,7 +3,7 @@ import { CLUSTERSET_ZONE, importedServiceName, relaySliceName, SOURCE_CLUSTER_LA
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { explainFlow, type FlowInputs, type FlowObjectRef, type FlowVerdict } from '#src/network/explain-flow.ts';
-import type { RemoteClusterFlow } from '#src/node/federation-reach.ts';
+import type { RemoteClusterFlow } from '#src/node/federation/federation-reach.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 

@@ -5,7 +5,7 @@
 import { memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import type { DataDirectoryState } from '#src/node/recover.ts';
+import type { DataDirectoryState } from '#src/node/recovery/recover.ts';
 import { formatTextTable } from '../help.ts';
 import { describeMissingEntries, type OpenedDataDirectory } from '../local/data-directory.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';

@@ -19,7 +19,7 @@ import {
   isRecoveryAmbiguous,
   mostCompleteDirectory,
   recoverAsNewCluster,
-} from '#src/node/recover.ts';
+} from '#src/node/recovery/recover.ts';
 import {
   copyDurably,
   LOST_NODES_ADVICE,

@@ -12,14 +12,14 @@ import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
 import { backupKeyId, formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
 import { backupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
-import { isNodeName, NODE_NAME_RULE } from '#src/node/config.ts';
+import { isNodeName, NODE_NAME_RULE } from '#src/node/settings/config.ts';
 import {
   certainCommitIndexOf,
   lastLogEntryIdOf,
   readStoppedNodeLog,
   replayLogIntoStore,
   type StoppedNodeLog,
-} from '#src/node/stopped-node-data.ts';
+} from '#src/node/recovery/stopped-node-data.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import {
   explainMissingLeader,

@@ -8,7 +8,7 @@ import { formatMemberList, MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
-import type { AgentView } from '#src/node/agents.ts';
+import type { AgentView } from '#src/node/membership/agents.ts';
 import { isLeaderOrAlarmProblem } from '#src/node/health/health.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { formatTextTable } from '../help.ts';

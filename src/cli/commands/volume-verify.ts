@@ -1,7 +1,7 @@
 /** `kontiki volume verify`: asks the writer of a volume to compare its in-sync copies, and waits for the result. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
-import type { VolumesView } from '#src/node/volumes.ts';
+import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
 import { awaitsVerification, type VolumeCopyMismatch, type VolumeView } from '#src/volumes/record.ts';
 import { withUserInvocation } from '../self.ts';

@@ -2,7 +2,7 @@
  * `kontiki volume`: shows replicated volumes, the nodes that hold their copies, and what the loss of a node would cost.
  * It also adds, moves and compares copies, and chooses between two diverged histories.
  */
-import type { VolumesView } from '#src/node/volumes.ts';
+import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { formatTextTable } from '../help.ts';
 import { requestNode, readAdminCredentials, requestIfSupported } from '../local/admin.ts';
 import {

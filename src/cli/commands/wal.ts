@@ -8,7 +8,7 @@ import { decodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { segmentName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import { lastLogEntryIdOf, readStoppedNodeLog, type StoppedNodeLog } from '#src/node/stopped-node-data.ts';
+import { lastLogEntryIdOf, readStoppedNodeLog, type StoppedNodeLog } from '#src/node/recovery/stopped-node-data.ts';
 import { formatTextTable } from '../help.ts';
 import { describeMissingEntries, type OpenedDataDirectory, openStoppedNodeDirectory } from '../local/data-directory.ts';
 import { withUserInvocation } from '../self.ts';

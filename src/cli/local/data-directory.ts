@@ -17,8 +17,12 @@ import { createDisk, type DataDirectory } from '#src/drivers/disk/disk.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
-import { lastLogEntryIdOf, type StoppedNodeDirectory, type StoppedNodeLog } from '#src/node/stopped-node-data.ts';
-import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
+import {
+  lastLogEntryIdOf,
+  type StoppedNodeDirectory,
+  type StoppedNodeLog,
+} from '#src/node/recovery/stopped-node-data.ts';
+import { CONSENSUS_DIRECTORY } from '#src/node/recovery/rebuild.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';

@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
-import type { NodeConfig, NodeTimes } from '#src/node/config.ts';
+import type { NodeConfig, NodeTimes } from '#src/node/settings/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { logTail, runningPid, spawnServer, waitFor } from './processes.ts';

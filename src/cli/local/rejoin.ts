@@ -8,7 +8,7 @@ import { Fault } from '#src/base/fault.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
-import { type NodeTimes, parseNodeTimes } from '#src/node/config.ts';
+import { type NodeTimes, parseNodeTimes } from '#src/node/settings/config.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { runningPid } from './processes.ts';
 

@@ -1,7 +1,7 @@
 /** Starts the nodes of a local cluster, on the machine or in a container, and prints the outcome. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { NodeTimes } from '#src/node/config.ts';
+import type { NodeTimes } from '#src/node/settings/config.ts';
 import { isNonEmptyFile, makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { rangeSettingsOnHost } from './range-flags.ts';
 import { nodeHasData, prepareToJoin, readLeaderTimings } from './rejoin.ts';

@@ -1,7 +1,7 @@
 /** The flags of `kontiki up`, and their defaults from cluster-config/local.yaml or the file of `--config`. */
 import { fileURLToPath } from 'node:url';
 import { isRecord } from '#src/base/is-record.ts';
-import { parseControllerSettings, parseNodeTimes, parseTelemetrySettings } from '#src/node/config.ts';
+import { parseControllerSettings, parseNodeTimes, parseTelemetrySettings } from '#src/node/settings/config.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { RANGE_FLAGS } from './range-flags.ts';
 import type { CommonSettings } from './first-start.ts';

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { makeClusterDirectory, pathExistsOrThrow, writeClusterFile } from '#src/host/cluster-files.ts';
-import { MAY_BOOTSTRAP_FILE } from '#src/node/founding.ts';
+import { MAY_BOOTSTRAP_FILE } from '#src/node/membership/founding.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';

@@ -8,7 +8,7 @@
 import { join } from 'node:path';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
-import type { NodeConfig } from '#src/node/config.ts';
+import type { NodeConfig } from '#src/node/settings/config.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
 import { unitsOfDirectory } from './installed-units.ts';

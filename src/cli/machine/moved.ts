@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import type { Document } from 'yaml';
 import { probeListenError } from '#src/host/own-addresses.ts';
 import { readTextFile } from '#src/host/user-files.ts';
-import { ALL_ADDRESSES } from '#src/node/addresses.ts';
+import { ALL_ADDRESSES } from '#src/node/settings/addresses.ts';
 import { UsageError } from '../usage.ts';
 import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
 import { editSettings, readNodeSettingsFile, writeSettings } from './settings-file.ts';

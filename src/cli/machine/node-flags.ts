@@ -1,6 +1,6 @@
 /** The flags that describe a new node, for `up --host`, `join` and `restore --cluster`. */
 import { resolve } from 'node:path';
-import type { NodeConfig } from '#src/node/config.ts';
+import type { NodeConfig } from '#src/node/settings/config.ts';
 import { defaultNodeName } from '../commands/own-address.ts';
 import {
   ADDRESS_FLAGS,

@@ -17,7 +17,7 @@ import { firewallOpenCommands } from '#src/host/examination/network.ts';
 import { API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
 import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
-import { KUBERNETES_TIMES, type NodeConfig } from '#src/node/config.ts';
+import { KUBERNETES_TIMES, type NodeConfig } from '#src/node/settings/config.ts';
 import { dataFlagSuffix } from '../usage.ts';
 import { formatDiagnosticLines, hasErrors } from './findings.ts';
 

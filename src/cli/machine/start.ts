@@ -5,7 +5,7 @@ import { USED_TOKEN } from '#src/cluster/join.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
-import { MAY_BOOTSTRAP_FILE } from '#src/node/founding.ts';
+import { MAY_BOOTSTRAP_FILE } from '#src/node/membership/founding.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { fetchAllNodeStatuses } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';

@@ -8,7 +8,7 @@ import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import type { VolumesView } from '#src/node/volumes.ts';
+import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { readBackupRecord } from '../local/backups.ts';

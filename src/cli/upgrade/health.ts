@@ -4,7 +4,7 @@
  */
 import { describeCurrentFaultTolerance, tolerableVoterLosses } from '#src/cluster/survival.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
-import { voterProblemsIn } from '#src/node/overview.ts';
+import { voterProblemsIn } from '#src/node/health/overview.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 

@@ -3,7 +3,7 @@ import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
-import type { DoctorReport } from '#src/node/examination.ts';
+import type { DoctorReport } from '#src/node/health/examination.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { formatTextTable } from '../help.ts';
 import { noNodeRespondsFault, readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';

@@ -1,7 +1,7 @@
 /** Checks the container engine that a node would use, from what the engine reports about itself. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
-import type { NodeConfig } from '#src/node/config.ts';
+import type { NodeConfig } from '#src/node/settings/config.ts';
 
 /** Engine warnings about bridges, which are ignored because Kontiki's Pods are not on a bridge. */
 const OF_BRIDGES = /bridge-nf-call/;

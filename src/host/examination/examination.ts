@@ -7,7 +7,7 @@
 import { readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
-import type { NodeConfig } from '#src/node/config.ts';
+import type { NodeConfig } from '#src/node/settings/config.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { diskSpaceFinding, diskSyncFinding, measureSyncTimesMs, readDiskCapacity, SLOW_DISK_ADVICE } from './disk.ts';
 import { engineFinding } from './engine.ts';

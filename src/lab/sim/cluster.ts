@@ -8,7 +8,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { PolicyRunner } from '#src/base/ports/policies.ts';
-import { parseNodeConfig } from '#src/node/config.ts';
+import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { createKontikiNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';

@@ -1,6 +1,6 @@
 /** A machine of the simulated world with the node on it: its disk, engine and network outlast the node's processes. */
 import type { StoreView } from '#src/base/store/view.ts';
-import { parseNodeConfig, type NodeConfig } from '#src/node/config.ts';
+import { parseNodeConfig, type NodeConfig } from '#src/node/settings/config.ts';
 import { createAgent } from '#src/node/agent/agent.ts';
 import type { KontikiNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';

@@ -1,7 +1,7 @@
 /**
  * Rehearses a restore: three simulated nodes start from the state of a backup, in this process and in virtual time.
  * Nothing touches a network, a disk or the cluster from which the backup came.
- * Read next: src/node/rehearsal.ts (how the state is prepared), cluster.ts.
+ * Read next: src/node/recovery/rehearsal.ts (how the state is prepared), cluster.ts.
  */
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -12,8 +12,8 @@ import {
   replaceTrust,
   owningWorkloadOf,
   type BackupStateSummary,
-} from '#src/node/rehearsal.ts';
-import { rebuildDataDirectory } from '#src/node/rebuild.ts';
+} from '#src/node/recovery/rehearsal.ts';
+import { rebuildDataDirectory } from '#src/node/recovery/rebuild.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';

@@ -4,7 +4,7 @@
  * identity, and forwards client requests.
  * Owns: the order of starting and stopping.
  * Imports: what runs and connects Pods. Never: the replica, the registry, controllers.
- * Read next: servers.ts (how it chooses a server), ../pod-parts.ts (its components), ../agents.ts (the server side).
+ * Read next: servers.ts (how it chooses a server), ../pod-parts.ts (its components), ../membership/agents.ts (the server side).
  */
 import { truncateNodeProblems } from '#src/api/node-problems.ts';
 import type { ObjectList } from '#src/api/object.ts';
@@ -34,13 +34,13 @@ import type { ServiceProxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { VolumeProcessSupervisor } from '#src/volumes/records/process-client.ts';
 import { VOLUME_REQUEST_METHOD } from '#src/volumes/records/messages.ts';
-import type { AgentReport, ServerDirectory } from '../agent-report.ts';
-import { removeJoinRecord } from '../bootstrap.ts';
-import { apiAddressOf } from '../config.ts';
+import type { AgentReport, ServerDirectory } from '../membership/agent-report.ts';
+import { removeJoinRecord } from '../membership/bootstrap.ts';
+import { apiAddressOf } from '../settings/config.ts';
 import { announceStop, createShutdownStepRunner } from '../shutdown-steps.ts';
 import type { HealthReport, NodeHealthMonitor } from '../health/health.ts';
-import { type NodeIdentityAndLinks, openNodeLinks, prepareNetwork } from '../links.ts';
-import { createMemberGuard } from '../member-guard.ts';
+import { type NodeIdentityAndLinks, openNodeLinks, prepareNetwork } from '../membership/links.ts';
+import { createMemberGuard } from '../membership/member-guard.ts';
 import type { NodeOptions } from '../options.ts';
 import {
   createNodeDns,
@@ -51,8 +51,8 @@ import {
   type PodComponentContext,
 } from '../pod-parts.ts';
 import { formatKontikiVersion } from '../version.ts';
-import { createVolumeProcessClient } from '../volumes.ts';
-import { WHY_METHOD } from '../why.ts';
+import { createVolumeProcessClient } from '../storage/volumes.ts';
+import { WHY_METHOD } from '../routes/why.ts';
 import { type AgentIngressForwarder, createAgentIngressForwarder } from './ingress-forward.ts';
 import { type AgentServerSelector, createAgentServerSelector } from './servers.ts';
 import { createAgentTelemetry } from './telemetry.ts';

@@ -19,8 +19,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { RelatedClusterProcess, Wire } from '#src/consensus/wire/wire.ts';
-import { AGENT_REPORT_METHOD, type AgentReport, type ServerDirectory } from '../agent-report.ts';
-import { reachablePeers } from '../peer-liveness.ts';
+import { AGENT_REPORT_METHOD, type AgentReport, type ServerDirectory } from '../membership/agent-report.ts';
+import { reachablePeers } from '../membership/peer-liveness.ts';
 
 const REPORT_MS = 2000;
 const REPORT_TIMEOUT_MS = 3000;

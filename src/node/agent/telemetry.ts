@@ -18,8 +18,8 @@ import {
 import { createPodTelemetryHandlers } from '#src/telemetry/pods.ts';
 import { createTelemetry, type Telemetry, type TelemetryClusterFeed } from '#src/telemetry/telemetry.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { apiAddressOf } from '../config.ts';
-import { kubeletSettings } from '../kubelet-settings.ts';
+import { apiAddressOf } from '../settings/config.ts';
+import { kubeletSettings } from '../settings/kubelet-settings.ts';
 import type { PodComponentContext } from '../pod-parts.ts';
 import { versionInfo } from '../version.ts';
 import type { AgentServerSelector } from './servers.ts';

@@ -18,14 +18,14 @@ import { createMetrics, type MetricSeriesDelta } from '#src/base/metrics.ts';
 import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserver.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
-import { createAccessGuard } from '../access-guard.ts';
-import type { NodeConfig } from '../config.ts';
+import { createAccessGuard } from '../credentials/access-guard.ts';
+import type { NodeConfig } from '../settings/config.ts';
 import {
   createHelperProcessRegistry,
   type HelperProcessKeys,
   type RegistrySettings,
   withEmptyPeerKey,
-} from '../companion-registry.ts';
+} from './companion-registry.ts';
 import { type FeedFromWorkerMessage, type FeedToWorkerMessage, WorkerStoreReader } from './feed.ts';
 import { createLogSender, type RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';

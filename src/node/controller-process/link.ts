@@ -18,8 +18,8 @@ import type { StoreReader } from '#src/base/store/view.ts';
 import { decodeBatchItem } from '#src/consensus/store/codec.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createWorkerStateFeed, type WorkerStateFeed } from '../api-workers/feed.ts';
-import type { HelperProcessKeys } from '../companion-registry.ts';
-import type { ControllerViews } from '../controller-manager.ts';
+import type { HelperProcessKeys } from '../api-workers/companion-registry.ts';
+import type { ControllerViews } from '../leader/controller-manager.ts';
 import { createProcessRpc, isProcessRpcMessage, type ProcessRpc } from './calls.ts';
 import {
   CONTROLLER_REPORT_MS,

@@ -4,9 +4,9 @@ import type { MetricSeriesDelta } from '#src/base/metrics.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { TransactionResult } from '#src/base/store/command.ts';
 import type { FeedFromWorkerMessage, FeedToWorkerMessage } from '../api-workers/feed.ts';
-import type { HelperProcessKeys, RegistrySettings } from '../companion-registry.ts';
-import type { NodeConfig } from '../config.ts';
-import type { ControllerServerServices } from '../controller-manager.ts';
+import type { HelperProcessKeys, RegistrySettings } from '../api-workers/companion-registry.ts';
+import type { NodeConfig } from '../settings/config.ts';
+import type { ControllerServerServices } from '../leader/controller-manager.ts';
 import type { RegistryLinks } from '../shared-parts.ts';
 import type { ProcessRpcMessage } from './calls.ts';
 

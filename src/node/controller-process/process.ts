@@ -13,8 +13,8 @@ import { createCache } from '#src/client/cache.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import { WorkerStoreReader } from '../api-workers/feed.ts';
-import { createHelperProcessRegistry, withEmptyPeerKey } from '../companion-registry.ts';
-import { type ControllerManager, type ControllerViews, createControllerManager } from '../controller-manager.ts';
+import { createHelperProcessRegistry, withEmptyPeerKey } from '../api-workers/companion-registry.ts';
+import { type ControllerManager, type ControllerViews, createControllerManager } from '../leader/controller-manager.ts';
 import { createProcessRpc, isProcessRpcMessage, type ProcessRpc } from './calls.ts';
 import {
   CONTROLLER_REPORT_MS,

@@ -30,7 +30,7 @@ import {
   kubernetesService,
 } from '#src/server/registry/first-objects.ts';
 import { createRegistry, type Registry } from '#src/server/registry/registry.ts';
-import { createAggregatedApiAccess } from '../aggregated-apis.ts';
+import { createAggregatedApiAccess } from '../leader/aggregated-apis.ts';
 import type { NodeOptions } from '../options.ts';
 import { versionInfo } from '../version.ts';
 import { MEMORY_REPLICA_TERM, MemoryReplica } from './memory-replica.ts';

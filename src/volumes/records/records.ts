@@ -8,7 +8,7 @@
  * one change commits and the other is rejected, so a generation never has two writers. Every stored record must also
  * have at least one in-sync copy, and at most one copy per node. Otherwise no copy would be known to have the data, or
  * one disk would count twice.
- * Read next: src/node/volumes.ts (the caller).
+ * Read next: src/node/storage/volumes.ts (the caller).
  */
 import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';

@@ -7,7 +7,7 @@ import type { Deployment } from '#src/api/objects/workloads.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { UsageReport } from '#src/api/usage.ts';
 import { API_SERVICES, AUTOSCALERS, DEPLOYMENTS, EVENTS, PODS, SERVICES } from '#src/api/resources.ts';
-import { type BuiltInMetricApis, createMetricApiFallback } from '#src/node/own-metric-apis.ts';
+import { type BuiltInMetricApis, createMetricApiFallback } from '#src/node/routes/own-metric-apis.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 import { metricsHistory, recentSeries } from '#test/support/metrics-history.ts';

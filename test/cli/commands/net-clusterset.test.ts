@@ -7,7 +7,11 @@ import { importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
-import { serveFederationTraces, parseTracedServicePort, type TracedServicePort } from '#src/node/federation-reach.ts';
+import {
+  serveFederationTraces,
+  parseTracedServicePort,
+  type TracedServicePort,
+} from '#src/node/federation/federation-reach.ts';
 import type { FlowInputs, FlowVerdict } from '#src/network/explain-flow.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';

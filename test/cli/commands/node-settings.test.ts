@@ -4,7 +4,7 @@ import test from 'ava';
 import { NODE_INLINE_FLAGS, readNodeSettings } from '#src/cli/commands/node-settings.ts';
 import { readFlags, UsageError } from '#src/cli/usage.ts';
 import { requireListenableAddresses } from '#src/host/own-addresses.ts';
-import { parseNodeConfig } from '#src/node/config.ts';
+import { parseNodeConfig } from '#src/node/settings/config.ts';
 
 const configOf = (...args: string[]) =>
   parseNodeConfig(readNodeSettings(readFlags(['--name', 'a', ...args], NODE_INLINE_FLAGS), 'data'));

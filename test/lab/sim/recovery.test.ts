@@ -6,14 +6,14 @@ import test, { type ExecutionContext } from 'ava';
 import type { StoreView } from '#src/base/store/view.ts';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import type { StoppedNodeDirectory } from '#src/node/stopped-node-data.ts';
+import type { StoppedNodeDirectory } from '#src/node/recovery/stopped-node-data.ts';
 import {
   type DataDirectoryState,
   inspectDataDirectory,
   mostCompleteDirectory,
   recoverAsNewCluster,
-} from '#src/node/recover.ts';
-import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
+} from '#src/node/recovery/recover.ts';
+import { CONSENSUS_DIRECTORY } from '#src/node/recovery/rebuild.ts';
 import { simApiPort } from '#src/lab/sim/node.ts';
 import type { SimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';

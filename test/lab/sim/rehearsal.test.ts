@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { SimApiClient } from '#src/lab/sim/api-client.ts';
-import { applyWithoutConsensus } from '#src/node/rebuild.ts';
+import { applyWithoutConsensus } from '#src/node/recovery/rebuild.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';

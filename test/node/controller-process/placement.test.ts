@@ -7,7 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { FIRST_KEY } from '#src/base/store/view.ts';
 import type { SimNodeProcess } from '#src/lab/sim/node.ts';
-import type { ControllerProcessMode } from '#src/node/config.ts';
+import type { ControllerProcessMode } from '#src/node/settings/config.ts';
 import { CONTROLLER_PROCESS_RETRY_MS, MISSED_REPORTS_MAX } from '#src/node/controller-process/link.ts';
 import {
   controllerProcessModeFor,

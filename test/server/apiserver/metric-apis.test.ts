@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { API_SERVICES, PODS } from '#src/api/resources.ts';
-import { createMetricApiFallback } from '#src/node/own-metric-apis.ts';
+import { createMetricApiFallback } from '#src/node/routes/own-metric-apis.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
 import type { FakeRequest } from '#test/support/fake-exchange.ts';
 import { metricsHistory, recentSeries } from '#test/support/metrics-history.ts';

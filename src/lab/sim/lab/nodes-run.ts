@@ -9,7 +9,7 @@ import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import type { Outcome, Run, RunEnding } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
-import type { NodeTimes } from '#src/node/config.ts';
+import type { NodeTimes } from '#src/node/settings/config.ts';
 import { SimApiClient } from '../api-client.ts';
 import { createSimCluster, type SimCluster, type SimClusterOptions } from '../cluster.ts';
 import { FaultScheduler } from '../engine.ts';

@@ -11,7 +11,7 @@ import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { FederationTimes } from '#src/federation/settings.ts';
 import { startWitness, type Witness } from '#src/federation/witness.ts';
-import type { NodeTimes } from '#src/node/config.ts';
+import type { NodeTimes } from '#src/node/settings/config.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { SimApiClient } from '../api-client.ts';
 import type { SimWorld } from '../clock.ts';
@@ -65,7 +65,7 @@ async function loadCode(): Promise<void> {
     import('#src/federation/coordinator.ts'),
     import('#src/federation/services/service-rounds.ts'),
     import('#src/federation/workloads/workloads.ts'),
-    import('#src/node/federation-services.ts'),
+    import('#src/node/federation/federation-services.ts'),
   ]);
 }
 

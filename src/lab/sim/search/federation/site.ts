@@ -15,7 +15,7 @@ import type { Federation } from '#src/federation/federation.ts';
 import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
-import { createBareApi } from '#src/node/bare-api.ts';
+import { createBareApi } from '#src/node/memory-cluster/bare-api.ts';
 import { createSimWorld, type NodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';

@@ -234,7 +234,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
     };
   }
 
-  /** Computes the mark of the current records in the same way as src/node/volumes.ts. */
+  /** Computes the mark of the current records in the same way as src/node/storage/volumes.ts. */
   #markNow(): string | undefined {
     const revision = 2 * this.#log.store.revision + Math.min(1, this.claims.size);
     if (this.#mark?.revision !== revision) {

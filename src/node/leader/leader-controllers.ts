@@ -1,0 +1,89 @@
+/** Builds a server's controllers and scheduler, and connects them to its other components. */
+import { NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
+import { createRequestSigner } from '#src/cluster/request-signer.ts';
+import { createAggregatedApiAccess } from './aggregated-apis.ts';
+import { helperProcessKeysOf, registrySettingsOf } from '../api-workers/companion-registry.ts';
+import {
+  type ControllerManager,
+  type ControllerManagerSetup,
+  type ControllerServerServices,
+  createControllerManager,
+} from './controller-manager.ts';
+import { type ControllerLinkOptions, createControllerProcessLink } from '../controller-process/link.ts';
+import { controllerProcessModeFor, placeControllers } from '../controller-process/placement.ts';
+import { createWriteGate } from '../controller-process/write-gate.ts';
+import type { BuiltInMetricApis } from '../routes/own-metric-apis.ts';
+import { nodeReachabilityCheck } from '../membership/peer-liveness.ts';
+import { agentPeerNameOf, type ServerContext } from '../shared-parts.ts';
+
+/** The timeout for a volume driver call on another node: slightly longer than that node itself waits for its driver. */
+const DRIVER_CALL_MS = 125_000;
+
+export function createServerControllers(
+  ground: ServerContext,
+  metricApis: BuiltInMetricApis | undefined,
+): ControllerManager {
+  const { options, own, replica, registry, clientOf, cache, metrics } = ground;
+  const { ports, config } = options;
+  const { clock, random, log, policies, companions } = ports;
+  const { scheduler, times } = config;
+  const services = servicesOf(ground, metricApis);
+  const setup: ControllerManagerSetup = {
+    clientOf,
+    cache,
+    clock,
+    random,
+    log,
+    metrics,
+    policies,
+    services,
+    scheduler,
+    times,
+    ...options.controllers,
+    reader: replica.reads,
+    balancerAddresses: config.network.loadBalancer,
+    rootCa: own.keys.trust.serving,
+  };
+  const mode = controllerProcessModeFor(config.controllers?.process ?? 'auto', {
+    ...options.host,
+    nodes: config.hostShare.count,
+  });
+  if (companions === undefined || mode === 'never') return createControllerManager(setup);
+
+  const gate = createWriteGate(clock);
+  const countOf = (resource: ResourceRef): number => registry.countOf(registry.kinds.find(resource)!);
+  const link: ControllerLinkOptions = {
+    companions,
+    clock,
+    log,
+    metrics,
+    services: { ...services, ...ground.registryLinks },
+    store: replica.store,
+    reader: replica.reads,
+    proposer: ground.sealing.proposer,
+    settings: { ...registrySettingsOf(config, own.identity), scheduler },
+    keys: () => helperProcessKeysOf(own.keys),
+  };
+  return placeControllers({
+    clock,
+    log,
+    mode,
+    gate,
+    thread: createControllerManager({ ...setup, clientOf: (user) => gate.guard(clientOf(user)) }),
+    linkOf: (changed) => createControllerProcessLink(link, changed),
+    size: () => ({ pods: countOf(PODS), nodes: countOf(NODES) }),
+    proposer: replica.writes,
+    revision: () => replica.store.revision,
+  });
+}
+
+function servicesOf(ground: ServerContext, metricApis: BuiltInMetricApis | undefined): ControllerServerServices {
+  const { options, own, wire, replica, records, peers } = ground;
+  return {
+    ...createAggregatedApiAccess(ground.registry.aggregation, (path) => metricApis?.readPath(path)),
+    signRequest: createRequestSigner({ crypto: options.ports.crypto, keys: own.keys, records }),
+    callDriver: async ({ node, ...call }) =>
+      (await peers.request(node, 'kubelet.csi', call, { timeoutMs: DRIVER_CALL_MS })) as object,
+    isHeard: nodeReachabilityCheck(replica.members, wire, (node) => agentPeerNameOf(records, node)),
+  };
+}

@@ -1,0 +1,174 @@
+/**
+ * Marks unreachable nodes with a condition on their Node object, so that other nodes take over within seconds what only
+ * one node can hold, such as an address. The Pods of such a node still wait for `times.nodeGraceMs`: they may still be
+ * running, and moving them is costly.
+ */
+import { isApiError } from '#src/api/api-error.ts';
+import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
+import type { Node } from '#src/api/objects/node.ts';
+import { NODES } from '#src/api/resources.ts';
+import { fanOut } from '#src/base/fan-out.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLoop } from '#src/base/loop.ts';
+import type { Clock } from '#src/base/ports/clock.ts';
+import type { Log } from '#src/base/ports/log.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { Client } from '#src/client/client.ts';
+import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
+import { UNANSWERED_CONDITION } from '#src/network/node-facts.ts';
+import { reachablePeers } from '../membership/peer-liveness.ts';
+
+const METHOD = 'cluster.hears';
+const LOOK_MS = 250;
+const ANSWER_MS = 400;
+/**
+ * How long after its start a server waits for agents that it has never heard from. The wait avoids needless changes of
+ * the condition, each of which is sent to every node.
+ */
+const ARRIVAL_MS = 20_000;
+
+export interface UnreachableNodeMonitor {
+  start(): void;
+  stop(): void;
+  /** Whether this node itself cannot reach a majority. */
+  isCutOff(): boolean;
+}
+
+/** Creates the monitor. It runs on every node, but queries other voters and writes conditions only on the leader. */
+export function createUnreachableNodeMonitor(options: {
+  membership: RaftMembership;
+  wire: Peers;
+  client: Client;
+  clock: Clock;
+  log: Log;
+  /** Returns the peer names of the agents, which can hold floating addresses too. Absent if there are no agents. */
+  agents?: () => readonly string[];
+}): UnreachableNodeMonitor {
+  const { membership, wire, client, clock, agents = () => [] } = options;
+  const log = options.log.scope('silence');
+  /** The nodes that are marked as unreachable; undefined until the marks of earlier leaders have been read. */
+  let marked: Set<string> | undefined;
+
+  let startedMs = 0;
+
+  const isMajority = (count: number, voters: readonly string[]): boolean => 2 * count > voters.length;
+
+  wire.onRequest(METHOD, () => Promise.resolve([...reachablePeers(wire)]));
+
+  /**
+   * Returns the suspects that a majority of the voters cannot reach. A voter that does not respond has no vote about
+   * others.
+   */
+  async function unheardBy(suspects: readonly string[]): Promise<string[]> {
+    const { self, voters } = membership.status();
+    const asked = voters.filter((id) => id !== self && !suspects.includes(id));
+    const { answers } = await fanOut(asked, (id) => wire.request(id, METHOD, null, { timeoutMs: ANSWER_MS }));
+    const views = answers.flatMap(({ answer }) => (Array.isArray(answer) ? [new Set<unknown>(answer)] : []));
+    if (voters.includes(self)) views.push(reachablePeers(wire));
+    return suspects.filter((id) => isMajority(views.filter((view) => !view.has(id)).length, voters));
+  }
+
+  async function mark(name: string, isUnanswered: boolean, term: number): Promise<void> {
+    const isNews = await writeCondition({ client, term, nowMs: clock.wallMs() }, name, isUnanswered);
+    if (isNews) log.info(isUnanswered ? 'a node is unreachable' : 'a node answers again', { node: name });
+  }
+
+  function watchedAgents(): readonly string[] {
+    if (clock.monotonicMs() - startedMs >= ARRIVAL_MS) return agents();
+    const arrived = new Set(wire.states().flatMap(({ name, heardAgoMs }) => (heardAgoMs === undefined ? [] : name)));
+    return agents().filter((id) => arrived.has(id));
+  }
+
+  async function reconcileMarks(): Promise<void> {
+    const status = membership.status();
+    if (status.role !== 'leader') {
+      marked = undefined;
+      return;
+    }
+    const { self, term, voters, learners } = status;
+    marked ??= await markedBefore(client);
+    const heard = reachablePeers(wire);
+    const watched = [...voters, ...learners, ...watchedAgents()];
+    const suspects = watched.filter((id) => id !== self && !heard.has(id) && !marked?.has(nodeNameOfMember(id)));
+    for (const id of suspects.length === 0 ? [] : await unheardBy(suspects)) {
+      // The node may have become reachable again while the others were being marked.
+      if (reachablePeers(wire).has(id)) continue;
+      await mark(nodeNameOfMember(id), true, term);
+      marked.add(nodeNameOfMember(id));
+    }
+    // Removed members are marked too: they get no more updates, yet their Node objects stay Ready for a while.
+    const left = status.removed.map(nodeNameOfMember).filter((name) => findCurrentMember(status, name) === undefined);
+    const removed = new Set(left.filter((name) => !agents().some((id) => nodeNameOfMember(id) === name)));
+    for (const name of removed) {
+      if (marked.has(name)) continue;
+      await mark(name, true, term).catch((error: unknown) => {
+        if (!isApiError(error, 'NotFound')) throw error;
+      });
+      marked.add(name);
+    }
+    const agentOf = new Map(marked.size === 0 ? [] : agents().map((id) => [nodeNameOfMember(id), id]));
+    for (const name of marked) {
+      if (removed.has(name)) continue;
+      const member = findCurrentMember(status, name) ?? agentOf.get(name);
+      if (member !== undefined && member !== self && !heard.has(member)) continue;
+      if (member !== undefined) await mark(name, false, term);
+      marked.delete(name);
+    }
+  }
+
+  const loop = createLoop({
+    clock,
+    look: reconcileMarks,
+    pauseMs: LOOK_MS,
+    // The member may have no Node object yet, or this node may no longer be the leader.
+    failed: (error) => log.debug('failed to check which nodes answer; retrying', { error: errorMessageOf(error) }),
+    log,
+    problem: {
+      part: 'failover',
+      effect: 'Addresses of load balancers move late when a node fails.',
+      needsLeader: true,
+      afterMs: 30_000,
+    },
+  });
+  return {
+    start() {
+      startedMs = clock.monotonicMs();
+      loop.start();
+    },
+    stop: () => loop.stop(),
+    isCutOff() {
+      const { self, voters } = membership.status();
+      const heard = reachablePeers(wire);
+      return !isMajority(voters.filter((id) => id === self || heard.has(id)).length, voters);
+    },
+  };
+}
+
+/** Sets or clears the condition on a Node. Returns true if that changed it. */
+async function writeCondition(
+  { client, term, nowMs }: { client: Client; term: number; nowMs: number },
+  name: string,
+  isUnanswered: boolean,
+): Promise<boolean> {
+  const node = await client.get<Node>(NODES, name);
+  const before = findCondition(node.status?.conditions, UNANSWERED_CONDITION);
+  if (isConditionTrue(node.status?.conditions, UNANSWERED_CONDITION) === isUnanswered) return false;
+  const says = isUnanswered
+    ? { status: 'True' as const, reason: 'NoAnswer', message: 'a majority of the voters does not hear this node' }
+    : { status: 'False' as const, reason: 'Answers', message: 'this node is heard' };
+  const now = formatTime(nowMs);
+  const conditions = withCondition(node.status?.conditions, { ...before, type: UNANSWERED_CONDITION, ...says }, now);
+  await client.update<Node>(
+    NODES,
+    { ...node, status: { ...node.status, conditions } },
+    { subresource: 'status', term },
+  );
+  return true;
+}
+
+async function markedBefore(client: Client): Promise<Set<string>> {
+  const { items } = await client.list<Node>(NODES);
+  const all = items.filter(({ status }) => isConditionTrue(status?.conditions, UNANSWERED_CONDITION));
+  return new Set(all.map(({ metadata }) => metadata.name ?? ''));
+}

@@ -1,0 +1,149 @@
+/**
+ * Connects backups and restores to a server: the server writes a backup on request, and schedules backups while it is
+ * the leader.
+ * Read next: src/backups/schedule.ts.
+ */
+import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
+import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { pause } from '#src/base/loop.ts';
+import { isInFuture } from '#src/base/stored-time.ts';
+import { parseYamlBody } from '#src/server/apiserver/body.ts';
+import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
+import { VOLUME_REQUEST_METHOD } from '#src/volumes/records/messages.ts';
+import { backupChunks } from '#src/backups/backup.ts';
+import { backupKeyId } from '#src/backups/backup-key.ts';
+import type { ServerContext } from '../shared-parts.ts';
+import type { ServerVolumes } from '../storage/volumes.ts';
+import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverage.ts';
+import { rehearseRestore, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';
+import { createRestoreService } from '#src/backups/restores.ts';
+import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
+import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
+import { serveBackups } from '#src/backups/writer.ts';
+import { createS3BackupTarget } from '#src/backups/s3-target.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
+import { clusterRoute, readJsonRequestBody } from '../routes/cluster-route.ts';
+
+const CONFIRM_MS = 5000;
+/** The pause between two chunks of 1 MiB, so that heartbeats are on time. */
+const REST_MS = 5;
+export const BACKUP_GAUGE = [
+  'kontiki_backup_timestamp_seconds',
+  'When the last whole backup was made that this node knows of, seconds since 1970',
+] as const;
+
+const NEXT_GAUGE = [
+  'kontiki_backup_next_timestamp_seconds',
+  'On the leader: when the next backup is due, seconds since 1970; 0 without a schedule, and when the last one failed',
+] as const;
+
+export interface ServerBackups {
+  schedule: BackupSchedule;
+  routes: NodeHttpRoute[];
+}
+
+export function createServerBackups(ground: ServerContext, volumes: ServerVolumes): ServerBackups {
+  const { options, own, wire, peers, cache, replica, metrics, clientOf } = ground;
+  const { ports, config, host } = options;
+  const { clock, log } = ports;
+
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    await replica.reads.confirm({ type: 'linearizable' }, { deadlineMs: CONFIRM_MS });
+    const { term, voters } = replica.members.status();
+    const { clusterId } = own.identity;
+    const facts = { clusterId, node: config.name, takenAtMs: clock.wallMs(), term, voters, keys: own.keys };
+    yield* backupChunks(replica.store, facts, () => pause(clock, REST_MS));
+  }
+
+  const { clusterId } = own.identity;
+  const client = clientOf('system:apiserver', 'system:masters');
+  const parse = (text: string): unknown => parseYamlBody(new TextEncoder().encode(text)).value;
+  async function coverage(): Promise<BackupCoverage> {
+    const claims = cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
+    const all = cache.whole<PersistentVolume>(PERSISTENT_VOLUMES);
+    await Promise.all([claims.caughtUp(), all.caughtUp()]);
+    return computeBackupCoverage(claims.list(), all.list());
+  }
+  const work = createVolumeBackupService({
+    wire,
+    peers,
+    coverage,
+    ports,
+    clusterId,
+    membership: replica.members,
+    content: volumes.content,
+    compression: host.compression,
+    list: async () => (await volumes.view()).volumes,
+    remove: async (volume) => {
+      await wire.request(wire.self, VOLUME_REQUEST_METHOD, { remove: volume }, { timeoutMs: CONFIRM_MS });
+    },
+    bucket: (s3, credentials) => createS3BackupTarget({ settings: s3, credentials, ...ports }),
+    ownKey() {
+      const { clusterKey } = keyringForStoreState(own.keys, replica.store);
+      return { clusterKey, keyId: backupKeyId(clusterKey) };
+    },
+  });
+  const targetOf = serveBackups({
+    wire,
+    clock,
+    ports,
+    chunks,
+    clusterId,
+    volumes: work,
+    openDirectory: host.openDirectory,
+    placeOf: host.placeOf,
+  });
+  const restores = createRestoreService({
+    wire,
+    client,
+    clock,
+    parse,
+    targetOf,
+    clusterId,
+    membership: replica.members,
+    crypto: ports.crypto,
+    uuid: () => ports.random.uuid(),
+    volumes: work,
+    keys: () => allClusterKeys(own.keys),
+    replicated: async () => (await volumes.view()).volumes,
+  });
+  wire.onRequest(REHEARSAL_METHOD, async (_from, namespace) =>
+    rehearseRestore(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),
+  );
+  const schedule = createBackupSchedule({
+    clock,
+    log,
+    wire,
+    client,
+    parse,
+    coverage,
+    membership: replica.members,
+    reportNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
+    reportLast(atMs) {
+      const gauge = metrics.gauge(...BACKUP_GAUGE);
+      // The gauge keeps the later time, because a manual backup may be newer.
+      const knownMs = gauge.value({}) * 1000;
+      gauge.set({}, (isInFuture(knownMs, clock.wallMs()) ? atMs : Math.max(knownMs, atMs)) / 1000);
+    },
+  });
+  const routes = [
+    clusterRoute('GET backups', 'administrator', () => restores.list()),
+    clusterRoute('POST backups', 'administrator', () => restores.takeNow()),
+    clusterRoute(
+      'POST restores/look',
+      'administrator',
+      async ({ request }) => await restores.look(await readJsonRequestBody(request)),
+    ),
+    clusterRoute(
+      'POST restores',
+      'administrator',
+      async ({ request }) => await restores.planOrRun(await readJsonRequestBody(request)),
+    ),
+    clusterRoute(
+      'POST restores/cluster',
+      'administrator',
+      async ({ request }) => await restores.continueCluster(await readJsonRequestBody(request)),
+    ),
+  ];
+  return { schedule, routes };
+}

@@ -1,0 +1,231 @@
+/**
+ * All paths of a node's API server that are not Kubernetes' own: /cluster/v1, /telemetry, /prometheus and the dashboard at /ui.
+ * Read next: routes.ts (/cluster/v1), log-routes.ts, metrics-routes.ts; server/apiserver/route.ts says what a route is.
+ */
+import { createKubeconfigPermissions } from '../credentials/access-rights.ts';
+import { createDoctorService } from '../health/examination.ts';
+import { sharedApiAddressOf } from '../network/moving-addresses.ts';
+import type { ServerVolumes } from '../storage/volumes.ts';
+import type { Peers } from '#src/base/ports/peers.ts';
+import type { TrustRotator } from '#src/cluster/rotator.ts';
+import type { Kubelet } from '#src/kubelet/kubelet.ts';
+import type { LeaderDuties } from '../leader/duties.ts';
+import { certificateValidityProblem } from '#src/node/health/why/certificates.ts';
+import type { RequestGate } from '#src/server/apiserver/gate.ts';
+import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
+import { createClusterProxy } from '#src/dashboard/clusters.ts';
+import { createDashboard } from '#src/dashboard/dashboard.ts';
+import { createBrowserPortForwards } from '#src/dashboard/port-forwards.ts';
+import { createChartFetcher } from '#src/dashboard/charts.ts';
+import { createObjectSearch, listReadableNamespaces } from '#src/dashboard/find.ts';
+import { listRecentRevisions } from '#src/dashboard/recent-revisions.ts';
+import { createNetworkInspector } from '#src/dashboard/network/network.ts';
+import { createOverviewSource } from '#src/dashboard/overview.ts';
+import { createOpenIdLogin } from '#src/dashboard/openid.ts';
+import { createObjectHistory } from '#src/dashboard/past/past.ts';
+import { createDashboardSessions } from '#src/dashboard/sessions.ts';
+import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
+import type { Telemetry } from '#src/telemetry/telemetry.ts';
+import { BACKUP_GAUGE } from '../recovery/backups.ts';
+import { createClusterOverview } from '../health/overview.ts';
+import { imageRoutes } from './image-routes.ts';
+import { clusterRoutes } from './routes.ts';
+import { createLogRoutes } from './log-routes.ts';
+import { createMetricsRoutes } from './metrics-routes.ts';
+import { createWhyService } from './why.ts';
+import { serverNodeNames } from '../companions.ts';
+import type { WithFederation } from '../federation/federation.ts';
+import { agentPeerNameOf, type ServerContext } from '../shared-parts.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
+import type { PolicyReport } from '#actors/scheduler/scheduler.ts';
+
+const BACKUP_CONFIRM_MS = 5000;
+
+type Overviewer = ReturnType<typeof createClusterOverview>;
+
+interface RoutedParts {
+  duties: LeaderDuties;
+  kubelet: Kubelet;
+  rotator: TrustRotator;
+  volumes: ServerVolumes;
+  backupRoutes: NodeHttpRoute[];
+  /** Runs the self-tests of this node. */
+  testNow: (waitMs: number) => Promise<void>;
+}
+
+export function createNodeRoutes(
+  ground: WithFederation<ServerContext>,
+  { telemetry, gate, ...parts }: RoutedParts & { telemetry: Telemetry | undefined; gate: () => RequestGate },
+): NodeHttpRoute[] {
+  const { replica, wire, status } = ground;
+  const overview = createClusterOverview({ membership: replica.members, wire, status });
+  const { registry, options } = ground;
+  return [
+    ...(telemetry === undefined ? [] : createLogRoutes({ registry, telemetry, clock: options.ports.clock })),
+    ...(telemetry === undefined ? [] : createMetricsRoutes({ registry: ground.registry, telemetry })),
+    ...ground.federation.routes,
+    ...clusterRoutesOf(ground, { ...parts, overview }),
+    ...dashboardOf(ground, { members: overview, volumes: parts.volumes, telemetry, gate }),
+  ];
+}
+
+function clusterRoutesOf(
+  ground: WithFederation<ServerContext>,
+  { duties, kubelet, rotator, volumes, backupRoutes, testNow, overview }: RoutedParts & { overview: Overviewer },
+): NodeHttpRoute[] {
+  const { options, own, wire, replica, records, registry, status, metrics, federation } = ground;
+  const { ports, config } = options;
+  const why = createWhyService({
+    registry,
+    wire,
+    membership: replica.members,
+    controller: (of) => duties.views.viewActor(of),
+    placement: (pod) => duties.views.explainPlacement(pod),
+    agentOf: (node) => agentPeerNameOf(records, node),
+    kubelet: () => kubelet.listActors(),
+    copies: (volume) => volumes.copiesOf(volume),
+    refusal(pem) {
+      try {
+        return certificateValidityProblem(ports.crypto.describeCertificate(pem), ports.clock.wallMs());
+      } catch {
+        // An invalid certificate is reported in the Events of its Ingress.
+        return undefined;
+      }
+    },
+    elsewhere: (cluster, of) => federation.whyIn(cluster, of),
+  });
+  federation.explainWith(why.explain);
+  return clusterRoutes({
+    ports,
+    keys: own.keys,
+    records,
+    membership: replica.members,
+    wire,
+    status,
+    overview,
+    examination: createDoctorService({ wire, status, testNow, examine: options.host.examine }),
+    scheduling: createSchedulingView({
+      membership: replica.members,
+      wire,
+      policies: () => duties.views.schedulingPolicies(),
+    }),
+    actors: async () =>
+      [...(await duties.views.listActors()), ...kubelet.listActors()].map((actor) => ({ node: config.name, ...actor })),
+    why: why.answer,
+    name: config.name,
+    clusterId: own.identity.clusterId,
+    clientAddress: sharedApiAddressOf(config, own.identity)?.ip,
+    store: () => replica.store,
+    confirm: () => replica.reads.confirm({ type: 'linearizable' }, { deadlineMs: BACKUP_CONFIRM_MS }),
+    imageRoutes: imageRoutes({
+      images: kubelet.images,
+      client: ground.clientOf('system:apiserver', 'system:masters'),
+      clock: ports.clock,
+    }),
+    sealing: ground.sealing,
+    kinds: registry.kinds,
+    rotator,
+    volumes,
+    backupRoutes,
+    rights: createKubeconfigPermissions(ground.clientOf('system:apiserver', 'system:masters')),
+    backedUp: () => metrics.gauge(...BACKUP_GAUGE).set({}, ports.clock.wallMs() / 1000),
+    removeContainers: () => kubelet.removeContainers().then(() => ports.dataplane.removeAll()),
+  });
+}
+
+function dashboardOf(
+  ground: WithFederation<ServerContext>,
+  {
+    members,
+    volumes,
+    telemetry,
+    gate,
+  }: { members: Overviewer; volumes: ServerVolumes; telemetry: Telemetry | undefined; gate: () => RequestGate },
+): NodeHttpRoute[] {
+  const {
+    options: { ports, host, config },
+    registry,
+    cache,
+    replica,
+  } = ground;
+  const { clock, crypto, random } = ports;
+  const objects = createOverviewSource({ cache, clock, crypto, registry });
+  const sessions = createDashboardSessions({ keys: registry.tokens, clock, random, registry });
+  return createDashboard({
+    registry,
+    random,
+    files: host.dashboard,
+    sessions,
+    clusters: createClusterProxy({ registry, http: ports.http }),
+    charts: createChartFetcher({ registry, http: ports.http, clock }),
+    openid: createOpenIdLogin({
+      settings: config.access?.oidc,
+      http: ports.http,
+      clock,
+      random,
+      judge: registry.judgeToken,
+      login: (identity, untilMs) => sessions.loginOf(identity, untilMs),
+    }),
+    objects,
+    find: createObjectSearch({ registry, clock, view: () => replica.store }),
+    namespaces: (identity, listed) =>
+      listReadableNamespaces({ registry, clock, view: () => replica.store }, identity, listed),
+    members,
+    network: createNetworkInspector({ registry, objects }),
+    storage: createStorageSummarizer({ registry, objects, copiesOf: (volume) => volumes.copiesOf(volume) }),
+    doors: createBrowserPortForwards({
+      clock,
+      random,
+      registry,
+      gate,
+      http: ports.http,
+      streams: ground.peers,
+      host: config.api.host,
+      ports: ground.options.host.forwardedPorts,
+      certificate: () => ground.certificates.ready(),
+    }),
+    past:
+      telemetry &&
+      createObjectHistory({
+        registry,
+        clock,
+        nodeName: config.name,
+        view: () => ground.sealing.reader.local(),
+        servers: () => serverNodeNames(ground),
+        askAll: (question, body, how) => telemetry.askAll(question, body, how),
+      }),
+    moments: () =>
+      listRecentRevisions({
+        clock,
+        moments: () => replica.moments(),
+        compactedRevision: () => replica.store.compactedRevision,
+      }),
+  });
+}
+
+const METHOD = 'cluster.scheduling';
+const TIMEOUT_MS = 2_000;
+
+interface Scheduling {
+  /** The name of the leader, or null if there is none. */
+  by: string | null;
+  policies: PolicyReport[];
+}
+
+/** GET /cluster/v1/scheduling, on any node: the leader's view of the active and shadow scheduling policies. */
+function createSchedulingView(options: {
+  membership: RaftMembership;
+  wire: Peers;
+  policies: () => Promise<PolicyReport[]>;
+}): () => Promise<Scheduling> {
+  const { membership, wire, policies } = options;
+  const own = async (): Promise<Scheduling> => ({ by: membership.status().self, policies: await policies() });
+  wire.onRequest(METHOD, own);
+  return async () => {
+    const { leader, self } = membership.status();
+    if (leader === undefined) return { by: null, policies: [] };
+    return leader === self
+      ? await own()
+      : ((await wire.request(leader, METHOD, null, { timeoutMs: TIMEOUT_MS })) as Scheduling);
+  };
+}

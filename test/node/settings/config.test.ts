@@ -1,0 +1,192 @@
+/** Tests of a node's settings: an invalid setting is rejected by name before it can do harm. */
+import test from 'ava';
+import { parseNodeConfig } from '#src/node/settings/config.ts';
+
+const base = { name: 'n1', api: { port: 6443 }, peer: { port: 7443 } };
+const join = (server: string): object => ({ ...base, join: { server, token: 't' } });
+
+const refusals: [title: string, settings: object, message: RegExp][] = [
+  [
+    'an address that is everywhere is no place to be dialled at',
+    { ...base, peer: { host: '0.0.0.0', port: 7443 } },
+    /^setting 'peer\.advertise' is "0\.0\.0\.0:7443"; it must be HOST:PORT at which the other nodes reach this one$/,
+  ],
+  [
+    'an advertised address without a port',
+    { ...base, peer: { port: 7443, advertise: 'a' } },
+    /'peer\.advertise' is "a"/,
+  ],
+  ['a role that there is not', { ...base, role: 'worker' }, /'role' is "worker"; it must be one of server, agent/],
+  [
+    'an address for clients that load balancers may get',
+    { ...base, network: { clientAddress: '192.0.2.9', loadBalancer: ['192.0.2.1-192.0.2.20'] } },
+    /'network\.clientAddress' is "192\.0\.2\.9"; it must be a free IPv4 address/,
+  ],
+  [
+    'an issuer without TLS',
+    { ...base, authentication: { oidc: { issuerUrl: 'http://a', clientId: 'k' } } },
+    /'authentication\.oidc\.issuerUrl' is "http:\/\/a"; it must be an https:\/\/ address/,
+  ],
+  [
+    'a symmetric algorithm',
+    { ...base, authentication: { oidc: { issuerUrl: 'https://a', clientId: 'k', signingAlgorithms: ['HS256'] } } },
+    /'authentication\.oidc\.signingAlgorithms' is \["HS256"\]; it must be a list of RS256/,
+  ],
+  [
+    'a webhook without its file',
+    { ...base, authorization: { webhook: {} } },
+    /'authorization\.webhook\.kubeconfigFile' is missing; it must be a file/,
+  ],
+  [
+    'a permission that is not remembered',
+    { ...base, authorization: { webhook: { server: { url: 'https://a' }, allowedCacheSeconds: 0 } } },
+    /'authorization\.webhook\.allowedCacheSeconds' is 0; it must be a whole number from 5 to 3600/,
+  ],
+  [
+    'a level of Pod Security that does not exist',
+    { ...base, podSecurity: { defaults: { enforce: 'strict' } } },
+    /'podSecurity\.defaults\.enforce' is "strict"; it must be one of privileged, baseline, restricted/,
+  ],
+  ['IPv6', { ...base, api: { host: '::1', port: 6443 } }, /'api\.host' is "::1"; it must be the name or IPv4 address/],
+  ['the port of a peer that cannot be', { ...base, peers: { n2: 'b:70000' } }, /'peers\.n2' is "b:70000"/],
+  [
+    'one port for both',
+    { ...base, peer: { port: 6443 } },
+    /'peer\.port' is 6443; it must be another port than that of/,
+  ],
+  [
+    'a server without https',
+    join('192.0.2.1:6443'),
+    /'join\.server' is "192\.0\.2\.1:6443"; it must be https:\/\/HOST:PORT/,
+  ],
+  [
+    'a label that the API would refuse',
+    { ...base, labels: { 'a zone': 'b' } },
+    /'labels\.a zone' is "b"; it must be a valid Kubernetes label/,
+  ],
+  [
+    'a resolver by name',
+    { ...base, dns: { upstream: ['ns.example'] } },
+    /'dns\.upstream\[0\]' is "ns\.example"; it must be the address/,
+  ],
+  [
+    'a resolver that is no list',
+    { ...base, dns: { upstream: '192.0.2.1' } },
+    /'dns\.upstream' is "192\.0\.2\.1"; it must be a list/,
+  ],
+  [
+    'a domain that is none',
+    { ...base, dns: { stubDomains: { 'a b': ['192.0.2.1'] } } },
+    /'dns\.stubDomains' is "a b"; it must be domains with a list/,
+  ],
+  [
+    'a scheduling policy that is no module',
+    { ...base, scheduler: { policy: 'policy.yaml' } },
+    /'scheduler\.policy' is "policy\.yaml"; it must be the path of a TypeScript or JavaScript module/,
+  ],
+  [
+    'a switch for the controller process',
+    { ...base, controllers: { process: true } },
+    /'controllers\.process' is true; .*auto, always, never/,
+  ],
+  [
+    'a part of the nodes above all of them',
+    { ...base, scheduler: { percentageOfNodesToScore: 150 } },
+    /'scheduler\.percentageOfNodesToScore' is 150; it must be /,
+  ],
+  [
+    'weights that weigh nothing',
+    { ...base, scheduler: { binPackingWeights: { cpu: 0 } } },
+    /'scheduler\.binPackingWeights' is \{"cpu":0\}; it must be resources with their weights/,
+  ],
+  [
+    'the value of a label',
+    { ...base, labels: { zone: 'a b' } },
+    /'labels\.zone' is "a b"; it must be a valid Kubernetes label/,
+  ],
+  [
+    'a balancer that is no address',
+    { ...base, ingress: { proxyProtocolFrom: ['192.0.2.1', 'lb.example'] } },
+    /'ingress\.proxyProtocolFrom\[1\]' is "lb\.example"; it must be a list of addresses and ranges/,
+  ],
+  [
+    'a certificate without its namespace',
+    { ...base, ingress: { defaultCertificate: 'wildcard' } },
+    /'ingress\.defaultCertificate' is "wildcard"; it must be NAMESPACE\/NAME of a Secret/,
+  ],
+  [
+    'a time that is no number',
+    { ...base, ingress: { strictTransport: { maxAgeSeconds: '1y' } } },
+    /'ingress\.strictTransport\.maxAgeSeconds' is "1y"; it must be a whole number of seconds/,
+  ],
+  [
+    'trust in everybody who forwards',
+    { ...base, ingress: { forwardedFrom: 'all' } },
+    /'ingress\.forwardedFrom' is "all"; it must be a list of addresses and ranges/,
+  ],
+  [
+    'too few workers',
+    { ...base, ingress: { workers: 0 } },
+    /'ingress\.workers' is 0; it must be a whole number from 1 to 64/,
+  ],
+  ['a port of WireGuard that cannot be', { ...base, network: { wireguardPort: 0 } }, /'network\.wireguardPort' is 0/],
+  [
+    'a policy for images',
+    { ...base, images: { verification: 'Never' } },
+    /'images\.verification' is "Never"; .* one of/,
+  ],
+  [
+    'an allowed image with a tag',
+    { ...base, images: { verification: 'NeverVerifyAllowlistedImages', allowlist: ['r.example.com/*', 'nginx:1'] } },
+    /'images\.allowlist\[1\]' is "nginx:1"; it must be a list of images without tag/,
+  ],
+  [
+    'allowed images that nobody looks at',
+    { ...base, images: { allowlist: ['nginx'] } },
+    /'images\.allowlist' is \["nginx"\]; it must be beside images\.verification/,
+  ],
+  [
+    'fewer processes than a shell script has',
+    { ...base, containers: { processesMax: 1 } },
+    /'containers\.processesMax' is 1; it must be a whole number from 100 to/,
+  ],
+  [
+    'a seccomp profile of an own name',
+    { ...base, containers: { seccompDefault: 'mine.json' } },
+    /'containers\.seccompDefault' is "mine\.json"; it must be one of RuntimeDefault, Unconfined/,
+  ],
+  [
+    'a typing mistake in hostShare',
+    { ...base, hostShare: { index: 0, count: 1, cuont: 2 } },
+    /'hostShare\.cuont' is 2/,
+  ],
+  ['more Pods than a node has addresses', { ...base, maxPods: 500 }, /'maxPods' is 500; it must be .* from 1 to 250/],
+  ['memory without its unit', { ...base, reserved: { memory: 512 } }, /'reserved\.memory' is 512; .*such as 512Mi/],
+  ['memory in no unit of Kubernetes', { ...base, reserved: { memory: '1 GB' } }, /'reserved\.memory' is "1 GB"/],
+  ['less than no processor', { ...base, reserved: { cpu: -1 } }, /'reserved\.cpu' is -1; it must be a number of cores/],
+  [
+    'a name of the API with its port',
+    { ...base, api: { port: 1, names: ['a.example:6443'] } },
+    /'api\.names\[0\]' .*without a port/,
+  ],
+  [
+    'an address of the API that is none',
+    { ...base, api: { port: 1, names: ['192.0.2.300'] } },
+    /'api\.names\[0\]' is "192/,
+  ],
+  [
+    'one name of the API that is no list',
+    { ...base, api: { port: 1, names: 'a' } },
+    /'api\.names' is "a"; it must be a list/,
+  ],
+];
+for (const [title, settings, message] of refusals)
+  test(`refused: ${title}`, (t) => {
+    t.throws(() => parseNodeConfig(settings), { code: 'CONFIG_INVALID', message });
+  });
+
+test('a join server URL may end with a slash, and a node may listen on 0.0.0.0 while advertising a specific address', (t) => {
+  t.is(parseNodeConfig(join('https://192.0.2.1:6443/')).join?.server, 'https://192.0.2.1:6443');
+  const everywhere = { ...base, peer: { host: '0.0.0.0', port: 7443, advertise: '192.0.2.1:7443' } };
+  t.is(parseNodeConfig(everywhere).peer.advertise, '192.0.2.1:7443');
+});

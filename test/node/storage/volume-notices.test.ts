@@ -1,0 +1,54 @@
+/** Tests that the leader's findings about replicated volumes are reported on claims, nodes and snapshots. */
+import test from 'ava';
+import type { Client } from '#src/client/client.ts';
+import { createVolumeNotices } from '#src/node/storage/volume-notices.ts';
+import type { VolumeView } from '#src/volumes/record.ts';
+import { byHand } from '../../support/hand-clock.ts';
+
+const VIEW: VolumeView = {
+  id: 'pvc-1',
+  claim: 'shop/db',
+  bytes: 1,
+  wanted: 1,
+  generation: 1,
+  loss: '',
+  copies: [{ node: 'n1', state: 'whole', isThere: true }],
+  setAside: [{ node: 'n2', name: 'x', writtenAt: '', usedBytes: 0 }],
+  lostSnapshots: ['monday'],
+};
+
+test('a lost snapshot is marked not ready, and set-aside and last volume copies get Events that are repeated as they age', async (t) => {
+  const { clock, move } = byHand();
+  const items = ['monday', 'friday'].map((name) => ({
+    metadata: { name },
+    spec: { driver: 'replicated.kontiki' },
+    status: { snapshotHandle: `pvc-1@${name}`, readyToUse: true },
+  }));
+  const client = {
+    list: () => Promise.resolve({ items }),
+    patch: (_kind: unknown, name: string, { body }: { body: { status: object } }) =>
+      Promise.resolve(Object.assign(items.find(({ metadata }) => metadata.name === name)!.status, body.status)),
+  } as unknown as Client;
+  const told: string[] = [];
+  const notices = createVolumeNotices({
+    client,
+    clock,
+    events: { record: ({ kind }, { reason }) => void told.push(`${kind} ${reason}`) },
+    claimOf: () => ({ metadata: { name: 'db' } }),
+    nodeOf: (name) => ({ metadata: { name }, spec: { unschedulable: true } }),
+  });
+  const all = ['PersistentVolumeClaim CopySetAside', 'PersistentVolumeClaim LastCopy', 'Node LastCopy'];
+  for (const [afterMs, wanted] of [
+    [0, all],
+    [10_000, []],
+    [600_000, all],
+  ] as const) {
+    move(afterMs);
+    await notices.report([VIEW]);
+    t.deepEqual(told.splice(0), [...wanted]);
+  }
+  t.deepEqual(
+    items.map(({ status }) => status.readyToUse),
+    [false, true],
+  );
+});
