@@ -120,7 +120,7 @@ function setupOf({ root, into, isMoved = false }: BundleOptions) {
   return { into, placed, common, without };
 }
 
-/** Builds a bundle in the format that `runCompiled` loads (src/host/compiled.ts). */
+/** Builds a bundle in the format that `runWithCodeCache` loads (src/host/compiled.ts). */
 async function joinScript({ into, common }: Setup, file: string, plugins: Plugin[]): Promise<Metafile> {
   const [before = '', after = ''] = WRAPPING;
   const { outputFiles, metafile } = await build({

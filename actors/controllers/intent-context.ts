@@ -13,7 +13,7 @@ import type { ReconcileContext } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import type { Informers } from './informers.ts';
 
-/** Builds the status write for an object that `asHere` has returned. */
+/** Builds the status write for an object that `localClusterView` has returned. */
 export function buildStatusWrite(resource: ResourceRef, object: KubeObject, status: object): Write {
   if (!isLocalClusterView(object)) {
     return { verb: 'update', resource, subresource: 'status', object: { ...object, status } as KubeObject };

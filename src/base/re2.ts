@@ -24,21 +24,21 @@ export interface RegexpMatch {
 
 export interface Regexp {
   readonly pattern: string;
-  /** Returns true if the pattern matches anywhere in the text. @throws RegexpProblem when it would take too long. */
+  /** Returns true if the pattern matches anywhere in the text. @throws RegexpError when it would take too long. */
   test(text: string): boolean;
   /**
-   * Returns the leftmost match at or after `from`, choosing among alternatives as Perl does. @throws RegexpProblem when
+   * Returns the leftmost match at or after `from`, choosing among alternatives as Perl does. @throws RegexpError when
    * it would take too long.
    */
   find(text: string, from?: number): RegexpMatch | undefined;
   /**
    * Matches at the beginning of the text. Returns the whole match, then its groups; a group that did not participate is ''.
-   * @throws RegexpProblem as `test`.
+   * @throws RegexpError as `test`.
    */
   groups(text: string): string[] | undefined;
 }
 
-/** Compiles a pattern. @throws RegexpProblem if it is invalid or too large. */
+/** Compiles a pattern. @throws RegexpError if it is invalid or too large. */
 export function compileRegexp(pattern: string): Regexp {
   const compiled = compile(pattern);
   const size = compiled.programSize();
@@ -75,7 +75,7 @@ function compile(pattern: string): RE2JS {
   }
 }
 
-/** Returns undefined instead of throwing RegexpProblem. */
+/** Returns undefined instead of throwing RegexpError. */
 export function tryCompileRegexp(pattern: string): Regexp | undefined {
   try {
     return compileRegexp(pattern);

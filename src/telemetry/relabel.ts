@@ -9,10 +9,10 @@ import { md5 } from './md5.ts';
 type Labels = Record<string, string>;
 type Step = (labels: Labels) => Labels | undefined;
 
-/** Returns the new labels, or undefined when the rules drop them. It may throw RegexpProblem for texts that are too long. */
+/** Returns the new labels, or undefined when the rules drop them. It may throw RegexpError for texts that are too long. */
 export type Relabel = (labels: Labels) => Labels | undefined;
 
-/** Compiles the rules. @throws RegexpProblem for an invalid pattern */
+/** Compiles the rules. @throws RegexpError for an invalid pattern */
 export function compileRelabelings(rules: readonly Relabeling[]): Relabel {
   const steps = rules.map((rule) => stepOf(rule));
   return (labels) => {

@@ -287,10 +287,10 @@ const rankings: [string, Pod, Pod][] = [
   ['younger', pod('b', { age: 10 }), pod('a')],
 ];
 for (const [title, first, second] of rankings) {
-  test(`rankForDeletion puts first: ${title}`, (t) => t.is(rankPodsForDeletion([second, first], NOW_MS)[0], first));
+  test(`rankPodsForDeletion puts first: ${title}`, (t) => t.is(rankPodsForDeletion([second, first], NOW_MS)[0], first));
 }
 
-test('among otherwise equal Pods, rankForDeletion puts those that share a node first', (t) => {
+test('among otherwise equal Pods, rankPodsForDeletion puts those that share a node first', (t) => {
   const order = rankPodsForDeletion(
     [pod('a', { node: 'n1' }), pod('b', { node: 'n2' }), pod('c', { node: 'n2' })],
     NOW_MS,

@@ -71,7 +71,7 @@ function crashes(attempts: number, exitCode: number, ranMs = 1): ContainerEvent[
 
 for (const policy of policies) {
   for (const exitCode of [0, 1]) {
-    test(`container: deriveContainer agrees with the machine at every step under ${policy} with exit code ${exitCode}`, (t) => {
+    test(`container: deriveContainerState agrees with the machine at every step under ${policy} with exit code ${exitCode}`, (t) => {
       const lives = mayRestart({ restartPolicy: policy }, exitCode) ? 8 : 1;
       for (let attempt = 0; attempt < lives; attempt += 1) {
         const ended = live(policy, crashes(attempt + 1, exitCode)).state;
@@ -170,7 +170,7 @@ const podRows: [from: PodObservation, event: PodEvent, then: PodObservation][] =
 
 for (const [from, event, then] of podRows) {
   const begun = derivePodState(from);
-  test(`pod: ${event.type} in the state ${begun.value} gives the same state and intents as derivePod`, (t) => {
+  test(`pod: ${event.type} in the state ${begun.value} gives the same state and intents as derivePodState`, (t) => {
     const { state, intents } = podStepper.step(begun, event);
     const derived = derivePodState(then);
     t.is(state.value, derived.value);
@@ -179,7 +179,7 @@ for (const [from, event, then] of podRows) {
   });
 }
 
-test('pod: a failed preparation is retried with a growing backoff, and derivePod starts it immediately', (t) => {
+test('pod: a failed preparation is retried with a growing backoff, and derivePodState starts it immediately', (t) => {
   let state = derivePodState(nothing);
   const delays: number[] = [];
   for (let i = 0; i < 9; i += 1) {

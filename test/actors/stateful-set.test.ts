@@ -104,7 +104,7 @@ function grown(spec: Partial<StatefulSetSpec> = {}): World {
   return world;
 }
 
-test("ordinalOf accepts only Pod names made of the StatefulSet's name and a canonical ordinal", (t) => {
+test("podOrdinalOf accepts only Pod names made of the StatefulSet's name and a canonical ordinal", (t) => {
   const ordinals = ['db-0', 'db-12', 'db-01', 'db-', 'db-x', 'other-1', 'db-1-2'].map((name) =>
     podOrdinalOf(setOf(), { metadata: { name } } as Pod),
   );
@@ -181,7 +181,7 @@ test('property: an OrderedReady StatefulSet creates one Pod at a time after heal
   t.pass();
 });
 
-test("claimOwners follows the StatefulSet's retention policy, and leaves a claim with another controller unchanged", (t) => {
+test("desiredClaimOwners follows the StatefulSet's retention policy, and leaves a claim with another controller unchanged", (t) => {
   const pod: Pod = { metadata: { name: 'db-2', uid: 'p' } };
   const set = (whenScaled: string, whenDeleted: string) =>
     setOf({ persistentVolumeClaimRetentionPolicy: { whenScaled, whenDeleted } });

@@ -63,7 +63,7 @@ for (const [name, facts, state, intent] of [
   });
 }
 
-test('planVolume deletes a Released volume only after a delay, and rebinds it if its claim turns out to exist', (t) => {
+test('planPersistentVolume deletes a Released volume only after a delay, and rebinds it if its claim turns out to exist', (t) => {
   const status = { phase: 'Released', lastPhaseTransitionTime: '2026-01-01T00:00:00Z' };
   const volume = volumeOf('u1', { status });
   const releasedMs = Date.parse(status.lastPhaseTransitionTime);
@@ -82,7 +82,7 @@ test('planVolume deletes a Released volume only after a delay, and rebinds it if
   t.like(back, { intents: [], status: { phase: 'Bound' } });
 });
 
-test('planVolume marks a Released volume that no provisioner created as Failed instead of deleting its data', (t) => {
+test('planPersistentVolume marks a Released volume that no provisioner created as Failed instead of deleting its data', (t) => {
   const { csi: _csi, ...spec } = volumeOf('u1').spec ?? {};
   const volume = volumeOf('u1', { spec: { ...spec, hostPath: { path: '/x' } }, status: { phase: 'Released' } });
   const plan = planPersistentVolume({ volume, claim: undefined, isNodeGone: false }, { nowMs: 0 });

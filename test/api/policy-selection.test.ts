@@ -59,7 +59,7 @@ test('no federation policy applies to system objects such as the kube-system Nam
   t.is(findGoverningPolicy(namespace('shop'), all)?.metadata?.name, 'all');
 });
 
-test('mustLeaveAtMs returns the earliest deadline among the NoExecute taints that are not tolerated forever', (t) => {
+test('clusterEvictionTimeMs returns the earliest deadline among the NoExecute taints that are not tolerated forever', (t) => {
   const timeAdded = '1970-01-01T00:01:40Z';
   const taints = [{ key: 'down', effect: 'NoExecute', timeAdded } as const];
   t.is(clusterEvictionTimeMs(taints), 100_000);

@@ -39,7 +39,7 @@ function ordered(value: unknown): unknown {
   return entries.map(([key, member]) => [key, ordered(member)]);
 }
 
-test('applying strategicDifference(a, b) to a gives b, for any two objects', (t) => {
+test('applying computeStrategicMergePatch(a, b) to a gives b, for any two objects', (t) => {
   for (const type of [DEPLOYMENT, 'io.k8s.api.core.v1.Secret', 'io.k8s.api.batch.v1.CronJob']) {
     const pairs = fc.tuple(arbitraryObject(type, 6), arbitraryObject(type, 6));
     fc.assert(

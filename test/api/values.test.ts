@@ -146,7 +146,7 @@ const ages: [number, string][] = [
   [9 * 365 * 86400, '9y'],
 ];
 for (const [seconds, text] of ages)
-  test(`humanDuration formats an age of ${seconds} s as ${text}`, (t) =>
+  test(`formatHumanDuration formats an age of ${seconds} s as ${text}`, (t) =>
     t.is(formatHumanDuration(seconds * 1000), text));
 test('ageOf returns <unknown> for a missing timestamp', (t) => t.is(formatObjectAge(undefined, 0), '<unknown>'));
 
@@ -178,7 +178,7 @@ for (const [ms, text] of [
   [300_000, '5m0s'],
   [3_600_000, '1h0m0s'],
 ] as const)
-  test(`goDuration formats ${ms} ms as ${text}`, (t) => t.is(formatGoDuration(ms), text));
+  test(`formatGoDuration formats ${ms} ms as ${text}`, (t) => t.is(formatGoDuration(ms), text));
 for (const [selector, message] of [
   ['a b', "unable to parse requirement: found 'b', expected: in, notin, =, ==, !=, gt, lt"],
   ['a in x', "unable to parse requirement: found 'x', expected: '('"],

@@ -18,18 +18,18 @@ function placeWith(...backups: { cluster: string; day: number; index: number; ke
   return { ...memoryPlace(files), files, list: () => Promise.resolve([...files.keys()]) };
 }
 
-test('lastBackups picks the backup written last, even if an earlier one has a later name from a clock that was ahead', async (t) => {
+test('findLatestBackups picks the backup written last, even if an earlier one has a later name from a clock that was ahead', async (t) => {
   const place = placeWith({ cluster: 'old', day: 20, index: 5 }, { cluster: 'old', day: 2, index: 9 });
   t.deepEqual(await findLatestBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
 });
 
-test('lastBackups does not silently skip a damaged newest backup', async (t) => {
+test('findLatestBackups does not silently skip a damaged newest backup', async (t) => {
   const place = placeWith({ cluster: 'old', day: 1, index: 5 });
   place.files.set(backupName('old', 2 * DAY_MS), new Uint8Array(9));
   t.deepEqual(await findLatestBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
 });
 
-test('with backups of several clusters, lastBackups returns those that the key decrypts, newest first', async (t) => {
+test('with backups of several clusters, findLatestBackups returns those that the key decrypts, newest first', async (t) => {
   const place = placeWith(
     { cluster: 'a', day: 1, index: 5 },
     { cluster: 'b', day: 2, index: 9 },

@@ -258,7 +258,7 @@ test("an undo plan marks a local-path volume's content as unchecked, and reports
   t.regex(await words(), /^files .* on n1, which joined after the volume was made/m);
 });
 
-test('coverageOf lists the claims whose content is in no backup, except those that need none', async (t) => {
+test('computeBackupCoverage lists the claims whose content is in no backup, except those that need none', async (t) => {
   const annotated = (value: string): string =>
     claimText(value, 'local-path', '', `annotations: { kontiki/backup: ${value} }`);
   const world = await worldWith(

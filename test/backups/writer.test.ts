@@ -24,7 +24,7 @@ const cases: [path: string, mounts: string, missing: string | undefined][] = [
   ['/var/backups', '', undefined],
 ];
 for (const [path, mounts, missing] of cases)
-  test(`unmountedIn finds ${missing ?? 'nothing'} unmounted for the path ${path}`, (t) =>
+  test(`findUnmountedFstabEntry finds ${missing ?? 'nothing'} unmounted for the path ${path}`, (t) =>
     t.is(findUnmountedFstabEntry(FSTAB, mounts, path), missing));
 
 async function written(place: { isOnDataDisk: boolean; unmounted?: string }, wasApart: boolean): Promise<unknown> {

@@ -32,7 +32,7 @@ test('crc32c matches the reference for any length and alignment, also when conti
   }
 });
 
-test('wrongByte locates a single corrupted byte at any position from the difference of two checksums', (t) => {
+test('locateCorruptByte locates a single corrupted byte at any position from the difference of two checksums', (t) => {
   const bytes = Uint8Array.from({ length: 5000 }, (_, at) => (at * 31) % 251);
   const before = crc32c(bytes, 7);
   for (const [at, bits] of [

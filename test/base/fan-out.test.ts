@@ -2,7 +2,7 @@ import test from 'ava';
 import { fanOut } from '#src/base/fan-out.ts';
 import { drained } from '../support/virtual.ts';
 
-test('askEach queries each node once, at most 32 at a time, and returns the responses in node order', async (t) => {
+test('fanOut queries each node once, at most 32 at a time, and returns the responses in node order', async (t) => {
   const nodes = Array.from({ length: 70 }, (_, at) => `n${at}`);
   const asked: { node: string; answer: PromiseWithResolvers<number> }[] = [];
   const all = fanOut(nodes, (node) => {

@@ -11,7 +11,7 @@ for (const [image, registry, path, version] of [
   ['[::1]:5000/app@sha256:abc', '[::1]:5000', 'app', '@sha256:abc'],
   ['', 'docker.io', 'library/', ''],
 ] as const)
-  test(`readImageReference splits '${image}' into registry, path and version`, (t) => {
+  test(`parseImageReference splits '${image}' into registry, path and version`, (t) => {
     t.deepEqual(parseImageReference(image), { registry, path, version });
     t.is(imageRepositoryOf(image), `${registry}/${path}`);
     t.is(fullImageName(image), `${registry}/${path}${version || ':latest'}`);

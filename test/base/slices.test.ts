@@ -38,7 +38,7 @@ test('slices may have another length', (t) => {
   }
 });
 
-test('inSlices does one slice of the work in each turn, and returns its result', async (t) => {
+test('runInTimeSlices does one slice of the work in each turn, and returns its result', async (t) => {
   const { clock, turn } = setUp();
   let steps = 0;
   function* work(): Generator<void, string> {

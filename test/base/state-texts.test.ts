@@ -34,7 +34,7 @@ test("transitionText uses the descriptions of the object's kind, and names the c
   t.is(text('Job', 'running', 'ofLaterRelease'), 'running → of later release');
 });
 
-test('linkStateText replaces only the machine state name in an explanation with its description', (t) => {
+test('whyLinkStateText replaces only the machine state name in an explanation with its description', (t) => {
   const state = 'settled; 1 Pod was evicted';
   t.is(whyLinkStateText({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
   t.is(whyLinkStateText({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }), 'back-off after a failure');

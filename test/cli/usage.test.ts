@@ -46,7 +46,7 @@ test('--host rejects values at which other nodes cannot reach this one', (t) => 
     t.throws(() => hostFlag(read('--host', host)), { message: /at which the other nodes reach this one/ }, host);
 });
 
-test('shellWord quotes a path for the shell only when needed', (t) => {
+test('quoteShellWord quotes a path for the shell only when needed', (t) => {
   t.is(quoteShellWord('/srv/kontiki/n1'), '/srv/kontiki/n1');
   t.is(quoteShellWord("/srv/Anna's disk"), `'/srv/Anna'\\''s disk'`);
 });

@@ -15,11 +15,11 @@ for (const [others, ahead] of [
   [[0, 0, 600], 0],
   [[-600, -600, -600], 600],
 ] as const)
-  test(`aheadOfMost returns ${ahead} when the other clocks are ahead by ${others.join(', ') || 'nothing known'}`, (t) => {
+  test(`medianClockOffsetMs returns ${ahead} when the other clocks are ahead by ${others.join(', ') || 'nothing known'}`, (t) => {
     t.is(medianClockOffsetMs(others), ahead);
   });
 
-test('apartText describes a clock difference in words, and less than 2 s raises no alarm', (t) => {
+test('formatClockOffset describes a clock difference in words, and less than 2 s raises no alarm', (t) => {
   t.is(formatClockOffset(10 * MINUTE_MS), '10 min ahead of');
   t.is(formatClockOffset(-45_000), '45 s behind');
   t.is(formatClockOffset(-5 * 24 * 60 * MINUTE_MS), '5 days behind');

@@ -5,7 +5,7 @@ import test from 'ava';
 import { findUnstartedMembers, UNSTARTED_MEMBER_REMOVAL_MS } from '#src/cluster/unstarted.ts';
 import { Stage } from './stage.ts';
 
-test('unstartedIn selects only learners that never responded and never registered, and only on the leader', (t) => {
+test('findUnstartedMembers selects only learners that never responded and never registered, and only on the leader', (t) => {
   const progress = Object.fromEntries(
     ['n2', 'n3', 'n4', 'n5'].map((id) => [
       id,

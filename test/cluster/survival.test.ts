@@ -147,13 +147,13 @@ const sentences: [what: string, got: string, want: string][] = [
 ];
 for (const [what, got, want] of sentences) test(`survival: ${what}`, (t) => t.is(got, want));
 
-test('survivalNow has a text for every reason why a voter can be unavailable', (t) => {
+test('describeCurrentFaultTolerance has a text for every reason why a voter can be unavailable', (t) => {
   const all: VoterUnavailableReason[] = ['silent', 'behind', 'refilled', 'stalled', 'cutOff', 'full'];
   for (const trouble of all)
     t.notRegex(describeCurrentFaultTolerance(leaderOf(three), new Map([['n2', trouble]])), /undefined/);
 });
 
-test('leaderlessOf explains which voters are needed, which are unreachable, and where the docs continue', (t) => {
+test('explainNoLeader explains which voters are needed, which are unreachable, and where the docs continue', (t) => {
   const status = { self: 'b', voters: ['c', 'a', 'b'], leaving: [] };
   t.is(
     explainNoLeader(status, new Set()),

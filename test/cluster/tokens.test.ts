@@ -55,7 +55,7 @@ test('a join token stops working when it expires, after its single use, or when 
   t.false((await tokens.list()).some(({ id }) => id === 'aaaaaaaa'));
 });
 
-test('parseTerms rejects invalid token options and names the field', (t) => {
+test('parseJoinTokenTerms rejects invalid token options and names the field', (t) => {
   t.throws(() => parseJoinTokenTerms({ once: 'yes' }, 0), { message: /once must be true or false/ });
   for (const lifeSeconds of [-1, Infinity, '5', 1e12])
     t.throws(() => parseJoinTokenTerms({ lifeSeconds }, 0), { message: /lifeSeconds must be a number from 0/ });

@@ -137,7 +137,7 @@ test('decideVoters proposes no further change once its decision is applied', (t)
   }
 });
 
-test('votersWanted gives the number of voters for each cluster size, and survivalOf describes their fault tolerance', (t) => {
+test('desiredVoterCount gives the number of voters for each cluster size, and survivalOf describes their fault tolerance', (t) => {
   t.deepEqual([1, 2, 3, 4, 5, 6, 7, 9].map(desiredVoterCount), [1, 2, 3, 3, 5, 5, 5, 5]);
   t.regex(
     describeFaultTolerance(2),
@@ -146,7 +146,7 @@ test('votersWanted gives the number of voters for each cluster size, and surviva
   t.is(describeFaultTolerance(5), '5 voters: survives the loss of 2');
 });
 
-test('absentOf reports a member that has been unresponsive for hours, and suggests the command to remove it', (t) => {
+test('describeAbsentMembers reports a member that has been unresponsive for hours, and suggests the command to remove it', (t) => {
   const gone = (hours: number): string[] =>
     describeAbsentMembers({ progress: { n3: { matchIndex: 1, caughtUp: false, lastContactMs: hours * 3_600_000 } } });
   t.deepEqual(gone(0.9), []);

@@ -221,7 +221,7 @@ test('a repository index cannot direct a download to another local server, by IP
   t.deepEqual(other.asked, []);
 });
 
-test('versionsIn accepts a JSON or empty repository index and rejects text that is not an index', (t) => {
+test('parseChartVersions accepts a JSON or empty repository index and rejects text that is not an index', (t) => {
   const json = JSON.stringify({ entries: { boat: [{ version: '1.0.0', urls: ['a.tgz'] }, { version: 1 }, null] } });
   t.is(parseChartVersions(json, 'boat').length, 1);
   t.deepEqual(parseChartVersions(json, 'constructor'), []);

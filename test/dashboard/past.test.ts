@@ -244,7 +244,7 @@ test('the object history file stays within its size and age limits, and reports 
   t.is(history.reach()?.sinceMs, nowMs - HOUR_MS);
 });
 
-test('fieldChanges names changed fields by their YAML path, and list items by their name', (t) => {
+test('diffObjectFields names changed fields by their YAML path, and list items by their name', (t) => {
   const pod = (image: string, phase: string, env: object[] = []) =>
     ({ kind: 'Pod', spec: { containers: [{ name: 'web', image, env }] }, status: { phase } }) as never;
   t.deepEqual(diffObjectFields(pod('a:1', 'Pending'), pod('a:2', 'Running', [{ name: 'A', value: '1' }])), {

@@ -240,7 +240,7 @@ const sites: [title: string, method: string, headers: Record<string, string>, is
   ['a page behind a proxy', 'POST', { 'sec-fetch-site': 'cross-site', 'x-forwarded-for': '192.0.2.1' }, false],
 ];
 for (const [title, method, headers, isOther] of sites)
-  test(`isFromOtherSite classifies a request: ${title}`, (t) =>
+  test(`isCrossSiteRequest classifies a request: ${title}`, (t) =>
     t.is(isCrossSiteRequest({ method, headers } as never), isOther));
 
 test('a client certificate that the browser sends automatically does not authorize a cross-site request', async (t) => {

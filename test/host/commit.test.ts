@@ -26,7 +26,7 @@ test('the version contains the release and the commit, and the Kubernetes gitVer
     t.regex(text, SEMVER);
 });
 
-test('commitOf finds the commit of a checkout, a worktree and an archive, and none for a plain copy', (t) => {
+test('findProgramCommit finds the commit of a checkout, a worktree and an archive, and none for a plain copy', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-commit-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const main = join(folder, 'main');

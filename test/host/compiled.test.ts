@@ -10,7 +10,7 @@ interface Greeter {
 }
 const SCRIPT = `(function (exports, require) { exports.greet = (name) => require('node:path').posix.join('hello', name); })`;
 
-test('runCompiled uses the V8 code cache of an earlier run, and falls back to the source when the cache is damaged', async (t) => {
+test('runWithCodeCache uses the V8 code cache of an earlier run, and falls back to the source when the cache is damaged', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-compiled-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'greeter.cjs');

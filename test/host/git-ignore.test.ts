@@ -42,7 +42,7 @@ withGit('makeClusterDirectory keeps a .gitignore that the user wrote', async (t)
 });
 
 withGit(
-  "writeOutput adds a key file to git's exclude list once, whatever its name, and excludes no other file",
+  "writeOutputFile adds a key file to git's exclude list once, whatever its name, and excludes no other file",
   async (t) => {
     const project = folder(t);
     git(project, 'init', '-q');

@@ -41,7 +41,7 @@ test('with an operator key, pki.json is encrypted on disk, and an existing plain
   await t.throwsAsync(other, { code: 'KEY_FILE', message: /this is another key/ });
 });
 
-test('operatorKey reads a key file or a systemd credential, and rejects a short or missing key without printing it', (t) => {
+test('readOperatorKey reads a key file or a systemd credential, and rejects a short or missing key without printing it', (t) => {
   const directory = directoryOf(t);
   t.is(readOperatorKey({}), undefined);
   t.is(readOperatorKey({ CREDENTIALS_DIRECTORY: directory }), undefined);

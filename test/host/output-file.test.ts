@@ -33,7 +33,7 @@ function room(t: ExecutionContext): (name: string) => string {
 const modeOf = (path: string): number => statSync(path).mode & 0o777;
 const flagsOf = (values: Record<string, string>) => ({ values, positionals: [] });
 
-test('writeOutput creates files with the default mode, secret files with 0600, and keeps the mode of an existing file', async (t) => {
+test('writeOutputFile creates files with the default mode, secret files with 0600, and keeps the mode of an existing file', async (t) => {
   const at = room(t);
   await writeOutputFile(at('report'), 'a');
   t.is(modeOf(at('report')), 0o666 & ~process.umask());
@@ -46,7 +46,7 @@ test('writeOutput creates files with the default mode, secret files with 0600, a
   t.deepEqual(readdirSync(at('.')), ['report', 'secret']);
 });
 
-test('writeOutput preserves symlinks, even dangling ones, and hard links, and rejects a symlink loop', async (t) => {
+test('writeOutputFile preserves symlinks, even dangling ones, and hard links, and rejects a symlink loop', async (t) => {
   const at = room(t);
   mkdirSync(at('there'));
   writeFileSync(at('there/file'), 'old and longer');
@@ -63,7 +63,7 @@ test('writeOutput preserves symlinks, even dangling ones, and hard links, and re
   await t.throwsAsync(prepareOutputFile(at('circle')), { message: /circle cannot be written: more than 40 links/ });
 });
 
-test('outputTo writes the text to a named pipe once, without sending the reader an early EOF', async (t) => {
+test('prepareOutputFile writes the text to a named pipe once, without sending the reader an early EOF', async (t) => {
   const at = room(t);
   execFileSync('mkfifo', [at('pipe')]);
   const read = readFile(at('pipe'), 'utf8');
@@ -74,7 +74,7 @@ test('outputTo writes the text to a named pipe once, without sending the reader 
   t.true(lstatSync(at('pipe')).isFIFO());
 });
 
-test('writeOutput does not replace a device, and one full output does not stop writeAll from writing the others', async (t) => {
+test('writeOutputFile does not replace a device, and one full output does not stop writeAll from writing the others', async (t) => {
   const at = room(t);
   const before = lstatSync('/dev/full');
   await writeOutputFile('/dev/null', 'a');
@@ -85,7 +85,7 @@ test('writeOutput does not replace a device, and one full output does not stop w
   t.deepEqual([lstatSync('/dev/full').ino, lstatSync('/dev/full').mode], [before.ino, before.mode]);
 });
 
-test('writeOutput to a redirected /dev/stdout appends after what was already printed', (t) => {
+test('writeOutputFile to a redirected /dev/stdout appends after what was already printed', (t) => {
   const at = room(t);
   const script = `import { writeOutputFile } from '#src/host/output-file.ts'; console.log('a table'); await writeOutputFile('/dev/stdout', 'data');`;
   const run = [process.execPath, '--input-type=module', '-e', script];

@@ -28,7 +28,7 @@ for (const [what, text, isGivenBack] of [
 const filePagesKb = (): number => Number(/^RssFile:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]);
 
 if (process.platform === 'linux')
-  test('giveBackMemory reduces the resident file-backed pages, and the process keeps working', (t) => {
+  test('releaseUnusedMemory reduces the resident file-backed pages, and the process keeps working', (t) => {
     const before = filePagesKb();
     releaseUnusedMemory();
     t.true(filePagesKb() < before);

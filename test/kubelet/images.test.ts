@@ -347,7 +347,7 @@ test('a namespace may have at most 200 loaded images', (t) => {
   t.throws(() => withLoadedImages(full, [image(200)]), { message: /a namespace may have 200 loaded images/ });
 });
 
-test('fullName normalizes equivalent image names, and isRegistryAway matches network errors but not denied pulls', (t) => {
+test('fullName normalizes equivalent image names, and isRegistryUnavailable matches network errors but not denied pulls', (t) => {
   for (const name of ['app', 'app:latest', 'library/app', 'docker.io/app', 'docker.io/library/app:latest'])
     t.is(fullName(name), 'docker.io/library/app:latest', name);
   t.is(fullName('localhost:5000/app'), 'localhost:5000/app:latest');

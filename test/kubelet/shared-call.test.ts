@@ -1,7 +1,7 @@
 import test from 'ava';
 import { coalesceCalls } from '#src/kubelet/shared-call.ts';
 
-test('sharedCall makes callers that arrive during a call share the next call, and keeps working after a failure', async (t) => {
+test('coalesceCalls makes callers that arrive during a call share the next call, and keeps working after a failure', async (t) => {
   let begun = 0;
   const ends: (() => void)[] = [];
   const ask = coalesceCalls(async () => {

@@ -123,7 +123,7 @@ test('a static Pod terminated by a node shutdown runs again after the reboot', a
   t.is(b.running().length, 1);
 });
 
-test('staticPodOf rejects a manifest that is not a valid Pod and names the invalid field', (t) => {
+test('parseStaticPod rejects a manifest that is not a valid Pod and names the invalid field', (t) => {
   const said = (object: unknown): string => {
     const made = parseStaticPod(object, 'n1');
     return typeof made === 'string' ? made : 'a Pod';

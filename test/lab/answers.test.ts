@@ -325,7 +325,7 @@ const ACCOUNTS: [string, Omit<LeadershipEvidence, 'fromMs' | 'toMs'>, Partial<Le
   ],
 ];
 for (const [what, account, wanted] of ACCOUNTS)
-  test(`reignsIn computes leadership gaps from the reports of real processes: ${what}`, (t) => {
+  test(`deriveLeadershipHistory computes leadership gaps from the reports of real processes: ${what}`, (t) => {
     t.like(deriveLeadershipHistory({ ...account, fromMs: 0, toMs: 5000 }), wanted);
   });
 

@@ -156,7 +156,7 @@ test('with externalTrafficPolicy Local, only machines with endpoints announce th
   );
 });
 
-test('gratuitousArp builds a broadcast ARP request with the address as both sender and target', (t) => {
+test('buildGratuitousArp builds a broadcast ARP request with the address as both sender and target', (t) => {
   const frame = buildGratuitousArp('192.0.2.10', '0a:00:00:00:00:01').toString('hex');
   t.is(frame, `${'f'.repeat(12)}0a0000000001080600010800060400010a0000000001c000020a000000000000c000020a`);
 });

@@ -74,7 +74,7 @@ const paths = new Map([
   ['198.51.100.3', { device: 'eth0', isDirect: false, mtu: 1450 }],
 ]);
 
-test('routePlan routes directly to a machine in the subnet, tunnels to other machines, and skips unreachable ones', (t) => {
+test('planPodRoutes routes directly to a machine in the subnet, tunnels to other machines, and skips unreachable ones', (t) => {
   const plan = planPodRoutes(network, routes, paths);
   t.deepEqual(
     [...plan.routes],

@@ -15,7 +15,7 @@ const NOW_MS = Date.UTC(2026, 0, 2);
 const HOUR_MS = 3_600_000;
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 
-test('logQueryOf parses the parameters of a log search and reports invalid ones', (t) => {
+test('parseLogQuery parses the parameters of a log search and reports invalid ones', (t) => {
   const of = (query: string) => parseLogQuery(new URLSearchParams(query), NOW_MS);
   t.like(of(''), { sinceUs: 0, linesMax: 1000, follow: false });
   t.like(of('since=2h&until=2026-01-01T23:30:00Z&limit=5&search=x'), {

@@ -10,7 +10,7 @@ const ALL = [
   { id: 'pvc-4' },
 ];
 
-test('uniqueName gives each volume an unambiguous name, and volumeNamed rejects a name that matches several volumes', (t) => {
+test('uniqueVolumeName gives each volume an unambiguous name, and volumeNamed rejects a name that matches several volumes', (t) => {
   const names = ALL.map((one) => uniqueVolumeName(one, ALL));
   t.deepEqual(names, ['pvc-1', 'pvc-2', 'shop/data', 'pvc-4']);
   t.deepEqual(

@@ -665,7 +665,7 @@ real(
     }),
 );
 
-test('RequestMemory keeps the data of a write intact until it is freed, whatever else is freed or read in the meantime', (t) => {
+test('FuseRequestBuffers keeps the data of a write intact until it is freed, whatever else is freed or read in the meantime', (t) => {
   const memory = new FuseRequestBuffers();
   const lent = new Map<number, Buffer>();
   let seed = 7;

@@ -82,7 +82,7 @@ export interface CelProgram {
   evaluate(bindings: Readonly<Record<string, CelValue>>, options: { readonly costLimit: number }): CelEvaluationResult;
 }
 
-/** Compiles a CEL expression. It never throws, and returns at most `ERRORS_MAX` errors. */
+/** Compiles a CEL expression. It never throws, and returns at most `CEL_COMPILE_ERRORS_MAX` errors. */
 export function compileCel(expression: string, options: CelCompileOptions): CelCompileResult {
   let expr: CelExpr;
   try {

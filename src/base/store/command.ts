@@ -78,7 +78,7 @@ export type BatchItem = { session: string; sequence: number; transactions: Trans
 
 /** The store command that one Raft log entry contains. */
 export type StoreCommand =
-  /** Version 2 when a transaction uses something that version 1 does not have (`versionNeeded`). */
+  /** Version 2 when a transaction uses something that version 1 does not have (`commandVersionNeeded`). */
   | { version: CommandVersion; type: 'batch'; items: BatchItem[] }
   | { version: 1; type: 'openSession'; session: string }
   | { version: 1; type: 'compact'; revision: number }

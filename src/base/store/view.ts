@@ -101,7 +101,7 @@ export interface StoreView {
   get(key: StoreKey): StoredValue | undefined;
   range(options: RangeOptions): RangeResult;
   /**
-   * The total size of the current keys and values (see `storedBytesOf`), excluding history. Computing it reads no
+   * The total size of the current keys and values (see `keyValueStateBytes`), excluding history. Computing it reads no
    * values.
    */
   readonly storedBytes: number;

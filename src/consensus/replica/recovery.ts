@@ -29,7 +29,7 @@ import {
 } from './settings.ts';
 
 export interface ReplicaConfig {
-  /** Settings that differ from DEFAULT_SETTINGS. */
+  /** Settings that differ from DEFAULT_REPLICA_SETTINGS. */
   settings?: Partial<ReplicaSettings>;
   /** The initial Raft group of a new cluster's first node. It is used only if the log is empty. */
   bootstrap?: { voters: NodeId[]; addresses: Record<NodeId, string> };

@@ -9,7 +9,7 @@
  *   checkpoint  │2│5│ deep
  *
  * A batch has version 2 if an item has operations or conditions of version 2. Version 3 adds nothing to the entries; it
- * means that every member can read values that are stored encrypted (`SEALED_KEY` in command.ts). Items are
+ * means that every member can read values that are stored encrypted (`ENCRYPTION_MARKER_KEY` in command.ts). Items are
  * length-prefixed, so that a leader can concatenate the proposers' encoded items without decoding them.
  */
 import { Fault, assert, assertUnreachable } from '#src/base/fault.ts';

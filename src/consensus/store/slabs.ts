@@ -8,7 +8,7 @@
  */
 
 /**
- * The size of a shared buffer. From 128 KiB on, glibc returns freed memory to the system (`MEMORY_SETTINGS` in
+ * The size of a shared buffer. From 128 KiB on, glibc returns freed memory to the system (`GLIBC_MALLOC_SETTINGS` in
  * cli/local/processes.ts).
  */
 export const SLAB_BYTES = 128 * 1024;

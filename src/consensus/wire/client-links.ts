@@ -18,7 +18,7 @@ const CLIENT_LINKS_MAX = 256;
 const CLIENT_REQUESTS_MAX = 4096;
 /**
  * How long a client that connects before this node has read its disk is kept waiting. It is shorter than the time after
- * which the client considers the link dead (`SILENCE_MAX_MS`).
+ * which the client considers the link dead (`LINK_SILENCE_MAX_MS`).
  */
 const START_MS = 4000;
 const CONNECT_TIMEOUT_MS = 1500;

@@ -28,7 +28,7 @@ import type { Random } from '#src/base/ports/random.ts';
 const CONNECT_TIMEOUT_MS = 1500;
 /**
  * The maximum number of links of one kind that a peer may have open here. It needs only one, but abandoned links take
- * `SILENCE_MAX_MS` to close.
+ * `LINK_SILENCE_MAX_MS` to close.
  */
 export const LINKS_PER_PEER_MAX = 32;
 

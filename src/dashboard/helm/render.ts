@@ -41,7 +41,7 @@ export interface HelmTargetCluster {
 }
 
 interface RenderRequest {
-  /** The chart with the release's values applied; see `withValues`. */
+  /** The chart with the release's values applied; see `applyChartValues`. */
   chart: Chart;
   values: ChartFields;
   release: { name: string; namespace: string; revision: number; isInstall?: boolean };

@@ -1,6 +1,6 @@
 /**
  * /cluster/v1/secrets, for administrators: the encryption status of stored Secrets, and commands to change it.
- * - GET secrets: a `SealingReport`
+ * - GET secrets: a `EncryptionReport`
  * - POST secrets: a `EncryptionCommand`; a resource is named as for kubectl
  * - GET secrets/key: the key that decrypts backups
  */

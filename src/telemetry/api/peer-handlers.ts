@@ -34,7 +34,7 @@ export function createSeriesRequestHandlers(store: SeriesStore): Record<string, 
 
   return {
     'metrics.select': (body) => select(body as SeriesSelectRequest),
-    /** Evaluates a batch of selectors. `unpackEach` decodes the response. */
+    /** Evaluates a batch of selectors. `unpackResponseBatch` decodes the response. */
     async 'metrics.selects'(body) {
       const each: (Uint8Array | undefined)[] = [];
       let bytes = 0;

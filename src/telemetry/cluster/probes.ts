@@ -1,6 +1,6 @@
 /**
  * Finds the targets of Probes. For each address, a prober such as the blackbox exporter is scraped. Pure.
- * Source: prometheus-operator 0.93, api reference (ProbeSpec).
+ * Source: prometheus-operator 0.93, api reference (PrometheusProbeSpec).
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';

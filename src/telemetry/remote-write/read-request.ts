@@ -29,7 +29,7 @@ export interface RemoteWriteRequest {
 /** The metric types, indexed by their protobuf enum value. */
 const TYPES = ['unknown', 'counter', 'gauge', 'histogram', 'gaugehistogram', 'summary', 'info', 'stateset'];
 
-/** Decodes a remote-write request. @throws RequestProblem if the bytes are not a valid request. */
+/** Decodes a remote-write request. @throws RemoteWriteRequestProblem if the bytes are not a valid request. */
 export function decodeRemoteWriteRequest(bytes: Uint8Array): RemoteWriteRequest {
   const found: RemoteWriteRequest = { series: [], metadata: [] };
   const reader = new ProtobufReader(bytes);

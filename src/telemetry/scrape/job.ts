@@ -30,7 +30,7 @@ export class InvalidTargetAddressError extends TargetDroppedError {}
 export type BuildScrapeTarget = (found: Labels, podIp?: string) => ScrapeTarget;
 
 /**
- * Compiles a job into a function that builds its targets. @throws RegexpProblem for a relabeling with an invalid
+ * Compiles a job into a function that builds its targets. @throws RegexpError for a relabeling with an invalid
  * pattern.
  */
 export function createScrapeTargetBuilder({

@@ -81,7 +81,7 @@ export class HomeFileOperations {
     return Number(bavail * bsize);
   }
 
-  /** Executes a request and returns the response body. Throws a FileError. */
+  /** Executes a request and returns the response body. Throws a ErrnoError. */
   answer(request: FuseRequest, isDisputed = false): Buffer | Promise<Buffer> {
     this.#attributes.isDisputed = isDisputed;
     const { operation, node, body } = request;

@@ -280,7 +280,7 @@ for (const [what, policies, nodeSelector, placed] of [
     t.is(choosePodNode(wanted, [full, empty]).node, placed ? 'full' : undefined);
   });
 
-test('decideInSteps yields after each Pod of a gang, and reserves no capacity if one Pod does not fit', (t) => {
+test('schedulePodGroupInSteps yields after each Pod of a gang, and reserves no capacity if one Pod does not fit', (t) => {
   const profile = profileOf(undefined);
   if (profile === undefined) throw new Error('no default profile');
   for (const [size, places] of [

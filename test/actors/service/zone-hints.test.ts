@@ -21,7 +21,7 @@ const CASES: [Record<string, number>, string, string | RegExp][] = [
 ];
 
 for (const [cpus, zones, want] of CASES) {
-  test(`zoneHints for endpoints in the zones ${zones} with CPUs ${JSON.stringify(cpus)} returns ${want}`, (t) => {
+  test(`computeZoneHints for endpoints in the zones ${zones} with CPUs ${JSON.stringify(cpus)} returns ${want}`, (t) => {
     const endpoints = [...zones].map((zone) => ({ addresses: [], zone, conditions: { ready: true } }));
     const hints = computeZoneHints(
       endpoints,

@@ -197,7 +197,7 @@ test('the nftables ruleset rejects connections to a Service without endpoints in
   t.notRegex(text, /goto r0/);
 });
 
-test('staleFlows selects only the UDP flows whose destination is no longer an endpoint of their Service', (t) => {
+test('findStaleUdpFlows selects only the UDP flows whose destination is no longer an endpoint of their Service', (t) => {
   const flow = (to: string, port: number, from: string): string =>
     `udp      17 29 src=10.1.0.7 dst=${to} sport=4000 dport=${port} [UNREPLIED] src=${from} dst=10.1.0.7 sport=8080 dport=4000 mark=0 use=1`;
   const listing = [
@@ -262,7 +262,7 @@ const firewalls: [string, string, string | undefined][] = [
   ['that of IPv6, which Pods do not have', chain('ip6 filter', 'FORWARD', 'forward', 'drop'), undefined],
 ];
 for (const [name, listing, command] of firewalls) {
-  test(`firewallLimits reports a firewall that blocks Pod traffic, with the command that fixes it: ${name}`, async (t) => {
+  test(`describeFirewallBlocks reports a firewall that blocks Pod traffic, with the command that fixes it: ${name}`, async (t) => {
     const limits = await describeFirewallBlocks(network, () => Promise.resolve(listing));
     t.deepEqual(
       limits.map((limit) => limit.includes(command ?? 'nothing')),

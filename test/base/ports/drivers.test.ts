@@ -232,7 +232,7 @@ test('a volume directory that was in use and is missing fails with RUNTIME_VOLUM
   t.false(volumes.emptyDir({ ...volume, mustExist: true }).isNew);
 });
 
-test('resolvFile drops the search domain `.` that systemd sets on the host, so that Pods can resolve names', (t) => {
+test('buildResolvConf drops the search domain `.` that systemd sets on the host, so that Pods can resolve names', (t) => {
   const dns = { nameservers: ['10.96.0.10'], searches: ['svc.cluster.local'], options: ['ndots:5'] };
   const host = 'nameserver 127.0.0.53\noptions edns0 trust-ad\nsearch .\n';
   t.is(

@@ -83,7 +83,7 @@ test('the plug-in folder keeps its saved records across restarts, and never remo
   for (const path of ['/var/lib/kubelets', '/var/lib/kubelet/seccomp/a.json']) t.is(folder.ownPath(path), path);
 });
 
-test("linkFromHost links the host's kubelet directories to the first node only, and leaves existing directories alone", (t) => {
+test("linkKubeletDirectories links the host's kubelet directories to the first node only, and leaves existing directories alone", (t) => {
   const root = mkdtempSync(join(tmpdir(), 'k-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
   const [directory, hostFolder] = [join(root, 'n1/kubelet'), join(root, 'host')] as const;

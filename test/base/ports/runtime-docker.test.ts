@@ -82,7 +82,7 @@ test('docker: the stream reader does not read ahead of a busy handler, and stops
   t.is(handled, 20);
 });
 
-test('jsonLines parses input that is split anywhere, even inside a character', async (t) => {
+test('parseJsonLines parses input that is split anywhere, even inside a character', async (t) => {
   const bytes = Buffer.from('{"a":"ä"}\n\n{"b":1}');
   const found: unknown[] = [];
   const cut = (async function* () {
@@ -132,7 +132,7 @@ test('docker: recursiveReadOnly: Enabled is rejected unless the engine and the k
 const facts = { id: 'sb', podUid: 'u1', podName: 'web-0', attempt: 0, hostNetwork: false, sharePids: true };
 const owner = { node: 'n1', directory: '/data/n1' };
 
-test('docker: containerBody joins the sandbox and translates command, limits and security settings for the engine', (t) => {
+test('docker: buildDockerContainerRequest joins the sandbox and translates command, limits and security settings for the engine', (t) => {
   const body = buildDockerContainerRequest(
     containerSpec({
       command: ['/bin/run'],
@@ -340,7 +340,7 @@ test('tar can list the directories, symlinks and long paths of an archive writte
   t.true(listed.includes(long));
 });
 
-test('isDemo matches kontiki/demo with any tag, and no other image', (t) => {
+test('isDemoImage matches kontiki/demo with any tag, and no other image', (t) => {
   for (const image of ['kontiki/demo', 'kontiki/demo:2', 'docker.io/kontiki/demo']) t.true(isDemoImage(image), image);
   for (const image of ['kontiki/demos', 'else/kontiki/demo', 'demo']) t.false(isDemoImage(image), image);
 });

@@ -1,4 +1,4 @@
-/** Checks that WebSocket messages sent together do not share a TLS record. See `webSocketOf` in the driver. */
+/** Checks that WebSocket messages sent together do not share a TLS record. See `wrapWebSocket` in the driver. */
 import { once } from 'node:events';
 import { createServer, connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';

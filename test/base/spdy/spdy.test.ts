@@ -156,7 +156,7 @@ function joinedFrames(frames: Iterable<SpdyFrame>): unknown[] {
   return joined;
 }
 
-test('SPDY: FrameReader returns the same frames however the bytes are split', (t) => {
+test('SPDY: SpdyFrameReader returns the same frames however the bytes are split', (t) => {
   fc.assert(
     fc.property(fc.array(anyFrame, { maxLength: 10 }), fc.array(fc.integer({ min: 1, max: 40 })), (frames, cuts) => {
       const wire = Buffer.concat(frames.map(encodeSpdyFrame));

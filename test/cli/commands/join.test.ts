@@ -4,7 +4,7 @@ import test from 'ava';
 import { parseJoinTarget, readJoinTarget } from '#src/cli/commands/join.ts';
 import { defaultNodeName, localAddressTowards } from '#src/cli/commands/own-address.ts';
 
-test('targetIn parses TOKEN@HOST:PORT with a default port of 6443, and rejects malformed targets', (t) => {
+test('parseJoinTarget parses TOKEN@HOST:PORT with a default port of 6443, and rejects malformed targets', (t) => {
   const token = `kontiki1.${'a'.repeat(64)}.b`;
   t.deepEqual(parseJoinTarget(`${token}@192.0.2.1:7000`), { token, host: '192.0.2.1', port: 7000 });
   t.deepEqual(parseJoinTarget(`${token}@db.example`), { token, host: 'db.example', port: 6443 });
@@ -26,7 +26,7 @@ test("ownName derives a valid node name from the machine's host name", (t) => {
   t.is(defaultNodeName('_'), '');
 });
 
-test('addressTowards returns the local address that routes to the given host', async (t) => {
+test('localAddressTowards returns the local address that routes to the given host', async (t) => {
   t.is(await localAddressTowards('127.0.0.1'), '127.0.0.1');
 });
 

@@ -36,6 +36,6 @@ const cases: [title: string, files: Record<string, string>, args: string[], want
   ['one whose files are damaged', { 'identity.json': '{', 'api-address': 'x' }, [], ['127.0.0.1', 6443, 7443]],
 ];
 for (const [title, files, args, [host, port, peerPort]] of cases)
-  test(`addressFlags returns the expected host and ports for ${title}`, (t) => {
+  test(`resolveNodeAddress returns the expected host and ports for ${title}`, (t) => {
     t.deepEqual(resolveNodeAddress(readFlags(args, ADDRESS_FLAGS), directoryWith(t, files)), { host, port, peerPort });
   });

@@ -8,7 +8,7 @@ const role = (name: string, verbs: string[], resources: string[], apiGroups = ['
 const jane = { user: 'jane', groups: ['system:authenticated'] };
 const pods = { verb: 'delete', resource: 'pods', group: '', namespace: 'shop' };
 
-test('remedyFor suggests the narrowest existing role, never one that allows everything', (t) => {
+test('suggestRbacFix suggests the narrowest existing role, never one that allows everything', (t) => {
   const roles = [
     role('all', ['*'], ['*'], ['*']),
     role('system:controller', ['delete'], ['pods']),
@@ -26,7 +26,7 @@ test('remedyFor suggests the narrowest existing role, never one that allows ever
   ]);
 });
 
-test('remedyFor suggests a new role if none fits, also for ServiceAccounts, non-resource paths and names that need quoting', (t) => {
+test('suggestRbacFix suggests a new role if none fits, also for ServiceAccounts, non-resource paths and names that need quoting', (t) => {
   const account = { user: 'system:serviceaccount:shop:robot', groups: [] };
   const scale = { verb: 'patch', resource: 'deployments', group: 'apps', subresource: 'scale', name: 'web' };
   t.deepEqual(suggestRbacFix(account, scale, []).slice(2), [

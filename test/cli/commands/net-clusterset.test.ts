@@ -172,7 +172,7 @@ test("`kontiki net why` traces a remote headless Service's endpoint both by its 
   t.regex((await ask('db-1.berlin.db.shop.svc.clusterset.local', world)).decides, /no ready endpoint has the name/);
 });
 
-test('parseAskedPort rejects a query without a valid Service and port with FEDERATION_REQUEST', (t) => {
+test('parseTracedServicePort rejects a query without a valid Service and port with FEDERATION_REQUEST', (t) => {
   const bad: Partial<Record<keyof TracedServicePort, string>>[] = [
     {},
     { service: 'web', port: '80' },

@@ -19,7 +19,7 @@ test("--peers sets the other nodes' addresses, and rejects entries that are not 
   t.throws(() => configOf('--peers', 'b=192.0.2.12'), { code: 'CONFIG_INVALID', message: /'peers\.b'/ });
 });
 
-test('requireOwnAddresses rejects a port in use and an address that the machine does not have', async (t) => {
+test('requireListenableAddresses rejects a port in use and an address that the machine does not have', async (t) => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());

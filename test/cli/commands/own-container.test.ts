@@ -13,5 +13,5 @@ for (const [title, first, node, want] of [
   ['the first process of a machine', ['/sbin/init', 'splash'], NODE, false],
   ['a node that has ended', ['/sbin/docker-init', '--', '/usr/bin/kontiki', ...SERVER], [], false],
 ] as const)
-  test(`isMainOf decides whether a node is its container's main process: ${title}`, (t) =>
+  test(`isContainerMainProcess decides whether a node is its container's main process: ${title}`, (t) =>
     t.is(isContainerMainProcess(first, node), want));

@@ -28,7 +28,7 @@ for (const [name, wanted, runtime, expected] of [
   ['macOS with an engine', 'auto', 'auto', 'container'],
   ['macOS with an engine', 'auto', 'process', 'container'],
 ] as const)
-  test(`choosePlacement for ${name} with --nodes-in ${wanted} --runtime ${runtime} returns ${expected}`, async (t) => {
+  test(`chooseNodeHostingMode for ${name} with --nodes-in ${wanted} --runtime ${runtime} returns ${expected}`, async (t) => {
     t.is(await chooseNodeHostingMode(wanted, runtime, MACHINES[name]), expected);
   });
 
@@ -38,7 +38,7 @@ for (const [name, wanted, runtime, message] of [
   ['Linux without an engine', 'container', 'auto', /--nodes-in container needs a Docker engine/],
   ['root with an engine', 'container', 'containerd', /--runtime is 'containerd'/],
 ] as const)
-  test(`choosePlacement for ${name} rejects --nodes-in ${wanted} --runtime ${runtime} with the reason`, async (t) => {
+  test(`chooseNodeHostingMode for ${name} rejects --nodes-in ${wanted} --runtime ${runtime} with the reason`, async (t) => {
     await t.throwsAsync(chooseNodeHostingMode(wanted, runtime, MACHINES[name]), { message });
   });
 

@@ -29,7 +29,7 @@ test("commands that need the nodes' processes or files run in the container, and
   t.is(containerClusterOf('down', ['--data', `${data}/other`]), undefined);
 });
 
-test('argumentsInside translates only the data directory and its node directories to container paths', (t) => {
+test('rewriteArgsForContainer translates only the data directory and its node directories to container paths', (t) => {
   const directory = { outside: process.cwd(), inside: '/volume/cluster' };
   const inside = (command: string, ...args: string[]): string =>
     rewriteArgsForContainer(command, args, directory).join(' ');
@@ -40,7 +40,7 @@ test('argumentsInside translates only the data directory and its node directorie
   t.is(inside('snapshot', 'save', 'file', '--from', 'n1'), 'save file --from /volume/cluster/n1');
 });
 
-test("withOutsidePaths shows the user's data directory in messages, and log files in `docker cp` form", (t) => {
+test("replaceWithHostPaths shows the user's data directory in messages, and log files in `docker cp` form", (t) => {
   const container = { name: 'kontiki-1', directory: '/volume/cluster', layout: { directory: '/home/ann/data' } };
   t.is(
     replaceWithHostPaths('/volume/cluster/n1 is in use; see /volume/cluster/n1.log', container),
@@ -48,7 +48,7 @@ test("withOutsidePaths shows the user's data directory in messages, and log file
   );
 });
 
-test('readCluster reads the ports from container.json, and readShape refuses with CLI_IN_CONTAINER', (t) => {
+test('readClusterTopology reads the ports from container.json, and readLocalTopology refuses with CLI_IN_CONTAINER', (t) => {
   const layout = clusterFileLayoutOf(dataWith(t, RECORD));
   t.deepEqual(readClusterTopology(layout), SHAPE);
   t.throws(() => readLocalTopology(layout), { code: 'CLI_IN_CONTAINER' });

@@ -15,7 +15,7 @@ function clusterIn(t: ExecutionContext): ClusterFileLayout {
 
 const never = new AbortController().signal;
 
-test('untilEnded resolves each time `kontiki down` is run from another terminal', async (t) => {
+test('waitForClusterDown resolves each time `kontiki down` is run from another terminal', async (t) => {
   const layout = clusterIn(t);
   for (let times = 0; times < 2; times += 1) {
     const ended = waitForClusterDown(layout, never);
@@ -24,7 +24,7 @@ test('untilEnded resolves each time `kontiki down` is run from another terminal'
   }
 });
 
-test('untilEnded resolves when the cluster is re-created or its directory is removed', async (t) => {
+test('waitForClusterDown resolves when the cluster is re-created or its directory is removed', async (t) => {
   const layout = clusterIn(t);
   const replaced = waitForClusterDown(layout, never);
   rmSync(layout.shapeFile);
@@ -35,7 +35,7 @@ test('untilEnded resolves when the cluster is re-created or its directory is rem
   t.true(await gone);
 });
 
-test('untilEnded returns false after Ctrl-C', async (t) => {
+test('waitForClusterDown returns false after Ctrl-C', async (t) => {
   const interrupt = new AbortController();
   const ended = waitForClusterDown(clusterIn(t), interrupt.signal);
   interrupt.abort();

@@ -11,7 +11,7 @@ const put = (name: string, text: string): void => writeFileSync(join(directory, 
 test.after.always(() => rmSync(directory, { recursive: true }));
 
 test.serial(
-  "for a single node's data directory, readCluster lists that node first and then the kubeconfig's server",
+  "for a single node's data directory, readClusterTopology lists that node first and then the kubeconfig's server",
   (t) => {
     t.throws(() => readClusterTopology(layout), { code: 'CLI_NO_CLUSTER' });
     put('identity.json', '{"nodeName": "b"}');
@@ -37,12 +37,12 @@ test.serial(
   },
 );
 
-test.serial('readShape reports a cluster.json emptied by a power cut, and suggests `kontiki up`', (t) => {
+test.serial('readLocalTopology reports a cluster.json emptied by a power cut, and suggests `kontiki up`', (t) => {
   put('cluster.json', '');
   t.throws(() => readLocalTopology(layout), { code: 'CLI_SHAPE_BROKEN', message: /is empty.*run 'kontiki up'/ });
 });
 
-test.serial('readShape rejects a cluster.json with missing fields as CLI_SHAPE_BROKEN', (t) => {
+test.serial('readLocalTopology rejects a cluster.json with missing fields as CLI_SHAPE_BROKEN', (t) => {
   for (const text of ['null', '{}', '{"nodes": []}', '{"nodes": [{"name": "n1"}]}']) {
     put('cluster.json', text);
     t.throws(

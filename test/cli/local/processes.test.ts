@@ -27,7 +27,7 @@ test('runningPid treats an empty or stale pid file as no process, and rejects a 
   t.throws(() => runningPid(layout, 'n2'), { code: 'CLI_PID_FILE', message: /n2\.pid cannot be read/ });
 });
 
-test("unitIn finds a process's systemd unit from its cgroup", (t) => {
+test("parseUnitFromCgroups finds a process's systemd unit from its cgroup", (t) => {
   t.deepEqual(parseUnitFromCgroups('0::/system.slice/kontiki.service\n'), { name: 'kontiki.service', isOfUser: false });
   t.deepEqual(
     parseUnitFromCgroups('4:memory:/a.service\n1:name=systemd:/system.slice/kontiki.service\n0::/\n')?.name,

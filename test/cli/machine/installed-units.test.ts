@@ -67,7 +67,7 @@ test('units of other programs, and units whose data path is a variable, are not 
   t.deepEqual(unitsOf(t, files), []);
 });
 
-test("hasNode is true only if the unit's settings file contains more than comments", (t) => {
+test("unitHasConfiguredNode is true only if the unit's settings file contains more than comments", (t) => {
   const root = folderWith(t, { sample: '# name: a\n\n', real: '# mine\nname: a\n' });
   const has = (file: string): boolean =>
     unitHasConfiguredNode({ name: '', files: [], program: [], data: '', settings: join(root, file) });

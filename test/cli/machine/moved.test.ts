@@ -3,7 +3,7 @@ import test from 'ava';
 import { parseDocument } from 'yaml';
 import { setNodeAddress } from '#src/cli/machine/moved.ts';
 
-test('moveTo updates the API and peer addresses, and keeps all other settings and comments', (t) => {
+test('setNodeAddress updates the API and peer addresses, and keeps all other settings and comments', (t) => {
   const settings = parseDocument(`name: a # as the team calls it
 api: { host: 192.0.2.1, port: 6500 }
 peer: { host: 192.0.2.1, port: 7600, advertise: '192.0.2.1:7600' }

@@ -27,7 +27,7 @@ const MISTAKES: [unknown, RegExp][] = [
 ];
 
 for (const [options, message] of MISTAKES)
-  test(`readOptions rejects invalid options with the message ${message.source}`, (t) => {
+  test(`parseTestClusterOptions rejects invalid options with the message ${message.source}`, (t) => {
     t.throws(() => parseTestClusterOptions(options), { code: 'TEST_CLUSTER_OPTION', message });
   });
 

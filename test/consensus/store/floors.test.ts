@@ -132,7 +132,7 @@ test("after a restore, the backup's revisions stay valid for watches of unchange
   t.true(subject.store.revision > 3 * REVISION_JUMP);
 });
 
-test('the store keeps at most FLOORS_MAX per-kind floors, and drops those of the longest-unchanged kinds first', async (t) => {
+test('the store keeps at most COMPACTION_FLOORS_MAX per-kind floors, and drops those of the longest-unchanged kinds first', async (t) => {
   const subject = new Subject();
   for (let n = 0; n < COMPACTION_FLOORS_MAX + 10; n++) subject.run(put(`/registry/many/k${n}/a`));
   subject.compact(subject.store.revision);

@@ -33,7 +33,7 @@ needs('root, and WireGuard (Debian: wireguard-tools, wireguard-go)', canEncrypt(
   },
 );
 
-test("causeIn extracts wireguard-go's error message from after its boxed notice", (t) => {
+test("extractErrorCause extracts wireguard-go's error message from after its boxed notice", (t) => {
   const said =
     '┌───┐\n│   │\n│ Running wireguard-go is not required │\n└───┘\nERROR: (kw0) UAPI listen error: unix socket in use\n';
   t.is(extractErrorCause(said), 'ERROR: (kw0) UAPI listen error: unix socket in use');

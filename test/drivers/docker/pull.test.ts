@@ -19,5 +19,5 @@ for (const [line, want] of [
   [{ error: '', errorDetail: null }, undefined],
   [null, undefined],
 ] as const)
-  test(`docker: failureIn classifies ${JSON.stringify(line)} in a pull's progress stream`, (t) =>
+  test(`docker: progressLineError classifies ${JSON.stringify(line)} in a pull's progress stream`, (t) =>
     t.is(progressLineError(line), want));

@@ -50,7 +50,7 @@ test('mergeExports takes conflicting type, session affinity and labels from the 
   t.deepEqual(all.conflicts, ['TypeConflict', 'SessionAffinityConflict', 'LabelsConflict']);
 });
 
-test('invalidExport rejects a missing or ExternalName Service, and exportOf omits target and node ports', (t) => {
+test('invalidExportReason rejects a missing or ExternalName Service, and exportOf omits target and node ports', (t) => {
   const service = (spec: object): Service => ({ metadata: { name: 'web' }, spec }) as Service;
   t.is(invalidExportReason(undefined), 'NoService');
   t.is(invalidExportReason(service({ type: 'ExternalName' })), 'InvalidServiceType');
@@ -64,7 +64,7 @@ test('invalidExport rejects a missing or ExternalName Service, and exportOf omit
   });
 });
 
-test('exportsIn skips malformed export records and those of unknown clusters, and keeps the valid ones', async (t) => {
+test('readValidServiceExports skips malformed export records and those of unknown clusters, and keeps the valid ones', async (t) => {
   const { proposer, reader } = memoryReplica();
   const good = exported(1);
   const told: [string, object][] = [

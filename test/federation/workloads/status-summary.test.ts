@@ -33,7 +33,7 @@ test('the objects that a Pod template or an Ingress refers to are listed as depe
 
 const copy = (cluster: string, status: Record<string, unknown>, isObserved = true) => ({ cluster, status, isObserved });
 
-test("summedStatus adds up a Deployment's replica counts over all clusters", (t) => {
+test("aggregateCopyStatuses adds up a Deployment's replica counts over all clusters", (t) => {
   const copies = [
     copy('a', { replicas: 2, readyReplicas: 1, unavailableReplicas: 1 }),
     copy('b', { replicas: 3, readyReplicas: 3 }),

@@ -93,7 +93,7 @@ const stats: NodeStats = {
 const series = (text: string, name: string): string[] =>
   text.split('\n').filter((line) => line.startsWith(`${name}{`) || line.startsWith(`${name} `));
 
-test("cadvisorText reports the machine, the Pod and its container with cAdvisor's metric names and labels", (t) => {
+test("formatCadvisorMetrics reports the machine, the Pod and its container with cAdvisor's metric names and labels", (t) => {
   const text = formatCadvisorMetrics(stats);
   const cpu = series(text, 'container_cpu_usage_seconds_total');
   t.is(cpu.length, 3);
@@ -124,7 +124,7 @@ test("cadvisorText reports the machine, the Pod and its container with cAdvisor'
   t.notRegex(text, /undefined|NaN/);
 });
 
-test('resourceText reports nodes, Pods and containers under separate metric names', (t) => {
+test('formatResourceMetrics reports nodes, Pods and containers under separate metric names', (t) => {
   const text = formatResourceMetrics(stats);
   t.deepEqual(series(text, 'container_cpu_usage_seconds_total'), [
     `container_cpu_usage_seconds_total{container="c",namespace="shop",pod="web-1"} 1.5 ${AT}`,

@@ -229,7 +229,7 @@ for (const [safeguard, kind, change] of UNGUARDED)
     t.regex(differencesOf(await play(changed)).join(), /Pod\/web-\S+: \d created, without faults 3/);
   });
 
-test('differenceText shortens long values to the part that differs, on one line', (t) => {
+test('describeDifference shortens long values to the part that differs, on one line', (t) => {
   const [expected = '', found = ''] = ['old', 'new'].map((end) => `${'x'.repeat(200)}${end}\n`);
   t.regex(
     describeDifference({ object: 'ConfigMap/a', field: 'data.text', expected, found }),

@@ -35,7 +35,7 @@ test('bcrypt checks that run at the same time each get their own result', async 
 });
 
 for (const hash of HASHES)
-  test(`isPassword accepts only the right password for the hash ${hash}`, async (t) => {
+  test(`matchesPasswordHash accepts only the right password for the hash ${hash}`, async (t) => {
     t.true(await matchesPasswordHash('password', hash));
     t.false(await matchesPasswordHash('Password', hash));
   });

@@ -40,7 +40,7 @@ for (const [title, lines, status = 400] of REFUSED)
     if (isHeadParseError(head)) t.is(head.status, status);
   });
 
-test('parseRequest removes hop-by-hop headers from a request', (t) => {
+test('parseRequestHead removes hop-by-hop headers from a request', (t) => {
   const head = parseRequestHead(
     [
       'POST http://X.example:8080/a?b HTTP/1.1',
@@ -76,7 +76,7 @@ const UPGRADES: [lines: string[], want: string | undefined][] = [
   [['POST / HTTP/1.1', HOST, 'Connection: Upgrade', 'Upgrade: websocket', 'Content-Length: 4'], undefined],
 ];
 for (const [lines, want] of UPGRADES)
-  test(`parseRequest of a head with ${lines.slice(2).join(', ')} gives the upgrade protocol ${want}`, (t) => {
+  test(`parseRequestHead of a head with ${lines.slice(2).join(', ')} gives the upgrade protocol ${want}`, (t) => {
     t.is((parseRequestHead(lines.join('\r\n')) as { upgrade?: string }).upgrade, want);
   });
 
@@ -91,11 +91,11 @@ const ANSWERS: [method: string, lines: string[], want: object][] = [
   ['GET', ['nonsense'], { status: 502 }],
 ];
 for (const [method, lines, want] of ANSWERS)
-  test(`parseResponse finds the body framing of the response to ${method}: ${lines.join(', ')}`, (t) => {
+  test(`parseResponseHead finds the body framing of the response to ${method}: ${lines.join(', ')}`, (t) => {
     t.like(parseResponseHead(lines.join('\r\n'), method), want);
   });
 
-test('RequestReader parses consecutive heads correctly, even when they differ in only one line', (t) => {
+test('RequestHeadReader parses consecutive heads correctly, even when they differ in only one line', (t) => {
   const reader = new RequestHeadReader();
   const texts = [
     ['GET /a HTTP/1.1', HOST, 'A: b'],

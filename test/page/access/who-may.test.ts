@@ -55,7 +55,7 @@ const cases: [title: string, asked: Partial<typeof question>, who: string[]][] =
   ['a subresource', { resource: 'pods/exec' }, ['ann']],
 ];
 for (const [title, asked, who] of cases)
-  test(`whoMay lists the subjects that may read Secrets: ${title}`, (t) => {
+  test(`findRbacGrants lists the subjects that may read Secrets: ${title}`, (t) => {
     t.deepEqual(
       findRbacGrants(roles, { ...question, ...asked }).map(({ subject }) => subject.name),
       who,
@@ -95,7 +95,7 @@ test("a subject's permissions come from its own bindings and from those of its g
   ]);
 });
 
-test('whoMay recognizes a ServiceAccount that is bound as a User, and lists anonymous users too', (t) => {
+test('findRbacGrants recognizes a ServiceAccount that is bound as a User, and lists anonymous users too', (t) => {
   const bindings = [
     {
       metadata: { name: 'odd' },
@@ -117,13 +117,13 @@ test('whoMay recognizes a ServiceAccount that is bound as a User, and lists anon
   );
 });
 
-test('whoMay ignores RoleBindings for cluster-scoped resources', (t) => {
+test('findRbacGrants ignores RoleBindings for cluster-scoped resources', (t) => {
   const here = roles.bindings.map((one) => ({ ...one, metadata: { ...one.metadata, namespace: 'shop' } }));
   t.deepEqual(findRbacGrants({ ...roles, bindings: here }, { ...question, resource: 'nodes', isEverywhere: true }), []);
   t.is(findRbacGrants({ ...roles, bindings: here }, { ...question, resource: 'nodes' }).length, 1);
 });
 
-test('whoMay marks a grant as unsure when the user may not read the bound role', (t) => {
+test('findRbacGrants marks a grant as unsure when the user may not read the bound role', (t) => {
   const [grant] = findRbacGrants(
     { ...roles, clusterRoles: [], hidden: ['clusterroles'] },
     { ...question, namespace: 'shop' },

@@ -3,7 +3,7 @@ import fc from '#test/support/fast-check.ts';
 import { parse } from 'yaml';
 import { jsonValueToYaml } from '#src/server/apiserver/text-forms.ts';
 
-test('yamlText formats an object as kubectl prints it', (t) => {
+test('jsonValueToYaml formats an object as kubectl prints it', (t) => {
   const value = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
@@ -111,7 +111,7 @@ const { tree } = fc.letrec((tie) => ({
   ),
 }));
 
-test('the output of yamlText parses back to the same value under YAML 1.1 and 1.2', (t) => {
+test('the output of jsonValueToYaml parses back to the same value under YAML 1.1 and 1.2', (t) => {
   fc.assert(
     fc.property(tree, (value) => {
       const plain = JSON.parse(JSON.stringify(value)) as unknown;

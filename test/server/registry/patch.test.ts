@@ -113,7 +113,7 @@ const untyped: [unknown, string[]][] = [
   [{ metadata: { name: 'x', creationTimestamp: null }, spec: { template: { spec: {} } } }, []],
 ];
 for (const [value, problems] of untyped)
-  test(`typedProblems checks an apply configuration against its schema: ${JSON.stringify(value)}`, (t) => {
+  test(`applyConfigurationProblems checks an apply configuration against its schema: ${JSON.stringify(value)}`, (t) => {
     t.deepEqual(applyConfigurationProblems(value, DEPLOYMENT), problems);
   });
 

@@ -130,7 +130,7 @@ test("a flood of Events is rejected at the store's warning level, leaving space 
   await t.notThrowsAsync(run(admin.create(CONFIG_MAPS, mapOf('app', 100_000))));
 });
 
-test('largestShare finds the kind and namespace that use the most store space', async (t) => {
+test('findLargestStoreUsage finds the kind and namespace that use the most store space', async (t) => {
   const { run, admin, replica, clock } = await limited();
   await run(admin.create(CONFIG_MAPS, mapOf('a', 30_000)));
   for (const name of ['a', 'b'])

@@ -27,7 +27,7 @@ const partsOf = (columns: readonly Float64Array[], distanceMs: number): SeriesSa
   return columns.map((values, at) => ({ id: at * 300 + 1, times, values, from: 0, to: values.length }));
 };
 
-test('readBlock returns the samples that encodeBlock has encoded', (t) => {
+test('readBlock returns the samples that encodeSeriesBlock has encoded', (t) => {
   fc.assert(
     fc.property(
       fc.array(column, { minLength: 1, maxLength: 8 }),

@@ -4,7 +4,7 @@ import { AgentVolumeAccess } from '#src/volumes/process/agent-access.ts';
 import { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-test('while the cluster does not answer, AgentAccess reports a problem and eventually rejects every waiting message', async (t) => {
+test('while the cluster does not answer, AgentVolumeAccess reports a problem and eventually rejects every waiting message', async (t) => {
   const { clock, move } = byHand();
   const problems = new VolumeProcessProblems();
   let asked = 0;

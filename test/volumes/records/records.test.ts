@@ -202,7 +202,7 @@ for (const [title, record, away, there, want] of MENDS)
     );
   });
 
-test('costOfLoss describes for the user what the loss of a node would do to a volume', (t) => {
+test('describeNodeLossCost describes for the user what the loss of a node would do to a volume', (t) => {
   t.is(
     describeNodeLossCost(RECORD, () => true),
     'any node may be lost',
@@ -376,7 +376,7 @@ test('after a cluster restore, a volume without a record gets one from its copie
   t.like(records.local().records, [{ id: 'younger', isFound: true, bytes: GB, copies: [{ node: 'a' }] }, undefined]);
 });
 
-test('lostWith lists the volumes and snapshots of a leaving node that no confirmed copy on another node has', (t) => {
+test('describeLossWithNode lists the volumes and snapshots of a leaving node that no confirmed copy on another node has', (t) => {
   const record = { ...FREE, snapshots, formatted: true, revision: 1 };
   const roomWith = (copy: typeof FACTS | object): NodeStorageReport => ({
     freeBytes: 0,

@@ -90,7 +90,7 @@ export interface WriteDraft<Core = WriteContext> extends AdmissionAttributes<Cor
   allocation?: ServiceAllocation;
   /** For a new Pod: its content as it will be stored, without the fields that differ between Pods of one template. */
   likeness?: TemplateFingerprint | undefined;
-  /** Returns the managedFields entries, computing them on the first call. Set by `compareFields`. */
+  /** Returns the managedFields entries, computing them on the first call. Set by `computeFieldOwnership`. */
   managersOf?: () => ManagedFieldsEntry[] | undefined;
   /** Whether the update changes nothing, except possibly managedFields. */
   isSame?: boolean;

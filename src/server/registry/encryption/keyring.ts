@@ -2,7 +2,7 @@
  * The data keys for encrypted values, and the settings for what is encrypted. Both are records in the store, so every
  * replica finds them in the same state as the values:
  *
- * - /kontiki/sealed: marks that there are, or may be, encrypted values (`SEALED_KEY`)
+ * - /kontiki/sealed: marks that there are, or may be, encrypted values (`ENCRYPTION_MARKER_KEY`)
  * - /kontiki/sealing/settings: which resources are encrypted, and what the leader still has to do
  * - /kontiki/sealing/key/ID: the key for new values; there is only one
  * - /kontiki/sealing/old/ID: a decrypt-only key, kept until no value needs it

@@ -1,4 +1,4 @@
-/** The Linux implementation of HomeFileSystem, using the libc file functions that Node does not offer. */
+/** The Linux implementation of SharedVolumeFileSystem, using the libc file functions that Node does not offer. */
 import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
@@ -76,7 +76,7 @@ export function openHomeFileSystem(folder: string): SharedVolumeFileSystem {
 }
 
 /**
- * Loads the libc functions. Each throws a FileError where C returns -1. Loading throws if this version of Node cannot
+ * Loads the libc functions. Each throws a ErrnoError where C returns -1. Loading throws if this version of Node cannot
  * call them.
  */
 function loadLibc(): Libc {

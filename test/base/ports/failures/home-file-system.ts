@@ -1,4 +1,4 @@
-/** Provokes the failures of the port HomeFileSystem, in the same way on ext4 and in the simulator. */
+/** Provokes the failures of the port SharedVolumeFileSystem, in the same way on ext4 and in the simulator. */
 import type { ExecutionContext } from 'ava';
 import { ErrnoError, SHARED_FILE_SYSTEM_FAILURES } from '#src/base/ports/home-file-system.ts';
 import type { PortFailures, Proof, Provoke } from '../contracts/failures.ts';

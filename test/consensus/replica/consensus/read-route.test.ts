@@ -4,7 +4,7 @@ import { ReadHeartbeatRouter } from '#src/consensus/replica/consensus/read-route
 import { byHand } from '#test/support/hand-clock.ts';
 
 /**
- * Creates the ReadRoute of the leader a. `round` and `heartbeat` return the immediate recipients, and `move` returns
+ * Creates the ReadHeartbeatRouter of the leader a. `round` and `heartbeat` return the immediate recipients, and `move` returns
  * the delayed ones.
  */
 function leader(voters: NodeId[] = ['a', 'b', 'c']) {

@@ -56,7 +56,7 @@ for (const [name, saved] of Object.entries(cases)) {
   });
 }
 
-test('in FieldHistory, a write supersedes only the values that its cluster has certainly seen', (t) => {
+test('in FederatedFieldHistory, a write supersedes only the values that its cluster has certainly seen', (t) => {
   const history = new FederatedFieldHistory('0');
   const winners = (): string[] => history.winners.map(({ value }) => value);
   history.written('a', '1');
@@ -71,7 +71,7 @@ test('in FieldHistory, a write supersedes only the values that its cluster has c
   t.deepEqual(winners(), ['0', '3']);
 });
 
-test('FieldHistory allows a superseded replica count only as an intermediate step towards a larger count', (t) => {
+test('FederatedFieldHistory allows a superseded replica count only as an intermediate step towards a larger count', (t) => {
   const shows = (written: string[], shown: string[]): boolean => {
     const history = new FederatedFieldHistory('2', { isPlaced: true });
     for (const value of written) history.written('a', value);

@@ -398,7 +398,7 @@ test('attachedRoutes counts accepted routes only, also those of a listener that 
   ]);
 });
 
-test('routeStatus keeps the entries of other controllers and drops our entry for a parent that is no longer referenced', (t) => {
+test('buildRouteStatus keeps the entries of other controllers and drops our entry for a parent that is no longer referenced', (t) => {
   const route = httpRoute('r', { ...to(web), parentRefs: [{ name: 'theirs' }] });
   const entry = (controllerName: string) => ({ parentRef: { name: 'gate' }, controllerName, conditions: [] });
   route.status = { parents: [entry('kontiki/gateway'), entry('x.example/other')] };

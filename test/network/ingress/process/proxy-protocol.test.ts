@@ -73,7 +73,7 @@ const BROKEN: [title: string, text: string][] = [
 for (const [title, text] of BROKEN)
   test(`refused: ${title}`, (t) => t.is(parseProxyProtocolHeader(Buffer.from(text, 'latin1')), 'broken'));
 
-test('readProxied leaves input that is not a PROXY protocol header to the HTTP parser', (t) =>
+test('parseProxyProtocolHeader leaves input that is not a PROXY protocol header to the HTTP parser', (t) =>
   t.is(parseProxyProtocolHeader(Buffer.from('PUT /')), 'none'));
 
 async function behindBalancer(t: ExecutionContext, settings: ProxySettings, given: Partial<RoutingTable> = {}) {
