@@ -24,8 +24,8 @@ const apartFrom = (commands: readonly string[]): RegExp => {
   return new RegExp(`^\\./(sim|lab|commands)/(?!(${modules})\\.)[\\w-]+\\.(ts|js)$`);
 };
 /**
- * Matches every import that any of the patterns above can match. It serves as the plugin's filter, because each call of
- * an esbuild plugin costs more than bundling a module.
+ * Matches every import that `APART`, `APART_OR_NODE` or a pattern from `apartFrom` can match. It serves as the esbuild
+ * plugin's filter, because each call of a plugin costs more than bundling a module.
  */
 const MAYBE_APART = /^\.\/(agent|(sim|lab|commands)\/[\w-]+)\.(ts|js)$/;
 /**
@@ -33,8 +33,8 @@ const MAYBE_APART = /^\.\/(agent|(sim|lab|commands)\/[\w-]+)\.(ts|js)$/;
  * wrapping a stack trace still names the function and a usable line.
  */
 const LINE_CHARS = 160;
-// Turn off esbuild's garbage collection up to a memory limit. Collection is a third of its work, and it exits before
-// memory matters.
+// Turn off esbuild's garbage collection up to a memory limit. Collection is a third of esbuild's work, and esbuild
+// exits before memory use matters.
 process.env['GOGC'] ??= 'off';
 process.env['GOMEMLIMIT'] ??= '512MiB';
 

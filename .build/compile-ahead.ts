@@ -16,10 +16,10 @@ export const COMPILE_AHEAD_FLAGS = ['--hash-seed=1', '--no-flush-bytecode'];
 const file = process.argv[2];
 if (import.meta.main && file !== undefined) {
   const { exports, keepCode } = runWithCodeCache<KontikiProgram>(file);
-  // This loads all modules of the server, which then rejects the unknown flag.
+  // Running the `server` command loads all modules of the server. The command then rejects the unknown flag.
   await exports.main(['server', '--none']);
   // V8 accepts a code cache only if it was produced with the same flags, so switch to those of a server.
   setFlagsFromString('--hash-seed=0');
-  setFlagsFromString('--initial-old-space-size=0'); // src/main.ts sets the same flag.
+  setFlagsFromString('--initial-old-space-size=0'); // src/main.ts sets the same V8 flag.
   await keepCode(async (_, code) => writeFileSync(shippedCodeCachePath(file), code));
 }

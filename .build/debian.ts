@@ -66,8 +66,8 @@ export async function buildDebianPackage(options: {
   const commands = await describeCommands();
   for (const shell of ['bash', 'zsh', 'fish'] as const)
     write(`data/${COMPLETIONS[shell]}`, completionScriptFor(shell, commands));
-  // Move the folder in temporarily instead of copying it: it has thousands of files, and the image is built from it
-  // too.
+  // Move the release folder into the package tree temporarily instead of copying it: it has thousands of files, and the
+  // container image is built from it too.
   const place = join(tree, 'data/usr/lib/kontiki');
   renameSync(folder, place);
   const [kilobytes = '0'] = execFileSync('du', ['-sk', '--apparent-size', join(tree, 'data')], {
