@@ -1,6 +1,7 @@
 /**
- * The states that objects of a kind can be in, and which may follow which. A kind has either a machine, which decides what its
- * controller does (machine.ts), or a plain table of the states that its plan names (plan.ts).
+ * Defines the states that objects of a kind can be in, and the allowed transitions between them. A kind has either a
+ * state machine, which decides what its controller does (machine.ts), or a plain table of the states that its plan
+ * function returns (plan.ts).
  * Imports: xstate.
  * Read next: replicaset/life.ts for a machine, volume-claim/life.ts for a table.
  */
@@ -15,7 +16,10 @@ export interface StateDescription<Facts = never> {
   readonly waitsFor?: string | ((facts: Facts) => string);
   /** True if an object in this state needs nothing until something changes, so that no actor is kept. */
   readonly isSettled?: true;
-  /** The states that may come next; by default any. A state that cannot be reached by these is reported as impossible. */
+  /**
+   * The states that may come next; by default any state. A transition to a state that is not reachable through these
+   * lists is reported as impossible.
+   */
   readonly next?: readonly string[];
   /**
    * The state's name in earlier releases, on which programs rely. JSON output has it as `state`, next to the current
@@ -36,8 +40,9 @@ export interface KindLifecycle {
   /** The kind's state machine; absent if it has a state table. */
   readonly machine?: AnyStateMachine;
   /**
-   * Returns true if one state leads to the other, directly or through other states: a controller observes an object only
-   * periodically, and a new leader has not seen the states before.
+   * Returns true if state `to` is reachable from state `from`, directly or through other states. Indirect paths are
+   * allowed because a controller observes an object only periodically, and a new leader has not seen the earlier
+   * states.
    */
   readonly canFollow: (from: string, to: string) => boolean;
 }

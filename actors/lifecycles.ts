@@ -27,7 +27,10 @@ export const CONTROLLER_MACHINES: Readonly<Record<string, AnyStateMachine>> = {
 const SECTIONS = ['guards', 'actions', 'delays'] as const;
 type Section = (typeof SECTIONS)[number];
 
-/** Returns a description of what a module's function must return, and a validator for it. */
+/**
+ * Returns a description of the value that a function of an experiment's module must return, and a validator for that
+ * value.
+ */
 function answerOf(
   section: Section,
   { root }: AnyStateMachine,
@@ -53,9 +56,12 @@ function answerOf(
 }
 
 export interface LifecycleModuleHost {
-  /** Calls a function of the module. */
+  /** Calls a function of the experiment's module. */
   run?: <T>(call: () => T) => T;
-  /** Called when a function of the module throws or returns an invalid value. The step that called it fails. */
+  /**
+   * Called when a function of the experiment's module throws or returns an invalid value. The state machine step that
+   * called the function fails.
+   */
   onFault?: (why: string) => void;
 }
 

@@ -5,7 +5,10 @@
  */
 import type { ClockReading } from '#src/base/stored-time.ts';
 
-/** A step that a machine or a plan asks its host to perform. Each machine and plan has a closed union of its own. */
+/**
+ * A step that a state machine or a plan asks the actor host to perform. Each machine and each plan defines its own
+ * union type of such intents.
+ */
 export interface ActorIntent {
   kind: string;
 }
@@ -38,7 +41,7 @@ export interface PlannedEvent {
 
 /** The fields common to the observations of all kinds and to all plans. */
 export interface ActorObservation {
-  /** The status to write; undefined if the stored one is the same. It is written only when there are no intents. */
+  /** The status to write; undefined if the stored status is the same. It is written only when there are no intents. */
   readonly status?: object | undefined;
   /** The Events to record. They are recorded only if they differ from those of the last observation. */
   readonly notes?: readonly PlannedEvent[];

@@ -50,7 +50,8 @@ export interface RevisionsPlan {
   /** The revision of the current template; undefined until it is stored. */
   readonly newest: ControllerRevision | undefined;
   /**
-   * The count of name collisions. If it differs from that of the status, the status is written first, and nothing else is done.
+   * The number of revision name collisions. If it differs from the count in the status, the reconcile only writes the
+   * status.
    */
   readonly collisionCount: number | undefined;
   /** The steps that must be carried out before any Pod is created. */

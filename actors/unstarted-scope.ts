@@ -1,6 +1,6 @@
 /**
- * Creates the actor scope that xstate needs to compute a transition. xstate's own `transition` function creates a whole
- * actor for every step just to get one.
+ * Creates the actor scope that xstate needs to compute a transition. xstate's own `transition` function creates a
+ * complete actor at every step just to obtain this scope.
  */
 import { type ActorLogic, type AnyActorScope, type AnyEventObject, createActor, type Snapshot } from 'xstate';
 import { assert } from '#src/base/fault.ts';

@@ -30,8 +30,8 @@ import { createMetricReader } from './metric-readings.ts';
 /** The sync interval, as in kube-controller-manager (--horizontal-pod-autoscaler-sync-period). */
 export const AUTOSCALER_SYNC_PERIOD_MS = 15_000;
 /**
- * The age at which an autoscaler's history is discarded. Another node has been leader meanwhile, so this node starts
- * afresh like any new leader.
+ * The age at which an autoscaler's scaling history is discarded. A history this old means that another node has been
+ * leader meanwhile, so this node starts afresh like any new leader.
  */
 const MEMORY_MS = 300_000;
 
@@ -80,7 +80,8 @@ export const autoscalerController: Controller = {
         async look(_, act) {
           const look = await reconcile(context, looks, act);
           const { namespace, name = '', uid } = act.object.metadata;
-          // Do not store the result for a deleted autoscaler: it would count as a rival of its successor forever.
+          // Do not store the result for a deleted autoscaler: it would forever appear to compete for the same Pods as
+          // the autoscaler that replaces it.
           if (all.get(namespace, name)?.metadata.uid === uid) looks.set(objectCacheKey(act.object), look);
         },
       },
@@ -96,8 +97,8 @@ const STATES = {
 /** Decides whether an autoscaler is due for its next sync. Pure. */
 export function planAutoscalerSync({ autoscaler, last, nowMs }: Facts): ReconcilePlan<SyncIntent, keyof typeof STATES> {
   const { uid = '', generation = 0 } = autoscaler.metadata;
-  // This autoscaler was propagated with its target. The autoscaler in the owner cluster scales the target for all
-  // clusters.
+  // A federation propagated this autoscaler here together with its target. The autoscaler in the owner cluster scales
+  // the target for all clusters.
   if (autoscaler.metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return { state: 'waiting', intents: [] };
   const isCurrent = last?.uid === uid && last.generation === generation;
   const leftMs = isCurrent ? last.atMs + AUTOSCALER_SYNC_PERIOD_MS - nowMs : 0;
@@ -211,7 +212,7 @@ function podsOf({ informers }: ControllerContext, namespace: string, selector: s
   return informers.pods.byIndex(NAMESPACE_INDEX, namespace).filter(({ metadata }) => wanted.matches(metadata.labels));
 }
 
-/** Returns the autoscalers, including this one, whose targets select any of these Pods. */
+/** Returns all autoscalers, including the given autoscaler, whose scale targets select any of the given Pods. */
 function rivalsOf(
   looks: ReadonlyMap<string, SyncResult>,
   { key, namespace, pods }: { key: string; namespace: string; pods: readonly Pod[] },

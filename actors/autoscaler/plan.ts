@@ -182,7 +182,10 @@ function checkSelector({ scale, rivals }: AutoscalerInput & { scale: TargetScale
   return trouble('AmbiguousSelector', message);
 }
 
-/** Returns the largest replica count that any metric proposes. If one metric fails, the others may not scale down. */
+/**
+ * Returns the largest replica count that any metric proposes. If any metric fails, the remaining metrics may not scale
+ * the target down.
+ */
 function proposalOf({ autoscaler, readings, ...facts }: AutoscalerInput & { scale: TargetScale }): Found {
   const specs = autoscaler.spec?.metrics ?? [];
   const judged = specs.map((metric, i) =>

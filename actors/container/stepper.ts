@@ -46,7 +46,7 @@ export function createStepper<Context, Event extends { type: string }, I extends
   const snapshots = new WeakMap<MachineState<Context>, AnyMachineSnapshot>();
   return {
     step(state, event) {
-      // Fast path: most runtime events repeat known facts, and the current state does not handle them.
+      // Fast path: most container runtime events report nothing new, and the current state has no transition for them.
       if (heeded.get(state.value)?.has(event.type) !== true) return { state, intents: [], changed: false };
       intents = [];
       const before = snapshots.get(state) ?? (machine.resolveState(state) as AnyMachineSnapshot);

@@ -24,7 +24,7 @@ import { createWorkQueue, type WorkQueue } from './work-queue.ts';
 
 export type { ActorTransition } from './transitions.ts';
 
-/** The time until the next reconcile after a write whose effect is not observed. */
+/** The time until the next reconcile if a write produces no watch event. */
 export const UNSEEN_WRITE_RECHECK_MS = 5_000;
 /**
  * Timers do not notice jumps of the wall clock, so a plan that waits for a point in time is recomputed at least this
@@ -54,7 +54,9 @@ export interface ActorView extends Partial<MachineDecision> {
   transitions: ActorTransition[];
 }
 
-/** The context in which an intent is performed: the term that fences its writes, and the record of what it wrote. */
+/**
+ * The context in which an intent is performed: the leader term that fences its writes, and the record of those writes.
+ */
 export interface ReconcileContext {
   readonly term: number;
   readonly expectations: Expectations;
@@ -82,7 +84,7 @@ export interface ActorKind<I extends ActorIntent> {
 
 export interface ActorHost {
   readonly kind: string;
-  /** Reports a change that concerns this object; `change` is its human-readable description. */
+  /** Reports a change that concerns the object with this key; `change` is its human-readable description. */
   changed(key: string, change?: TriggeringChange): void;
   /** Reports that the object was deleted. A new object of the same name starts a new lifecycle. */
   ended(key: string): void;
@@ -90,7 +92,10 @@ export interface ActorHost {
   /** Cancels every timer and drops every actor. Writes in flight are fenced by their term. */
   stop(): void;
   list(): ActorView[];
-  /** The view of one object, settled or not; undefined when there is none. */
+  /**
+   * Returns the `kontiki actors` view of one object, even if it has no pending work; undefined if the object does not
+   * exist.
+   */
   view(key: string): ActorView | undefined;
   /** The lifecycle of this kind, used to draw its state chart. */
   readonly life: KindLifecycle;
@@ -106,7 +111,9 @@ export type TransitionHandler = (of: { kind: string; key: string; from: string; 
 interface Actor {
   /** The displayed state: one of the kind's, `catchingUp` or `backingOff`. */
   state: string;
-  /** The last state that describes the object itself, which excludes `catchingUp`. */
+  /**
+   * The last state that describes the object itself. `catchingUp` describes only the actor, so it is never stored here.
+   */
   reported: string;
   /** The last state that an observation led to; '' when none is known. */
   observed: string;
@@ -276,7 +283,8 @@ class Host<I extends ActorIntent> implements ActorHost {
       step = this.#send(memory, { type: 'DONE', facts, intents: step.intents });
       this.#enter(key, actor, stateOf(step.snapshot, facts), event);
     }
-    // Every write comes back as a change. If one does not (it changed nothing), reconcile again rather than wait forever.
+    // Each write normally produces a watch event. A write that changed nothing produces none, so reconcile again after
+    // a delay rather than wait forever.
     memory.arm('recheck', UNSEEN_WRITE_RECHECK_MS);
   }
 
@@ -293,7 +301,7 @@ class Host<I extends ActorIntent> implements ActorHost {
     return { term: this.#term, expectations, failures: attempts.failures };
   }
 
-  /** Logs a state that cannot follow the previous one, and continues from the observed state. */
+  /** Logs a transition that the kind's lifecycle does not allow, and continues from the observed state. */
   #follow(key: string, actor: Actor, { parts }: ActorObservation, event: ReconcileTrigger): void {
     const { life, partLife } = this.#kind;
     const report = (transition: { part?: number; from: string; to: string }): void => {
@@ -376,7 +384,8 @@ class Host<I extends ActorIntent> implements ActorHost {
     if (to === actor.reported || to === 'catchingUp') return;
     const { reported, change } = actor;
     actor.reported = to;
-    // Record no history for objects that a new leader finds settled: most objects are, and never change.
+    // Record no transition history for objects that need no work when a new leader first sees them: that is true of
+    // most objects, and they never change.
     if (reported === '' && this.#isSettled(to)) return;
     this.#transitions.record(key, { atMs: this.#clock.wallMs(), event, from: reported, to }, change);
   }
@@ -401,8 +410,8 @@ class Host<I extends ActorIntent> implements ActorHost {
 }
 
 /**
- * Returns the displayed state. Only the generic machine that executes plans stays in `observing`, and then the plan
- * names the state.
+ * Returns the state to display for an actor. If the machine rests in `observing`, which only the generic plan-executing
+ * machine does, the state is taken from the plan.
  */
 function stateOf({ value }: AnyMachineSnapshot, facts: ActorObservation): string {
   return value === 'observing' ? (facts as ReconcilePlan<ActorIntent>).state : (value as string);

@@ -7,7 +7,10 @@ import type { IntentRetryState } from '#actors/machine.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Expectations } from './expectations.ts';
 
-/** The machine requests `retry` and `due`. The host sets `recheck`, because a write may produce no watch event. */
+/**
+ * The names of an actor's timers. The state machine requests `retry` and `due`. The actor host sets `recheck`, because
+ * a write may produce no watch event.
+ */
 type TimerName = 'retry' | 'due' | 'recheck';
 
 /** The event that triggers a reconcile. All changes and timers since the last reconcile are merged into one event. */

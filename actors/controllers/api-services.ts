@@ -1,7 +1,7 @@
 /**
- * The APIService controller. It maintains a local APIService for each group and version served by this cluster, and the
- * Available condition of those of aggregated API servers. An aggregated server is available if its Service exists with
- * the port, has a ready endpoint for it, and the server responds to discovery.
+ * The APIService controller. It maintains a local APIService for each group and version served by this cluster, and
+ * sets the Available condition on the APIServices of aggregated API servers. An aggregated server is available if its
+ * Service exists with the port, has a ready endpoint for it, and the server responds to discovery.
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
@@ -22,7 +22,10 @@ const METRICS_SERVER = 'v1beta1.metrics.k8s.io';
 const PRIORITIES = { core: 18_000, own: 17_000, custom: 1_000 };
 const VERSION_PRIORITY = { own: 15, custom: 100 };
 
-/** The recheck interval for an aggregated API server that responded. The next constant is for one that did not. */
+/**
+ * The recheck interval for an aggregated API server that responded. The next constant is the interval for a server that
+ * did not respond.
+ */
 export const API_SERVICE_RECHECK_MS = 30_000;
 export const API_SERVICE_RETRY_MS = 5_000;
 

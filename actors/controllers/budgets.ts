@@ -76,7 +76,8 @@ export function createDisruptionController(context: ControllerContext): ControlL
     const counted = countDisruptions(budget, pods, (pod) => scaleOf(pod) ?? custom.get(controllerOf(pod)?.uid ?? ''));
     if (counted.failure !== undefined) counted.failure = withoutScale(client, others) ?? counted.failure;
     const disruptedPods = stillDisrupted(budget, pods, clock.wallMs());
-    // Recheck when the eviction times out: a Pod that is not deleted by then will not be.
+    // Recheck the budget when the recorded eviction times out. A Pod that has not been deleted by then is assumed to
+    // stay.
     if (disruptedPods !== undefined) loop.lookAfter(key, DISRUPTED_POD_TIMEOUT_MS);
     const status = {
       ...statusOf(budget, counted, formatTime(clock.wallMs())),
@@ -160,8 +161,8 @@ function countsTheSame(pod: Pod, previous: Pod): boolean {
 }
 
 /**
- * Returns a value that changes with a workload's size: its replicas, or its controller's uid if it has one, since that
- * controller's size counts.
+ * Returns a value that changes with a workload's size: its replica count or, if the workload is itself owned by a
+ * controller, that controller's uid, because the controller's size is used instead.
  */
 function sizeOf(owner: Scaled): string | number | undefined {
   return controllerOf(owner)?.uid ?? owner.spec?.replicas;

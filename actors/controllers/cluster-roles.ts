@@ -16,7 +16,7 @@ export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
   const roles = informers.whole<ClusterRole>(CLUSTER_ROLES);
   const loop = createKeyedLoop(context, {
     name: 'clusterrole_aggregation',
-    // A change of any role may concern the few aggregated ones, so all of these are checked.
+    // A change to any ClusterRole may affect the aggregated ClusterRoles. There are few of them, so all are reconciled.
     keys: () =>
       roles.list().flatMap(({ aggregationRule, metadata }) => (aggregationRule ? [metadata?.name ?? ''] : [])),
     async handle(name, term) {
@@ -31,7 +31,7 @@ export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
   return loop;
 }
 
-/** The aggregated rules, in the order of the roles' names, so that every leader writes the same. Equal rules appear once. */
+/** Returns the aggregated rules without duplicates, ordered by role name so that every leader writes the same list. */
 export function aggregateRules(role: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] {
   const matchers = (role.aggregationRule?.clusterRoleSelectors ?? []).map(labelSelectorMatcher);
   const found: PolicyRule[] = [];

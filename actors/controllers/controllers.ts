@@ -70,8 +70,8 @@ export type { ActorTransition, ActorView } from './actor-host.ts';
 const BEGIN_LATER_MS = 100;
 export { BEGIN_LATER_MS as TAKE_OFFICE_MS };
 /**
- * Each controller starts after a pause of this many times the previous one's start-up time, so that client writes can
- * run in between.
+ * The pause between the starts of two controllers, as a multiple of the time that the first took to start. Client
+ * writes can run during the pause.
  */
 const RESTS = 2;
 const REST_MS_MAX = 20;
@@ -171,7 +171,10 @@ export interface Controllers {
   close(): void;
   /** Live actors, for `kontiki actors`. Empty on followers. */
   listActors(): ActorView[];
-  /** The view of one object, settled or not; undefined when there is none, or no controller manages its kind. */
+  /**
+   * Returns the `kontiki actors` view of one object, even if it has no pending work; undefined if the object does not
+   * exist or no controller manages its kind.
+   */
   viewActor(of: { kind: string; namespace: string; name: string }): ActorView | undefined;
   /** The lifecycle of each kind, for docs/reference/lifecycles.md. */
   lives(): { kind: string; life: KindLifecycle }[];

@@ -124,7 +124,8 @@ function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
       informer.onChange((type, object, previous) => {
         const key = objectCacheKey(object);
         if (type === 'DELETED') {
-          // Forget the recorded Events here, because on a follower no actor reconciles the object and would do so.
+          // Clear the object's remembered Events here, because on a follower no actor reconciles the object, so nothing
+          // else would clear them.
           notes.forget(key);
           host.ended(key);
         }

@@ -17,8 +17,8 @@ const CLEANUP_BATCHES_MAX = 20;
 /** The delay before rechecking objects that finalizers still hold. */
 export const CRD_CLEANUP_RECHECK_MS = 5_000;
 /**
- * The longest time that an empty definition waits for the garbage collector, whose deletions may be rejected. The next
- * constant is the shortest recheck interval.
+ * The longest time that a CustomResourceDefinition with no objects left waits for the garbage collector, whose
+ * deletions may be rejected. The next constant is the shortest recheck interval.
  */
 export const CRD_DEPENDENTS_WAIT_MS = 30_000;
 const DEPENDENTS_AGAIN_MS = 250;
@@ -51,7 +51,7 @@ export function createCrdCleanupController(context: ControllerContext): ControlL
       return;
     }
     places.delete(name);
-    // Once the kind is not served, the garbage collector cannot tell that an owner of that kind is gone.
+    // Once the kind is no longer served, the garbage collector cannot detect that an owner of that kind was deleted.
     const waitedMs = clock.monotonicMs() - emptySinceMs.getOrInsert(name, clock.monotonicMs());
     if (waitedMs < CRD_DEPENDENTS_WAIT_MS && hasDependents(kindsOf(definition))) {
       loop.lookAfter(name, Math.max(DEPENDENTS_AGAIN_MS, waitedMs / 2));

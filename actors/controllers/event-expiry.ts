@@ -18,7 +18,10 @@ interface Remembered {
   readonly seenMs: number;
   readonly namespace: string;
   readonly name: string;
-  /** The scanned version of the Event. A repeated Event has a newer version and is no longer old. */
+  /**
+   * The Event's resourceVersion at the time of the scan. If the Event has recurred since, it has a newer version and is
+   * no longer old.
+   */
   readonly resourceVersion: string;
 }
 

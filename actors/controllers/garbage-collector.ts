@@ -49,8 +49,8 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
   /** The last term in which the custom resource informers have caught up with the store. */
   let caughtUpTerm = 0;
   /**
-   * Returns true while the graph may lack dependents. Those would not be orphaned, and would be deleted once their
-   * owner is gone.
+   * Returns true while the owner graph may be missing dependents. A missing dependent would not be orphaned, and would
+   * be deleted once its owner is gone.
    */
   const mayMissDependents = (): boolean =>
     clock.monotonicMs() - beganMs < CUSTOM_WAIT_MS && !(caughtUpTerm === term && informers.custom.isSynced());
@@ -117,7 +117,7 @@ function allSeen({ informers, clock }: ControllerContext): () => Promise<void> {
   };
 }
 
-/** Decides on and performs the garbage collection of one object. */
+/** Decides whether an object is garbage, and deletes it if so. */
 class Collector {
   readonly #context: ControllerContext;
   readonly #graph: OwnerGraph;
@@ -147,7 +147,7 @@ class Collector {
     else if (finalizers.includes(FOREGROUND)) await this.#finishForeground(known, term);
   }
 
-  /** Checks whether a dependent still has an owner that keeps it. */
+  /** Checks whether a dependent still has an owner that prevents its garbage collection. */
   async #checkOwners(known: GraphEntry, term: number): Promise<void> {
     const { ownerReferences = [], finalizers = [], uid = '' } = known.object.metadata ?? {};
     const solid: OwnerReference[] = [];
@@ -196,7 +196,7 @@ class Collector {
     const judge = (dependent: GraphEntry): Promise<void> =>
       this.#checkOwners(dependent, term).catch((error: unknown) => {
         if (!isApiError(error) || isFenced(error)) throw error;
-        // Requeue the dependent, so that a rejected write does not make it block its owner.
+        // Requeue the dependent, so that it does not keep blocking its owner's deletion after a rejected write.
         look(dependent);
       });
     await Promise.all(dependents.filter(({ object }) => object.metadata?.deletionTimestamp === undefined).map(judge));
@@ -329,7 +329,7 @@ function createOwnerStates(setup: {
     const place = [namespace ?? '', apiVersion, ownerKind, name, uid].join('/');
     if (absent.get(place)) return 'absent';
     const kind = client.kinds().find((known) => known.apiVersion === apiVersion && known.kind === ownerKind);
-    // The kind is not served, so its object cannot be considered deleted.
+    // The owner's kind is not served, so the owner cannot be assumed to be deleted.
     if (kind === undefined) return 'solid';
     // A cluster-scoped object cannot have a namespaced owner. Report this in an Event and leave the object alone.
     if (kind.namespaced && namespace === undefined) {
@@ -362,7 +362,7 @@ function isWaiting({ object }: GraphEntry): boolean {
   return deletionTimestamp !== undefined && finalizers.includes(FOREGROUND);
 }
 
-/** Returns true if a reference in the dependent's namespace means this owner. */
+/** Returns true if an owner reference, resolved in the dependent's namespace, refers to the given owner. */
 function isNamedBy(reference: OwnerReference, owner: GraphEntry, dependentNamespace: string | undefined): boolean {
   const { kind, object } = owner;
   const { group } = splitApiVersion(reference.apiVersion);

@@ -15,7 +15,10 @@ import type { BatchedWriter } from './context.ts';
 
 type Create = Extract<Write, { verb: 'create' }>;
 
-/** The maximum number of remembered names of creates with an unknown result. The oldest are forgotten first. */
+/**
+ * The maximum number of object names remembered for create requests whose result is unknown. The oldest names are
+ * forgotten first.
+ */
 const OPEN_NAMES_MAX = 10_000;
 /** The maximum number of generated names tried for one object when names are already taken. */
 const NAMES_TRIED_MAX = 8;
@@ -44,8 +47,8 @@ export function withIdempotentCreates(from: {
       if (!isApiError(error, 'AlreadyExists')) throw error;
     }
     if (earlier === undefined) return undefined;
-    // Check all names at once: most come from the same failed attempt, and checking them one at a time would delay
-    // other creates.
+    // Check all remembered names at once: most come from the same failed attempt, and checking them one at a time would
+    // delay other creates.
     const names = [name, ...open.takeAll(term, create)];
     const found = await Promise.allSettled(names.map((one) => findOwn(from.client, create, one)));
     found.forEach((one, at) => {
@@ -73,7 +76,8 @@ function isUnnamed(write: Write): write is Create {
 }
 
 /**
- * The names of creates with an unknown result, keyed by the object that was to be created. A new term starts with none.
+ * The object names used by create requests whose result is unknown, keyed by the object that was to be created. The
+ * names are cleared in each new leader term.
  */
 class OpenNames {
   readonly #names = new Map<string, string[]>();

@@ -79,7 +79,7 @@ export const SERVICE_ACCOUNT_INDEX = 'account';
 /** The index of objects by their controller. Objects without one are under `orphan/NAMESPACE`. */
 export const CONTROLLER_INDEX = 'controller';
 
-/** The resources of which control loops outside the controller table need full objects. */
+/** The resources that are cached as full objects for control loops outside the controller table. */
 const READ_WHOLE = [
   resources.API_SERVICES,
   resources.CLUSTER_ROLES,
@@ -90,7 +90,10 @@ const READ_WHOLE = [
 ];
 const EVERY_INDEX = { [OWNER_INDEX]: byOwner, [CONTROLLER_INDEX]: byController, [NAMESPACE_INDEX]: byNamespace };
 
-/** All kinds that may own objects or be owned, once per storage. Events are left out: they own nothing and expire by age. */
+/**
+ * Returns all kinds that may own objects or be owned, one per storage prefix. Events are left out: they own nothing and
+ * expire by age.
+ */
 function collectedKinds(): ApiKind[] {
   return BUILT_IN_KINDS.filter(
     (kind) =>
@@ -149,7 +152,8 @@ export function createInformers(
     indices: { [SERVICE_ACCOUNT_INDEX]: byAccount },
     only: { index: byType, key: ACCOUNT_TOKEN_TYPE },
   });
-  // The definitions determine which custom kinds there are, and the APIServices where remote groups are served.
+  // CustomResourceDefinitions determine which custom kinds exist, and APIServices determine where remote API groups are
+  // served.
   const definitions = hold(resources.CUSTOM_RESOURCE_DEFINITIONS);
   for (const resource of [...READ_WHOLE, ...reads])
     if (!whole.has(resources.resourceName(resource))) hold(resource, EVERY_INDEX);

@@ -95,8 +95,8 @@ async function writeAll(
 }
 
 /**
- * Returns true for a create in a terminating namespace. Its Pods are deleted first, and their controllers would
- * otherwise recreate them.
+ * Returns true for a create request in a terminating namespace. The namespace's Pods are deleted first, and their
+ * controllers would otherwise recreate them.
  */
 function isTooLate(write: Write, { namespaces }: Informers): boolean {
   if (write.verb !== 'create' || write.namespace === undefined) return false;

@@ -41,8 +41,8 @@ export function collectPods(context: ControllerContext): ControlLoop {
   });
 
   /**
-   * Deletes a deleted Node's Pods at once if the node is unreachable, since it is then gone for good. A reachable node
-   * recreates its Node object.
+   * Deletes the Pods of a deleted Node at once if the node is unreachable. Such a node is gone permanently, whereas a
+   * reachable node would recreate its Node object.
    */
   async function forsakeIfUnheard(name: string, timer: Timer): Promise<void> {
     // If reachability cannot be determined, wait for the full quarantine.

@@ -31,7 +31,7 @@ export interface ActorTransition {
   about?: { group: string; resource: string; namespace?: string; name: string };
 }
 
-/** The change that woke an actor. */
+/** The change to a watched object that triggered an actor's reconcile. */
 export interface TriggeringChange {
   /** The resource of the changed object. */
   readonly resource: ResourceRef;

@@ -22,7 +22,7 @@ export function eventLoopBudgetFor(clock: Clock): TurnBudget {
 
 function createBudget(clock: Clock): TurnBudget {
   const slice = new TimeSlicer(clock, Infinity);
-  /** Whether work has begun in this turn. */
+  /** True if any work queue has begun work in this event-loop turn. */
   let hasBegun = false;
   const waiting = new Set<() => void>();
   const isSpent = (): boolean => hasBegun && slice.isOver(0);
@@ -30,7 +30,8 @@ function createBudget(clock: Clock): TurnBudget {
   function nextTurn(): void {
     hasBegun = false;
     for (const resume of [...waiting]) {
-      // The remaining callers keep their position, ahead of the caller that used up this slice.
+      // The time slice is used up. The callers that still wait keep their position in the queue, ahead of the caller
+      // that used it up.
       if (isSpent()) return;
       waiting.delete(resume);
       resume();

@@ -1,7 +1,7 @@
 /**
- * A queue of keys to reconcile, each handled by one worker at a time. A key that changes while it is handled is handled
- * once more, however often it changed. The length is bounded by the number of objects, since a key is queued at most
- * once.
+ * A queue of keys to reconcile. Each key is handled by one worker at a time, and a key that changes while it is being
+ * handled is handled exactly once more. The queue's length is bounded by the number of objects, since a key is queued
+ * at most once.
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -17,8 +17,9 @@ export const DEFAULT_QUEUE_WORKERS = 16;
 /** The minimum interval between two runs for the same key, so that a burst of changes causes one write. */
 export const KEY_INTERVAL_MS = 50;
 /**
- * On a busy thread the key waits longer: this many times the work that the thread did while the key was handled, up to the
- * maximum. A rollout then writes fewer intermediate statuses and EndpointSlices, each of which would slow it down further.
+ * The factor by which a busy thread delays a key's next run. The delay is this factor times the thread's busy time
+ * while the key was handled, up to a maximum. A rollout then writes fewer intermediate statuses and EndpointSlices,
+ * each of which would slow it down further.
  */
 const BUSY_WAVES = 4;
 export const KEY_INTERVAL_MS_MAX = 500;
@@ -36,7 +37,7 @@ export interface WorkQueue {
   add(key: string): void;
   /** Adds many keys, some in each turn of the event loop, until the queue is stopped. */
   addAll(keys: Iterable<string>): Promise<void>;
-  /** Starts the workers. Keys added earlier have waited until now. */
+  /** Starts the workers. Keys that were added before this call are handled from now on. */
   start(): void;
   /** Starts no new work, and forgets all keys and timers. Work in progress runs to completion. */
   stop(): void;
@@ -219,7 +220,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
 const SECONDS = [1e-8, 1e-7, 1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 0.1, 1, 10];
 
 interface QueueMeters {
-  /** Registers the function that returns the length of the queue. It is called at each collection. */
+  /** Registers the function that returns the length of the queue. It is called whenever metrics are collected. */
   depth(length: () => number): void;
   added(): void;
   retried(): void;

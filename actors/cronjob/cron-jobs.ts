@@ -67,7 +67,7 @@ export function planCronJob(
   } as const;
   if (spec === undefined) return idle;
   const { status, notes } = statusOf(cronJob, { jobs, running, nowMs });
-  // The time of the last run is stored before anything else happens.
+  // Store the time of the last run in the status before taking any other step.
   if (!deepEqual(cronJob.status ?? {}, status)) return { ...idle, status, notes };
   const old = surplusOf(cronJob, jobs, nowMs);
   if (old.length > 0) return { ...idle, state: 'acting', intents: [{ kind: 'deleteJobs', jobs: old }] };
@@ -80,7 +80,7 @@ export function planCronJob(
   const due = dueOf(cronJob, schedule, nowMs);
   if (due === undefined || (due.atMs < rescheduledMs && !isInFuture(rescheduledMs, nowMs))) return later;
   const job = jobFor(cronJob, due.atMs, schedule.zone);
-  // A Job of this name counts as the run even if another client created it.
+  // An existing Job of this name is treated as the scheduled run, even if another client created it.
   if (isTaken(job.metadata.name ?? '')) return later;
   const warnings = due.isManyMissed ? [MANY_MISSED] : [];
   if (running.length > 0 && spec.concurrencyPolicy === 'Forbid') return { ...later, notes: [...warnings, FORBIDDEN] };

@@ -82,8 +82,8 @@ export function groupDaemonPodsByNode(
 }
 
 /**
- * Computes the Pods to create and delete on one node. A node has one Pod if it should run one, none if it may not, and
- * two during a rollout with maxSurge.
+ * Computes the DaemonSet Pods to create and delete on one node. An eligible node gets one Pod, or two during a rollout
+ * with maxSurge; a node that may not run the Pod gets none.
  */
 export function planDaemonPodsOnNode(work: DaemonSetPlanContext, spot: DaemonNode): DaemonPodChanges {
   const { pods, isWanted, mayStay, name } = spot;
@@ -109,8 +109,8 @@ export function planDaemonPodsOnNode(work: DaemonSetPlanContext, spot: DaemonNod
 }
 
 /**
- * Returns a node's surplus Pods during a surge. The oldest Pod of each revision remains; the old revision's only while
- * it is available and the new one is not.
+ * Returns a node's surplus Pods during a maxSurge rollout. The oldest Pod of each revision is retained, but the old
+ * revision's Pod only while it is available and the new revision's Pod is not.
  */
 function surplusOfSurge(work: DaemonSetPlanContext, running: readonly Pod[]): Pod[] {
   const isNew = hasCurrentRevision(work);
@@ -135,7 +135,10 @@ export function isDaemonPodAvailable({ daemonSet, nowMs }: DaemonSetPlanContext,
   return isPodAvailable(pod, daemonSet.spec?.minReadySeconds, nowMs);
 }
 
-/** The back-off counts from the creation of the Pod, so a Pod that ran for long enough is replaced at once. */
+/**
+ * Returns the remaining back-off before a terminated Pod is replaced. It is measured from the Pod's creation, so a Pod
+ * that ran for long enough is replaced at once.
+ */
 function remainingBackoffMs(work: DaemonSetPlanContext, pod: Pod): number {
   const ends = countedEnds(work, pod);
   if (ends === 0) return 0;

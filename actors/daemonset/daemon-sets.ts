@@ -183,8 +183,8 @@ function rollOut(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): Daem
 }
 
 /**
- * Replaces Pods so that at most `maxUnavailable` nodes have no available Pod. Pods that are unavailable anyway do not wait for
- * others.
+ * Replaces Pods so that at most `maxUnavailable` nodes have no available Pod. Pods that are already unavailable are
+ * replaced without waiting.
  */
 function replace(work: DaemonSetPlanContext, spots: readonly DaemonNode[], maxUnavailable: number): DaemonPodChanges {
   const unavailable: Pod[] = [];

@@ -61,7 +61,7 @@ export function daemonPodTolerations({ tolerations = [], hostNetwork }: PodSpec)
     operator: 'Exists',
     effect,
   }));
-  // These taints are tolerated forever, even if the template limits the time.
+  // The DaemonSet Pod tolerates the node-problem taints forever, even if its template sets a time limit for them.
   const others = tolerations.filter(
     ({ key, operator, effect }) =>
       !own.some((one) => one.key === key && one.operator === operator && one.effect === effect),

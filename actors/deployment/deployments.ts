@@ -82,8 +82,8 @@ export const deploymentController = defineMachineController<Deployment, Deployme
       try {
         await act.write([{ verb: 'create', resource: REPLICA_SETS, namespace, object: replicaSet }]);
       } catch (error) {
-        // The existing ReplicaSet is either ours and not yet in the cache, or another owner's. The next plan finds out
-        // which.
+        // The existing ReplicaSet either belongs to this Deployment and is not in the cache yet, or has another owner.
+        // The next reconcile determines which case applies.
         if (isApiError(error, 'AlreadyExists')) return;
         const message = `Failed to create new replica set "${name}": ${errorMessageOf(error)}`;
         act.note({ type: 'Warning', reason: 'ReplicaSetCreateError', message });

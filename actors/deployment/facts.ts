@@ -40,7 +40,7 @@ export interface DeploymentObservation extends ActorObservation {
   /** The ReplicaSet of the current template. */
   readonly fresh: ReplicaSet | undefined;
   readonly old: readonly ReplicaSet[];
-  /** The ReplicaSet to create, while there is none of the current template. */
+  /** The ReplicaSet to create, if no ReplicaSet has the current template yet. */
   readonly draft: ReplicaSet | undefined;
   /** True if another ReplicaSet already has the name of `draft`. */
   readonly isNameTaken: boolean;
@@ -49,7 +49,7 @@ export interface DeploymentObservation extends ActorObservation {
   /** The Deployment's ReplicaSets whose labels no longer match its selector. */
   readonly release: readonly ReplicaSetRef[];
   readonly annotate: readonly ReplicaSetAnnotationUpdate[];
-  /** The revision annotation of the Deployment itself, when it is to be written. */
+  /** The Deployment's own revision annotation, if it needs to be written. */
   readonly revision: string | undefined;
   /** For the Recreate strategy, the number of old Pods that have not terminated. */
   readonly oldPods: number;

@@ -117,7 +117,8 @@ export const deploymentMachine = setupLifecycle<DeploymentObservation, Deploymen
     },
     rollingOut: {
       always: [
-        // Wait for the previous step to take effect. Until its Pods are seen, too many would be created or deleted.
+        // Wait until the Pods of the previous scaling step are observed. Otherwise too many Pods would be created or
+        // deleted.
         { guard: 'isResizing', target: 'assessing' },
         { guard: 'lacksNewReplicaSet', target: 'naming' },
         { guard: 'canScaleUpNew', target: 'scaling', actions: ['scaleUpNew'] },

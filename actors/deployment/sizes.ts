@@ -138,7 +138,8 @@ export function proportionalScale(
   const total = sumNumbers(all.map(desiredReplicasOf));
   const allowed = replicas > 0 ? replicas + resolveRollingUpdateLimits(deployment).maxSurge : 0;
   const toAdd = allowed - total;
-  // Larger ReplicaSets come first. Among equals, the newer comes first when scaling up, the older when scaling down.
+  // Sort larger ReplicaSets first. Among ReplicaSets of equal size, the newer comes first when scaling up, and the
+  // older when scaling down.
   const order = active.toSorted(
     (a, b) =>
       desiredReplicasOf(b) - desiredReplicasOf(a) ||

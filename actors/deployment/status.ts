@@ -132,7 +132,7 @@ interface Progress {
   deadlineInMs: number | undefined;
 }
 
-/** The Progressing condition; undefined without a deadline, as there is nothing to check. */
+/** Returns the Progressing condition, or undefined if the Deployment has no progress deadline. */
 function progressing(input: DeploymentStatusInput, counts: Counts, complete: boolean): Progress | undefined {
   const { deployment, replicaSets } = input;
   const deadline = deployment.spec?.progressDeadlineSeconds ?? 600;
@@ -154,7 +154,8 @@ function progressing(input: DeploymentStatusInput, counts: Counts, complete: boo
   }
   if (before?.reason === 'DeploymentPaused')
     return progressWith('Unknown', 'DeploymentResumed', 'Deployment is resumed');
-  // After a complete rollout, a change of size or lost Pods do not begin another one, and no deadline runs.
+  // After a complete rollout, scaling or losing Pods does not start a new rollout, and the progress deadline does not
+  // apply.
   const isOver =
     before?.reason === 'NewReplicaSetAvailable' && (counts.replicas ?? 0) === (counts.updatedReplicas ?? 0);
   if (isOver && before.message?.includes(name) === true) return keep(before);
@@ -180,8 +181,8 @@ function keep(before: DeploymentCondition | undefined, deadlineInMs?: number): P
 }
 
 /**
- * Returns true if the ReplicaSet was created after the condition last changed. An old ReplicaSet that becomes current
- * again does not count.
+ * Returns true if the ReplicaSet was created after the condition last changed. It returns false for an old ReplicaSet
+ * that becomes current again.
  */
 function isNews({ metadata }: ReplicaSet, before: DeploymentCondition | undefined): boolean {
   if (before === undefined) return true;

@@ -34,7 +34,10 @@ export interface JobPodCounts {
   readonly failed: number;
   readonly completed: CompletionIndexSet;
   readonly failedIndexes: CompletionIndexSet;
-  /** The Pods whose finalizer can be removed, because their termination is in the stored status or does not count. */
+  /**
+   * The Pods whose finalizer can be removed, because their termination is already in the stored status or need not be
+   * counted.
+   */
   readonly releasable: readonly Pod[];
   /** The last failed Pod of each index that will be retried. That Pod is retained until its replacement exists. */
   readonly lastFailures: ReadonlyMap<number, Pod>;
@@ -106,7 +109,7 @@ export function countJobPods(job: Job, pods: readonly Pod[], ending: JobOutcome)
   };
 }
 
-/** Returns how a Pod counts for its Job; undefined if it has not terminated. */
+/** Returns whether a Pod is counted as succeeded or failed for its Job; undefined if it has not terminated. */
 function verdictOf(job: Job, pod: Pod, ending: JobOutcome): 'succeeded' | 'failed' | 'ignored' | undefined {
   if (pod.status?.phase === 'Succeeded') return 'succeeded';
   // Once a Job has failed, each of its Pods counts as failed.

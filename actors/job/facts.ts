@@ -105,12 +105,12 @@ export function observeJob({ job, pods }: JobInput, now: ClockedPlanContext): Jo
     surplus: [],
     ...NO_SHORTFALL,
     deadlineInMs: undefined,
-    // ttlSecondsAfterFinished applies to every Job, even one managed by another controller.
+    // ttlSecondsAfterFinished applies to every Job, even a Job that another controller manages.
     expiresInMs: finished && untilExpiryMs(job, finished, now),
   };
   if (isManagedElsewhere) return facts;
   if (finished !== undefined) {
-    // A finished Job counts no more Pods, so all finalizers can be removed.
+    // A finished Job's Pod counters no longer change, so the tracking finalizers of all its Pods can be removed.
     const tracked = pods.filter((pod) => controllerOf(pod)?.uid === job.metadata.uid && hasTrackingFinalizer(pod));
     return { ...facts, releasable: tracked.slice(0, BURST_PODS_MAX) };
   }
@@ -301,7 +301,8 @@ function deadlineOf({ spec, status }: Job): number {
 function wantedPods({ job, active, account }: Work): number {
   const { parallelism = 1, completions, suspend } = job.spec ?? {};
   if (suspend === true) return 0;
-  // Without `completions`, the first success means that the work is done and the others finish by themselves.
+  // Without `completions`, the first Pod that succeeds means that the work is done, and the remaining Pods exit by
+  // themselves.
   if (completions === undefined) return account.succeeded > 0 ? active.length : parallelism;
   return Math.max(0, Math.min(parallelism, completions - account.succeeded));
 }
@@ -343,7 +344,7 @@ function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
   if (!isIndexedJob(job)) return ranked.slice(0, Math.min(atLeast, BURST_PODS_MAX));
   const seen = new Set<number>();
   const misplaced = new Set<Pod>();
-  // Of several Pods with the same index, keep the one ranked last for deletion.
+  // If several Pods have the same index, keep the Pod that is ranked last for deletion.
   for (const pod of ranked.toReversed()) {
     const index = completionIndexOf(job, pod);
     if (index === undefined || seen.has(index)) misplaced.add(pod);

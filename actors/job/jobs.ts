@@ -36,7 +36,7 @@ export const jobController = defineMachineController<Job, JobInput, JobIntent>({
         Array.from({ length: count }, (_, at) => buildJobPod(act.object, places?.[at])),
       ),
     async deletePods({ pods, counted }, act) {
-      // Pods that are not counted would otherwise keep waiting for their finalizer to be removed.
+      // Remove the tracking finalizer from Pods whose termination is not counted, or their deletion would wait for it.
       if (!counted) await act.write(pods.map(removeTrackingFinalizer));
       await deletePods(act, pods);
     },

@@ -29,7 +29,10 @@ const OWN_ANNOTATIONS = new Set([TRIGGER_TIME_ANNOTATION, LAST_APPLIED_ANNOTATIO
 export interface EndpointsMirrorInput {
   endpoints: Endpoints;
   service: Service | undefined;
-  /** The slices with the Service's name as label. Slices that others manage are left alone. */
+  /**
+   * The EndpointSlices that are labelled with the Service's name. Slices that other controllers manage are left
+   * unchanged.
+   */
   slices: readonly EndpointSlice[];
 }
 

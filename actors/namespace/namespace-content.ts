@@ -29,10 +29,12 @@ export type NamespaceSweepResult = Omit<NamespaceSweep, 'ageMs'>;
 
 /** The number of objects that are listed and deleted in one batch. */
 export const SWEEP_PAGE_OBJECTS = BATCH_WRITES_MAX;
-/** The finalizers that belong to a deletion policy: a deletion with another policy removes them. */
+/**
+ * The finalizers that implement a deletion propagation policy. A later deletion with a different policy removes them.
+ */
 const OF_POLICIES: ReadonlySet<string> = new Set(['orphan', 'foregroundDeletion']);
 
-/** The most errors listed in a condition. */
+/** The maximum number of errors listed in a Namespace condition. */
 const FAILURES_MAX = 20;
 
 interface Sweeping {
@@ -95,7 +97,8 @@ async function deleteAll(
       if (!OF_POLICIES.has(finalizer)) finalizers[finalizer] = (finalizers[finalizer] ?? 0) + 1;
     }
     const writes = page.items
-      // Pods are deleted once; their kubelet stops them within their grace period.
+      // Skip objects that are already being deleted. A Pod needs only one delete request; its kubelet then stops it
+      // within its grace period.
       .filter(({ metadata }) => metadata?.deletionTimestamp === undefined)
       .map(({ metadata }): Write => {
         const options = { propagationPolicy: 'Background' as const, preconditions: { uid: metadata?.uid ?? '' } };

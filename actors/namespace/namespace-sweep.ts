@@ -18,7 +18,8 @@ export async function sweepNamespace(
 ): Promise<NamespaceSweepResult> {
   const servers = serversOfOthers(context);
   const isInside = ({ spec }: ApiServiceObject): boolean => spec?.service?.namespace === name;
-  // An API server inside the namespace is deleted with it, so its content is deleted first.
+  // An aggregated API server that runs inside the namespace is deleted with the namespace, so the objects that it
+  // stores are deleted first.
   const inside = await sweepServers(context, { name, uid }, servers.filter(isInside));
   const stored = await deleteNamespaceContent({ client: context.client, namespace: name, write });
   if (stored.isHeld) return together([inside, stored]);

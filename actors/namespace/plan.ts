@@ -116,7 +116,7 @@ export function namespaceConditions(
   return deepEqual(namespace.status?.conditions ?? [], conditions) ? undefined : conditions;
 }
 
-/** Kubernetes writes resource and group with a dot between, also where the group is empty. */
+/** Formats a resource name as `resource.group`. Kubernetes writes the dot even if the group is empty. */
 function dotted(name: string): string {
   return name.includes('.') ? name : `${name}.`;
 }

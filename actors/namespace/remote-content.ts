@@ -35,13 +35,13 @@ interface RemoteSweeping {
   askApi: CallAggregatedApi;
   readApi: NonNullable<ControllerContext['readApi']>;
   /**
-   * Throws if the namespace is no longer the one to be emptied. This check is needed because aggregated servers do not
+   * Throws if this namespace should no longer be emptied. This check is needed because aggregated servers do not
    * enforce the leader's term.
    */
   confirm: () => Promise<void>;
 }
 
-/** Deletes what can be deleted, and reports what is left and why. */
+/** Deletes the namespace's objects on aggregated API servers where possible, and reports what is left and why. */
 export async function sweepRemoteContent(sweeping: RemoteSweeping): Promise<Omit<NamespaceSweep, 'ageMs'>> {
   const swept = { remaining: {} as Record<string, number>, finalizers: {} as Record<string, number> };
   const failures: string[] = [];

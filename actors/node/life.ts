@@ -10,7 +10,7 @@ import type { ActorObservation } from '../plan.ts';
 
 /** The maximum number of Pods that one intent writes. The rest follow once these writes are observed. */
 const PODS_MAX = 500;
-/** The recheck interval while the state of other nodes holds back a node's evictions. */
+/** The recheck interval while Pod evictions from a node are postponed because of the state of other nodes. */
 const RECHECK_MS = 5_000;
 
 export interface PodIdentity {
@@ -53,7 +53,7 @@ export interface NodeObservation extends ActorObservation {
   readonly isShuttingDown: boolean;
   /** True if the Node is being deleted, or has the out-of-service taint. */
   readonly isRemoved: boolean;
-  /** The taints to write; undefined when the stored ones are right. */
+  /** The taints to write; undefined if the Node's stored taints are already correct. */
   readonly taints: readonly Taint[] | undefined;
   /** The taints to write if the node is to keep its Pods: like `taints`, but without the NoExecute taint. */
   readonly sparingTaints: readonly Taint[] | undefined;
@@ -104,7 +104,7 @@ export const nodeMachine = setupLifecycle<NodeObservation, NodeIntent>()({
   states: {
     observing: {
       always: [
-        // Write the conditions first, so that users see them before their consequences.
+        // Write the Node's conditions first, so that users see them before the resulting taints and evictions.
         { guard: 'hasFallenSilent', target: 'silent' },
         { guard: 'isEveryNodeSilent', target: 'suspending', actions: [startTimerAction('untilTurn')] },
         { guard: 'isRateLimited', target: 'holding', actions: [startTimerAction('untilTurn')] },
@@ -130,8 +130,8 @@ export const nodeMachine = setupLifecycle<NodeObservation, NodeIntent>()({
     checkingPods: {
       entry: [startTimerAction('untilEviction')],
       always: [
-        // Rotate through the steps after a failure, so that a Pod whose update is always rejected does not block the
-        // others.
+        // After a failure, alternate between the steps, so that a Pod whose update is always rejected does not block
+        // the other Pods.
         { guard: 'isEvictionNext', target: 'evicting' },
         { guard: 'isRemovalNext', target: 'removingPods' },
         { guard: 'hasReadyPods', target: 'markingPods' },

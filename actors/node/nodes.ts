@@ -143,7 +143,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         // still batched.
         const evicted = await Promise.allSettled(
           pods.map(async (pod) => {
-            // A Job's failure policy reads the condition.
+            // Set the DisruptionTarget condition, which a Job's podFailurePolicy reads.
             await act.write([buildDisruptionPatch(pod, why, clock.wallMs())]);
             await act.write([buildPodDeletion(pod)]);
           }),
@@ -287,8 +287,8 @@ function createNodeHealth(setup: {
   const silentMs = (name: string): number => silence.silentMs(name);
 
   /**
-   * Computes the zone states for deciding about one node. If that node has a short grace period, the same period is
-   * applied to all nodes, because those that failed with it would otherwise still count as healthy.
+   * Computes the zone states used for the decision about one node. If that node has a short grace period, the same
+   * period is applied to all nodes, because nodes that failed at the same time would otherwise still appear healthy.
    */
   const zones = (judgedName: string): Map<string, Zone> => {
     const nowMs = clock.monotonicMs();
@@ -366,9 +366,12 @@ export type ZoneState = 'normal' | 'partial' | 'full';
 
 /** A zone counts as disrupted when at least this fraction of its nodes is unresponsive. */
 const UNHEALTHY_SHARE = 0.55;
-/** The number of unresponsive nodes up to which a zone never counts as disrupted. */
+/** A zone with at most this many unresponsive nodes is never considered disrupted. */
 const UNHEALTHY_NODES_MAX = 2;
-/** The size up to which evictions stop in a disrupted zone. In a larger zone they only slow down. */
+/**
+ * The largest number of nodes for which evictions stop completely in a disrupted zone. In a larger zone they only slow
+ * down.
+ */
 const SMALL_ZONE_NODES_MAX = 50;
 /** The default time between evictions from two nodes of one zone. */
 const INTERVAL_MS = 10_000;

@@ -31,8 +31,8 @@ import {
 /** The text that both Kubernetes' kubelet and Kontiki's put into the Ready condition's message during a shutdown. */
 const SHUTTING_DOWN = 'node is shutting down';
 /**
- * The toleration time that admission gives a Pod that has none (DefaultTolerationSeconds). The configured eviction time
- * applies in its place.
+ * The toleration time that admission gives a Pod that has none (DefaultTolerationSeconds). The node lifecycle
+ * controller uses the configured eviction delay instead of this value.
  */
 export const DEFAULT_TOLERATION_SECONDS = 300;
 
@@ -64,8 +64,9 @@ export interface NodeInput {
   /** The eviction delay that replaces the default toleration of 300 s. */
   podEvictionMs: number;
   /**
-   * Returns true if a Pod's only node storage is replicated volumes with in-sync copies elsewhere. Those copies reject
-   * the old writer, so the Pod can start elsewhere as soon as its node is given up. If absent, no Pod qualifies.
+   * Returns true if a Pod's only node storage is replicated volumes with in-sync copies on other nodes. Those copies
+   * reject the old writer, so the Pod can start elsewhere as soon as its node is declared unreachable. If this function
+   * is absent, no Pod qualifies.
    */
   isMovable?: (pod: Pod) => boolean;
   /** Returns the node's eviction slot under the zone's rate limit. It is called only for an unhealthy node. */
@@ -82,8 +83,8 @@ export function observeNode(input: NodeInput, { nowMs }: PlanContext): NodeObser
   const stale = silentMs >= graceMs;
   const conditions = stale ? unknownConditions(node, nowMs) : undefined;
   const ready = readyOf(conditions ?? node.status?.conditions);
-  // The node has joined or returned but has not reported its status yet. It gets no new Pods, but keeps those that it
-  // has.
+  // The node has joined or returned but has not reported its status yet. It gets no new Pods, but keeps its existing
+  // Pods.
   const isComing = !stale && ready === 'Unknown';
   const turn = ready === 'True' || isComing ? { isAloneSilent: false, waitMs: 0 } : input.turn();
   const changedTaints = (mayExecute: boolean): Taint[] | undefined => {
@@ -123,7 +124,8 @@ function lostPods(
 ): Pod[] {
   if (ready === 'True') return [];
   if (isOutOfService(node)) return pods.filter(isPodBeingDeleted);
-  // The NoExecute taint shows that the rate limit has admitted this node, and that this leader is not cut off.
+  // The NoExecute taint shows that the zone's eviction rate limit has allowed evictions from this node, and that this
+  // leader is not cut off.
   if (isMovable === undefined || !stale || ready !== 'Unknown' || !hasNoExecuteTaint(node)) return [];
   return pods.filter((pod) => isPodBeingDeleted(pod) && isMovable(pod));
 }
@@ -131,8 +133,8 @@ function lostPods(
 const isOutOfService = ({ spec }: Node): boolean =>
   (spec?.taints ?? []).some(({ key }) => key === OUT_OF_SERVICE_TAINT);
 /**
- * Returns true if the node has the not-ready or unreachable NoExecute taint, which means that the rate limit has
- * already admitted it.
+ * Returns true if the node has the not-ready or unreachable NoExecute taint, which means that the eviction rate limit
+ * has already allowed evictions from it.
  */
 const hasNoExecuteTaint = ({ spec }: Node): boolean =>
   (spec?.taints ?? []).some(
@@ -228,7 +230,7 @@ function evictions(
   pods: readonly Pod[],
   nowMs: number,
 ): TaintEvictions {
-  // Only stored taints count, so that users see the taint before the eviction.
+  // Only taints already stored in the Node cause evictions, so that users see the taint before the eviction.
   const taints = (node.spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
   const due: Pod[] = [];
   let nextMs: number | undefined;
@@ -264,8 +266,8 @@ export function podsWithCancelledEviction(before: Node, after: Node, pods: () =>
 }
 
 /**
- * The time that the Pod may stay under these taints: 0 if one is not tolerated, undefined if unlimited, else the shortest
- * toleration. If several tolerations match a taint, the first counts.
+ * Returns how long the Pod may stay on a node with these taints: 0 if any taint is not tolerated, undefined if there is
+ * no limit, otherwise the shortest toleration time. If several tolerations match a taint, the first applies.
  */
 export function taintTolerationMs(
   tolerations: readonly Toleration[],

@@ -16,13 +16,13 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
 
 /**
- * The number of confirmation rounds. A node needs up to five round trips to renew its Lease, with a failed attempt, a
- * new connection, a read and a write.
+ * The number of confirmation rounds (quorum reads) before a node is declared unresponsive. A node needs up to five
+ * round trips to renew its Lease, with a failed attempt, a new connection, a read and a write.
  */
 const ROUNDS = 8;
 /**
- * The pause between rounds, as a fraction of the shortest grace period. Ten rounds fit into the second half of that
- * period.
+ * The pause between confirmation rounds, as a fraction of the shortest node grace period. Ten rounds fit into the
+ * second half of that period.
  */
 const PAUSE_SHARE = 1 / 20;
 
@@ -34,8 +34,8 @@ export interface NodeHeartbeatMonitor {
   heardFrom(name: string): void;
   forget(name: string): void;
   /**
-   * Returns the monotonic time since the node's last heartbeat. The value stays below the grace period until the rounds
-   * have confirmed that the node is unresponsive.
+   * Returns the monotonic time since the node's last heartbeat. The value stays below the grace period until the
+   * leader's quorum reads have confirmed that the node is unresponsive.
    */
   silentMs(name: string): number;
   /** Returns true if the node has sent no heartbeat since this leader's election. */
@@ -83,7 +83,8 @@ export function createNodeHeartbeatMonitor(setup: {
       if (!isApiError(error, 'NotFound')) throw error;
     });
     await Promise.all([leases.caughtUp(), nodes.caughtUp()]);
-    // A node that sent a heartbeat meanwhile has a new record, so this round does not count against it.
+    // A node that sent a heartbeat meanwhile has a new heartbeat entry, so this confirmation round is not added to its
+    // count.
     for (const { last } of late) last.rounds += 1;
     return pauseMs();
   }

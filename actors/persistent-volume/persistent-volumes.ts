@@ -117,7 +117,10 @@ function removalOf(
   return { remover: chooseCsiDriverNode(informers, { driver: spec.csi.driver, ability: 'create', volume }) };
 }
 
-/** Wakes a deleted volume when its attachments or its driver change, since it waits for both. */
+/**
+ * Wakes a terminating PersistentVolume when its VolumeAttachments or its CSI driver change, since its deletion waits
+ * for both.
+ */
 function byAttachments(): WakeSource {
   return (informers, wake) => {
     const volumes = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES);
@@ -140,7 +143,7 @@ function byClaims(): WakeSource {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim) => {
       if ((claim.spec?.volumeName ?? '') !== '') wake(claim.spec?.volumeName ?? '');
       if (type !== 'DELETED') return;
-      // Scan all volumes, because one may refer to the claim although the claim did not name it yet.
+      // Scan all PersistentVolumes, because a volume may refer to the claim before the claim names that volume.
       for (const { metadata, spec } of informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).list())
         if (spec?.claimRef?.uid === claim.metadata.uid) wake(metadata.name ?? '');
     });

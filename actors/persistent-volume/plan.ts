@@ -48,7 +48,7 @@ export function planPersistentVolume(facts: PersistentVolumeInput, { nowMs }: Pl
   const owner = isOwned && claim?.metadata.uid === claimRef.uid ? claim : undefined;
   const finalizers = metadata.finalizers ?? [];
   if (metadata.deletionTimestamp !== undefined) {
-    // A claim that is bound to another volume does not need this one.
+    // A claim that is bound to a different PersistentVolume does not need this volume.
     if (owner !== undefined && [undefined, '', metadata.name].includes(owner.spec?.volumeName))
       return withStatus(volume, 'ending', 'Bound');
     const kept = finalizers.filter((one) => {

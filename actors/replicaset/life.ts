@@ -21,7 +21,8 @@ export const replicaSetMachine = setupLifecycle<ReplicaSetObservation, ReplicaSe
     hasPodsToClaim: ({ event: { facts } }) => facts.adopt.length + facts.release.length > 0,
     hasTooFewPods: ({ event }) => event.facts.missing > 0,
     hasTooManyPods: ({ event }) => event.facts.surplus.length > 0,
-    // Kubernetes always uses a slow start. Here a burst is a single proposal, so it is tried first.
+    // Kubernetes always creates Pods in doubling batches (slow start). Here all Pods fit into one Raft proposal, so
+    // slow start is used only after a failure.
     shouldStartSlowly: ({ context }) => context.failures > 0,
     needsAnotherBatch: (situation) => createdAfterBatch(situation) < situation.event.facts.missing,
   },

@@ -77,7 +77,7 @@ export function planReplicaSet(input: ReplicaSetInput): ReplicaSetObservation {
       surplusCount === 0 ? [] : rankPodsForDeletion(active, nowMs, input.related?.()).slice(0, surplusCount).map(refOf),
     adopt: adopt.map(refOf),
     release: deleting ? [] : release.map(refOf),
-    // A failure is reported only while Pods are missing or too many: otherwise there is nothing to retry.
+    // Report a failure only while there are too few or too many Pods, since otherwise there is nothing to retry.
     status: changedStatus(missing + surplusCount > 0 ? input : { ...input, failure: undefined }, {
       active,
       available,

@@ -216,7 +216,8 @@ function claimFor(pod: Pod, name: string, { spec }: ResourceClaimTemplate): Reso
   const { name: podName = '', namespace = '', uid = '' } = pod.metadata;
   const hash = sha256(new TextEncoder().encode(`${uid}/${name}`));
   const whole = `${podName}-${name}-`;
-  // A name that is too long is shortened so that parts of both names remain.
+  // Shorten a claim name that is too long so that it keeps parts of both the Pod's name and the `resourceClaims`
+  // entry's name.
   const share = (text: string): string =>
     text.slice(0, Math.floor((text.length * (GENERATED_BASE_LENGTH_MAX - 2)) / whole.length));
   const base = whole.length <= GENERATED_BASE_LENGTH_MAX ? whole : `${share(podName)}-${share(name)}-`;

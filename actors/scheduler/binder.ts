@@ -91,7 +91,7 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
       log.warn('a binding failed', { pod: binding.info.key, error: errorMessageOf(error) }, NOT_BOUND);
     failed(binding);
   };
-  /** Sends all open bindings, and removes those whose outcome is known from `open`. */
+  /** Sends all bindings in `open`, and removes a binding from that set once its outcome is known. */
   const attempt = async (open: Set<PodBinding>, term: number, isInDoubt: boolean, settle: Settle): Promise<void> => {
     const sent = [...open];
     const writes = sent.map(({ info, node }) => buildBindWrite(info.pod, node));
@@ -162,8 +162,8 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
 type Settle = (binding: PodBinding, error?: unknown) => void;
 
 /**
- * Reads the Pod from the store to check its binding, since an earlier attempt at the same binding may be why this one
- * was rejected.
+ * Reads the Pod from the store to check whether it is bound, since a retry may be rejected because an earlier attempt
+ * succeeded.
  */
 async function isBound(client: Client, { info, node }: PodBinding): Promise<boolean> {
   const { namespace = '', name = '' } = info.pod.metadata;

@@ -74,7 +74,7 @@ export function* schedulePodGroupInSteps(
     yield;
   }
   const placed = decisions.filter(({ node }) => node !== undefined).length;
-  // No Pod is evicted for members beyond the number that the group needs.
+  // No Pods are preempted for group members beyond the minimum number that the group needs.
   if (placed >= group.needed) return decisions;
   const waiting = yield* preemptForGroup(group, profile, deciding, decisions);
   for (const { key } of group.pods) snapshot.removePod(key);

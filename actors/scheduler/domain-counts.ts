@@ -73,7 +73,8 @@ export class DomainCounts {
     if (leftBehind === 0) this.#domainsAt.delete(before);
     else this.#domainsAt.set(before, leftBehind);
     this.#domainsAt.set(after, (this.#domainsAt.get(after) ?? 0) + 1);
-    // Counts change by one, so when the last domain leaves the minimum, its new count is the minimum.
+    // Pod counts change in steps of one. So when the last domain with the minimum count gains a Pod, that domain's new
+    // count is the new minimum.
     if (after < this.#least || (before === this.#least && leftBehind === 0)) this.#least = after;
   }
 }

@@ -1,4 +1,7 @@
-/** Explains for `kontiki why` why a Pod does or does not fit on each node. It checks all nodes and changes nothing. */
+/**
+ * Explains, for the command `kontiki why`, why a Pod does or does not fit on each node. It checks all nodes and changes
+ * nothing.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { SchedulerProfile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
@@ -37,7 +40,7 @@ export function explainPodPlacement(
   const info = buildPodInfo({ ...pod, spec });
   const here = nodeName === undefined || snapshot.nodeOf(info.key) === undefined ? undefined : nodeName;
   const placed = here === undefined ? undefined : snapshot.node(here)?.pods.find(({ key }) => key === info.key);
-  // The Pod's own requests and ports must not count against it on its present node.
+  // Remove the Pod from the snapshot, so that its own requests and host ports do not make its current node appear full.
   if (placed !== undefined) snapshot.removePod(info.key);
   try {
     const checks = prepareFilters(info, snapshot, profile);

@@ -15,7 +15,7 @@ export interface FilterFailure {
 }
 
 export interface NodeFilter {
-  /** The reason why no node at all can take the Pod for now. */
+  /** The reason why no node at all can run the Pod for now. */
   readonly obstacle?: string;
   /** The names of the only candidate nodes. Other nodes are not checked. */
   readonly only?: readonly string[];
@@ -71,8 +71,8 @@ export interface SchedulerProfile {
   readonly filters: readonly SchedulerPlugin[];
   readonly scores: readonly { readonly plugin: SchedulerPlugin; readonly weight: number }[];
   /**
-   * The search ends when this percentage of all nodes is feasible. If undefined, the scheduler's setting applies
-   * (place.ts).
+   * The search for feasible nodes ends when this percentage of all nodes has been found. If undefined, the scheduler's
+   * setting applies (place.ts).
    */
   readonly percentageOfNodesToScore?: number;
 }

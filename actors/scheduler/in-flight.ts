@@ -14,9 +14,12 @@ const NOT_BOUND: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** The maximum number of unanswered batches while the next Pods are placed. */
+/** The maximum number of binding batches that may await a response while the next Pods are scheduled. */
 const AWAITED_MAX = 2;
-/** The maximum number of batches with an unknown outcome. Beyond it, further batches would only end up unknown too. */
+/**
+ * The maximum number of binding batches with an unknown outcome. Beyond it no more are sent, since their outcome would
+ * be unknown too.
+ */
 const IN_DOUBT_MAX = 16;
 
 export class InFlightBindings {
@@ -49,7 +52,7 @@ export class InFlightBindings {
     while (this.#open.size - this.#awaited.size >= IN_DOUBT_MAX) await Promise.race(this.#open);
   }
 
-  /** Resolves when no batch is awaited any more. */
+  /** Resolves when no batch of bindings still awaits its first response. */
   async answered(): Promise<void> {
     await Promise.all(this.#awaited);
   }

@@ -48,13 +48,13 @@ export class NodeInfo {
   readonly #board: NodeVersionTable;
   node: Node;
   labels: LabelValues = {};
-  /** The node's domain by HOSTNAME_LABEL. */
+  /** The node's topology domain for the hostname label (`HOSTNAME_LABEL`). */
   host = '';
   /** The node's zone as `zone/NAME`, which cannot collide with a host name; undefined if it has no zone. */
   zoneKey: string | undefined;
-  /** Taints that keep Pods away. */
+  /** The taints that prevent Pods without a toleration from being scheduled on the node. */
   barriers: readonly Taint[] = [];
-  /** Taints that only make the node a worse choice. */
+  /** The taints that only lower the node's score. */
   blemishes: readonly Taint[] = [];
   allocatable: ResourceAmounts = {};
   readonly pods: PodInfo[] = [];

@@ -43,7 +43,7 @@ const NODE_BYTES = 64;
 const ANSWERS_MAX = 4_096;
 
 export class NodeResultCache {
-  /** The names of the only nodes that can run such a Pod. */
+  /** The names of the only nodes that can run a Pod of this equivalence class. */
   readonly only: readonly string[] | undefined;
   readonly #filters: Asked<NodeFilter>[] = [];
   readonly #scores: Asked<NodeScore>[] = [];
@@ -136,7 +136,7 @@ export class NodeResultCache {
     return this.#answers[this.#codes[slot] ?? 0];
   }
 
-  /** Returns the weighted score of a node that `of` has just accepted. */
+  /** Returns the weighted score of a node that has just passed the filters in the method `of`. */
   pointsOf(slot: number): number {
     return (this.only === undefined ? this.#points[slot] : this.#pointsOfFew.get(slot)) ?? 0;
   }
@@ -194,7 +194,8 @@ function grown<T extends Float64Array | Uint16Array>(from: T, to: T): T {
 /** The state of a search through the nodes, from which the next search resumes. */
 export class NodeSearchState {
   /**
-   * The index at which the last search ended. The next search begins there, so that all nodes are considered over time.
+   * The node index at which the last search for feasible nodes ended. The next search begins there, so that all nodes
+   * are considered over time.
    */
   next = 0;
   /** The number of nodes checked so far, as a measure of the work done. */

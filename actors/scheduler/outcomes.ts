@@ -72,14 +72,15 @@ export class SchedulingBatchEffects {
       isGang && pods.filter(isPlaced).length < needed && decided?.some(({ node }) => node !== undefined) === true;
     const isBindable = (info: PodInfo, index: number): boolean =>
       isPlaced(info, index) && this.#undecidedOf(info).length === 0;
-    // Gang members that need not wait for volumes hold their nodes until there are enough of them. The others follow
-    // when their volumes are ready.
+    // Gang members that need not wait for volumes only reserve their nodes until enough members can be bound. The
+    // remaining members are bound when their volumes are ready.
     const isHeld = isGang && pods.filter(isBindable).length < needed;
     for (const [index, info] of pods.entries()) {
       const { node, refused } = decided?.[index] ?? {};
       if (node === undefined) count(profile.name, 'unschedulable', { seconds });
       else {
-        // A Pod that waits for its volumes or its group is placed again, and its time is counted then.
+        // A Pod that waits for its volumes or its group is scheduled again later, and its scheduling time is recorded
+        // then.
         const isBinding = this.#isCurrent() && !isBroken && !isHeld && isBindable(info, index);
         count(profile.name, 'scheduled', { seconds, ...(isBinding && { sinceCreated: this.#ageOf(info) }) });
       }
@@ -215,7 +216,7 @@ export function releaseVictims(
   const { snapshot } = watch;
   for (const { victim, node } of evictions) {
     const info = snapshot.podAt(victim.key)?.info;
-    // The eviction counts here until the budget's status includes it.
+    // The scheduler keeps counting this eviction against the PodDisruptionBudget until the budget's status includes it.
     if (info?.isEnding === true && info.uid === victim.uid)
       deciding.going.set(victim.uid, { info, revision: Number(info.pod.metadata.resourceVersion) });
     else deciding.going.delete(victim.uid);

@@ -18,7 +18,10 @@ import type { QueuedPod } from './queue.ts';
 import type { LeaderWriteContext } from './write-retries.ts';
 import { groupQueuedPods } from './waiting-groups.ts';
 
-/** The most nodes checked in one slice. It alone bounds the slice where the clock does not advance (virtual time). */
+/**
+ * The maximum number of node checks in one time slice of the scheduler. Under virtual time, where the clock does not
+ * advance, this is the only limit on the slice.
+ */
 export const NODE_CHECKS_PER_SLICE = 20_000;
 /** The maximum number of bindings in one proposal. Each replica of the store applies them in one event-loop turn. */
 export const BINDINGS_PER_BATCH = 256;

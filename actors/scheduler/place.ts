@@ -24,8 +24,8 @@ export type NodeSearchResult = { node: NodeInfo; unfit?: undefined } | { node?: 
 const FITTING_NODES_MIN = 100;
 
 /**
- * Returns the number of feasible nodes after which the search ends. `percentage` is Kubernetes'
- * `percentageOfNodesToScore`; with 0 it shrinks as the cluster grows.
+ * Returns the number of feasible nodes after which the scheduler stops checking further nodes. `percentage` is
+ * Kubernetes' `percentageOfNodesToScore`; with 0 it shrinks as the cluster grows.
  */
 export function feasibleNodesToFind(nodes: number, percentage = 0): number {
   if (nodes < FITTING_NODES_MIN || percentage >= 100) return nodes;
@@ -142,8 +142,8 @@ export interface PreparedFilters {
 }
 
 /**
- * Prepares the filters for the Pod. The first filter that refuses a node gives the reason; those that depend on one node alone
- * come first.
+ * Prepares the filters for the Pod. The first filter that rejects a node supplies the reason. Filters that depend only
+ * on the node being checked run first.
  */
 export function prepareFilters(
   pod: PodInfo,

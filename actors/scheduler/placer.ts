@@ -1,6 +1,7 @@
 /**
- * Makes the decisions for a batch of Pods. It uses the configured policy, and falls back to the built-in plugins if
- * there is none, if it fails, or if its decision cannot be carried out. The shadow policy receives the same Pods.
+ * Makes the scheduling decisions for a batch of Pods. It uses the configured scheduling policy, and falls back to the
+ * built-in plugins if there is none, if it fails, or if its decision cannot be carried out. The shadow policy, which
+ * runs only for comparison, receives the same Pods.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -35,8 +36,8 @@ export interface PolicyFiles {
 
 export interface SchedulerSettings {
   /**
-   * As in Kubernetes, a search ends when this percentage of the nodes is feasible; with 0 it depends on the cluster's
-   * size.
+   * As in Kubernetes, the scheduler stops checking nodes once this percentage of them is feasible; with 0 the
+   * percentage depends on the cluster's size.
    */
   percentageOfNodesToScore?: number;
   /** The weight of each resource for `bin-packing-scheduler`. By default CPU and memory count equally. */
@@ -168,8 +169,8 @@ export function createPodPlacer(setup: {
 }
 
 /**
- * Marks a group unschedulable after an exception. Failing the whole batch would not help, since the same Pods would be
- * in the next one.
+ * Marks a Pod group unschedulable after an exception. Failing the whole batch would not help, since the same Pods would
+ * be in the next batch.
  */
 function refuseAfterError(
   { pods }: ProfiledPodGroup,
@@ -254,7 +255,10 @@ function objectionTo(
   return undefined;
 }
 
-/** The maximum number of retained differences. The oldest are dropped first. */
+/**
+ * The maximum number of retained differences between the shadow policy's decisions and the live decisions. The oldest
+ * are dropped first.
+ */
 const DIFFERENCES_MAX = 200;
 
 interface Difference {

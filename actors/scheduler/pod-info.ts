@@ -131,8 +131,8 @@ const DEFAULT_CPU_MILLIS = 100;
 const DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024;
 
 /**
- * Returns the requests used for scoring. They equal `podRequests` (src/api/pod-requests.ts), except that a container
- * without requests counts with a default.
+ * Returns the requests used for scoring. They equal `podRequests` (src/api/pod-requests.ts), except that default values
+ * are used for a container without requests.
  */
 function scoredRequests(spec: PodSpec | undefined, requests: ResourceAmounts): { cpu: number; memory: number } {
   const without = (name: string) =>

@@ -88,7 +88,10 @@ export class PolicySlot {
   #notBeforeMs = 0;
   #look: Timer | undefined;
   #isStarted = false;
-  /** Incremented on every start and stop. Asynchronous work from an earlier round stops when it sees the change. */
+  /**
+   * A counter that is incremented on every start and stop of the policy. Asynchronous work from before a start or stop
+   * ends when it sees the new value.
+   */
   #round = 0;
   /** The first read of the file since the start. */
   #first: Promise<unknown> = Promise.resolve();
@@ -175,7 +178,7 @@ export class PolicySlot {
   /** Reports an error of the policy that does not stop it. */
   report(error: string): void {
     const { file, mode } = this.#setup;
-    // Thousands of Pods may report the same error.
+    // Log the error only when it changes, since thousands of Pods may cause the same error.
     if (this.#status.error !== error)
       this.#log.warn('a scheduling policy failed; the default goes on', { file, mode, error });
     if (this.#status.state === 'failed') this.#log.problems.failed(POLICY_FAILS, error, file);
@@ -198,11 +201,11 @@ export class PolicySlot {
       }
     } catch (error) {
       if (round !== this.#round) return;
-      // The running policy stays active.
+      // If a version of the policy is already running, it stays active.
       if (this.#running === undefined) this.#status = { ...this.#status, state: 'failed' };
       if (this.#status.error !== errorMessageOf(error)) this.report(errorMessageOf(error));
     }
-    // Send the changes periodically, so that they do not pile up for a policy that is seldom called.
+    // Send cluster changes to the policy periodically, so that they do not pile up if the policy is seldom called.
     const running = this.#running;
     if (running !== undefined)
       await this.#catchUp(running, round).catch((error: unknown) => this.#fail(running, error));

@@ -52,7 +52,7 @@ export interface SchedulingPolicy {
   name: string;
   /** The spec.schedulerName of the Pods that the policy places; `default-scheduler` if absent. */
   schedulerName?: string;
-  /** The policy's own filters. A filter with the name of a built-in one replaces it. */
+  /** The policy's own filters. A filter with the same name as a built-in filter replaces that filter. */
   filters?: readonly PolicyFilter[];
   scores?: readonly PolicyScore[];
   /**

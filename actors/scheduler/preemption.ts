@@ -51,14 +51,14 @@ export function preemptionIneligibleReason(
 ): string | undefined {
   if (pod.pod.spec?.preemptionPolicy === 'Never') return 'not eligible due to preemptionPolicy=Never.';
   const node = snapshot.node(nodeWithTerminatingVictims(pod, snapshot) ?? '');
-  // Do not wait for a nominated node that can no longer run the Pod, whichever Pods terminate there.
+  // Do not wait for a nominated node that could not run the Pod even after its terminating Pods are gone.
   const isMakingRoom = node !== undefined && unfit.refusalOf(node)?.unresolvable !== true;
   return isMakingRoom ? 'not eligible due to a terminating pod on the nominated node.' : undefined;
 }
 
 /**
  * Returns the nominated node if Pods preempted for this Pod are still terminating there. Pods that terminate for
- * another reason do not count, since they may take long and free too little.
+ * another reason are ignored, since they may take long and free too little.
  */
 export function nodeWithTerminatingVictims(pod: PodInfo, snapshot: SchedulerSnapshot): string | undefined {
   const nominated = snapshot.node(pod.pod.status?.nominatedNodeName ?? '');
@@ -101,7 +101,7 @@ export function findPreemptionVictims(request: PreemptionRequest): PreemptionRes
     found += 1;
     if (best === undefined || compare(one, best) < 0) best = one;
   }
-  // The next search skips the nodes where no Pod can be evicted.
+  // The next search for preemption candidates skips the nodes where no Pod can be evicted.
   search.next += skipped;
   return best;
 }
@@ -172,7 +172,8 @@ function allowancesOf(
 }
 
 /**
- * Returns the budgets with disruptionsAllowed reduced by the evictions in `going`, for callers that do not track those.
+ * Returns the PodDisruptionBudgets with disruptionsAllowed reduced by the pending evictions in `going`, for callers
+ * that do not track pending evictions.
  */
 export function budgetsAfterEvictions(
   budgets: readonly PodDisruptionBudget[],

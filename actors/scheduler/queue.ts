@@ -12,7 +12,10 @@ export const SCHEDULING_BACKOFF_MIN_MS = 1_000;
 export const SCHEDULING_BACKOFF_MAX_MS = 10_000;
 /** The time after which an unschedulable Pod is retried even without a change (Kubernetes: 5 minutes). */
 export const UNSCHEDULABLE_MAX_MS = 300_000;
-/** The maximum number of changes that are evaluated individually. More at once count as "anything may have changed". */
+/**
+ * The maximum number of cluster changes that are evaluated individually. A larger number at once is treated as
+ * "anything may have changed".
+ */
 const CHANGES_MAX = 64;
 
 export interface QueuedPod {
@@ -27,7 +30,10 @@ interface Parked extends QueuedPod {
   by: readonly SchedulerPlugin[];
   /** The end of the back-off, in monotonic time. Before it, no cluster change requeues the Pod. */
   notBeforeMs: number;
-  /** True if a relevant change has happened or none is needed, so that only the back-off remains. */
+  /**
+   * True if the Pod waits only for its back-off to end, because a relevant cluster change has happened or none is
+   * needed.
+   */
   isWanted: boolean;
   timer: Timer | undefined;
 }

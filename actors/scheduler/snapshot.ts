@@ -25,7 +25,10 @@ const NO_STORAGE: SchedulerStorageView = {
   storageClass: () => undefined,
 };
 
-/** Collects the names of the objects that have changed. Trial changes are not recorded. */
+/**
+ * Collects the names of the objects that have changed in the scheduler's snapshot. Temporary what-if changes are not
+ * recorded.
+ */
 export interface SnapshotFollower {
   nodes: Set<string>;
   pods: Set<string>;
@@ -79,7 +82,10 @@ export class SchedulerSnapshot {
     return snapshot;
   }
 
-  /** The nodes in name order, interleaved by zone, so that a search that ends early has seen all zones. */
+  /**
+   * The nodes in name order, interleaved by zone, so that a search for feasible nodes that ends early has still seen
+   * all zones.
+   */
   get nodes(): readonly NodeInfo[] {
     return this.#ordered().nodes;
   }
@@ -196,8 +202,8 @@ export class SchedulerSnapshot {
   }
 
   /**
-   * Removes the Pod from the node for a trial. The caller must restore it, and the node's `version`, in the same
-   * event-loop turn.
+   * Temporarily removes the Pod from the node for a what-if evaluation. The caller must restore the Pod, and the node's
+   * `version`, in the same event-loop turn.
    */
   withdraw(node: NodeInfo, pod: PodInfo): void {
     this.#detach(node, pod);
@@ -207,7 +213,10 @@ export class SchedulerSnapshot {
     this.#attach(node, pod);
   }
 
-  /** Adds a follower, which records all further changes. Initially it lists all existing objects. */
+  /**
+   * Adds a follower, which records all further changes to the snapshot. Initially the follower lists all existing
+   * objects as changed.
+   */
   follow(): SnapshotFollower {
     const nodes = new Set(this.#nodes.keys());
     const follower = { nodes, pods: new Set(this.#pods.keys()), namespaces: new Set(this.#namespaces.keys()) };
@@ -278,7 +287,7 @@ export class SchedulerSnapshot {
     this.denominate(pod.key);
     const pods = this.#nominated.get(node) ?? new Map<string, PodInfo>();
     this.#nominated.set(node, pods.set(pod.key, pod));
-    // The cached cost of eviction on this node no longer holds.
+    // Invalidate the cached preemption cost of this node.
     this.#nodes.get(node)?.changed();
   }
 
@@ -403,8 +412,8 @@ function interleaved(nodes: readonly NodeInfo[]): readonly NodeInfo[] {
 type Spread = ReadonlyMap<string, number>;
 
 /**
- * Counts the Pods of each controller on each host and in each zone. There are as many controllers as Deployments and Jobs, so
- * only counts above 0 take memory, and no Pod is looked at twice.
+ * Counts the Pods of each controller on each host and in each zone. There are as many controllers as Deployments and
+ * Jobs, so only non-zero counts are stored, and no Pod is processed twice.
  */
 class Siblings {
   readonly #owners = new Map<string, Map<string, number>>();

@@ -38,7 +38,9 @@ export interface StorageInformers extends SchedulerStorageView {
   lists(): StorageLists;
   /** Builds the writes that set the selected node on the claims that do not have it yet. */
   choose(claims: readonly PersistentVolumeClaim[], node: string): Write[];
-  /** Nodes that had no capacity for volumes of these claims (`namespace/name`) may be tried again. */
+  /**
+   * Allows the scheduler to retry the nodes that had no capacity for the volumes of these claims (`namespace/name`).
+   */
   tryAgain(claims: readonly string[]): void;
   /**
    * Registers a change handler. It receives the claim whose Pods may be schedulable now, or undefined if any Pod may
@@ -78,8 +80,8 @@ export function createStorageInformers(
     }),
     storageClass: (name) => classes.get(undefined, name),
     csiNode: (name) => csiNodes.get(undefined, name),
-    // The driver for replicated volumes always counts as present: it starts with the first claim, on the nodes that can
-    // store them.
+    // The CSI driver for replicated volumes is always treated as present: it is started for the first claim, on the
+    // nodes that can store such volumes.
     hasDriver: (name) =>
       name === REPLICATED_VOLUME_DRIVER ||
       csiNodes.list().some(({ spec }) => spec.drivers.some((driver) => driver.name === name)),

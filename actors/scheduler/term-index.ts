@@ -35,8 +35,8 @@ export class AffinityTermIndex {
   }
 
   /**
-   * Returns the terms that select the Pod. Unused terms are dropped only here, because the end of a trial may restore
-   * them.
+   * Returns the affinity terms that select the Pod. Unused terms are dropped only here, because undoing a what-if
+   * evaluation may bring them back into use.
    */
   about(pod: PodInfo, namespaces: NamespaceLabels): PlacedAffinityTerm[] {
     const found: PlacedAffinityTerm[] = [];

@@ -37,7 +37,7 @@ export interface SchedulerStorageView {
   attachments?(node: string): readonly VolumeAttachment[];
   /** Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. */
   wholeCopies?(volume: PersistentVolume): readonly string[] | undefined;
-  /** Returns true if this node was selected for the claim before, and the provisioner gave up there. */
+  /** Returns true if this node was selected for the claim before, and provisioning failed there. */
   hadNoRoom?(claim: PersistentVolumeClaim, node: string): boolean;
 }
 
@@ -46,7 +46,10 @@ export interface PodVolumeConstraints {
   readonly obstacle?: string;
   /** Returns the reason why this node is unsuitable; undefined if it is suitable. */
   refuse(node: Node): string | undefined;
-  /** The claims that get their volume once the Pod has a node. The Pod is bound after they are. */
+  /**
+   * The claims that get their volume only once the Pod has a node. The Pod is bound to the node after these claims are
+   * bound.
+   */
   readonly undecided: readonly PersistentVolumeClaim[];
   /** The claims that only one Pod at a time may use (ReadWriteOncePod). */
   readonly exclusive: readonly string[];

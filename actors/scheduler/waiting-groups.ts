@@ -14,8 +14,8 @@ interface WaitingPods {
 }
 
 /**
- * Builds the groups for a batch of queued Pods. All members of a gang leave the queue with the first of them, and
- * members of an incomplete gang are parked.
+ * Builds the scheduling groups for a batch of queued Pods. When one member of a gang is dequeued, all members are.
+ * Members of an incomplete gang are parked.
  */
 export function groupQueuedPods(
   waiters: readonly QueuedPod[],

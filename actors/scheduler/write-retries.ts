@@ -14,7 +14,9 @@ export interface LeaderWriteContext {
   readonly term: number;
   /** Returns true while this node is still the leader in this term. */
   readonly isCurrent: () => boolean;
-  /** Called when it is unknown whether something was written. The writer retries until that is clear, which may take long. */
+  /**
+   * Called when the outcome of a write is unknown. The writer retries until the outcome is known, which may take long.
+   */
   readonly doubted: () => void;
 }
 

@@ -64,7 +64,8 @@ export function planEndpoints(
       ...stored?.metadata,
       name,
       namespace,
-      // Kubernetes sets no owner here: its controller deletes the Endpoints itself. Here the garbage collector does.
+      // Kubernetes sets no ownerReference on Endpoints, because its controller deletes them itself. Kontiki sets one
+      // and leaves the deletion to the garbage collector.
       ownerReferences: [{ apiVersion: 'v1', kind: 'Service', name, uid, controller: true, blockOwnerDeletion: true }],
       labels: {
         ...labels,

@@ -10,7 +10,8 @@ export function deleteLeftoverEndpoints(context: ControllerContext): ControlLoop
   const { services, endpoints } = context.informers;
   const loop = createKeyedLoop(context, {
     name: 'left-endpoints',
-    // Start with no keys: Endpoints without a Service may be waiting for one, so only an observed deletion counts.
+    // Start with no keys: Endpoints without a Service may be waiting for it to be created, so cleanup happens only
+    // after an observed Service deletion.
     keys: () => [],
     async handle(key, term) {
       const [namespace = '', name = '', uid = ''] = key.split('/');

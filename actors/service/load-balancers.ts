@@ -9,7 +9,10 @@ import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-l
 import { SERVICES } from '#src/api/resources.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 
-/** The single key of the loop. All Services are planned together, since an address is free only if none of them has it. */
+/**
+ * The only work queue key of this control loop. All Services are planned together, since an address is free only if no
+ * Service has it.
+ */
 const ALL = 'all';
 
 export function createLoadBalancerController(context: ControllerContext): ControlLoop {
@@ -69,7 +72,7 @@ interface BalancerPlan {
 const isOurs = ({ metadata, spec }: Service): boolean =>
   spec?.type === 'LoadBalancer' && !spec.loadBalancerClass && metadata.deletionTimestamp === undefined;
 
-/** Orders older Services first, so that of two Services with the same address, the same one always keeps it. */
+/** Orders older Services first, so that if two Services have the same address, the older Service always keeps it. */
 const byAge = (a: Service, b: Service): number => {
   const [one, other] = [a, b].map(({ metadata }) => `${metadata.creationTimestamp} ${metadata.uid}`) as [
     string,
@@ -94,8 +97,8 @@ export function planLoadBalancerAddresses(services: readonly Service[], pool: re
       const wanted = service.spec?.loadBalancerIP;
       const isRight = has !== undefined && !taken.has(has) && (!wanted || wanted === has);
       if (isRight) taken.add(has);
-      // Assign an address if the Service has none, or has a wrong one from the pool. Other addresses belong to another
-      // load balancer.
+      // Assign an address if the Service has none, or has an incorrect address from the pool. Addresses outside the
+      // pool belong to another load balancer.
       else if (ingress.length === 0 || mine.length > 0) waiting.push(service);
     } else if (mine.length > 0 && !service.spec?.loadBalancerClass && service.spec?.type !== 'LoadBalancer')
       plan.writes.push({ service, status: statusOf(service, undefined), address: undefined });

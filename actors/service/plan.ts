@@ -41,7 +41,10 @@ export interface ServiceInput {
   service: Service;
   /** The Pods of the Service's namespace; those that it does not select are ignored. */
   pods: readonly Pod[];
-  /** The slices with the Service's name as label. Slices that others manage are left alone. */
+  /**
+   * The EndpointSlices that are labelled with the Service's name. Slices that other controllers manage are left
+   * unchanged.
+   */
   slices: readonly EndpointSlice[];
   endpoints?: Endpoints | undefined;
   /** The zone of a node, by its label. */
@@ -76,8 +79,8 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   const notes = wantsZoneHints(service) ? familiesOf(service).map((family) => addZoneHints(groups, family, nodes)) : [];
   const isOwn = (slice: EndpointSlice): boolean => controllerOf(slice)?.uid === (service.metadata.uid ?? '');
   for (const slice of existing) {
-    // Remove slices whose family and ports no group has any more, and those of an earlier Service with this name. A
-    // Service without Pods keeps one empty slice per family.
+    // Remove EndpointSlices whose IP family and ports no longer match any group of endpoints, and slices of an earlier
+    // Service with this name. A Service without Pods keeps one empty slice per family.
     if (!groups.has(sliceKey(slice)) || !isOwn(slice)) remove.push(slice);
   }
   for (const [key, group] of groups) {
@@ -165,7 +168,8 @@ function groupByPorts(service: Service, pods: readonly Pod[], zoneOf: ServiceInp
       groups.set(key, group);
       group.endpoints.push(endpointOf(service, pod, { address, zone: zoneOf?.(pod.spec?.nodeName ?? '') }));
     }
-    // Readers take an empty slice as "known to have no endpoints", unlike no slice at all.
+    // Clients interpret an empty EndpointSlice as "known to have no endpoints", which differs from having no slice at
+    // all.
     const empty = { addressType, ports: [], endpoints: [] };
     if (groups.size === before) groups.set(sliceKey(empty), empty);
   }
@@ -296,7 +300,10 @@ function fill(
   }
 }
 
-/** Turns a deletion and a creation into one update. For example, the first Pod of a Service updates its empty slice. */
+/**
+ * Turns the deletion of one EndpointSlice and the creation of another into a single update. For example, the first Pod
+ * of a Service updates its empty slice.
+ */
 function reuse(plan: { create: EndpointSlice[]; update: EndpointSlice[]; remove: EndpointSlice[] }): void {
   for (const made of plan.create.splice(0)) {
     const at = plan.remove.findIndex(({ addressType }) => addressType === made.addressType);

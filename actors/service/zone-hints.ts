@@ -15,7 +15,7 @@ export function wantsZoneHints({ metadata: { annotations = {} } }: Service): boo
   return mode === 'Auto' || mode === 'auto';
 }
 
-/** Returns a node's zone and allocatable CPU; undefined if the node does not count. */
+/** Returns a node's zone and allocatable CPU; undefined if the node is excluded from the zone capacity calculation. */
 export function nodeZoneCapacity({
   metadata: { labels = {} },
   status,

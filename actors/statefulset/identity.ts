@@ -90,8 +90,9 @@ export function buildStatefulClaims(set: StatefulSet, ordinal: number): Persiste
 }
 
 /**
- * Returns the ownerReferences that persistentVolumeClaimRetentionPolicy requires for a claim: its Pod if that is
- * surplus, the set, or neither. Undefined if the claim has these owners already, or belongs to another object.
+ * Returns the ownerReferences that persistentVolumeClaimRetentionPolicy requires for a claim: the claim's Pod if that
+ * Pod is being scaled away, the StatefulSet, or neither. Returns undefined if the claim has these owners already, or
+ * belongs to another object.
  */
 export function desiredClaimOwners(
   set: StatefulSet,

@@ -37,13 +37,13 @@ function planSteps(facts: StatefulSetInput, { nowMs }: PlanContext): StatefulSet
   const { history, newest, collisionCount } = recorded;
   if (recorded.intents.length > 0) return { state: 'recording', intents: recorded.intents };
   if (newest === undefined) {
-    // Another object has the revision's name: the collision is stored before the next name is tried.
+    // Another object has the revision's name, so store the new collisionCount before trying the next name.
     const status = { ...(set.status ?? { replicas: 0 }), collisionCount };
     return isDeleting ? { state: 'ending', intents: [] } : { state: 'recording', intents: [], status };
   }
   const current = history.find(({ metadata }) => metadata.name === set.status?.currentRevision) ?? newest;
   const { next, wakeAfterMs } = statusOf(set, { owned, current, newest, nowMs });
-  // The status alone records which template the lower ordinals have, so it is stored first.
+  // Write the status first, because it is the only record of which template the Pods with lower ordinals have.
   if (!deepEqual(essence(set.status), essence(next))) return { state: 'recording', intents: [], status: next };
   const rest = {
     status: deepEqual(set.status, next) ? undefined : next,
@@ -60,7 +60,7 @@ function planSteps(facts: StatefulSetInput, { nowMs }: PlanContext): StatefulSet
   return { ...rest, state: 'idle', intents: old.length > 0 ? [{ kind: 'deleteRevisions', revisions: old }] : [] };
 }
 
-/** Warnings about claims that the retention policy should delete, and cannot. */
+/** Returns warnings about claims that the retention policy should delete but cannot. */
 function conflictsOf({ set, claimOf }: StatefulSetInput, pods: readonly Pod[]): PlannedEvent[] {
   const { whenDeleted, whenScaled } = set.spec?.persistentVolumeClaimRetentionPolicy ?? {};
   if (whenDeleted !== 'Delete' && whenScaled !== 'Delete') return [];
@@ -97,7 +97,9 @@ function claimsOf(set: StatefulSet, pods: readonly Pod[]): { owned: Pod[]; adopt
   return claims;
 }
 
-/** Returns the part of the status that must be stored before Pods are created or deleted because of it. */
+/**
+ * Returns the part of the StatefulSet's status that must be stored before any Pods are created or deleted based on it.
+ */
 function essence(status: StatefulSetStatus | undefined): unknown {
   return [status?.currentRevision, status?.updateRevision, status?.collisionCount];
 }

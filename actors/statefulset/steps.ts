@@ -156,9 +156,9 @@ function newPod(scene: StatefulSetStepContext, ordinal: number): StatefulPodToCr
 }
 
 /**
- * Returns true if a missing Pod is recreated with the template from before the rollout. With a partition, that alone
- * decides. Without one, the Pods that still have the old template show how far the rollout has got, and a stuck rollout
- * must not spread to a lost Pod.
+ * Returns true if a missing Pod is recreated with the template from before the rollout. If a partition is set, the
+ * partition alone decides. Otherwise the Pods that still have the old template show how far the rollout has progressed,
+ * so that a stuck rollout does not spread to the recreated Pod.
  */
 function isBeforeRollout(scene: StatefulSetStepContext, ordinal: number): boolean {
   const { set, pods, current, newest } = scene;
@@ -197,8 +197,8 @@ function shrink(scene: StatefulSetStepContext, { surplus }: Ranks): Steps {
 }
 
 /**
- * Updates Pods from the highest ordinal down to the partition. Pods that are not ready anyway do not count as a loss, but they too wait
- * until the Pods that were replaced before them are available: the new template may be worse.
+ * Updates Pods from the highest ordinal down to the partition. Replacing an unready Pod does not reduce availability,
+ * but it still waits until the previously replaced Pods are available, because the new template may be worse.
  */
 function update(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Steps {
   const { updateStrategy, replicas = 1 } = scene.set.spec ?? {};
@@ -213,7 +213,7 @@ function update(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Ste
   let isBehind = false;
   for (let ordinal = end - 1; ordinal >= first + partition; ordinal -= 1) {
     const pod = kept.get(ordinal);
-    // All Pods exist, or `fill` waits for a claim.
+    // A Pod can be missing here only while `fill` waits for its claim.
     if (pod === undefined) break;
     if (isUpdated(pod)) continue;
     isBehind = true;

@@ -66,8 +66,8 @@ export interface VolumeClaimInput {
   /** The node that the scheduler chose. */
   node: Node | undefined;
   /**
-   * The nodes through which the driver creates and expands volumes when no sidecar does. Undefined if another
-   * provisioner is responsible, or none.
+   * The nodes through which the CSI driver is called to create and expand volumes, if no sidecar does so. Undefined if
+   * another provisioner, or no provisioner, is responsible.
    */
   maker?: { readonly create?: string | undefined; readonly expand?: string | undefined };
   /** True if scheduled Pods use the claim. This matters when the claim is being deleted. */
@@ -168,10 +168,11 @@ function planUnbound({
     return pending(normal('FailedBinding', message));
   }
   const { provisioner } = storageClass;
-  // Populators such as VolSync fill their own volume and then bind it to the claim, so do not provision an empty one.
+  // Volume populators such as VolSync fill their own volume and then bind it to the claim, so do not provision an empty
+  // volume.
   if (claimDataSourceOf(claim)?.kind === 'other')
     return pending(normal('Provisioning', 'Assuming an external populator will provision the volume'));
-  // The volume that the scheduler found has been taken meanwhile.
+  // The volume that the scheduler found has meanwhile been bound to another claim.
   if (provisioner === NO_PROVISIONER && chosen !== undefined)
     return { state: 'pending', intents: [{ kind: 'forgetNode' }] };
   if (provisioner === NO_PROVISIONER)

@@ -29,7 +29,7 @@ import { isOwnAttachment } from './calls.ts';
  */
 export const FORCE_DETACH_MS = 360_000;
 
-/** The informers from which attachments are decided. */
+/** The informers that the attach/detach controller reads. */
 interface AttachmentInformers {
   informers: ControllerContext['informers'];
   attachments: Informer<VolumeAttachment>;
@@ -129,7 +129,7 @@ async function attach(
     (given.get(name) ?? node) !== node ||
     attachments.list().some(({ spec }) => spec.source.persistentVolumeName === name && spec.nodeName !== node);
   if (isForOneNode(accessModes) && isElsewhere) {
-    // The deletion of the other attachment requeues this Pod's volume.
+    // This Pod's volume is requeued when its VolumeAttachment on another node is deleted.
     const why = "Volume is already exclusively attached to one node and can't be attached to another";
     const message = `Multi-Attach error for volume "${name}" ${why}`;
     const note = { type: 'Warning', reason: 'FailedAttachVolume', message } as const;
@@ -184,7 +184,7 @@ function handleOf({ metadata, spec }: VolumeAttachment, node: Node | undefined):
   return handles.find((handle) => attachmentName({ driver, handle, node: nodeName }) === metadata.name) ?? '';
 }
 
-/** Calls `look` for each attachment that a change may concern. */
+/** Calls `look` with the key of each volume attachment that must be reconciled after a watch event. */
 function follow(copies: AttachmentInformers, look: (key: string) => void): void {
   const { informers, attachments, volumes, claims, given } = copies;
   const lookAt = (pod: Pod): void => {

@@ -68,8 +68,8 @@ export function chooseCsiDriverNode(
     const node = informers.nodes.get(undefined, name);
     return node !== undefined && isNodeInAllowedTopologies(of.allowed, node);
   };
-  // Prefer a server for replicated volumes: agents may create and delete them only if no server can
-  // (src/volumes/records/records.ts).
+  // For replicated volumes, prefer a server node: agent nodes may create and delete such volumes only if no server node
+  // can (src/volumes/records/records.ts).
   const isServer = (name: string): boolean =>
     informers.nodes.get(undefined, name)?.metadata.labels?.[SERVER_NODE_LABEL] !== undefined;
   const server = of.driver === REPLICATED_VOLUME_DRIVER ? able.find((name) => isServer(name)) : undefined;

@@ -92,7 +92,7 @@ export async function provisionCsiVolume(
   if (!answer.volume?.volumeId) throw new Error(`the driver ${driver} gave no id of the volume that it made`);
   const { volumeId, capacityBytes, volumeContext, contentSource, accessibleTopology } = answer.volume;
   if (source !== undefined && !contentSource) {
-    // The claim must never get an empty volume in place of its data.
+    // Delete the new volume: a claim with a data source must never get an empty volume in place of its data.
     await callDriver(context, { node, driver, method: 'DeleteVolume', request: { volumeId, secrets } });
     throw new Error(`the driver ${driver} has made an empty volume, and not one with the content of its dataSource`);
   }

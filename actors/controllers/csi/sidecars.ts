@@ -1,6 +1,7 @@
 /**
- * Decides for each CSI driver whether its own sidecars or the leader call it. Only objects that an administrator controls count: the
- * CSIDriver, the definition of VolumeSnapshots, and Leases in kube-system. Pure.
+ * Decides for each CSI driver whether its own sidecars or the leader call it. The decision uses only objects that an
+ * administrator controls: the CSIDriver, the CustomResourceDefinition of VolumeSnapshots, and Leases in kube-system.
+ * Pure.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { CSI_DRIVERS, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';

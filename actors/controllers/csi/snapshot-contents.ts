@@ -143,10 +143,10 @@ export function createContentReconciler(
 /** Returns true if the driver has something to do for this content. */
 function needsDriverCall({ metadata, spec, status }: VolumeSnapshotContent): boolean {
   const { deletionTimestamp, annotations = {}, finalizers = [] } = metadata;
-  // A snapshot that was deleted before it was taken no longer needs to be taken.
+  // If the VolumeSnapshot was deleted before the driver created the snapshot, the snapshot is no longer needed.
   const isVain = annotations[SNAPSHOT_DELETING_ANNOTATION] !== undefined && spec.source.snapshotHandle === undefined;
   if (deletionTimestamp === undefined) return status?.readyToUse !== true && !isVain;
-  // A deleted content is retained for as long as its VolumeSnapshot exists.
+  // A VolumeSnapshotContent that is being deleted is retained for as long as its VolumeSnapshot exists.
   const isUnbound = spec.source.snapshotHandle !== undefined && (spec.volumeSnapshotRef.uid ?? '') === '';
   return (
     finalizers.includes(SNAPSHOT_CONTENT_FINALIZER) &&
@@ -248,7 +248,8 @@ async function create(duty: SnapshotStepContext, content: VolumeSnapshotContent,
     parameters: Object.fromEntries(parameters),
     secrets: await readCsiSecret(context, snapshotClass && snapshotSecretOf(snapshotClass, content)),
   };
-  // Mark the content first, so that a later deletion knows that the driver may hold a snapshot for it.
+  // Annotate the VolumeSnapshotContent before calling the driver, so that a later deletion knows that the driver may
+  // hold a snapshot for it.
   if (content.metadata.annotations?.[SNAPSHOT_CREATING_ANNOTATION] === undefined)
     await patch(duty, content, { metadata: { annotations: { [SNAPSHOT_CREATING_ANNOTATION]: 'yes' } } });
   const done = () => patch(duty, content, { metadata: { annotations: { [SNAPSHOT_CREATING_ANNOTATION]: null } } });

@@ -91,7 +91,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
       if (snapshot === undefined) return;
       const of = snapshotContentNameOf(snapshot);
       const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: of });
-      // The entry is removed when the content is deleted.
+      // The map entry is removed when the VolumeSnapshotContent is deleted.
       if (content !== undefined) bound.set(of, objectCacheKey(snapshot));
       const trouble = await reconcileSnapshot(duty, snapshot, content);
       if (trouble !== undefined) loop.lookAfter(key, retryAfterMs(context, trouble));
@@ -103,7 +103,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
       const isNext = isOurs && (await reconcileContent(duty, content));
       const { volumeSnapshotRef: of } = content.spec;
       if (isOurs) enqueue('snapshot', `${of.namespace}/${of.name}`);
-      // If the content was just written, its watch event requeues it.
+      // If the VolumeSnapshotContent was just written, its watch event requeues it.
       if (!isNext) await contents.serve(duty, content);
     }
   };
@@ -368,7 +368,7 @@ async function bindContent(
   })) as VolumeSnapshotContent;
 }
 
-/** Copies the content's status into the snapshot's status. */
+/** Copies the status of the VolumeSnapshotContent into the status of the VolumeSnapshot. */
 async function showContent(
   duty: SnapshotStepContext,
   snapshot: VolumeSnapshot,
@@ -461,7 +461,7 @@ async function endSnapshot(
   await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
 }
 
-/** Annotates a content to allow the deletion of its data. Returns true if the annotation is new. */
+/** Annotates a VolumeSnapshotContent to allow the deletion of its data. Returns true if the annotation is new. */
 async function markDeleted(
   { context, term }: SnapshotStepContext,
   { metadata }: VolumeSnapshotContent,
@@ -473,7 +473,7 @@ async function markDeleted(
   return true;
 }
 
-/** Reconciles a content as snapshot-controller does. Returns true if that changed the content. */
+/** Reconciles a VolumeSnapshotContent as snapshot-controller does. Returns true if the object was changed. */
 async function reconcileContent(duty: SnapshotStepContext, content: VolumeSnapshotContent): Promise<boolean> {
   const { context, term } = duty;
   const { metadata, spec } = content;
@@ -487,7 +487,8 @@ async function reconcileContent(duty: SnapshotStepContext, content: VolumeSnapsh
   if (uid === '') return false;
   const snapshot = await findStoredObject<VolumeSnapshot>(context.client, SNAPSHOTS, { namespace, name });
   if (snapshot?.metadata.uid === uid) return false;
-  // The content itself remains until a user deletes it, because a missing snapshot may be restored from a backup.
+  // The VolumeSnapshotContent itself remains until a user deletes it, because its missing VolumeSnapshot may be
+  // restored from a backup.
   return await markDeleted(duty, content);
 }
 

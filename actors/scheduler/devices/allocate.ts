@@ -125,7 +125,7 @@ class Search {
     });
   }
 
-  /** Allocates the request at this index and all after it. */
+  /** Allocates devices for the request at this index and for all later requests. */
   #from(at: number): boolean {
     const next = this.#requests[at];
     if (next === undefined) return true;
@@ -266,7 +266,8 @@ function resultOf({ option, device }: Pick): NonNullable<NonNullable<AllocationR
 }
 
 /**
- * Returns the configuration of an allocation. That of the DeviceClasses comes first, so that the claim's overrides it.
+ * Returns the device configuration of an allocation. The DeviceClasses' configuration comes first, so that the claim's
+ * configuration overrides it.
  */
 function configOf(
   { spec }: ResourceClaim,
@@ -290,8 +291,8 @@ function configOf(
 }
 
 /**
- * Constraints on the devices of one claim: an attribute must be equal or distinct, checked as devices are chosen one by one.
- * Pure.
+ * A constraint on the devices of one ResourceClaim: an attribute must be equal, or distinct, across them. It is checked
+ * as devices are chosen one by one. Pure.
  */
 class Constraint {
   readonly #requests: readonly string[];

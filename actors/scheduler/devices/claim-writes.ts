@@ -15,7 +15,8 @@ import { CLAIM_CONSUMERS_MAX, type DeviceTracker } from './devices.ts';
 
 export interface ResourceClaimWriter {
   /**
-   * Reserves the claims, and returns the bindings whose claims were all reserved. `failed` is called for the others.
+   * Reserves the ResourceClaims, and returns the bindings whose claims were all reserved. `failed` is called for each
+   * remaining binding.
    */
   reserve(
     bindings: readonly PodBinding[],
@@ -72,8 +73,9 @@ export function createClaimWriter(setup: {
   };
 
   /**
-   * Each write is conditional on one version of its claim, so the response to a retry shows whether an earlier attempt
-   * took effect or never will. A new leader starts with all writes of the previous one, so it need not resolve them.
+   * Each write is conditional on one resourceVersion of its claim, so the response to a retry shows whether an earlier
+   * attempt took effect or never will. A new leader has applied all writes of the previous leader, so it need not
+   * resolve them.
    */
   const write = async (users: Users, errand: LeaderWriteContext): Promise<Map<PodInfo, Error>> => {
     const onDoubt = (error: unknown): void =>

@@ -1,6 +1,6 @@
 /**
- * Tracks which device is allocated to which claim. It includes stored allocations, written ones that the watch has not
- * delivered yet, and decided ones that are not written yet.
+ * Tracks which device is allocated to which ResourceClaim. It includes stored allocations, allocations that are written
+ * but not yet delivered by the watch, and allocations that are decided but not yet written.
  * Owns: the device accounting. Pure; device-informers.ts feeds it.
  * Read next: allocate.ts (the devices that exist, the choice of devices), claim-writes.ts (the writes).
  */
@@ -147,7 +147,10 @@ export class DeviceTracker implements DeviceInventory {
     this.#sent.add(podUid);
   }
 
-  /** Ends the plan of a Pod whose claims are written or were refused; `setClaim` has recorded the written ones. */
+  /**
+   * Drops the planned device allocation of a Pod whose claim writes have succeeded or were rejected. `setClaim` has
+   * already recorded the claims that were written.
+   */
   settled(podUid: string): void {
     this.#sent.delete(podUid);
     this.#forget(podUid);

@@ -1,11 +1,14 @@
-/** Prefers nodes on which CPU and memory fill up evenly, so that neither is left over. */
+/**
+ * Prefers nodes on which CPU and memory are used in equal proportion, so that one does not run out while much of the
+ * other is unused.
+ */
 import type { SchedulerPlugin } from '../framework.ts';
 
 export const balancedAllocationPlugin: SchedulerPlugin = {
   name: 'NodeResourcesBalancedAllocation',
   remembered: ['score'],
   score: ({ requests, wants }) => {
-    // Best-effort Pods would all be sent to the same node.
+    // Skip this score for a Pod without resource requests, since it would send all such Pods to the same node.
     if (wants.length === 0) return undefined;
     const [moreCpu = 0, moreMemory = 0] = [requests['cpu'], requests['memory']];
     return {

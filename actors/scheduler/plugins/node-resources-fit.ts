@@ -1,6 +1,6 @@
 /**
- * Requires that a node has the requested resources free. By default the emptier node scores higher, for bin packing the fuller
- * one.
+ * Requires that a node has the requested resources free. By default an emptier node scores higher; with bin packing a
+ * fuller node does.
  */
 import { formatBinaryQuantity } from '#src/api/quantity.ts';
 import { canonicalQuantity } from '#src/api/scalars.ts';

@@ -37,7 +37,7 @@ export const nodeVolumeLimitsPlugin: SchedulerPlugin = {
         if (limits.length === 0) return undefined;
         const attached = volumesOn(node, storage);
         const isFull = limits.some(({ name, allocatable }) => {
-          // A volume that is already attached for another Pod does not count again.
+          // A volume that is already attached for another Pod is not counted twice against the node's limit.
           const more = [...wanted].filter(([volume, driver]) => driver === name && !attached.has(volume)).length;
           return more > 0 && countOf(attached, name) + more > (allocatable?.count ?? Infinity);
         });

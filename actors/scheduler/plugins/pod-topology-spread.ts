@@ -68,7 +68,7 @@ export const podTopologySpreadPlugin: SchedulerPlugin = {
   },
   mayHelp: (_pod, change) =>
     change.type === 'node' ||
-    // The node's domain may be gone with it, and may have been the emptiest.
+    // Deleting a node may remove its topology domain, which may have been the domain with the fewest Pods.
     change.type === 'nodeGone' ||
     change.type === 'podGone' ||
     change.type === 'podPlaced' ||
