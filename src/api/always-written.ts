@@ -12,7 +12,10 @@ type Json = Record<string, unknown>;
 
 interface Member {
   name: string;
-  /** The value to write; undefined: the field may be absent, and only its content is completed. */
+  /**
+   * Creates the field's empty value. If undefined, the field may be absent, and only the fields inside it are filled
+   * in.
+   */
   empty: (() => unknown) | undefined;
   /** The value that the field implies when it is absent. */
   implied: string | undefined;
@@ -23,9 +26,9 @@ interface Member {
 }
 
 /**
- * Values that earlier releases stored for absent fields, although Kubernetes does not. Stored objects keep them, so any
- * comparison of two specs must treat both forms as equal. Otherwise the next apply of an unchanged manifest would
- * restart Pods, or be rejected.
+ * Default values that earlier releases stored for absent fields, although Kubernetes does not. Stored objects keep
+ * these values, so any comparison of two specs must treat an absent field and its default as equal. Otherwise the next
+ * apply of an unchanged manifest would restart Pods, or be rejected.
  */
 const IMPLIED: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'io.k8s.api.core.v1.TopologySpreadConstraint': { nodeAffinityPolicy: 'Honor', nodeTaintsPolicy: 'Ignore' },

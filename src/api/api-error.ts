@@ -5,7 +5,7 @@
 import { Fault } from '#src/base/fault.ts';
 
 export type StatusReason =
-  /** Kubernetes has no reason for an error that no handler expected; its code is 500. */
+  /** The empty reason, which Kubernetes uses for an error that no handler expected. Its HTTP code is 500. */
   | ''
   | 'BadRequest'
   | 'Unauthorized'
@@ -38,7 +38,7 @@ export interface StatusCause {
 export interface StatusDetails {
   name?: string;
   group?: string;
-  /** The plural resource, except for 422 where it is the kind. */
+  /** The plural resource name, or the kind if the status code is 422. */
   kind?: string;
   uid?: string;
   causes?: StatusCause[];

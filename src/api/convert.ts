@@ -37,8 +37,8 @@ export function convertToStored(from: ApiKind, object: KubeObject): KubeObject {
     return whole(CORE_EVENT, toCoreV1(object as EventsV1Event));
   if (isAutoscalerV1(from)) {
     const stored = hpaToV2(object as AutoscalerV1);
-    // A v1 object without a target gets the default of v2. Defaulting of v1 cannot set it, since the annotations may hold other
-    // metrics.
+    // An autoscaling/v1 object without a target gets the v2 default. The v1 defaulting cannot set it, since the
+    // annotations may hold other metrics.
     defaultAutoscalerV2(stored);
     return whole(AUTOSCALER_V2, stored);
   }

@@ -1,7 +1,7 @@
 /**
- * Records user edits to a propagated copy of an object, which are meant for all clusters. An edit is recorded on the
- * copy in the same write, so that it is not lost if the object changes elsewhere at that moment, or if this cluster is
- * cut off from the others.
+ * Records user edits to an object that a federation has propagated to this cluster (a "copy"). Such edits are meant for
+ * all clusters. An edit is recorded on the copy in the same write, so that it is not lost if the object changes
+ * elsewhere at that moment, or if this cluster is cut off from the other clusters.
  */
 import { typeNameOf } from './kinds.ts';
 import { deepEqual, type KubeObject } from './object.ts';
@@ -10,14 +10,14 @@ import { computeStrategicMergePatch } from './patch/strategic-difference.ts';
 import { COPY_EDITS_ANNOTATION, FEDERATION_MANAGER, OWNER_CLUSTER_LABEL } from './well-known.ts';
 
 /**
- * The maximum size of the edits recorded on a copy, which a long-disconnected cluster may reach. Older edits are then
- * merged into one.
+ * The maximum size of the edits recorded on a propagated object, which a long-disconnected cluster may reach. Older
+ * edits are then merged into a single edit.
  */
 const CHANGES_CHARS_MAX = 64 * 1024;
 
 /**
- * The kinds whose copies users can edit. For other kinds the server adds more than defaults, which would be mistaken
- * for user edits.
+ * The kinds whose propagated copies in a federation can be edited by users. For other kinds the API server adds more
+ * than defaults, which would be mistaken for user edits.
  */
 export const EDITABLE_COPY_KINDS: ReadonlySet<string> = new Set([
   'Deployment',
@@ -30,9 +30,9 @@ export const EDITABLE_COPY_KINDS: ReadonlySet<string> = new Set([
 ]);
 
 export interface PropagatedCopyEdit {
-  /** The resourceVersion of the copy before this edit. */
+  /** The resourceVersion of the propagated object before this edit. */
   id: string;
-  /** The edit as a strategic merge patch. If absent, the whole copy is the desired state. */
+  /** The edit as a strategic merge patch. If absent, the entire propagated object is the desired state. */
   patch?: Record<string, unknown>;
 }
 
@@ -47,7 +47,7 @@ export function recordedCopyEdits({ metadata }: KubeObject): PropagatedCopyEdit[
   }
 }
 
-/** Returns the edits that follow the one with this id. */
+/** Returns the edits that follow the edit with this id. */
 export function copyEditsAfter(changes: PropagatedCopyEdit[], id: string | undefined): PropagatedCopyEdit[] {
   return changes.slice(changes.findIndex((one) => one.id === id) + 1);
 }
@@ -69,8 +69,8 @@ interface Fields {
 }
 
 /**
- * Computes the edits annotation that a copy has after a write; undefined for none. The federation itself writes the id
- * up to which all clusters have received the edits, and later edits stay recorded.
+ * Computes the annotation that lists the user edits of a propagated object after a write; undefined if there are none.
+ * The federation writes the id of the last edit that all clusters have received, and later edits stay recorded.
  */
 export function nextCopyEditsAnnotation(
   old: KubeObject,
@@ -80,7 +80,7 @@ export function nextCopyEditsAnnotation(
   const [before, sent] = [old, object].map(({ metadata }) => metadata?.annotations?.[COPY_EDITS_ANNOTATION]);
   const changes = recordedCopyEdits(old);
   if (manager === FEDERATION_MANAGER) {
-    // A federation write that was planned before an edit was recorded keeps the record.
+    // If the federation planned its write before a user edit was recorded, the recorded edit is preserved.
     if (sent === undefined) return homeOf(object) === homeOf(old) ? before : undefined;
     if (sent === before || sent.startsWith('[')) return sent;
     const left = copyEditsAfter(changes, sent);
@@ -88,8 +88,8 @@ export function nextCopyEditsAnnotation(
   }
   const from = editableFieldsOf(old);
   const to = editableFieldsOf(object);
-  // Record a scale request even if it equals the copy's current replicas, because that number is meant for all
-  // clusters.
+  // Record a scale request even if it equals the propagated object's current replicas, because the requested number is
+  // meant for all clusters.
   const same = isScaled ? { spec: { replicas: (to['spec'] as { replicas?: number }).replicas } } : undefined;
   const patch = deepEqual(from, to)
     ? same

@@ -49,7 +49,7 @@ export function nextCronTime(schedule: CronSchedule, afterMs: number, zone = 'UT
 }
 
 /**
- * Returns the minutes until the next of these minutes, or until the next full hour, when daylight saving time may
+ * Returns the minutes until the next scheduled minute, or until the next full hour, when daylight saving time may
  * change.
  */
 function minutesUntil(minutes: ReadonlySet<number>, minute: number): number {

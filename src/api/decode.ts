@@ -24,8 +24,8 @@ export interface DecodeOptions {
   /** Duplicate keys that parseStrictJson found. */
   duplicates?: readonly string[];
   /**
-   * Keeps the fields exactly as they were sent, without dropping empty ones or adding zeros: a manager owns what its
-   * configuration names.
+   * If true, the fields are kept exactly as they were sent, without dropping empty fields or adding zero values,
+   * because a field manager owns exactly what its apply configuration names.
    */
   asGiven?: boolean;
   /**
@@ -41,8 +41,8 @@ export interface DecodeOptions {
    */
   words?: 'decoder' | 'converter';
   /**
-   * The stored object from which the value was derived. A scalar that it has at the same path is accepted, even if it
-   * would be rejected today.
+   * The stored object from which the value was derived. A scalar that the stored object already has at the same path is
+   * accepted, even if it would be rejected in a new object.
    */
   stored?: unknown;
 }
@@ -160,15 +160,15 @@ class Decoder {
     const { name } = field;
     if (name !== 'items' && name !== 'additionalProperties' && name !== 'additionalItems')
       return this.#field(field, value);
-    // Validation refuses a list of schemas.
+    // Accept a list of schemas here; validation rejects it later.
     if (name === 'items' ? Array.isArray(value) : typeof value === 'boolean') return value;
     const unknown = this.unknown.length;
     const depth = this.#path.length;
     try {
       return this.struct(requireTypeSchema(SCHEMA), value);
     } catch (error) {
-      // Earlier releases stored any value here, and such a definition must remain patchable. Validation rejects a new
-      // one.
+      // Earlier releases stored any value here, and such a CustomResourceDefinition must remain patchable. Validation
+      // rejects such a value if it is new.
       if (this.#isBody || name === 'items' || !(error instanceof ScalarProblem)) throw error;
       return value;
     } finally {
@@ -307,9 +307,9 @@ export function isOmittedWhenEmpty(field: FieldSchema, value: unknown): boolean 
 }
 
 /**
- * The value that Go writes for an absent plain field without `omitempty`, so that readers can rely on the interfaces of
- * objects/. Lists and maps are empty where Go writes null, which makes them equal to what protobuf can express. Structs stay
- * absent, since some of them are pointers.
+ * Returns the value that Go writes for an absent non-pointer field without `omitempty`, so that readers can rely on the
+ * TypeScript interfaces in objects/. Lists and maps are empty where Go writes null, which matches what protobuf can
+ * express. Structs stay absent, since some of them are pointers.
  */
 function zeroOf(field: FieldSchema): unknown {
   if (!field.required || field.omitEmpty || field.pointer) return undefined;

@@ -1,4 +1,7 @@
-/** The default StorageClass. A claim gets it when it is created or, while it waits for a volume, when one appears (KEP-3333). */
+/**
+ * Finds the default StorageClass. A claim gets this class when the claim is created or, if it is still waiting for a
+ * volume, when a default class appears (KEP-3333).
+ */
 import type { KubeObject } from './object.ts';
 import type { PersistentVolumeClaim } from './objects/storage.ts';
 import { BETA_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION } from './well-known.ts';
@@ -17,8 +20,8 @@ export function defaultStorageClassName(classes: readonly KubeObject[]): string 
 }
 
 /**
- * Returns true if a claim leaves its class unset. An empty name does not count, because it explicitly requests a volume
- * without a class.
+ * Returns true if a claim leaves its storage class unset. An empty name is not unset, because it explicitly requests a
+ * volume without a class.
  */
 export const hasUnsetStorageClass = ({ metadata, spec }: PersistentVolumeClaim): boolean =>
   spec?.storageClassName === undefined && metadata.annotations?.[BETA_CLASS_ANNOTATION] === undefined;

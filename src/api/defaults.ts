@@ -126,7 +126,7 @@ function defaultServicePort(port: ServicePort): void {
 function defaultNamespace(namespace: Namespace): void {
   const name = namespace.metadata?.name;
   namespace.metadata ??= {};
-  // No client can choose another value, since selectors of namespaces rely on this label (KEP-2161).
+  // Always overwrite the Namespace's name label, since namespace selectors rely on its value (KEP-2161).
   if (name !== undefined && name !== '') {
     namespace.metadata.labels = { ...namespace.metadata.labels, [NAMESPACE_NAME_LABEL]: name };
   }

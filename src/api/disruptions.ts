@@ -24,8 +24,8 @@ export const SCALABLE_OWNER_KINDS: Readonly<Record<string, string>> = {
 export const DISRUPTED_POD_TIMEOUT_MS = 2 * 60_000;
 
 /**
- * The replica count of the topmost owner of a Pod. The direct owner would not do, since a ReplicaSet is scaled during a
- * rollout.
+ * The replica count of the topmost owner of a Pod. The direct owner's count is unsuitable, since a ReplicaSet is scaled
+ * during a rollout.
  */
 export interface OwnerScale {
   uid: string;
@@ -96,7 +96,7 @@ function countOf(value: IntOrString, total: number): number {
   return resolvePercent(value, total, 'up') ?? 0;
 }
 
-/** The sum of the replicas of all owners; each owner counts once. */
+/** Returns the sum of the replica counts of the Pods' owners. Each owner is counted once. */
 function sumOf(
   pods: readonly Pod[],
   scaleOf: (pod: Pod) => OwnerScale | undefined,

@@ -1,6 +1,7 @@
 /**
- * IPv6 alongside IPv4. Every owner of an IPv4 address in the range of the Pods also has an IPv6 address: the same 32 bits at the
- * end of the cluster's IPv6 range. So no second allocation is needed, and a cluster can be switched over at any time.
+ * Dual-stack addressing. Everything that has an IPv4 address in the Pod range also has an IPv6 address: the same 32
+ * bits at the end of the cluster's IPv6 range. So no second allocation is needed, and a cluster can switch to
+ * dual-stack at any time.
  *
  *   10.64.0.7 in fd00:10:64::/64  →  fd00:10:64::a40:7
  */

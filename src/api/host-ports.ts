@@ -2,7 +2,7 @@
 import type { Pod } from './objects/pod.ts';
 
 /**
- * Returns the host ports of a Pod's containers and sidecars. Other init containers do not count, since they exit before
+ * Returns the host ports of a Pod's containers and sidecars. Other init containers are ignored, since they exit before
  * a conflict could matter.
  */
 export function hostPortsOf({ spec }: Pod): string[] {

@@ -272,9 +272,7 @@ const FIRST_ROWS: readonly KindRow[] = [
   },
 ];
 
-/**
- * The API groups in the order of Kubernetes' discovery. Of two resources with the same name, clients take the first.
- */
+/** The API groups in the order of Kubernetes' discovery. If two resources have the same name, clients use the first. */
 const GROUP_ORDER: readonly string[] = [
   '',
   'apiregistration.k8s.io',

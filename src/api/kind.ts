@@ -23,7 +23,7 @@ export interface Subresource {
 }
 
 /**
- * The operations for a custom resource, for which built-in kinds use the type table. They are created in
+ * The operations on a custom resource, which replace the type table that built-in kinds use. They are implemented in
  * src/api/custom.
  */
 export interface CustomResourceType {
@@ -64,9 +64,13 @@ export interface CustomResourceType {
   decode(value: unknown, options: DecodeOptions): DecodeResult;
   /** Applies the schema's defaults to the object in place. */
   applyDefaults(object: KubeObject): void;
-  /** Converts a stored object of any version to this one, prunes and defaults it. It may change its argument. */
+  /**
+   * Converts a stored object of any version to this version, then prunes and defaults it. It may change its argument.
+   */
   fromStored(stored: KubeObject): KubeObject;
-  /** As fromStored, for an object of another version that has not been stored; it does not change its argument. */
+  /**
+   * Like `fromStored`, but for an object of another version that has not been stored. It does not change its argument.
+   */
   fromWritten(object: KubeObject): KubeObject;
   toStored(object: KubeObject): KubeObject;
   /** Validates an object. `current` is undefined for a create. */
@@ -111,7 +115,10 @@ export interface ApiKind {
    * Events) have the same prefix.
    */
   readonly storagePrefix: string;
-  /** The kind in whose form objects are stored, when it is another (events.k8s.io/v1 Event is stored as v1). */
+  /**
+   * The kind as which objects are stored, if it differs from this kind. For example, an events.k8s.io/v1 Event is
+   * stored as a v1 Event.
+   */
   readonly storedAs: { readonly apiVersion: string; readonly kind: string };
   /** Paths for field selectors, apart from metadata.name and metadata.namespace, which all kinds have. */
   readonly selectableFields: readonly string[];
@@ -143,7 +150,7 @@ export interface KindRow {
   /** The supported verbs; by default all. */
   readonly verbs?: readonly ApiVerb[];
   readonly subresources?: readonly Subresource[];
-  /** The prefix of the storage keys. By default there is none for the core group, and the group's name for others. */
+  /** The prefix of the storage keys. The default is the group's name, or no prefix for the core group. */
   readonly storagePrefix?: string;
   readonly storedAs?: ApiKind['storedAs'];
   readonly selectableFields?: readonly string[];

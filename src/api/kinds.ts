@@ -128,7 +128,10 @@ export function findKindByName(apiVersion: string, kind: string): ApiKind | unde
   return BY_KIND.get(`${apiVersion} ${kind}`);
 }
 
-/** For each resource that has no controller here, a text that names the missing effect. Keyed by `resource.group`. */
+/**
+ * The resources that have no controller in Kontiki, keyed by `resource.group`. Each value describes the effect that is
+ * therefore missing.
+ */
 export const KINDS_WITHOUT_CONTROLLER: Readonly<Record<string, string>> = {
   'servicecidrs.networking.k8s.io': 'Services get no addresses of it',
 };

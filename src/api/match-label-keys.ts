@@ -1,6 +1,6 @@
 /**
- * When a Pod is created, matchLabelKeys and mismatchLabelKeys become part of the selector next to them, with the values of the
- * Pod's own labels, as in Kubernetes (KEP-3633, KEP-3243). So the scheduler reads only selectors.
+ * Merges matchLabelKeys and mismatchLabelKeys into the adjacent label selector when a Pod is created, using the values
+ * of the Pod's own labels, as in Kubernetes (KEP-3633, KEP-3243). The scheduler therefore reads only selectors.
  */
 import type { PodAffinityTerm } from './objects/placement.ts';
 import type { Pod } from './objects/pod.ts';

@@ -1,6 +1,6 @@
 /**
  * The part of a Pod that every node may see, wherever the Pod runs: enough for packet rules and DNS names. An agent
- * receives its own Pods in full and all others in this form.
+ * node receives its own Pods in full and all other Pods in this reduced form.
  */
 import type { ObjectMeta } from './object.ts';
 import type { Container } from './objects/container.ts';

@@ -14,7 +14,10 @@ const BLOCKS_TRAFFIC = 'BlocksTraffic';
 const PROBLEMS_MAX = 20;
 const TEXT_LENGTH_MAX = 1000;
 
-/** Truncates a list of problems so that it can be stored and sent. The last entry counts those that were left out. */
+/**
+ * Truncates a list of node problems so that it can be stored and sent. The last entry gives the number of problems that
+ * were left out.
+ */
 export function truncateNodeProblems(problems: readonly Problem[]): Problem[] {
   const [first, ...more] = problems.slice(PROBLEMS_MAX - 1);
   if (first === undefined || more.length === 0) return [...problems];
@@ -62,8 +65,8 @@ export const nodeBlocksTraffic = ({ status }: Node): boolean =>
   findCondition(status?.conditions, PROBLEM_CONDITION)?.reason === BLOCKS_TRAFFIC;
 
 /**
- * Returns the nodes that should receive external traffic. If all are blocked it returns all, since some traffic may
- * still pass.
+ * Returns the nodes that should receive external traffic. If every node is blocked, it returns them all, since some
+ * traffic may still pass.
  */
 export function nodesForExternalTraffic(nodes: readonly Node[]): readonly Node[] {
   const sound = nodes.filter((node) => !nodeBlocksTraffic(node));

@@ -21,7 +21,7 @@ export function buildOpenApiPaths(kinds: readonly ApiKind[], root: string): Json
   return Object.fromEntries(openApiPathItems(kinds, root));
 }
 
-/** Yields one path after the other; each is made on demand. */
+/** Yields the OpenAPI paths of the kinds one at a time, building each on demand. */
 export function* openApiPathItems(kinds: readonly ApiKind[], root: string): Generator<[path: string, item: Json]> {
   const [first] = kinds;
   if (first !== undefined) yield [`${root}/`, resourceListItem(first)];

@@ -50,7 +50,7 @@ export function openApiSchemasOfKinds(
   return Object.fromEntries(openApiSchemaItems(kinds, describe));
 }
 
-/** Yields one schema after the other; each is made on demand. */
+/** Yields the OpenAPI component schemas one at a time, building each on demand. */
 export function* openApiSchemaItems(
   kinds: readonly ApiKind[],
   describe: FieldDescriptionLookup,
@@ -69,7 +69,7 @@ export function* openApiSchemaItems(
   yield* itemsOf(makers, [...used, ...always], describe);
 }
 
-/** The given types and all types that they use. */
+/** Returns the OpenAPI schemas of the given types and of all types that they use. */
 export function openApiSchemasOfTypes(
   names: readonly string[],
   describe: FieldDescriptionLookup,
@@ -121,7 +121,7 @@ function componentOf(field: FieldSchema, { name }: Pick<TypeSchema, 'name'>): st
 function structSchema(type: TypeSchema, describe: FieldDescriptionLookup): Schema {
   const properties: Record<string, Schema> = {};
   for (const field of [...type.fields].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-    // A field without a description of its own has that of its type.
+    // A field without its own description uses the description of its type.
     const own = describe(type.name, field.name);
     const component = componentOf(field, type);
     const used = own === undefined && field.shape === 'single' ? component : undefined;
@@ -140,8 +140,8 @@ function structSchema(type: TypeSchema, describe: FieldDescriptionLookup): Schem
 
 /**
  * Replaces an `allOf` wrapper by a plain reference. With `allOf`, `kubectl explain` prints both the field's and the
- * type's description, which are the same here. With a plain reference it prints only the type's, but still lists the
- * field with its own.
+ * type's description, which are the same here. With a plain reference it prints only the type's description, but still
+ * shows the field's description in the field list.
  */
 function plainReference(schema: Schema): Schema {
   const { allOf, ...rest } = schema as { allOf?: Schema[] };

@@ -39,7 +39,7 @@ function defaultPodResources(spec: Partial<PodSpec>): void {
   // need.
   const { containers = [], initContainers = [] } = spec;
   const together = podRequests({ metadata: {}, spec: { containers, initContainers } });
-  // A stored Pod already has its requests and must not gain another, because its spec is immutable.
+  // A stored Pod already has its resource requests and must not gain a new request, because its spec is immutable.
   const mayGain = resources.requests === undefined;
   for (const name of ['cpu', 'memory']) {
     const sample = [...containers, ...initContainers].map((one) => one.resources?.requests?.[name]).find(Boolean);

@@ -45,7 +45,7 @@ interface Check {
   level: 'baseline' | 'restricted';
   /** The first minor version of the policy that has this check. */
   since: number;
-  /** The minor version from which a stricter check replaces this one at the level `restricted`. */
+  /** The minor version from which a stricter check replaces this check at the level `restricted`. */
   sharpenedSince?: number;
   run: (subject: Subject) => PodSecurityViolation | undefined;
 }

@@ -15,7 +15,7 @@ export function podFromTemplate(
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      // With its dash the prefix may be longer than a name can be.
+      // Truncate the prefix, because the owner's name plus a dash may exceed the maximum name length.
       generateName: prefix.slice(0, NAME_LENGTH_MAX),
       namespace: owner.metadata?.namespace ?? '',
       ...(labels === undefined ? {} : { labels: { ...labels } }),

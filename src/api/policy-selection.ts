@@ -1,6 +1,6 @@
 /**
- * Decides which federation PropagationPolicy governs an object. The policy that already governs it comes first, then
- * policies of its namespace, then cluster-wide ones.
+ * Decides which federation PropagationPolicy governs an object. The policy that already governs the object takes
+ * precedence, then policies of the object's namespace, then cluster-wide policies.
  */
 import { controllerOf, deepEqual, type KubeObject } from './object.ts';
 import type { LabelSelector } from './objects/reference.ts';
@@ -86,8 +86,8 @@ export function selectorMatchPrecision(selectors: ResourceSelector[], object: Ku
 }
 
 /**
- * Returns the policy that governs an object. `holder` is the uid of the current policy, which keeps the object unless
- * another may preempt it.
+ * Returns the PropagationPolicy that governs an object. `holder` is the uid of the current policy, which keeps the
+ * object unless another policy may preempt it.
  */
 export function findGoverningPolicy<P extends SelectingPolicy>(
   object: KubeObject,
@@ -116,7 +116,10 @@ export function findGoverningPolicy<P extends SelectingPolicy>(
 
 const priorityOf = (policy: SelectingPolicy): number => policy.spec.priority ?? 0;
 
-/** Returns true if a policy may preempt the current one: it must have `preemption: Always` and take precedence. */
+/**
+ * Returns true if a policy may preempt the object's current policy: it must have `preemption: Always` and take
+ * precedence.
+ */
 function mayTake(policy: SelectingPolicy, held: SelectingPolicy): boolean {
   if (policy === held || policy.spec.preemption !== 'Always') return false;
   if (isNamespaced(policy) !== isNamespaced(held)) return isNamespaced(policy);

@@ -140,7 +140,10 @@ function readField(field: FieldSchema, wire: ProtobufReader, into: Message, dept
   }
 }
 
-/** A list as the value of a map is a message of its own: ExtraValue, Verbs and so on are lists of strings with the number 1. */
+/**
+ * Decodes a list of strings that is the value of a map. Protobuf wraps such a list in its own message (ExtraValue,
+ * Verbs and so on), with the strings in field 1.
+ */
 function stringList(wire: ProtobufReader): string[] {
   const list: string[] = [];
   const items = new ProtobufReader(wire.bytes());

@@ -69,13 +69,16 @@ export function isQuantity(text: string): boolean {
   return text.length <= DIGITS_MAX && QUANTITY.test(text);
 }
 
-/** Kubernetes computes with an int64 up to this many digits, and for binary suffixes up to the second number. */
+/**
+ * The maximum number of digits for which Kubernetes computes a quantity with an int64. A separate limit applies to
+ * binary suffixes.
+ */
 const INT64_DIGITS = 18;
 const INT64_BINARY_DIGITS = 14;
 
 /**
- * Returns true if Kubernetes stores this quantity as it is written. Its parser takes some texts for canonical at a glance, such as
- * `1.125` and `1.500G`, although its formatter would write `1125m` and `1500M`.
+ * Returns true if Kubernetes stores this quantity exactly as it is written. Its parser has a fast path that treats some
+ * texts as canonical, such as `1.125` and `1.500G`, although its formatter would write `1125m` and `1500M`.
  */
 export function keepsSpelling(text: string): boolean {
   const [, , padded = '', fraction = '', , suffix = ''] = QUANTITY.exec(text) ?? [];

@@ -4,7 +4,8 @@ export const REVIEW_VERSIONS = ['v1', 'v1beta1'] as const;
 export type ReviewVersion = (typeof REVIEW_VERSIONS)[number];
 
 /**
- * Returns the first supported version in a webhook's list. Many webhooks list the only one that they can read first.
+ * Returns the first supported review version in a webhook's list. Many webhooks put the only version that they can
+ * actually read first.
  */
 export function reviewVersionOf(versions: readonly string[] | undefined): ReviewVersion {
   for (const version of versions ?? []) {

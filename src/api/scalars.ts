@@ -53,7 +53,10 @@ export function timeFromUnix(seconds: number, micros: number, digits: 0 | 6): st
   return digits === 0 ? `${text}Z` : `${text}.${String(micros).padStart(6, '0')}Z`;
 }
 
-/** The form that Kubernetes stores: `1000m` becomes `1`, and `1.125` stays. @throws ScalarProblem in the words of Kubernetes. */
+/**
+ * Returns a quantity in the form that Kubernetes stores: `1000m` becomes `1`, and `1.125` is unchanged. @throws
+ * ScalarProblem with Kubernetes' message.
+ */
 export function canonicalQuantity(value: string | number | bigint): string {
   const text = String(value).trim();
   if (!isQuantity(text)) {
@@ -71,14 +74,17 @@ export function canonicalBase64(text: string): string {
   throw new ScalarProblem(`illegal base64 data at input byte ${wrong < 0 ? joined.length : wrong}`);
 }
 
-/** Decoding is ten times as fast as a regular expression. It skips blanks and forgives missing padding, which the length shows. */
+/**
+ * Returns true for valid padded base64. It decodes the text, which is ten times as fast as a regular expression. The
+ * decoder skips blanks and accepts missing padding, so the length is checked to detect both.
+ */
 function isPaddedBase64(text: string): boolean {
   if (text.length % 4 !== 0) return false;
   const padding = text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0;
   try {
     return atob(text).length === (text.length / 4) * 3 - padding;
   } catch {
-    return false; // An invalid character.
+    return false; // The text contains a character that is invalid in base64.
   }
 }
 
@@ -103,8 +109,8 @@ export function isGoDuration(text: string): boolean {
 }
 
 /**
- * Kernel settings that a Pod may have without harm to others, each with the minor version of the Pod Security Standards that
- * allows it.
+ * The sysctls that a Pod may set without harming other Pods, each with the minor version of the Pod Security Standards
+ * that first allows it.
  */
 export const SAFE_SYSCTLS: readonly (readonly [sinceMinor: number, name: string])[] = [
   [0, 'kernel.shm_rmid_forced'],

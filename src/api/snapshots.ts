@@ -28,16 +28,19 @@ export const SNAPSHOT_CONTENT_FINALIZER = `${PREFIX}volumesnapshotcontent-bound-
 export const CLAIM_SNAPSHOT_FINALIZER = `${PREFIX}pvc-as-source-protection`;
 
 export const DEFAULT_SNAPSHOT_CLASS_ANNOTATION = `${PREFIX}is-default-class`;
-/** The content annotation that means that CreateSnapshot was called and its result is not stored yet. */
+/** The VolumeSnapshotContent annotation that means that CreateSnapshot was called and its result is not stored yet. */
 export const SNAPSHOT_CREATING_ANNOTATION = `${PREFIX}volumesnapshot-being-created`;
 /**
- * The content annotation that means that its VolumeSnapshot is deleted or terminating, so that the data may be deleted
- * with the content.
+ * The VolumeSnapshotContent annotation that means that its VolumeSnapshot is deleted or terminating, so that the data
+ * may be deleted with the content.
  */
 export const SNAPSHOT_DELETING_ANNOTATION = `${PREFIX}volumesnapshot-being-deleted`;
-/** The prefix of the content annotations (`-name` and `-namespace`) that name the Secret for its deletion. */
+/**
+ * The prefix of the VolumeSnapshotContent annotations (`-name` and `-namespace`) that name the Secret used to delete
+ * the snapshot.
+ */
 export const SNAPSHOT_DELETION_SECRET = `${PREFIX}deletion-secret`;
-/** The content annotation that allows restoring it to a claim with a different volumeMode. */
+/** The VolumeSnapshotContent annotation that allows restoring the snapshot to a claim with a different volumeMode. */
 export const ALLOW_MODE_CHANGE_ANNOTATION = `${PREFIX}allow-volume-mode-change`;
 
 export interface SnapshotError {
@@ -69,7 +72,10 @@ export interface VolumeSnapshotContent extends KubeObject {
     volumeSnapshotRef: ObjectReference;
     volumeSnapshotClassName?: string;
     sourceVolumeMode?: string;
-    /** Exactly one is set: the volume to take a snapshot of, or a snapshot that the driver already has. */
+    /**
+     * The source of the content. Exactly one field is set: the volume to take a snapshot of, or a snapshot that the
+     * driver already has.
+     */
     source: { volumeHandle?: string; snapshotHandle?: string };
   };
   status?: {
@@ -90,10 +96,10 @@ export interface VolumeSnapshotClass extends KubeObject {
   parameters?: Record<string, string>;
 }
 
-/** Returns the name of the content that is created for a snapshot of a claim. */
+/** Returns the name of the VolumeSnapshotContent that is created for a snapshot of a claim. */
 export const generatedSnapshotContentName = ({ metadata }: VolumeSnapshot): string => `snapcontent-${metadata.uid}`;
 
-/** The name of the content that a snapshot has, or is to have. */
+/** Returns the name of the VolumeSnapshotContent that a VolumeSnapshot has or will get. */
 export const snapshotContentNameOf = (one: VolumeSnapshot): string =>
   one.status?.boundVolumeSnapshotContentName ??
   one.spec.source.volumeSnapshotContentName ??

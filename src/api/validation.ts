@@ -1,14 +1,16 @@
 /**
- * Validates objects and reports problems in the words of Kubernetes. Rules get objects that were decoded by type and defaulted, but
- * required fields may still be missing. All rules are made of the basic checks in validation/causes.ts, and run in two passes:
+ * Validates objects and reports problems with Kubernetes' messages. Rules get objects that were decoded by type and
+ * defaulted, but required fields may still be missing. All rules are built from the basic checks in
+ * validation/causes.ts, and run in two passes:
  *
- * 1. The rules of the kind (validation/rules.ts) hold for every write, also for those of Kontiki's own controllers and nodes.
- * 2. The tables by type (validation/fields/) hold for what enters the cluster from outside. They skip Kontiki's own writes, which
- *    are most writes, and are made from stored objects that an earlier release may have accepted.
+ * 1. The rules of the kind (validation/rules.ts) apply to every write, including writes by Kontiki's own controllers
+ *    and nodes.
+ * 2. The tables by type (validation/fields/) apply to writes from outside the cluster. They skip Kontiki's own writes,
+ *    which are the majority, and are derived from stored objects that an earlier release may have accepted.
  *
- * A new check goes into the table of its type, whether it reads one field or several. It goes into the rules of the kind only if it
- * compares an object with its stored version, or if Kontiki's own writes must obey it too. Do not move a check between the passes:
- * that changes the order of the messages, and whose writes are refused.
+ * A new check goes into the table of its type, whether it reads one field or several. It goes into the rules of the
+ * kind only if it compares an object with its stored version, or if Kontiki's own writes must obey it too. Do not move
+ * a check between the passes: that changes the order of the messages, and whose writes are rejected.
  */
 import { withImpliedValues } from './always-written.ts';
 import { ApiError, type StatusCause } from './api-error.ts';
@@ -153,7 +155,8 @@ function addNews(
   const found = new ValidationCauses();
   rule(found, updated);
   if (found.list.length === 0) return;
-  // The list of causes is truncated, so new ones may be missing from it. Report all of them.
+  // The list of validation causes is truncated, so the causes that are new in this update may be missing from it.
+  // Report all causes instead.
   if (found.list.length >= VALIDATION_CAUSES_MAX) {
     causes.list.push(...found.list);
     return;

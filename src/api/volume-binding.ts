@@ -118,7 +118,8 @@ export function isNodeInAllowedTopologies(
 
 /**
  * Finds the smallest available volume that fits the claim and, if `node` is given, is accessible from it. Without
- * `node`, volumes with fewer access modes come first, so that those with more remain for the claims that need them.
+ * `node`, volumes with fewer access modes are preferred, so that volumes with more modes remain for the claims that
+ * need them.
  */
 export function findMatchingVolume(
   claim: PersistentVolumeClaim,

@@ -49,11 +49,14 @@ export const LOCAL_STATUS_ANNOTATION = 'kontiki/status-here';
  * so other clusters' reports about the object are stale.
  */
 export const BINDING_CURRENT_CONDITION = 'Current';
-/** The label on a propagated copy that names the owner cluster, in which the original object was written. */
+/**
+ * The label on an object that a federation has propagated. It names the owner cluster, in which the original object was
+ * written.
+ */
 export const OWNER_CLUSTER_LABEL = 'kontiki/home';
 /**
- * The annotation on a propagated copy that records user edits until all clusters have received them
- * (`src/api/copy-changes.ts`).
+ * The annotation on an object that a federation has propagated. It records user edits until all clusters have received
+ * them (`src/api/copy-changes.ts`).
  */
 export const COPY_EDITS_ANNOTATION = 'kontiki/changes';
 /**

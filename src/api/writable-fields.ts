@@ -12,7 +12,7 @@ const EVERYTHING: readonly MetadataPart[] = ['labels', 'annotations', 'finalizer
 
 /**
  * The metadata that a write of `status` may change, for the kinds that differ from the default. Older kinds allow
- * labels, annotations and finalizers; newer ones allow nothing. It never changes ownerReferences.
+ * labels, annotations and finalizers; newer kinds allow nothing. A status write never changes ownerReferences.
  */
 const BESIDE_STATUS: Record<string, readonly MetadataPart[]> = {
   'v1 Pod': ['labels', 'annotations'],
@@ -35,12 +35,14 @@ export function writableMetadataParts(kind: ApiKind, subresource: string): reado
   return BESIDE_STATUS[`${kind.apiVersion} ${kind.kind}`] ?? EVERYTHING;
 }
 
-/** Paths from the root; `*` matches every item of a list. */
+/** A list of field paths from the object's root; `*` matches every item of a list. */
 type Paths = readonly (readonly string[])[];
 
 const STATUS: Paths = [['status']];
 
-/** Fields that a write of the object itself does not change, apart from the metadata that belongs to the system. */
+/**
+ * Returns the fields that a write to the main resource (not a subresource) cannot change, apart from system metadata.
+ */
 export function resetFieldPaths(kind: ApiKind): Paths {
   if (kind.group === '' && kind.resource === 'namespaces') return [...STATUS, ['spec', 'finalizers']];
   // The spec of a CertificateSigningRequest records the requester and is immutable.

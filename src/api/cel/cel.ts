@@ -36,13 +36,13 @@ export const RUNTIME_COST_BUDGET = 10_000_000;
 export interface CelCompileOptions {
   /** The variables with their types; `dyn` for a type that is known only at evaluation. */
   readonly variables: Readonly<Record<string, CelType>>;
-  /** The type that the result must have, if there is one. */
+  /** The required type of the expression's result, if any. */
   readonly result?: CelType;
   /** Message types that `Name{field: …}` may build, e.g. `JSONPatch` or `Object.spec`. Default: none. */
   readonly isStruct?: (typeName: string) => boolean;
   /**
-   * Also rejects operands of different types in `==`, `in` and `?:`, as Kubernetes does. Use it for new expressions
-   * only: stored ones may have such operands and must keep working.
+   * If true, operands of different types in `==`, `in` and `?:` are also rejected, as in Kubernetes. Use it for new
+   * expressions only: stored expressions may have such operands and must keep working.
    */
   readonly isStrict?: boolean;
 }

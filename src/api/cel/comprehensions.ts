@@ -76,7 +76,7 @@ function quantifier({ each, step }: Loop, deciding: boolean): CelEvaluator {
   };
 }
 
-/** Collects the entries, and then checks for repeated keys. */
+/** Collects the map entries that a comprehension produces, and then checks for duplicate keys. */
 function mapping(
   { each, step }: Loop,
   entries: (key: CelValue, made: CelValue) => [CelValue, CelValue][],

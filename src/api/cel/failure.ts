@@ -4,7 +4,7 @@ export class CelFailure extends Error {
   override readonly name = 'CelFailure';
   /** The index into the expression in UTF-16 units, set by the node that failed first. */
   at: number | undefined;
-  /** `budget` ends the evaluation at once; `&&` and `||` may ignore other failures. */
+  /** The kind of failure. A `budget` failure ends the evaluation at once; `&&` and `||` may ignore other failures. */
   readonly kind: 'evaluation' | 'budget';
 
   constructor(message: string, kind: CelFailure['kind'] = 'evaluation') {

@@ -3,7 +3,7 @@ import { CelCostExceeded, CelFailure } from './failure.ts';
 import type { CelCallContext, CelLibrary } from './library.ts';
 import type { CelValue } from './values.ts';
 
-/** One evaluation: its variables, those of comprehensions, and the cost so far. */
+/** The state of one CEL evaluation: its variables, the loop variables of comprehensions, and the cost so far. */
 export class CelEvaluationFrame implements CelCallContext {
   cost = 0;
   readonly slots: CelValue[] = [];

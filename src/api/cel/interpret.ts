@@ -1,6 +1,6 @@
 /**
- * Compiles the syntax tree to closures. Every node charges its cost; a failure carries the position of the node that failed
- * first.
+ * Compiles the syntax tree to closures. Every syntax node charges its cost, and an evaluation failure carries the
+ * position of the node that failed first.
  */
 import type { CelExpr } from './ast.ts';
 import { CEL_TYPE_NAMES } from './check.ts';

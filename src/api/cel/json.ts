@@ -19,8 +19,8 @@ import { compileRegexp, RegexpError, type Regexp } from '#src/base/re2.ts';
 type Json = Record<string, unknown>;
 
 /**
- * The CEL value of a JSON value. Without a type, whole numbers become int and others double. A type decides between them, and
- * says which strings are times, durations or bytes. Undefined members are absent.
+ * Converts a JSON value to a CEL value. Without `type`, integers become int and other numbers double. With `type`, it
+ * determines int or double, and which strings are timestamps, durations or bytes. Undefined members are omitted.
  */
 export function celFromJson(value: unknown, type: CelType = 'dyn'): CelValue {
   switch (typeof value) {

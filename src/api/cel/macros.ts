@@ -31,7 +31,8 @@ export function expandMacro(call: Call): CelExpr | undefined {
   const base = { op: 'comprehension', range: target, at } as const;
   if (Object.hasOwn(ONE_OR_TWO, name) && (args.length === 2 || args.length === 3)) {
     const kind = ONE_OR_TWO[name] as ComprehensionKind;
-    // The form with two variables has only the name existsOne; the older form has both names.
+    // The two-variable form of this macro is named only `existsOne`; the older one-variable form is named `exists_one`
+    // or `existsOne`.
     return { ...base, kind, names: variables(args.slice(0, -1)), filter: undefined, step: args.at(-1) as CelExpr };
   }
   if (name === 'filter' && args.length === 2) {

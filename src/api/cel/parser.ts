@@ -37,7 +37,10 @@ export function parseCelExpression(source: string): CelExpr {
   return expr;
 }
 
-/** This must not recurse, since it looks for trees that are too deep to recurse over. */
+/**
+ * Checks the depth of the syntax tree. It must not recurse, since its purpose is to find trees that are too deep for
+ * recursion.
+ */
 function checkDepth(root: CelExpr): void {
   let level: CelExpr[] = [root];
   for (let depth = 0; level.length > 0; depth++) {

@@ -75,7 +75,7 @@ export abstract class CelOpaqueValue {
 
 /** A CEL map or object. Its values may be created on demand. */
 export abstract class CelMap {
-  /** The name of the message type as which the map was constructed. */
+  /** The name of the message type if the map was constructed as a message, otherwise `map`. */
   readonly typeName: string = 'map';
   abstract readonly size: number;
   abstract get(key: CelValue): CelValue | undefined;

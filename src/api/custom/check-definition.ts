@@ -31,7 +31,7 @@ export function validateCrd(causes: ValidationCauses, definition: CustomResource
   checkVersions(causes, definition);
   checkConversion(causes, definition);
   const stored = definition.status?.storedVersions ?? [];
-  // The first storage version is added to the stored ones when the definition is accepted.
+  // When a CustomResourceDefinition is accepted, its first storage version is added to `status.storedVersions`.
   const [first, ...others] = spec.versions.filter(({ storage }) => storage).map(({ name }) => name);
   if ((first === undefined && stored.length === 0) || others.some((name) => !stored.includes(name)))
     causes.invalid('status.storedVersions', stored, 'must have the one storage version');
@@ -97,7 +97,7 @@ function checkVersions(causes: ValidationCauses, { spec }: CustomResourceDefinit
   }
   const storing = versions.filter((version) => version.storage).length;
   const names = versions.map(({ name }) => name);
-  // The name of the first version is also a field of the internal type of Kubernetes.
+  // Also validate the first version's name as `spec.version`, which is a field of Kubernetes' internal type.
   if (names[0]) causes.invalidEach('spec.version', names[0], dns1035LabelErrors(names[0]));
   if (storing !== 1) causes.invalid('spec.versions', names, 'must have exactly one version marked as storage version');
   if (new Set(names).size !== names.length) {
@@ -141,8 +141,8 @@ function checkColumns(causes: ValidationCauses, version: CrdVersion, path: strin
     else if (!COLUMN_TYPES.includes(column.type))
       causes.invalid(`${at}.type`, column.type, `must be one of ${COLUMN_TYPES.join(',')}`);
     if (column.jsonPath === '') causes.required(`${at}.jsonPath`);
-    // As in Kubernetes, an unparsable path only gives an empty column, so that it does not block the installation of a
-    // program.
+    // As in Kubernetes, an unparsable JSONPath only results in an empty printer column, so that it does not block the
+    // installation of the program that brings the definition.
     else if (!column.jsonPath.startsWith('.') && parseJsonPath(column.jsonPath) === undefined)
       causes.invalid(`${at}.jsonPath`, column.jsonPath, 'must be a simple json path starting with .');
     if (column.format && !COLUMN_FORMATS.includes(column.format))

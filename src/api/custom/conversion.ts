@@ -29,8 +29,8 @@ export class ConversionNeeded extends Error {
  */
 export const CONVERSION_CACHE_ENTRIES_MAX = 128;
 /**
- * The size limit of the conversion cache. Half of it must hold all the largest objects of one write, which cannot
- * finish while one is missing.
+ * The size limit of the conversion cache. Half of it must be able to hold all objects of one write at their maximum
+ * size, because the write cannot finish while any of its conversions is missing.
  */
 const CONVERTED_BYTES_MAX = 128 * MIB;
 
@@ -58,8 +58,8 @@ export class WebhookConversionCache {
   }
 
   /**
-   * Returns an object that is about to be written in the target version. It is looked up by content alone. @throws
-   * `ConversionNeeded`
+   * Converts an object that is about to be written to the target version. The cached result is looked up by the
+   * object's content alone. @throws `ConversionNeeded`
    */
   ofWritten(object: KubeObject): KubeObject {
     if (object.apiVersion === this.apiVersion) return object;
@@ -102,7 +102,7 @@ export interface ConversionRequest {
   /** The API version of the ConversionReview. */
   version: ReviewVersion;
   uid: string;
-  /** The version that the objects are to have. */
+  /** The API version to which the objects must be converted. */
   apiVersion: string;
   objects: readonly KubeObject[];
 }

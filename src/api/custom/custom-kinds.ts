@@ -31,7 +31,10 @@ export function servedKindsOfCrd(definition: CustomResourceDefinition): ApiKind[
     .map((version) => kindOfCrdVersion(definition, version));
 }
 
-/** A kind of any version, served or not, for reading objects as they are stored. */
+/**
+ * Builds the kind for any version of a CustomResourceDefinition, served or not, so that objects can be read as they are
+ * stored.
+ */
 export function kindOfCrdVersion(definition: CustomResourceDefinition, version: CrdVersion): ApiKind {
   const { group, names: wanted, scope } = definition.spec;
   const accepted = definition.status?.acceptedNames;

@@ -111,7 +111,7 @@ function decode(value: unknown, options: DecodeOptions, schema: JsonSchema): Dec
   const unknown = pruneUnknownFields(object, schema, options.isBody === true ? decodeEmbedded : undefined).map(
     (path) => `unknown field "${path}"`,
   );
-  // Keep nulls in an apply configuration: a manager owns the fields that it names, whatever their values.
+  // Keep nulls in an apply configuration: a field manager owns the fields that it names, whatever their values.
   if (options.asGiven !== true) dropNonNullableNulls(object, schema);
   const inMeta = meta.warnings.map((text) => text.replace('unknown field "', 'unknown field "metadata.'));
   const duplicates = (options.duplicates ?? []).map((path) => `duplicate field "${path}"`);

@@ -191,7 +191,7 @@ function conflictOf(
   for (const short of names.shortNames ?? []) check('ShortNamesConflict', short, resources);
   check('KindConflict', names.kind, kinds);
   check('ListKindConflict', names.listKind, kinds);
-  // The condition shows the last conflict, as in Kubernetes.
+  // If there are several name conflicts, the condition reports only the last, as in Kubernetes.
   const shown = found.at(-1);
   return shown === undefined ? undefined : { reason: shown[0], message: shown[1] };
 }

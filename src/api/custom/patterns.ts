@@ -5,7 +5,7 @@ import { type Regexp, RegexpError, tryCompileRegexp } from '#src/base/re2.ts';
 export class SchemaPatternCache {
   readonly #compiled = new Map<string, Regexp | undefined>();
 
-  /** A search that would take too long counts as no match. */
+  /** Returns true if the text matches the pattern. A match attempt that would take too long is treated as no match. */
   matches(pattern: string, text: string): boolean {
     if (!this.#compiled.has(pattern)) this.#compiled.set(pattern, tryCompileRegexp(pattern));
     try {

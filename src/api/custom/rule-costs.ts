@@ -1,7 +1,7 @@
 /**
- * Rejects a schema whose CEL rules could cost too much (KEP-2876). That way its author finds out at once, rather than a
- * user whose large object is rejected later. A value without a limit in the schema is assumed to be as large as a
- * request allows.
+ * Rejects a schema whose CEL rules could cost too much (KEP-2876). The schema's author then gets the error at once,
+ * instead of a user getting it later for a large object. A value without a limit in the schema is assumed to be as
+ * large as a request allows.
  */
 import { estimateCelCost, UNKNOWN_SIZE_BOUND, type CelSizeBound } from '#src/api/cel/estimate.ts';
 import type { ValidationCauses } from '#src/api/validation/causes.ts';

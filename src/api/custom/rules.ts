@@ -165,8 +165,8 @@ function checkNode(run: Run, node: Node, place: Place): void {
 }
 
 /**
- * Returns true if the schema declares this property. The rule tree cannot tell, since it omits properties without
- * rules.
+ * Returns true if the schema declares this property. The tree of compiled rules cannot be used for this, since it omits
+ * properties without rules.
  */
 function isNamed(schema: JsonSchema, key: string): boolean {
   return schema.properties !== undefined && Object.hasOwn(schema.properties, key);

@@ -1,4 +1,7 @@
-/** Defaults of the other built-in kinds. Source: Kubernetes 1.36 pkg/apis/<group>/<version>/defaults.go. */
+/**
+ * Defaults of the built-in kinds that have no defaults file of their own, such as LimitRanges and admission policy
+ * bindings. Source: Kubernetes 1.36 pkg/apis/<group>/<version>/defaults.go.
+ */
 import type { ClusterRoleBinding, RoleBinding } from '../objects/access.ts';
 import type {
   MatchResources,
@@ -70,8 +73,8 @@ export function defaultPriorityClass(priorityClass: PriorityClass): void {
 }
 
 /**
- * Only containers have these defaults: the default limit is the maximum, and the default request is the default limit or the
- * minimum.
+ * Applies the defaults of a LimitRange, which exist only for container limits: the default limit is the maximum, and
+ * the default request is the default limit or the minimum.
  */
 export function defaultLimitRange(range: LimitRange): void {
   for (const item of range.spec?.limits ?? []) if (item.type === 'Container') defaultLimits(item);

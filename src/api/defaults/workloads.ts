@@ -122,7 +122,7 @@ export function defaultAutoscalerV1(object: AutoscalerV1): void {
   const spec = object.spec;
   if (spec === undefined) return;
   spec.minReplicas ??= 1;
-  // This is the default of v2. A v1 object gets it only if its annotations hold no other metrics.
+  // Apply the default metric of autoscaling/v2. A v1 object gets it only if its annotations hold no other metrics.
   if (object.metadata?.annotations?.[METRICS_ANNOTATION] === undefined) spec.targetCPUUtilizationPercentage ??= 80;
 }
 

@@ -41,7 +41,7 @@ export function insertFieldPath(set: FieldSet, path: readonly string[]): void {
   nodeAt(set, path).member = true;
 }
 
-/** Adds all of `inner` below a path that is still empty; `inner` becomes a part of `set`. */
+/** Inserts the field set `inner` below a path at which `set` is still empty. `inner` becomes a part of `set`. */
 export function insertFieldSet(set: FieldSet, path: readonly string[], inner: FieldSet): void {
   const node = nodeAt(set, path);
   node.member = inner.member;
@@ -100,7 +100,7 @@ export function fieldSetDifference(a: FieldSet, b: FieldSet): FieldSet {
   return { member: a.member && !b.member, children };
 }
 
-/** The set without everything at and below the members of `cut`. */
+/** Returns the field set without everything at and below the members of `cut`. */
 export function withoutFieldSubtrees(set: FieldSet, cut: FieldSet): FieldSet {
   if (cut.member) return emptyFieldSet();
   const children = new Map<string, FieldSet>();
@@ -112,7 +112,10 @@ export function withoutFieldSubtrees(set: FieldSet, cut: FieldSet): FieldSet {
   return { member: set.member, children };
 }
 
-/** Returns the members at or below those of `kept`, with the paths to them. `*` in `kept` matches any element. */
+/**
+ * Returns the members of the field set that are at or below a member of `kept`, with the paths to them. `*` in `kept`
+ * matches any element.
+ */
 export function withinFieldSubtrees(set: FieldSet, kept: FieldSet): FieldSet {
   if (kept.member) return set;
   const children = new Map<string, FieldSet>();

@@ -158,7 +158,7 @@ export function applyConfiguration(
   const before = read(live);
   if (live !== undefined && before.length === 0) before.push(...beforeFirstApply(kind, live, schema, writer));
   const earlier = before.find((entry) => isSame(entry, own));
-  // A field that an earlier release let this manager own must not be pruned.
+  // Do not prune a field that this manager owns only because an earlier release allowed it to.
   const last = earlier && { ...earlier, set: strip(earlier.set, kind, writer) };
   const applied: Managed = {
     ...own,
@@ -266,7 +266,7 @@ class StoredEntry implements Managed {
     return this.#set;
   }
 
-  /** The entry without the fields that others have written or removed. */
+  /** Returns this managedFields entry without the fields that other managers have written or removed. */
   without(changed: FieldSet, removed: FieldSet): Managed {
     if (!fieldSetsOverlap(this.fieldsV1, changed) && !fieldSetsOverlap(this.fieldsV1, removed)) return this;
     const { manager, operation, apiVersion, subresource, time } = this;
@@ -309,7 +309,7 @@ function isSame(
   entry: Managed,
   own: { manager: string; operation: string; apiVersion: string; subresource: string },
 ): boolean {
-  // The version distinguishes the updates of one manager, but not its applies.
+  // The apiVersion is part of the identity of a manager's Update entries, but not of its Apply entry.
   return (
     entry.manager === own.manager &&
     entry.operation === own.operation &&
@@ -318,7 +318,10 @@ function isSame(
   );
 }
 
-/** The set without fields that this writer cannot own: those of the system, and those that its endpoint does not write. */
+/**
+ * Returns the field set without the fields that this manager cannot own: system fields, and fields that the written
+ * endpoint does not change.
+ */
 function strip(set: FieldSet, kind: ApiKind, { subresource }: FieldManagerIdentity): FieldSet {
   let known = OWNABLE.get(kind);
   if (known === undefined) OWNABLE.set(kind, (known = new Map()));
@@ -370,7 +373,7 @@ function lastAppliedFields(kind: ApiKind, live: KubeObject | undefined, schema: 
       asGiven: true,
     }).object;
   } catch {
-    return emptyFieldSet(); // Any client may write this annotation. It can only release fields, so an unreadable one releases none.
+    return emptyFieldSet(); // Any client may write the last-applied annotation. It is used only to let kubectl take over fields, so an unreadable annotation yields no fields.
   }
   const { added, removed, modified } = diffFieldSets(applied, plain(live), schema);
   return fieldSetDifference(fieldSetOfValue(applied, schema), fieldSetUnion(added, fieldSetUnion(removed, modified)));
@@ -413,7 +416,7 @@ function prune(at: {
   const rest = removeFields(merged, fieldSetDifference(named(last), METADATA), schema);
   const kept = fieldSetUnion(named(fieldSetOfValue(rest, schema)), named(wanted));
   const pruned = removeFields(merged, fieldSetDifference(mergedSet, kept), schema);
-  // Only fields of this manager are removed: an item stays when others own something in it.
+  // Remove only this manager's fields: a list item remains if another manager owns something in it.
   const prunedSet = named(fieldSetOfValue(pruned, schema));
   return removeFields(merged, fieldSetIntersection(fieldSetDifference(mergedSet, prunedSet), named(last)), schema);
 }

@@ -16,8 +16,8 @@ type Json = Record<string, unknown>;
 type Part = { element: string; schema: MergeSchema; value: unknown; always: boolean };
 
 /**
- * The schema for list items with the same key. They count as one atomic value, which only a write other than an apply
- * can create.
+ * The merge schema for list items that have the same key. Such duplicates are treated as one atomic value, and only a
+ * write other than an apply can create them.
  */
 const DUPLICATES: MergeSchema = { shape: 'leaf' };
 
@@ -106,7 +106,7 @@ export function fieldSetOfValue(value: unknown, schema: MergeSchema): FieldSet {
 
 function collect(value: unknown, schema: MergeSchema, path: string[], into: FieldSet): void {
   if (value === undefined) return;
-  // A manager that applies an empty list of items owns none.
+  // A manager that applies an empty list owns no items of that list.
   if (Array.isArray(value) && value.length === 0 && (schema.shape === 'list' || schema.shape === 'set')) return;
   const parts = isVacant(value) ? undefined : partsOf(schema, value);
   if (parts === undefined) {
@@ -116,7 +116,8 @@ function collect(value: unknown, schema: MergeSchema, path: string[], into: Fiel
   for (const part of parts.values()) {
     const at = [...path, part.element];
     collect(part.value, part.schema, at, into);
-    // Items of lists and maps, and members that no schema declares, can be owned themselves; declared structs cannot, only their fields.
+    // A manager can own list items, map entries and undeclared members themselves. For a declared struct it can own
+    // only the struct's fields.
     if (!isDeclared(schema, part.element) && part.value !== undefined) insertFieldPath(into, at);
   }
 }
@@ -185,7 +186,7 @@ function newFields(value: unknown, schema: MergeSchema, always: boolean): FieldS
   if (isVacant(value)) return always ? undefined : set;
   const children = new Map<string, FieldSet>();
   const below = (element: string, inner: unknown, its: MergeSchema, isAlways: boolean): void => {
-    // A struct exists implicitly only if its parent does. In a new list item it is new too.
+    // A struct exists implicitly only if its parent does. Inside a new list item, the struct is new too.
     const fresh = newFields(inner, its, always && isAlways);
     if (fresh !== undefined) children.set(element, fresh);
   };
@@ -260,7 +261,7 @@ export function mergeAppliedValue(live: unknown, config: unknown, schema: MergeS
 
 function mergeAt(live: unknown, config: unknown, schema: MergeSchema, at: string): unknown {
   if (config === undefined) return live;
-  // A null in place of a list or map names none of its parts, so those of other managers are kept.
+  // A null in place of a list or map specifies no items, so the items owned by other managers are kept.
   const hasParts = Array.isArray(live) ? schema.shape === 'set' || schema.shape === 'list' : isRecord(live);
   if (config === null && schema.shape !== 'leaf' && hasParts && Object.keys(live as object).length > 0) return live;
   if (live === undefined || live === null || schema.shape === 'leaf') {
@@ -303,7 +304,10 @@ function mergeItems(live: unknown[], config: unknown[], schema: MergeSchema, at:
   const common = [...wanted.keys()].filter((element) => current.has(element));
   const result: unknown[] = [];
   let next = 0;
-  /** Takes live items up to the next common one. Common items that come later keep the order of the configuration. */
+  /**
+   * Copies items of the live list up to the next item that is in both lists. Later items that are in both lists keep
+   * the order of the configuration.
+   */
   const keepOwn = (due: string | undefined): void => {
     for (; next < lives.length && lives[next] !== due; next += 1) {
       const element = lives[next] ?? '';

@@ -1,17 +1,19 @@
 /**
- * The server stores an empty map or list as an absent field. So where a user has removed the last entry, the difference
- * of two stored objects says "remove the map", and merging that into a third object would also remove other users'
- * entries. This module restores the empty collections before such a comparison.
+ * Restores empty maps and lists before two stored objects are compared. The server stores an empty map or list as an
+ * absent field. So if a user has removed the last entry, the diff would say "remove the map", and merging that diff
+ * into a third object would also remove other users' entries.
  */
 import { isRecord } from '#src/base/is-record.ts';
 
 /**
- * The map fields of the kinds that a federation merges. For these, empty equals absent, which is not true of structs.
+ * The map fields of the kinds that a federation merges. An empty map equals an absent map, which is not true of
+ * structs.
  */
 const MAPS = new Set(['data', 'binaryData', 'labels', 'annotations', 'nodeSelector', 'limits', 'requests']);
 
 /**
- * Returns `value` with an empty map or list wherever it has none and `other` has one. List items are paired by name.
+ * Returns `value` with an empty map or list added wherever `other` has a map or list that `value` lacks. List items are
+ * paired by name.
  */
 export function restoreEmptyCollections<T>(value: T, other: unknown): T {
   if (Array.isArray(value) && Array.isArray(other)) {

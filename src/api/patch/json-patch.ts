@@ -16,8 +16,9 @@ export const JSON_PATCH_OPERATIONS_MAX = 10_000;
 export const JSON_PATCH_COPY_MAX = 3 * 1024 * 1024;
 
 /**
- * The extra cost, in characters, of each copied object or list. An empty one is only two characters but costs as much
- * as a line of text: twenty copies can create a million of them, which takes a second.
+ * The extra cost, in characters, of each object or list that a JSON patch copies. An empty object is only two
+ * characters but costs as much as a line of text: twenty copy operations can create a million of them, which takes a
+ * second.
  */
 const CONTAINER_CHARS = 32;
 
@@ -74,7 +75,7 @@ function applyOperation(document: Document, operation: unknown): void {
     case 'add':
     case 'replace':
     case 'test': {
-      // Go clients omit an empty value: it counts as null, as in Kubernetes.
+      // Go clients omit an empty `value`, so an absent value is treated as null, as in Kubernetes.
       const given = value ?? null;
       if (op === 'test') return test(document, path, given);
       return op === 'add' ? add(document, path, deepCopy(given)) : replace(document, path, deepCopy(given));

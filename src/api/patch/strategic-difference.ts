@@ -8,7 +8,7 @@ import { deepEqual } from '../object.ts';
 
 type JsonValue = Record<string, unknown>;
 
-/** Reads an own property only, because a label may have the name of an inherited one such as `constructor`. */
+/** Reads an own property only, because a label may have the name of an inherited property such as `constructor`. */
 const own = (value: JsonValue, key: string): unknown => (Object.hasOwn(value, key) ? value[key] : undefined);
 
 /**

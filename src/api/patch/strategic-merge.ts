@@ -144,8 +144,8 @@ function orderOnly(result: Json, target: Json, patch: Json, type: TypeSchema | u
 }
 
 /**
- * Orders a merged list. Items follow the order of the directive, or else of the patch. Items that only the server has
- * stay before the first named item that they preceded, so new items come first.
+ * Orders a merged list by the `$setElementOrder` directive, or else by the order in the patch. An item that exists only
+ * on the server stays before the first named item that it preceded, so new items come first.
  */
 function ordered(
   merged: unknown[],

@@ -60,7 +60,7 @@ const printed = defineTablePrinter<Metrics>(
 
 const GROUP = { group: 'metrics.k8s.io', version: 'v1beta1', verbs: ['get', 'list'], ...printed } as const;
 
-/** metrics.k8s.io: nodes answer these requests, and nothing is stored (registry/verbs.ts). */
+/** The kind table rows of metrics.k8s.io. Nodes serve these requests, and nothing is stored (registry/verbs.ts). */
 export const METRICS_KIND_ROWS: readonly KindRow[] = [
   { ...GROUP, kind: 'NodeMetrics', resource: 'nodes', namespaced: false },
   { ...GROUP, kind: 'PodMetrics', resource: 'pods', namespaced: true },

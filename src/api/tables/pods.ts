@@ -113,7 +113,7 @@ function endText(terminated: { reason?: string; signal?: number; exitCode?: numb
 
 function mainProgress(pod: Pod, progress: Progress): void {
   const init = (pod.spec?.initContainers ?? []).filter(isSidecar).map(({ name }) => name);
-  // Restarts of plain init containers no longer count once the Pod runs.
+  // Once the Pod runs, restarts of non-sidecar init containers are left out of its restart count.
   const kept: Progress = { ...progress, restarts: 0, lastRestartMs: undefined };
   for (const status of pod.status?.initContainerStatuses ?? [])
     if (init.includes(status.name)) noteRestarts(status, kept);

@@ -14,10 +14,10 @@ import type { ValidationCauses } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
 import { isSelectorOperator } from './vocabulary.ts';
 
-/** A CronJob appends eleven characters to its name to name its Jobs. */
+/** The maximum length of a CronJob's name. The names of its Jobs are eleven characters longer. */
 const CRON_JOB_NAME_LENGTH_MAX = 52;
 const INDEXED_PARALLELISM_MAX = 100_000;
-/** From this number of completions on, the number of failed indexes is limited. */
+/** The number of completions from which a Job must limit its number of failed indexes. */
 const COMPLETIONS_MANY = 100_000;
 const OF_MANY_MAX = 10_000;
 const FAILURE_RULES_MAX = 20;
@@ -48,7 +48,7 @@ function validateHostnames(causes: ValidationCauses, { metadata, spec }: Job): v
 /** Checks that the generated selector still matches only this Job's Pods. */
 function validateGeneratedSelector(causes: ValidationCauses, job: Job): void {
   const uid = job.metadata?.uid ?? '';
-  // Without a uid there is nothing to compare with.
+  // Skip the check for a Job without a uid, since the generated selector is compared with the uid.
   if (uid === '') return;
   const labels = job.spec?.template?.metadata?.labels ?? {};
   const expected = { [JOB_UID_LABEL]: uid, 'controller-uid': uid };
@@ -77,8 +77,8 @@ export function validateGeneratedJobLabels(
 }
 
 /**
- * Validates the prefixed controller-uid and job-name labels. It applies to a new Job, and to an updated one that had
- * these labels.
+ * Validates the prefixed controller-uid and job-name labels. The check applies to a new Job, and to an updated Job that
+ * had these labels.
  */
 export function validatePrefixedJobLabels(causes: ValidationCauses, job: Job): void {
   if (job.spec?.manualSelector !== true && job.spec?.selector !== undefined && job.metadata?.uid)
@@ -299,7 +299,7 @@ function isAtRest({ spec, status }: Job): boolean {
   return status?.startTime === undefined || isConditionTrue(status.conditions, 'Suspended');
 }
 
-/** The template with the labels, annotations, placement and resources of the other one. */
+/** Returns `template` with the labels, annotations, scheduling fields and resources of the template `from`. */
 function withAdjustable(template: PodTemplateSpec, from: PodTemplateSpec | undefined): PodTemplateSpec {
   const mixed = deepCopy(template);
   if (mixed.spec === undefined || from?.spec === undefined) return mixed;

@@ -1,6 +1,7 @@
 /**
- * Collects the problems of an object, in the words of Kubernetes' field errors. It also has the basic checks, of which all rules
- * are made: those of a kind call them directly, and those in the tables through fields/checks.ts.
+ * Collects the validation errors of an object, worded like Kubernetes' field errors. It also has the basic checks from
+ * which all rules are built: the rules of a kind call them directly, and the rule tables call them through
+ * fields/checks.ts.
  */
 import type { StatusCause } from '../api-error.ts';
 import { deepEqual } from '../object.ts';
@@ -96,7 +97,7 @@ export class ValidationCauses {
 
   // The basic checks. Each adds a cause only if the value is wrong, and accepts an absent value unless it says otherwise.
 
-  /** The value must be present and not empty. Only then is `problemsOf` asked about it. */
+  /** Checks that the value is present and not empty, and only then validates it with `problemsOf`. */
   requiredAndValid<T>(field: string, value: T | undefined, problemsOf: (value: T) => readonly string[]): void {
     if (value) this.invalidEach(field, value, problemsOf(value));
     else this.required(field);
@@ -119,7 +120,10 @@ export class ValidationCauses {
       this.invalid(field, value, `must be between ${least} and ${most}, inclusive`);
   }
 
-  /** A text that is no quantity is accepted here: decoding refuses it. */
+  /**
+   * Checks that a quantity is not negative. A string that is not a valid quantity is accepted here, because decoding
+   * rejects it.
+   */
   nonNegativeQuantity(field: string, value: string | undefined): void {
     if (value !== undefined && isQuantity(value) && parseQuantity(value).nano < 0n)
       this.invalid(field, value, 'must be greater than or equal to 0');
@@ -133,13 +137,16 @@ export class ValidationCauses {
     if (items.length > most) this.tooMany(field, items.length, most);
   }
 
-  /** `key` must not be in `seen`, and is added to it. `value` is what the message shows. */
+  /** Checks that `key` is not in `seen` yet, and adds it. `value` is shown in the error message. */
   unique<Key>(field: string, key: Key, seen: Set<Key>, value: unknown = key): void {
     if (seen.has(key)) this.duplicate(field, value);
     seen.add(key);
   }
 
-  /** Setting or removing the field is a change too. `absent` is what the message shows for a removed value. */
+  /**
+   * Checks that a field is unchanged; setting or removing it is a change too. `absent` is shown in the message for a
+   * removed value.
+   */
   unchanged(field: string, updated: unknown, current: unknown, absent?: '' | null): void {
     if (!deepEqual(updated, current)) this.immutable(field, updated ?? absent);
   }

@@ -123,8 +123,8 @@ export function validateNode(causes: ValidationCauses, node: Node): void {
 
 export function validateNodeUpdate(causes: ValidationCauses, updated: Node, current: Node): void {
   const before = current.spec?.podCIDR || current.spec?.podCIDRs?.[0];
-  // Only the first range is immutable. The range of the second IP family depends on a node setting and may change,
-  // since a Pod's primary address does not depend on it.
+  // Only the Node's first Pod CIDR is immutable. The CIDR of the second IP family depends on a node setting and may
+  // change, since a Pod's primary address does not depend on it.
   if (before !== undefined && updated.spec?.podCIDRs?.[0] !== before) {
     causes.forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid');
   }

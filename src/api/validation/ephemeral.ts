@@ -16,7 +16,10 @@ const FORBIDDEN = [
   'lifecycle',
 ] as const;
 
-/** The rules for ephemeral containers only; those for every container are checked with the others. */
+/**
+ * Validates the rules specific to ephemeral containers. The rules common to all containers are checked together with
+ * the Pod's other containers.
+ */
 export function validateEphemeralContainers(causes: ValidationCauses, field: string, spec: Partial<PodSpec>): void {
   const names = new Set([...(spec.containers ?? []), ...(spec.initContainers ?? [])].map(({ name }) => name));
   for (const [index, container] of (spec.ephemeralContainers ?? []).entries()) {
@@ -31,7 +34,7 @@ export function validateEphemeralContainers(causes: ValidationCauses, field: str
   }
 }
 
-/** Returns true if a field is set. The empty `resources` that defaulting leaves does not count. */
+/** Returns true if a field is set. The empty `resources` that defaulting adds is treated as unset. */
 function isSet(container: EphemeralContainer, key: (typeof FORBIDDEN)[number]): boolean {
   const value: unknown = container[key];
   if (value === undefined || value === '') return false;

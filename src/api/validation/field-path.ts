@@ -1,6 +1,9 @@
-/** Finds the value that the field of a cause names. */
+/** Finds the value at the field path of a validation cause. */
 
-/** `path` is such as `spec.containers[0].image` or `data[a.b]`. Undefined if the object has nothing there. */
+/**
+ * Returns the value at a path such as `spec.containers[0].image` or `data[a.b]`; undefined if the object has nothing
+ * there.
+ */
 export function valueAtPath(object: unknown, path: string): unknown {
   let value = object;
   for (const [, member, item] of path.matchAll(/([^.[\]]+)|\[([^\]]*)\]/g)) {

@@ -54,8 +54,8 @@ export function validateIngress(causes: ValidationCauses, ingress: Ingress): voi
 }
 
 /**
- * Checks that the ingress class annotation agrees with spec.ingressClassName. It applies only to new objects; stored
- * ones with both stay valid.
+ * Checks that the ingress class annotation agrees with spec.ingressClassName. It applies only to new Ingresses; stored
+ * Ingresses that have both stay valid.
  */
 export function validateIngressClassAnnotation(causes: ValidationCauses, ingress: Ingress): void {
   const annotation = ingress.metadata?.annotations?.[INGRESS_CLASS_ANNOTATION];

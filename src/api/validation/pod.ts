@@ -139,8 +139,8 @@ export function validateToleration(causes: ValidationCauses, field: string, tole
       'operator must be Exists when `key` is empty, which means "match all values and all keys"',
     );
   }
-  // Accept Gt and Lt here, since stored templates may have them and their Pods must still be created. fields/pods.ts
-  // rejects new ones.
+  // Accept the toleration operators Gt and Lt here, since stored templates may have them and their Pods must still be
+  // created. fields/pods.ts rejects new uses.
   causes.oneOf(`${field}.operator`, operator, ['Equal', 'Exists', 'Gt', 'Lt']);
   if (operator === 'Equal') causes.invalidEach(`${field}.operator`, value, labelValueErrors(value));
   if (operator === 'Exists' && value !== '') {
@@ -213,7 +213,7 @@ function validateNarrowing(causes: ValidationCauses, after: PodSpec, before: Pod
   const terms = termsOf(after);
   const oldTerms = termsOf(before);
   const field = `spec.affinity.nodeAffinity.${REQUIRED}.nodeSelectorTerms`;
-  // Terms are alternatives, so adding one would allow more nodes.
+  // Node selector terms are ORed, so adding a term would allow more nodes.
   if (oldTerms.length > 0 && terms.length !== oldTerms.length) {
     causes.invalid(field, terms, 'no additions/deletions to non-empty NodeSelectorTerms list are allowed');
     return;

@@ -163,7 +163,7 @@ function validateLimitItem(causes: ValidationCauses, field: string, item: LimitR
   }
 }
 
-/** If both values are given, the first must not be greater than the second. */
+/** Checks that the lower value is not greater than the upper value, if both are given. */
 function validateOrder(causes: ValidationCauses, field: string, low: [string, Amounts], high: [string, Amounts]): void {
   for (const [name, value] of Object.entries(low[1])) {
     const other = high[1][name];

@@ -78,8 +78,8 @@ export function validateClaimUpdate(
   const before = current.spec ?? {};
   const kept: Partial<PersistentVolumeClaimSpec> = { ...after };
   const was: Partial<PersistentVolumeClaimSpec> = { ...before };
-  // Both fields may be set once: binding sets volumeName, and a claim created before there was a default class may get
-  // one later.
+  // A claim's volumeName and storageClassName may each be set once: binding sets volumeName, and a claim created before
+  // there was a default class may get that class later.
   if (before.volumeName === undefined) delete kept.volumeName;
   if (before.storageClassName === undefined) delete kept.storageClassName;
   if (current.status?.phase === 'Bound') {
@@ -161,7 +161,7 @@ const SUCCESSORS = new Map([
 ]);
 
 /**
- * Returns true if a volume's node affinity is unchanged. Replacing a deprecated label by its successor does not count
+ * Returns true if a volume's node affinity is unchanged. Replacing a deprecated label by its successor is not treated
  * as a change.
  */
 function isSameAffinity(

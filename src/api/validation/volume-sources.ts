@@ -1,6 +1,6 @@
 /**
- * The volume source fields, in Kubernetes' order of precedence. A volume must have exactly one source; of several, the
- * first counts.
+ * The volume source fields, in Kubernetes' order of precedence. A volume must have exactly one source; if it has
+ * several, the first is used.
  */
 import type { ValidationCauses } from './causes.ts';
 
@@ -14,7 +14,7 @@ export const PERSISTENT_VOLUME_SOURCES =
     ' ',
   );
 
-/** Checks that a volume has exactly one source, and returns the source that counts. */
+/** Checks that a volume has exactly one source, and returns the source that takes precedence. */
 export function validateSingleVolumeSource(
   causes: ValidationCauses,
   field: string,

@@ -42,7 +42,7 @@ export function compareSemver(a: Semver, b: Semver): number {
   for (const part of ['major', 'minor', 'patch'] as const) {
     if (a[part] !== b[part]) return a[part] < b[part] ? -1 : 1;
   }
-  // A version with a prerelease comes before the one without.
+  // A version with a prerelease suffix sorts before the same version without it.
   if (a.prerelease.length === 0 || b.prerelease.length === 0) {
     return Math.sign(b.prerelease.length - a.prerelease.length);
   }

@@ -1,4 +1,4 @@
-/** Fields that cannot change, in addition to those that the rules of their kinds name. */
+/** The immutable fields, in addition to those that each kind's own validation rules check. */
 import { deepEqual } from '../../object.ts';
 import type { ValidationCauses } from '../causes.ts';
 import { valueAtPath } from '../field-path.ts';

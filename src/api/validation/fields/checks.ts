@@ -1,4 +1,7 @@
-/** The words in which the tables of this folder are written. Most are the basic checks of ../causes.ts, with their limits filled in. */
+/**
+ * The check functions from which the rule tables of this folder are built. Most are the basic checks of ../causes.ts,
+ * with their limits filled in.
+ */
 import { ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { FieldSchema } from '../../facts/facts.ts';
 import {

@@ -320,8 +320,8 @@ function keysNeedSelector(causes: ValidationCauses, field: string, term: Record<
 }
 
 /**
- * Checks that no matchLabelKeys key is also in the selector. One use is allowed, since a new Pod's keys are already
- * merged into it (match-label-keys.ts).
+ * Checks that no matchLabelKeys key is also in the selector. A single occurrence is allowed, since a new Pod's keys
+ * have already been merged into the selector (match-label-keys.ts).
  */
 function keysOnce(causes: ValidationCauses, field: string, term: Partial<PodAffinityTerm>): void {
   const { labelSelector: { matchLabels = {}, matchExpressions = [] } = {}, matchLabelKeys = [] } = term;

@@ -59,8 +59,8 @@ interface Plan {
   members: Member[];
   whole: StructCheck[];
   /**
-   * True if the type has nothing to check. It is false while the plan is being built, which is the state in which a
-   * recursive type sees it.
+   * True if the type has nothing to check. It is false while the validation plan is still being built, so a recursive
+   * type that refers to this plan sees false.
    */
   isEmpty: boolean;
 }
