@@ -21,9 +21,9 @@ interface Candidate {
 }
 
 /**
- * Returns the latest backup of each cluster that the user may mean, most likely first. These are the backups that
- * `keys` decrypt, or else those of the requesting cluster and those that its own keys decrypt, since a restored cluster
- * has its predecessor's key. Faults: BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
+ * Returns the latest backup of each cluster that the user may mean, most likely first. The candidates are the backups
+ * that `keys` decrypt. Otherwise they are the requesting cluster's own backups and the backups that its keys decrypt,
+ * since a restored cluster has its predecessor's key. Faults: BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
  */
 export async function findLatestBackups(
   target: Pick<BackupTarget, 'place' | 'list' | 'open'>,
@@ -67,7 +67,7 @@ async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly s
   });
   let last = await read(names.at(-1)!);
   for (const name of names.slice(-COMPARED_MAX, -1).toReversed()) {
-    // Stop at a damaged backup, so that an older one is not silently restored in its place.
+    // Stop at a damaged backup, so that an older backup is not silently restored in its place.
     if (last.header === undefined) break;
     const other = await read(name);
     if ((other.header?.index ?? 0) > last.header.index) last = other;
@@ -75,15 +75,15 @@ async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly s
   return last;
 }
 
-/** The requested volumes whose content a backup has and lacks, by PersistentVolume name. */
+/** The requested volumes, by PersistentVolume name, split by whether a backup contains their content. */
 export interface BackupVolumePresence {
   has: readonly string[];
   lacks: readonly string[];
 }
 
 /**
- * Chooses the first backup of `names`, unless another has all of its volumes and some that it lacks. That happens when
- * a restored cluster has written a backup before its volumes were restored. `note` then names the backup that was
+ * Chooses the first backup of `names`, unless another backup contains all of its volumes and more. That happens when a
+ * restored cluster has written a backup before its volumes were restored. `note` then names the backup that was
  * skipped.
  */
 export async function chooseBackupWithVolumes<T extends BackupVolumePresence>(

@@ -1,7 +1,7 @@
 /**
- * Backs up the files of `local-path` claims. The node that has the directory sends it as a tar archive, and unpacks one for a
- * restore. At the destination the archive is stored as a volume's content (volumes.ts), in full each time. Only servers may
- * call this.
+ * Backs up the files of `local-path` claims. The node that has the claim's directory sends it as a tar archive, and
+ * unpacks such an archive for a restore. At the backup destination the archive is stored like a volume's content
+ * (volumes.ts), in full each time. Only server nodes may call these methods.
  */
 import { LOCAL_PATH_DATA_DIRECTORY, LOCAL_PATH_HANDLE_PATTERN } from '#src/api/volume-binding.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
@@ -60,7 +60,7 @@ export async function backUpClaimFiles(
 ): Promise<{ index: VolumeBackupIndex; sentBytes: number }> {
   const { peers, directory, time, attempt, cut, cutAt } = of;
   const stream = await peers.openStream(directory.node, PACK, directory.id);
-  // The size is known once the last piece is read, which is before the index is written.
+  // The volume's size is filled in after the last chunk is read, which happens before the backup index is written.
   const about = { volume: directory.id, cut, cutAt, bytes: 0 };
   async function* pieces(): AsyncGenerator<BackupExtent> {
     let rest: Uint8Array = new Uint8Array();

@@ -44,7 +44,7 @@ import { isRestorePlaceholderClaim } from './set-aside.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 const NODE_LEASES = 'kube-node-lease';
-/** Labels that every node gives itself. */
+/** Matches the labels that every node sets on itself. */
 const OWN_LABEL =
   /^((beta\.)?kubernetes\.io\/(arch|os|hostname)|node-role\.kubernetes\.io\/control-plane|topology\.replicated\.kontiki\/node)$/;
 
@@ -128,7 +128,8 @@ async function planVolumes(
   const operations = listed(facts, 'VolumeAttachment').map((one) => remove('VolumeAttachment', one));
   const volumes = listed<PersistentVolume>(facts, 'PersistentVolume');
   const handles = new Set(volumes.map(({ spec }) => spec?.csi?.volumeHandle));
-  // Their copies were on the lost machines, and nothing would ever delete their records. If a disk turns up, its copies are found again.
+  // Remove the records of volumes that are no longer used: their copies were on the lost machines, so nothing would
+  // ever delete the records. If an old disk is recovered, its volume copies are discovered again.
   const unused = [...records.values()].filter(({ id, isDeleted }) => isDeleted !== true && !handles.has(id));
   const deleted = [...records.values()].filter(({ isDeleted }) => isDeleted);
   const obsolete = new Set([...deleted, ...unused].map(({ id }) => id));
@@ -150,8 +151,8 @@ async function planVolumes(
       usedBytes: content?.usedBytes ?? 0,
     };
     if (csi?.driver === REPLICATED_VOLUME_DRIVER) {
-      // Give the volume a new id, so that an old copy on a disk that turns up later counts as a separate volume and is
-      // never overwritten.
+      // Give the volume a new id, so that an old copy on a disk that is recovered later is treated as a separate volume
+      // and is never overwritten.
       const id = `pvc-${facts.uuid()}`;
       next.spec!.csi!.volumeHandle = id;
       obsolete.add(from);
@@ -262,8 +263,8 @@ const userTaints = ({ spec }: Node): string[] =>
     .map(({ key, value, effect }) => `${key}${value ? `=${value}` : ''}:${effect}`);
 
 /**
- * Unbinds the Pods from lost nodes. Left there, a Pod would be deleted, and one without a controller would never be
- * recreated.
+ * Unbinds the Pods from lost nodes. A Pod that stayed bound would be deleted, and a Pod without a controller would
+ * never be recreated.
  */
 function planPods(facts: ClusterRestoreInput): Part {
   const operations: StoreOperation[] = [];

@@ -1,8 +1,8 @@
 /**
- * The second half of `kontiki restore --cluster`, which runs on the restored node: it fills the volumes, unblocks Pods
- * and backups, and checks the result. A volume awaits its data while its PersistentVolume has the annotation
- * `AWAITS_RESTORE_ANNOTATION`, and no kubelet mounts it until then. So a run may be interrupted anywhere, and the next one does
- * the rest.
+ * The second half of `kontiki restore --cluster`, which runs on the restored node: it writes the backed-up data into
+ * the volumes, unblocks Pods and backups, and checks the result. A volume awaits its data while its PersistentVolume
+ * has the annotation `AWAITS_RESTORE_ANNOTATION`, and no kubelet mounts it until then. So a run may be interrupted
+ * anywhere, and the next run finishes the work.
  * Read next: cluster-restore-plan.ts (the first half).
  */
 import { isApiError } from '#src/api/api-error.ts';
@@ -28,7 +28,10 @@ import { listUnreadyWorkloads } from './readiness.ts';
 import type { BackupVolumeReader } from './restore-executor.ts';
 
 const READY_MS = 300_000;
-/** Pods that cannot start without the operator are reported once the others have been ready for this long. */
+/**
+ * How long all other Pods must have been ready before the restore reports the Pods that cannot start without an
+ * operator's help.
+ */
 const SETTLED_MS = 15_000;
 const LOOK_MS = 1000;
 const CONFLICTS_MAX = 20;
@@ -36,7 +39,7 @@ const CONFLICTS_MAX = 20;
 export interface ClusterRestoreProgress {
   /** The completed steps, as lines for the user. */
   steps: string[];
-  /** The volume that is being filled. */
+  /** The volume whose data is currently being restored, with its progress. */
   filling?: { claim: string; doneBytes: number; usedBytes: number } | undefined;
   end?: ClusterRestoreResult;
   /** The error that ended the restore early. */
@@ -46,11 +49,11 @@ export interface ClusterRestoreProgress {
 export interface ClusterRestoreResult {
   /** The number of volumes whose data was restored. */
   restored: number;
-  /** Volumes that could not be filled. The restore is not finished, and the next run tries them again. */
+  /** The volumes whose data could not be restored. The restore is not finished, and the next run tries them again. */
   failed: string[];
   /** Volumes whose data the backup does not have. */
   lost: string[];
-  /** The claims whose volumes have fewer copies than before. */
+  /** The claims whose restored volumes have fewer copies (replicas) than before the restore. */
   exposed: string[];
   unready: string[];
 }
@@ -59,7 +62,7 @@ export interface ClusterRestoreOptions {
   client: Client;
   clock: Clock;
   restore: ClusterRestore;
-  /** Opens the backup. It is not needed when all volumes are filled. */
+  /** Opens the volume contents of the backup. It is not called if all volumes already have their data. */
   contents: () => Promise<Pick<BackupVolumeReader, 'fill'>>;
   createEmpty: (to: VolumeFill['to']) => Promise<void>;
   replicated: () => Promise<VolumeView[]>;

@@ -1,6 +1,6 @@
 /**
- * Determines which claims have their content in backups: replicated ones, and `local-path` ones that request a copy of
- * their files. Pure.
+ * Determines which claims have their content in backups: claims of replicated volumes, and `local-path` claims that
+ * request a copy of their files. Pure.
  */
 import { controllerOf } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';

@@ -30,7 +30,7 @@ export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTar
         await disk.syncDirectory('');
         return size;
       } catch (error) {
-        // The original error is more useful than that of the removal. The next backup removes leftovers.
+        // Ignore a failed removal, because the original error is more useful. The next backup removes leftovers.
         await disk.remove(aside).catch(() => undefined);
         throw error;
       }

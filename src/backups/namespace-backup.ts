@@ -90,7 +90,10 @@ export async function readNamespaceBackup(
   };
 }
 
-/** The definitions, roles, bindings and classes that these objects need in the namespace `to`. */
+/**
+ * Returns the CustomResourceDefinitions, roles, bindings and classes that the given objects need when they are restored
+ * into the namespace `to`.
+ */
 export function neededClusterScopedObjects(
   backup: NamespaceBackup,
   wanted: readonly RestoreItem[],

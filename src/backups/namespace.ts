@@ -1,7 +1,7 @@
 /**
  * Decides what a namespace restore brings back: which objects, in which form and order, and how they differ from the
- * live ones. Objects that a controller derives from others are left to that controller, and so are fields that belong
- * to one instance of an object: uid, addresses, a claim's volume. Velero does the same. Pure.
+ * live objects. Objects that a controller derives from other objects are not restored, and neither are fields that
+ * belong to one instance of an object: uid, addresses, a claim's volume. Velero does the same. Pure.
  * Read next: restore-plan.ts.
  */
 import type { ApiKind } from '#src/api/kinds.ts';
@@ -64,7 +64,7 @@ const TRANSIENT = new Set(['events', 'leases', 'controllerrevisions', 'resourcec
 const CONTROLLED = new Set(['pods', 'replicasets', 'jobs', 'endpoints', 'endpointslices']);
 const OWN_SLICES = /^endpointslice(mirroring)?-controller\.k8s\.io$/;
 const AUTHORITY = 'kube-root-ca.crt';
-/** Annotations that describe one instance of the object. */
+/** Matches the annotations that belong to one instance of an object, and do not carry over to the restored object. */
 const INSTANCE_ANNOTATIONS =
   /^(pv\.kubernetes\.io\/|deployment\.kubernetes\.io\/revision$|volume\.(beta\.)?kubernetes\.io\/(storage-provisioner|selected-node)$|endpoints\.kubernetes\.io\/)/;
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
@@ -137,8 +137,8 @@ export const formatStoredObjectTitle = ({ kind, object }: ObjectWithKind): strin
   formatObjectTitle(kind, object.metadata?.name);
 
 /**
- * The objects that a restore may write or delete. VolumeSnapshots are excluded: a recreated one would have different content,
- * and a deletion could not be undone. `to` is the target namespace.
+ * Returns the objects that a restore may write or delete. VolumeSnapshots are excluded: a recreated snapshot would have
+ * different content, and a deletion could not be undone. `to` is the target namespace.
  */
 export function restorableItemsOf(stored: readonly ObjectWithKind[], to: string): RestoreItem[] {
   const withSelector = new Set(
@@ -184,12 +184,12 @@ function isMadeByOthers({ kind, object }: ObjectWithKind, withSelector: Readonly
   if (kind.resource === 'configmaps' && name === AUTHORITY) return true;
   if (kind.resource === 'endpoints' && withSelector.has(name)) return true;
   if (OWN_SLICES.test(labels['endpointslice.kubernetes.io/managed-by'] ?? '')) return true;
-  // Skip propagated copies and mirror Pods, which the federation and the node recreate.
+  // Skip objects propagated by a federation, and mirror Pods. The federation and the kubelet recreate them.
   if (labels[OWNER_CLUSTER_LABEL] !== undefined || annotations[MIRROR_POD_ANNOTATION] !== undefined) return true;
   const owner = controllerOf(object);
   if (owner === undefined) return false;
-  // Restore other owned objects: a built-in controller would recreate a StatefulSet's claim empty, and would not
-  // recreate a Secret that a user gave a Deployment as owner.
+  // Restore all other objects even if they have an owner. A built-in controller would recreate a StatefulSet's claim
+  // without its data, and would not recreate a Secret whose ownerReference a user pointed at a Deployment.
   if (kind.custom !== undefined || !CONTROLLED.has(kind.resource)) return owner.kind === 'Pod';
   return /^(v1|apps\/.*|batch\/.*)$/.test(owner.apiVersion);
 }
@@ -207,7 +207,7 @@ export interface UntypedObjectBody extends UntypedFields {
   spec?: UntypedFields & { template?: { metadata?: ObjectMeta; spec?: UntypedFields } };
 }
 
-/** Strips what the cluster filled in for one instance of the object. */
+/** Removes the fields that the cluster filled in for one instance of the object, such as its uid. */
 function cleaned({ kind, object }: ObjectWithKind, to: string): RestoreItem['object'] {
   const {
     metadata = {},
@@ -309,8 +309,8 @@ export function describeItemDifferences(
 /** Pairs the members of two objects or lists; undefined if the values are compared as a whole. */
 function membersOf(a: unknown, b: unknown): [name: string, a: unknown, b: unknown][] | undefined {
   const isList = Array.isArray(a ?? b);
-  // Treat an absent value as empty, so that its members are compared one by one. Showing it whole could reveal too much
-  // of an annotation.
+  // Treat an absent value as empty, so that its members are compared one by one. Showing the entire value could reveal
+  // too much of an annotation.
   const left = a ?? (isList ? [] : {});
   const right = b ?? (isList ? [] : {});
   if (typeof left !== 'object' || typeof right !== 'object' || Array.isArray(left) !== Array.isArray(right))

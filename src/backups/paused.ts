@@ -12,7 +12,7 @@ const FIELDS: Record<string, Record<string, unknown>> = {
   deployments: { replicas: 0 },
   replicasets: { replicas: 0 },
   replicationcontrollers: { replicas: 0 },
-  // Also set Retain, because with `whenScaled: Delete` its claims would be deleted with its Pods.
+  // Also set Retain, because with `whenScaled: Delete` the StatefulSet's claims would be deleted with its Pods.
   statefulsets: { replicas: 0, persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Retain', whenScaled: 'Retain' } },
   jobs: { suspend: true },
 };

@@ -7,7 +7,7 @@ import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 export const BACKUP_STATUS_CONFIG_MAP = 'backups-status';
 
-/** Times are in ISO 8601. */
+/** The stored status of scheduled backups. Times are in ISO 8601. */
 export interface BackupRecord {
   /** The time of the last backup attempt, and the text of the settings at that time. */
   triedAt?: string;
@@ -23,7 +23,7 @@ export interface BackupRecord {
   disk?: string;
   /** The error of the last attempt; absent after a success. */
   error?: string;
-  /** The error that prevented the removal of older backups after a successful one. */
+  /** The error that prevented the removal of older backups after a successful backup. */
   trouble?: string;
   /** The next scheduled time, for display only. Whether a backup is due is derived from `triedAt`. */
   next?: string;
@@ -47,8 +47,8 @@ export interface BackupRecord {
    */
   asked?: string;
   /**
-   * The last rehearsal: its time, its namespace, and the seconds until its Pods were ready or the reason why they were
-   * not.
+   * The last restore rehearsal (a test restore): its time, its namespace, and the seconds until its Pods were ready or
+   * the reason why they were not.
    */
   rehearsedAt?: string;
   rehearsed?: string;

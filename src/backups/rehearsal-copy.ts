@@ -9,10 +9,16 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import { isClaimItem, isPodItem, type RestoreItem, type UntypedFields, type UntypedObjectBody } from './namespace.ts';
 
-/** The name of the PriorityClass of a rehearsal's Pods, and of the StorageClass of its claims that start empty. */
+/**
+ * The name of the PriorityClass for the Pods of a restore rehearsal, and of the StorageClass for its claims that start
+ * empty.
+ */
 export const REHEARSAL_CLASS_NAME = 'kontiki-rehearsal';
 
-/** Kinds left out of a rehearsal, because they are reachable from outside or act by themselves. */
+/**
+ * The kinds left out of a restore rehearsal, because they are reachable from outside or start work on their own, as
+ * CronJobs do.
+ */
 const EXCLUDED_KINDS = new Set([
   'ingresses',
   'cronjobs',
@@ -22,8 +28,8 @@ const EXCLUDED_KINDS = new Set([
   'networkpolicies',
 ]);
 /**
- * The volume types that a rehearsal may use. Any other type, including one that Kubernetes adds later, may hold the
- * original's data.
+ * The volume types that a restore rehearsal may use. Any other type, including types that Kubernetes adds later, may
+ * hold the original namespace's data.
  */
 const OWN_VOLUMES = new Set([
   ...['name', 'configMap', 'secret', 'downwardAPI', 'projected'],
@@ -94,8 +100,8 @@ function isolateWorkload(given: RestoreItem): RestoreItem {
     delete pod.priority;
     delete pod.preemptionPolicy;
     pod.priorityClassName = REHEARSAL_CLASS_NAME;
-    // Anti-affinity works both ways: a term that names the original's namespace would keep the original's Pods off this
-    // node.
+    // Remove Pod anti-affinity, which is symmetric: a term that names the original namespace would keep the original
+    // Pods off the rehearsal Pod's node.
     delete pod.affinity?.podAntiAffinity;
     for (const { ephemeral } of pod.volumes ?? [])
       if (ephemeral?.volumeClaimTemplate !== undefined) separate(ephemeral.volumeClaimTemplate);
@@ -105,7 +111,7 @@ function isolateWorkload(given: RestoreItem): RestoreItem {
   return item;
 }
 
-/** The claims that the Pods of these workloads use, if each has one Pod. */
+/** Returns the claims that these workloads use when each workload runs one Pod. */
 function claimsOf(items: readonly RestoreItem[]): Set<string> {
   const names = new Set<string>();
   for (const item of items) {

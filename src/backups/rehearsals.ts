@@ -35,7 +35,7 @@ export const REHEARSAL_METHOD = 'backups.rehearse';
 const READY_MS = 600_000;
 const GONE_MS = 300_000;
 const LOOK_MS = 2000;
-/** The size limit for volumes in a rehearsal. Larger ones would take space from running workloads. */
+/** The size limit for volumes in a restore rehearsal. Larger volumes would take space from running workloads. */
 const VOLUME_BYTES_MAX = 20 * 1024 ** 3;
 const PRIORITY_CLASSES: ResourceRef = { group: 'scheduling.k8s.io', version: 'v1', resource: 'priorityclasses' };
 const OWN = /^(kube-|kontiki-)/;
@@ -49,7 +49,10 @@ export interface RestoreRehearsalResult {
   why?: string;
 }
 
-/** The next namespace by name after the last one rehearsed; undefined if none has anything to rehearse. */
+/**
+ * Returns the namespace for the next restore rehearsal: the next by name after the last rehearsed namespace. Returns
+ * undefined if no namespace has anything to rehearse.
+ */
 export async function nextRehearsalNamespace(
   client: Client,
   wanted: readonly string[] | true,
@@ -144,7 +147,7 @@ async function nodeWithoutPolicies(
   return items.find(({ metadata }) => metadata.annotations?.[SUBNETS_ANNOTATION] === '')?.metadata.name;
 }
 
-/** Isolates the rehearsal namespace. It runs before the copy's first object is created. */
+/** Isolates the network of the rehearsal namespace. It runs before the first object is restored there. */
 async function shield(client: Client): Promise<void> {
   // Every node answers DNS at the address of this Service.
   const { items } = await client.list<Service>(SERVICES, { namespace: 'kube-system' });

@@ -88,8 +88,8 @@ export function planClaimRestore(
     wanted.volumeName !== undefined && then?.metadata.annotations?.[PROVISIONED_BY_ANNOTATION] === undefined;
   const isFree = (name: string): boolean => isFreeFor(facts.volumes.get(name), { claim, isLeaving, to: facts.to });
   let volume = wanted.volumeName;
-  // Rename the volume for a restore into another namespace, or the copy would take the original's volume as soon as
-  // that is free.
+  // Rename the volume for a restore into another namespace, or the restored claim would bind to the original claim's
+  // volume as soon as that volume is released.
   if (volume !== undefined && isHandMade && facts.to !== facts.backup.name && !isFree(volume)) volume += `-${facts.to}`;
   if (volume !== undefined && isFree(volume))
     return {
@@ -109,7 +109,7 @@ export function planClaimRestore(
 
 /**
  * Returns the reason why this plan does not restore data that the user requested; undefined if it does, or if there was
- * none. The data of other drivers is never in a backup, so their volumes count only when the claim starts empty.
+ * no data. Volumes of other CSI drivers are never in a backup, so they are reported only if the claim starts empty.
  */
 export function unrestoredDataReason(
   wanted: RestoreItem,
@@ -130,8 +130,8 @@ export function unrestoredDataReason(
 }
 
 /**
- * Returns a caveat for a local-path volume, whose directory only its node can see. The PersistentVolume may have
- * outlived both.
+ * Returns a caveat for a local-path volume, whose directory only its node can see. The PersistentVolume may still exist
+ * although the node or the directory is gone.
  */
 function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimRestoreOutcome, 'doubt'> {
   if (spec?.csi?.driver !== LOCAL_PATH_DRIVER) return {};
@@ -163,8 +163,8 @@ function naming(item: RestoreItem, volumeName: string): RestoreItem {
 }
 
 /**
- * Makes a claim name its old volume and request that volume's actual size. With a pending expansion it would not bind
- * again.
+ * Makes a claim name its old volume and request that volume's actual size. A claim with a pending expansion would not
+ * bind to the volume again.
  */
 function attached(wanted: RestoreItem, { metadata, spec }: PersistentVolume): RestoreItem {
   const item = naming({ ...wanted, object: deepCopy(wanted.object) }, metadata.name ?? '');
@@ -183,7 +183,10 @@ function withoutSource(item: RestoreItem): RestoreItem {
   return { ...item, object };
 }
 
-/** Plans the filling of a claim's new volume, or returns a string with the reason why that is impossible. */
+/**
+ * Plans the step that writes the backed-up data into a claim's new volume, or returns a string with the reason why that
+ * is impossible.
+ */
 function fillOf(
   wanted: RestoreItem,
   { then, present }: { then: PersistentVolume | undefined; present: RestoreItem | undefined },
@@ -254,8 +257,8 @@ function fillOf(
 }
 
 /**
- * Chooses the node for a local-path volume: where its directory is or was, so that a Pod with several directories finds
- * them all, or else the first schedulable node.
+ * Chooses the node for a restored local-path volume: the node where its directory is or was, so that a Pod with several
+ * such volumes finds them on one node, or else the first schedulable node.
  */
 function nodeFor(volumes: readonly (PersistentVolume | undefined)[], nodes: readonly Node[]): Node | undefined {
   const homes = volumes.map((volume) => volume?.spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE]);

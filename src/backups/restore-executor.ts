@@ -102,7 +102,7 @@ export async function resolveOwnerReference(
 class Executor {
   readonly #of: RestoreExecutionContext;
   readonly #troubles: string[] = [];
-  /** The volumes that have been filled while the namespace is still untouched. */
+  /** The volumes that have received their restored data while the namespace itself is still unchanged. */
   #filled: FillVolumeStep[] = [];
 
   constructor(of: RestoreExecutionContext) {
@@ -209,7 +209,8 @@ class Executor {
       case 'resume':
         return await this.#attempt(step.target.title, () => this.#editTarget(step.target, unpauseWorkload));
       case 'finish':
-        // After a failure the same restore is run again, and `--undo` must still return to the state before the first run.
+        // Mark the saved state as finished only if nothing failed. After a failure the same restore is run again, and
+        // `--undo` must still return to the state before the first run.
         return this.#troubles.length === 0 && (await markSavedStateFinished(client, namespace, step.number));
       case 'forgetSaved':
         return await removeSavedStates(client, namespace, step.numbers);

@@ -1,8 +1,8 @@
 /**
- * A lock that lets only one restore, undo or forget of a namespace run in the cluster: the one that created the Lease
- * `restore.NAMESPACE` in kube-system. The holder renews the Lease regularly and before each write, conditional on its
- * uid. Others delete a Lease that they have seen unchanged for its whole duration. So no clocks are compared, and a
- * holder that was only slow fails at its next write.
+ * A cluster-wide lock that allows only one restore, `--undo` or `--forget` of a namespace at a time. The holder is the
+ * operation that created the Lease `restore.NAMESPACE` in kube-system. It renews the Lease regularly and before each
+ * write, conditional on the Lease's uid. A waiting operation deletes the Lease once it has seen it unchanged for its
+ * whole duration. So no clocks are compared, and a holder that was only slow fails at its next write.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { formatMicroTime } from '#src/api/object.ts';
@@ -17,7 +17,7 @@ import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 const LEASE_MS = 30_000;
 const RENEW_MS = 2000;
 const LOOK_MS = 500;
-/** A wait that is longer than it takes to observe one renewal. */
+/** A wait that is long enough to observe one renewal of the restore Lease. */
 const QUIET_MS = 2 * RENEW_MS;
 /** The Lease annotation that means that the holder has done all its writes and waits for the Pods. */
 const WAITING = 'kontiki/restore-waits-for-pods';
@@ -73,12 +73,12 @@ export async function withRestoreLease<T>(request: Request, work: (client: Clien
       delete: (...all) => renew().then(() => client.delete(...all)),
       batch: (...all) => renew().then(() => client.batch(...all)),
     });
-    // Ignore a failure to set the annotation: the work is done, and others only have to wait longer.
+    // Ignore a failure to set the annotation: the work is done, and other restores only have to wait longer.
     if (wait !== undefined) await renew({ annotations: { [WAITING]: '' } }).then(wait, wait);
     return result;
   } finally {
     renewals.stop();
-    // If this fails, the Lease expires.
+    // Release the Lease. If the deletion fails, the Lease expires by itself.
     await client.delete(LEASES, name, { ...HERE, preconditions: { uid } }).catch(() => undefined);
   }
 }
@@ -93,7 +93,10 @@ async function acquire(request: Request): Promise<Lease> {
   });
 }
 
-/** Deletes the Lease of a holder that is dead or only waiting. Faults: RESTORE_RUNNING as soon as a holder renews it. */
+/**
+ * Deletes the restore Lease if its holder is dead or is only waiting for Pods. Faults: RESTORE_RUNNING as soon as a
+ * holder renews the Lease.
+ */
 async function awaitFree({ client, clock, namespace, isForget, say }: Request): Promise<void> {
   const name = nameOf(namespace);
   const getLease = (): Promise<Lease | undefined> => found(client.get<Lease>(LEASES, name, HERE));

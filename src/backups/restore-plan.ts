@@ -50,8 +50,8 @@ export interface RestorePlanInput extends ClaimRestoreInput {
   /** The number of the next saved state. */
   nextSave: number;
   /**
-   * Set if the same restore was interrupted earlier: the numbers of its first and last saved state, and the objects of
-   * the first.
+   * Set if the same restore was interrupted earlier: the numbers of the first and last state that it saved for
+   * `--undo`, and the objects in the first saved state.
    */
   interrupted?: { first: number; last: number; objects: readonly ObjectWithKind[] };
 }
@@ -79,8 +79,8 @@ export function planRestoreSteps(facts: RestorePlanInput): RestoreStep[] {
     ...stop.pauses,
     ...deletions.disown,
     ...deletions.claims,
-    // Reserve the volumes before the old claim is gone, so that a claim that a controller creates in its place gets the
-    // volume too.
+    // Reserve the volumes before the old claim is deleted, so that a claim that a controller creates as its replacement
+    // also gets the volume.
     ...volumes.reserve,
     ...deletions.others,
     ...stop.pods,
@@ -145,7 +145,7 @@ function movesOf(wanted: readonly RestoreItem[], facts: RestorePlanInput, notes:
   const present = new Map(restorableItemsOf(live, to).map((item) => [item.title, item]));
   const inBackup = new Set(wanted.map(({ title }) => title));
   const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isClaimItem(item))));
-  // An interrupted run may have deleted a newer Pod, or removed the owner of a newer object.
+  // An interrupted restore may have deleted a Pod, or removed the owner of an object, that is newer than the backup.
   for (const item of restorableItemsOf(facts.interrupted?.objects ?? [], to)) {
     const there = younger.get(item.title);
     if (there !== undefined) younger.set(item.title, { ...there, owners: item.owners });
@@ -214,7 +214,10 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
     afterClaims: [],
     release: [],
   };
-  /** The volumes that claims release, with the claims' names. A Pending claim may name a volume that belongs to another. */
+  /**
+   * The volumes that deleted claims release, with the claims' names. A Pending claim may name a volume that belongs to
+   * another claim.
+   */
   const given = new Map<string, string>();
   for (const claim of deletedOf(moves).filter(isClaimItem)) {
     const volume = volumes.get(volumeNameOf(claim));
@@ -241,7 +244,8 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
     const isLeftOver = heldIn(volume, to) && !named.has(name) && !isReservedByRestore(volume, 'saved', to);
     const isTaken = volume.spec?.claimRef !== undefined && volume.spec.claimRef.namespace !== to;
     const claim = given.get(name) ?? (isLeftOver && !isTaken ? setAsideRecordOf(volume)?.claim : undefined);
-    // Park an unbound volume early. Reserved by name alone, it would be bound to the next claim of that name.
+    // Set an unbound volume aside early. It is reserved only by claim name, so it would be bound to the next claim of
+    // that name.
     const isBound = (volume.spec?.claimRef?.uid ?? '') !== '';
     if (claim !== undefined)
       (isBound ? steps.afterClaims : steps.reserve).unshift({ type: 'park', claim, volume: name });
@@ -413,7 +417,10 @@ function namespaceFor({ namespace }: NamespaceBackup, name: string): KubeObject 
   return { apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels, ...(annotations && { annotations }) } };
 }
 
-/** The steps of `--forget`. A volume that a claim uses again is kept. */
+/**
+ * Plans the steps of `kontiki restore --forget`, which deletes the states saved for `--undo`. A volume that a claim
+ * uses again is kept.
+ */
 export function planForgetSteps(facts: {
   to: string;
   saved: readonly number[];

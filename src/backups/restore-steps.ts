@@ -1,6 +1,6 @@
 /**
- * The steps of a restore, and its preview. The preview is computed from the steps alone, and the executor does nothing
- * else, so what happens is what was shown. Pure.
+ * Defines the steps of a restore, and its preview. The preview is computed from the steps alone, and the executor
+ * performs only these steps, so the restore does exactly what the preview showed. Pure.
  * Read next: restore-plan.ts (which steps), restore-executor.ts (what each does).
  */
 import type { ApiKind } from '#src/api/kinds.ts';
@@ -14,7 +14,7 @@ import {
   type ObjectWithKind,
 } from './namespace.ts';
 
-/** One instance of an object in the namespace. */
+/** A reference to one instance of an object in the namespace that is being restored. */
 export interface RestoreTarget {
   kind: ApiKind;
   name: string;
@@ -92,7 +92,7 @@ export type RestoreStep =
   | { type: 'release'; volume: string }
   | { type: 'resume'; target: RestoreTarget }
   | { type: 'finish'; number: number }
-  /** Releases a volume that was set aside, so that its original reclaim policy applies. */
+  /** Releases a volume that a restore retained for `--undo`, so that its original reclaim policy applies. */
   | { type: 'forgetVolume'; claim: string; volume: string; policy: string }
   | { type: 'forgetSaved'; numbers: number[] };
 

@@ -52,8 +52,8 @@ export { readNamespaceBackup } from './namespace-backup.ts';
 export type { BackupVolumeReader as VolumeContents };
 
 /**
- * Matches the API's errors for a change of an immutable field. An object that is invalid for another reason could not
- * be recreated either.
+ * Matches the API's errors for a change of an immutable field. Only these errors lead to recreating the object, since
+ * an object that is invalid for another reason could not be recreated either.
  */
 const IMMUTABLE = /immutable|Forbidden: (updates to|pod updates)|may not change|cannot change/;
 
@@ -91,7 +91,7 @@ export interface PreparedRestore {
   plan: RestorePlan;
   /**
    * Runs the restore and returns the failures; [] if there were none. `say` is called with a progress message for each
-   * step. `wait` runs after the last step of a restore or undo, and no forget runs until it ends. Faults:
+   * step. `wait` runs after the last step of a restore or undo, and `--forget` is blocked until it ends. Faults:
    * RESTORE_CHANGED, RESTORE_STUCK, RESTORE_RUNNING, RESTORE_REPLACED.
    */
   run(say: (step: string) => void, wait?: () => Promise<void>): Promise<string[]>;
@@ -108,16 +108,16 @@ const NO_CONTENTS: BackupVolumeReader = {
 };
 
 /**
- * Plans a restore. It reads the cluster and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and those of the
- * cluster.
+ * Plans a restore. It reads the cluster and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and errors of the
+ * cluster's API.
  */
 export async function planRestore(options: RestoreOptions): Promise<PreparedRestore> {
   return await planReturn(options);
 }
 
 /**
- * Plans an undo. `number` names a saved state; by default the one before the last restore. Faults: RESTORE_NOT_SAVED,
- * and as `planRestore`.
+ * Plans the undo of a restore. `number` selects a saved state; the default is the state before the last restore.
+ * Faults: RESTORE_NOT_SAVED, and those of `planRestore`.
  */
 export async function planRestoreUndo(options: Local & { number?: number | undefined }): Promise<PreparedRestore> {
   const { client, to, number } = options;
@@ -167,7 +167,8 @@ export async function planForgetSavedStates(options: Local): Promise<PreparedRes
     run: async (say) =>
       await withRestoreLease({ client, clock, namespace: to, isForget: true, say }, async (holder) => {
         const now = await look();
-        // Compare times rather than numbers, because after another forget the numbers start again at 1.
+        // Compare the saved states' times rather than their numbers, because after another `--forget` the numbers start
+        // again at 1.
         if (!deepEqual(now.times, times))
           throw new Fault(
             'RESTORE_CHANGED',
@@ -197,7 +198,8 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
     const facts = await observe(options, { source, newVolume, isUndo: undo !== undefined });
     const steps = planRestoreSteps({ ...facts, immutable: await immutableIn(planRestoreSteps(facts), options) });
     const notes = (undo?.notes ?? []).map((text): RestoreStep => ({ type: 'note', text }));
-    // The limit does not apply to an undo, which may be the way out of the restore that reached it.
+    // The limit on saved states does not apply to an undo, because the user may need to undo the very restore that
+    // reached the limit.
     if (undo === undefined && facts.savedCount >= SAVED_STATES_MAX && steps.some(({ type }) => type === 'save')) {
       const message = `${to} has ${facts.savedCount} saved states, which is the limit`;
       throw new Fault('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');

@@ -54,7 +54,9 @@ const ASK_MS = 300_000;
 const NOW_MS = 30_000;
 const HELD_MAX = 16;
 const STEPS_MAX = 1000;
-/** The time after which Pods that are still not ready are reported. Some never will be. */
+/**
+ * The time after which a restore stops waiting and reports the Pods that are still not ready, since some never will be.
+ */
 const READY_MS = 300_000;
 const LOOK_MS = 1000;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
@@ -72,7 +74,7 @@ export interface RestoreRequest {
     | { s3: { endpoint: string; bucket: string; prefix: string; region: string }; id: string; secret: string };
   /** The name of the backup file; by default the newest. */
   backup?: string;
-  /** Keys of another cluster, in hex. */
+  /** The encryption keys of another cluster, in hex. */
   keys?: string[];
   keepsNew?: boolean;
   keepsVolumes?: boolean;
@@ -134,7 +136,7 @@ export function createRestoreService(options: {
   targetOf: (request: Pick<BackupWriteRequest, 'settings' | 'credentials'>) => BackupTarget;
   volumes: VolumeBackupService;
   replicated: () => Promise<VolumeView[]>;
-  /** All keys that this node knows, in hex. */
+  /** Returns all cluster encryption keys that this node has, in hex. */
   keys: () => string[];
   clusterId: string;
 }): RestoreService {

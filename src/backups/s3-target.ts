@@ -59,7 +59,8 @@ export function createS3BackupTarget(options: {
   const inPath = virtualHost ? '' : `/${bucket}`;
   const place = `${endpoint.replace(/\/$/, '')}${inPath}/${prefix}`;
   /**
-   * Whether uploads carry a checksum. A bucket with Object Lock requires one, and some other servers do not support it.
+   * Whether uploads carry a checksum. A bucket with Object Lock requires a checksum, but some other S3 servers do not
+   * support it.
    */
   let isSummed = false;
 
@@ -134,7 +135,8 @@ export function createS3BackupTarget(options: {
       await requestWithRetries({ method: 'POST', name, query: { uploadId }, body });
       return size;
     } catch (error) {
-      // The original error is more useful. `sweep` removes the parts later.
+      // Abort the upload and ignore a failure to do so, because the original error is more useful. `sweep` removes
+      // leftover parts later.
       await drop();
       throw error;
     }

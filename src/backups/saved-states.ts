@@ -37,7 +37,10 @@ export interface SavedState {
   source: string;
   /** Set if an undo saved this state: the number of the state to which that undo returned. */
   undoes?: number;
-  /** Set if a restarted restore saved this state: the number of the state from before its first start. */
+  /**
+   * Set if a restarted restore saved this state: the number of the state that was saved before the restore's first
+   * attempt.
+   */
   continues?: number;
   /** True if the restore that saved this state has completed all its steps. */
   isFinished: boolean;

@@ -1,8 +1,8 @@
 /**
- * Scheduled backups, on the leader: it reads the settings, asks one node to write a backup when one is due, and records the
- * outcome. A failed backup is retried before the next scheduled time.
- * Read next: settings.ts, writer.ts (how a node writes one), backup.ts and volumes.ts (the formats), record.ts (the status of
- * the last one), restores.ts (restoring a namespace).
+ * Runs scheduled backups on the leader: it reads the settings, asks one node to write a backup when a backup is due,
+ * and records the outcome. A failed backup is retried before the next scheduled time.
+ * Read next: settings.ts, writer.ts (how a node writes a backup), backup.ts and volumes.ts (the formats), record.ts
+ * (the status of the last backup), restores.ts (restoring a namespace).
  */
 import { nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
@@ -93,7 +93,10 @@ export function createBackupSchedule(options: {
   wire: Peers;
   parse: (text: string) => unknown;
   coverage: () => Promise<BackupCoverage>;
-  /** Reports the time of the last good backup, or of the first settings if there is none yet. */
+  /**
+   * Reports the time of the last successful backup or, if there is none yet, the time at which backups were first
+   * configured.
+   */
   reportLast: (atMs: number) => void;
   /** Reports when the next backup is due, or 0 after a failure. */
   reportNext: (atMs: number) => void;
@@ -104,17 +107,20 @@ export function createBackupSchedule(options: {
   let term: number | undefined;
   let record: BackupRecord | undefined;
   let isRehearsing = false;
-  /** The most recent write of the backup record, after which the next one is queued. */
+  /** The most recent write of the backup status. The next write is queued behind it. */
   let writing: Promise<unknown> = Promise.resolve();
 
-  /** Changes the record, after all earlier changes. Faults: CLUSTER_NO_LEADER, and as `writeBackupRecord`. */
+  /**
+   * Updates the stored backup status, after all earlier updates. Faults: CLUSTER_NO_LEADER, and those of
+   * `writeBackupRecord`.
+   */
   async function amend(now: number | undefined, change: (known: BackupRecord) => BackupRecord): Promise<BackupRecord> {
     const work = async (): Promise<BackupRecord> => {
       if (now === undefined || term !== now)
         throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
       const known = record ?? (await readBackupRecord(client));
       const next = change(known);
-      // After a failed write it is unknown what is stored.
+      // Drop the cached backup status, because after a failed write it is unknown what is stored.
       record = undefined;
       if (!deepEqual(next, known)) await writeBackupRecord(client, next, now);
       if (term === now) record = next;
@@ -158,8 +164,8 @@ export function createBackupSchedule(options: {
   }
 
   /**
-   * Takes one backup. `isAsked` is true if a user requested a backup of this moment, rather than the completion of an
-   * unfinished one.
+   * Takes one backup. `isAsked` is true if a user requested a backup of the current state, rather than the completion
+   * of an unfinished backup.
    */
   async function takeOne(
     text: string,
@@ -212,7 +218,7 @@ export function createBackupSchedule(options: {
     return { error: message };
   }
 
-  /** Runs a rehearsal. It takes some minutes, during which the schedule continues. */
+  /** Runs a restore rehearsal (a test restore). It takes some minutes, during which scheduled backups continue. */
   async function runRehearsal(text: string, known: BackupRecord, now: number): Promise<void> {
     isRehearsing = true;
     let found: BackupRecord;
@@ -372,7 +378,10 @@ function volumeFields({ count, usedBytes, sentBytes, failed }: VolumeBackupSumma
   };
 }
 
-/** Returns true if a scheduled time has passed since the last attempt. The record's `next` is only for display. */
+/**
+ * Returns true if a scheduled time has passed since the last attempt. The field `next` of the backup status is only for
+ * display.
+ */
 function isScheduled({ schedule, timeZone }: BackupSettings, { triedAt = '' }: BackupRecord, nowMs: number): boolean {
   const triedMs = Date.parse(triedAt);
   if (Number.isNaN(triedMs) || isInFuture(triedMs, nowMs)) return true;

@@ -54,7 +54,7 @@ export const isReservedByRestore = ({ spec }: PersistentVolume, why: 'saved' | '
 export const isRestorePlaceholderClaim = (claim: string): boolean =>
   ['saved', 'filling'].some((why) => claim.startsWith(`${SETTINGS_NAMESPACE}/restore-${why}.`));
 
-/** Returns true if an interrupted restore has filled the volume, and no claim was ever bound to it. */
+/** Returns true if an interrupted restore has written data into the volume, and no claim was ever bound to it. */
 export function isUnusedRestoredVolume(volume: PersistentVolume, namespace: string): boolean {
   const { metadata, spec: { claimRef } = {} } = volume;
   if (

@@ -55,7 +55,9 @@ export interface BackupSettings {
   keepDays?: number;
   /** If false, the content of replicated volumes is left out. */
   volumes?: boolean;
-  /** false disables rehearsals; a list limits them to these namespaces. */
+  /**
+   * The setting for restore rehearsals (test restores). `false` disables them; a list limits them to these namespaces.
+   */
   rehearse?: boolean | string[];
 }
 

@@ -142,8 +142,8 @@ export function createVolumeBackupService(options: {
   }
 
   /**
-   * Uploads one volume. An interrupted upload is finished first, so that little remains to send however slow the link
-   * is.
+   * Uploads one volume to the backup destination. An interrupted upload is finished first, so that little remains to be
+   * sent even over a slow link.
    */
   async function uploadVolume(place: BackupFileStore, task: Task): Promise<VolumeUploadStats> {
     const { volume, folder, snapshot, time } = task;
@@ -173,8 +173,8 @@ export function createVolumeBackupService(options: {
   ): Promise<VolumeUploadStats> {
     const snapshots = await able().list(volume);
     const store: VolumeBackupStore = { place, folder, key, crypto, compression };
-    // An index named while a clock was ahead stays the latest by name long after its snapshot is gone, so check for the
-    // snapshot.
+    // Check that the index's snapshot still exists. An index that was named while a clock was ahead sorts as the latest
+    // long after its snapshot is gone.
     const latest = await findVolumeIndexAt(place, folder, '~');
     const { cut } = latest === undefined ? {} : await readVolumeIndexHeader(store, latest);
     const newest = snapshots.some(({ id }) => id === cut) ? latest : await findVolumeIndexAt(place, folder, time);
@@ -201,7 +201,7 @@ export function createVolumeBackupService(options: {
       about: { volume, cut: snapshot.name, cutAt: snapshot.at, bytes: snapshot.bytes },
       pieces: able().read({ volume, name: snapshot.name, ...(base && { since: base.cut }) }),
     });
-    // The next backup needs only this snapshot.
+    // Drop the older snapshot, because the next incremental backup needs only the new snapshot.
     if (base !== undefined) await able().drop(volume, base.cut);
     return { usedBytes: index.usedBytes, sentBytes };
   }
@@ -253,8 +253,8 @@ export function createVolumeBackupService(options: {
   return {
     async takeSnapshots() {
       const views = await options.list();
-      // Drop the backup snapshots of unclaimed volumes, since a volume deleted during its backup waits for its last
-      // snapshot. The next backup retries failures.
+      // Drop the backup snapshots of unclaimed volumes, because the deletion of a volume during its backup waits until
+      // its last snapshot is dropped. The next backup retries failures.
       let trouble: string | undefined;
       for (const { id, claim, snapshots = 0 } of views) {
         if (snapshots === 0 || (claim !== undefined && !isRestorePlaceholderClaim(claim))) continue;

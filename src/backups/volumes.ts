@@ -24,15 +24,18 @@ const PACK_PAGES = 2048;
  */
 export const BACKUP_EXTENTS_MAX = 1_000_000;
 const NUMBERS = 4;
-/** The pack number that marks an extent of empty pages. */
+/** The special pack file number that marks an extent of empty pages. */
 const EMPTY = 0xffff_ffff;
-/** A pack with a smaller fraction still in use is rewritten, so that old content does not take space forever. */
+/**
+ * The minimum fraction of a pack file that must still be in use. A pack below it is rewritten, so that old content does
+ * not take space forever.
+ */
 const USED_FRACTION_MIN = 1 / 4;
-/** The maximum number of sparse packs that one backup rewrites: half a gigabyte. */
+/** The maximum number of mostly unused pack files that one backup rewrites: half a gigabyte. */
 const REPLACED_MAX = 64;
 /**
- * An upload writes a checkpoint once the checkpoint's size is at most this fraction of the data written since the last
- * one.
+ * The ratio that spaces an upload's checkpoints. A checkpoint is written once its size is at most this fraction of the
+ * data written since the previous checkpoint.
  */
 const CHECKPOINT_RATIO = 1 / 16;
 /** The age at which unreferenced packs are deleted. Until then they may belong to an upload that can still resume. */
@@ -128,7 +131,8 @@ export async function uploadVolumeBackup(
 ): Promise<{ index: VolumeBackupIndex; sentBytes: number }> {
   const partial = `${about.cut}.partial`;
   const begun = await readVolumeBackupIndex(store, partial).catch(() => undefined);
-  // Resume only if the base is the same, because a diff against another snapshot has different gaps.
+  // Resume the upload only if its base snapshot is the same, because a diff against another snapshot covers different
+  // ranges.
   const isSame = begun?.keyId === store.key.keyId && begun.since === base?.cut;
   const packer = new Packer(store, { about, attempt, since: base?.cut, begun: isSame ? begun : undefined, partial });
   for await (const { offset, bytes } of pieces) await packer.add(offset, bytes);
@@ -153,7 +157,7 @@ export async function uploadVolumeBackup(
   return { index, sentBytes: packer.sentBytes };
 }
 
-/** Collects ranges of content into packs. */
+/** Collects ranges of a volume's content into pack files for the backup. */
 class Packer {
   readonly #store: VolumeBackupStore;
   readonly #about: About;
@@ -368,7 +372,7 @@ export interface CompressionCodec {
   unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
 }
 
-/** The values of the first byte, which indicates whether the rest is compressed. */
+/** The possible values of the first byte of stored content, which indicates whether the rest is compressed. */
 const PLAIN = 0;
 const PACKED = 1;
 
@@ -464,7 +468,7 @@ function headerIn(bytes: Uint8Array, name: string): VolumeIndexHeader {
 
 const INDEX = '.index';
 
-/** A volume's newest index that is not newer than this backup, if any. */
+/** Finds a volume's newest backup index that is not newer than the given backup time, if any. */
 export async function findVolumeIndexAt(
   place: BackupFileStore,
   folder: string,
@@ -501,7 +505,10 @@ export async function pruneVolumeBackups(
 
 export const backupSnapshotName = (nowMs: number): string => `backup-${nowMs}`;
 
-/** When a backup's snapshot was taken, from its name or that of one of its files. */
+/**
+ * Returns the time at which a backup's volume snapshot was taken, parsed from the name of the snapshot or of one of its
+ * files.
+ */
 export function backupSnapshotMs(name: string): number | undefined {
   const [, ms] = /^backup-(\d+)/.exec(name) ?? [];
   return ms === undefined ? undefined : Number(ms);

@@ -1,4 +1,4 @@
-/** Writes one scheduled backup, and then removes those that are too many or too old. */
+/** Writes one scheduled backup, and then removes the backups that exceed the retention count or age. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { expiredBeforeMs, isInFuture, type ClockReading } from '#src/base/stored-time.ts';
 import type { BackupSettings } from './settings.ts';
@@ -38,8 +38,8 @@ export function backupTimeFromName(clusterId: string, name: string): number | un
 }
 
 /**
- * Returns the backups to delete once `newest` is known to be complete. That one is always kept. Backups dated in the
- * future are counted separately, so that they never displace good ones.
+ * Returns the backups to delete once `newest` is known to be complete. `newest` itself is always kept. Backups dated in
+ * the future are counted separately, so that they never displace correctly dated backups.
  */
 export function backupsToPrune(
   names: readonly string[],
@@ -89,7 +89,7 @@ export async function writeAndPruneBackups(options: {
   }
 }
 
-/** The namespace in which a rehearsal runs its copy. Everything in it is deleted. */
+/** The namespace into which a restore rehearsal (a test restore) restores its objects. Everything in it is deleted. */
 export const REHEARSAL_NAMESPACE = 'kontiki-rehearsal';
 
 export interface VolumeUploadStats {

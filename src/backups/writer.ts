@@ -48,7 +48,10 @@ export function serveBackups(options: {
   volumes?: VolumeBackupService;
 }): (request: Pick<BackupWriteRequest, 'settings' | 'credentials'>) => BackupTarget {
   const { wire, clock, ports, clusterId, openDirectory, chunks, placeOf, volumes } = options;
-  /** The backup in progress. A new leader may request one while its predecessor's is still being written. */
+  /**
+   * The backup in progress. A new leader may request a backup while the backup that the previous leader requested is
+   * still being written.
+   */
   let running: Promise<WrittenBackup> | undefined;
   let lastMs = -Infinity;
   const readClock = watchClockJumps(clock);
@@ -83,7 +86,7 @@ export function serveBackups(options: {
     const { settings, credentials, unfinishedMs } = request;
     const isWithData = await isOnDataDisk(request);
     const target = targetOf(request);
-    // Backup names have a resolution of one second. A second backup with the same name would mistake the first one's
+    // Backup names have a resolution of one second. A second backup with the same name would mistake the first backup's
     // volumes for its own.
     if (Math.floor(clock.wallMs() / 1000) === Math.floor(lastMs / 1000)) await pause(clock, 1000);
     // Take the volume snapshots before the objects are saved, so that the backup has the claim of each snapshot.
