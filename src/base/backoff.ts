@@ -9,16 +9,19 @@ export interface BackoffPolicy {
 type JitterSource = Pick<Random, 'below'>;
 
 /**
- * The delay after this many failures in a row; the first failure is 1. With `jitter` it is between half and all of that, so that
- * clients which failed together do not retry together. Leave it out where Kubernetes prescribes the times, or where only one node
- * retries.
+ * Returns the delay after this many consecutive failures; the first failure is 1. With `jitter` the result is between
+ * half and all of that delay, so that clients which failed together do not retry together. Omit `jitter` where
+ * Kubernetes prescribes the times, or where only one node retries.
  */
 export function backoffMs({ firstMs, maxMs }: BackoffPolicy, failures: number, jitter?: JitterSource): number {
   const fullMs = Math.min(firstMs * 2 ** Math.max(0, failures - 1), maxMs);
   return jitter === undefined ? fullMs : fullMs / 2 + jitter.below(Math.max(1, Math.floor(fullMs / 2)));
 }
 
-/** The delay after one more failure, for a caller that stores the last delay and no count. That is 0 before the first failure. */
+/**
+ * Returns the delay after one more failure, for a caller that stores the last delay instead of a failure count.
+ * `lastMs` is 0 before the first failure.
+ */
 export function nextBackoffMs({ firstMs, maxMs }: BackoffPolicy, lastMs: number): number {
   return lastMs === 0 ? firstMs : Math.min(lastMs * 2, maxMs);
 }

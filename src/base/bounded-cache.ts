@@ -19,7 +19,10 @@ export interface CacheLimits {
    * to `bytesMax`.
    */
   entriesMax?: number;
-  /** An entry that was not used for `ms` may be dropped. The cache has no timer: it drops such entries when others are added. */
+  /**
+   * The idle timeout: an entry that was not used for `ms` may be dropped. The cache has no timer; it drops idle entries
+   * when new entries are added.
+   */
   idle?: { clock: Pick<Clock, 'monotonicMs'>; ms: number };
 }
 
@@ -114,7 +117,10 @@ class Generation<Value> {
   readonly byPrimitive = new Map<CacheKey, Entry<Value>>();
   #byObject: WeakMap<object, Entry<Value>> | undefined;
   #buffers: WeakSet<ArrayBufferLike> | undefined;
-  /** Both counts are upper bounds: they include entries whose key was collected, and the buffers of deleted entries. */
+  /**
+   * The byte and entry counts of a cache generation. Both are upper bounds: they include entries whose key was garbage
+   * collected, and the buffers of deleted entries.
+   */
   bytes = 0;
   entries = 0;
   begunMs: number | undefined;

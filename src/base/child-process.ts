@@ -16,9 +16,9 @@ interface Child {
 }
 
 export interface ChildEnd {
-  /** The end of its error output, or why it could not start. It may be empty. */
+  /** The end of the child process's error output, or the reason why it could not start. It may be empty. */
   message: string;
-  /** Its signal or exit code; empty if it could not start. */
+  /** The child process's signal or exit code; empty if it could not start. */
   status: string;
 }
 

@@ -27,8 +27,8 @@ export function crc32c(bytes: Uint8Array, previous = 0, part?: { from: number; t
     crc = continued(crc, words);
     at += words.length * 4;
   }
-  // Eight bytes a step through eight tables ("slicing by 8", Kounavis and Berry 2005); one table alone
-  // must wait for each byte's look-up before it can start the next.
+  // Process eight bytes per step with eight tables ("slicing by 8", Kounavis and Berry 2005). With a single table, each
+  // byte's lookup would have to wait for the previous lookup.
   for (const end = to - 7; at < end; at += 8) {
     crc ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
     crc =

@@ -1,22 +1,25 @@
-/** Shares one slice of each turn of the event loop among callers whose work has an unknown cost, such as requests. */
+/**
+ * Shares one time slice of each event-loop turn among callers whose work has an unknown cost, such as request handlers.
+ */
 import type { Clock } from './ports/clock.ts';
 import { TimeSlicer } from './slices.ts';
 
 /**
- * Callers continue until the slice is over, and the rest wait for a later turn. Waiting callers are grouped by flow, and the flows are
- * served round-robin, so a flood delays another flow by one caller.
+ * Shares a time slice of each event-loop turn fairly. Callers continue until the slice is used up, and later callers
+ * wait for a later turn. Waiting callers are grouped by flow, and the flows are served round-robin, so a flood in one
+ * flow delays another flow by only one caller.
  *
- * Each waiting caller is resumed by a callback of its own. The promises that it settles run before the next callback, so that callback
- * sees the time that the caller has used. The owner must bound the number of callers.
+ * Each waiting caller is resumed by a separate callback. The promises that it settles run before the next callback, so
+ * that callback sees the time that the caller has used. The user of this class must bound the number of callers.
  */
 export class FairTurns {
   readonly #clock: Clock;
   readonly #resumedPerTurnMax: number;
-  /** No list is empty. The flow that was served last comes last. */
+  /** The waiting callers of each flow. No list is empty, and the most recently served flow is last in the map. */
   readonly #flows = new Map<string, (() => void)[]>();
   #waiting = 0;
   #scheduled = 0;
-  /** Undefined until the first caller of a turn. */
+  /** The time slice of the current event-loop turn; undefined until the turn's first caller arrives. */
   #slice: TimeSlicer | undefined;
 
   constructor(clock: Clock, resumedPerTurnMax: number) {
@@ -24,7 +27,7 @@ export class FairTurns {
     this.#resumedPerTurnMax = resumedPerTurnMax;
   }
 
-  /** Returns undefined if the caller may continue at once. */
+  /** Returns a promise that resolves when the caller may run, or undefined if it may continue at once. */
   enter(flow: string): Promise<void> | undefined {
     return !this.#flows.has(flow) && this.#hasTime() ? undefined : this.wait(flow);
   }

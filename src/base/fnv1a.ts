@@ -4,7 +4,7 @@
  * The 32-bit functions return signed numbers, which V8 keeps without allocation; `>>> 0` gives the usual value.
  */
 
-/** The hash of nothing: FNV's offset basis. */
+/** The hash of empty input, which FNV calls the offset basis. */
 export const FNV_START = 0x811c9dc5 | 0;
 
 /** Adds one value of up to 32 bits to a hash. */
@@ -12,7 +12,7 @@ export function fnvStep(hash: number, value: number): number {
   return Math.imul(hash ^ value, 0x01000193);
 }
 
-/** Hashes UTF-16 code units, so the result is that of other implementations for ASCII only. */
+/** Hashes the UTF-16 code units of a string, so the result matches other FNV-1a implementations only for ASCII. */
 export function fnvText(text: string, start = FNV_START): number {
   let hash = start;
   for (let at = 0; at < text.length; at += 1) hash = fnvStep(hash, text.charCodeAt(at));
@@ -25,7 +25,7 @@ export function fnvBytes(bytes: Uint8Array, start = FNV_START): number {
   return hash;
 }
 
-/** The variant with 64 bits, unsigned. */
+/** Computes the unsigned 64-bit FNV-1a hash of the bytes. */
 export function fnvBytes64(bytes: Uint8Array): bigint {
   let hash = 0xcbf29ce484222325n;
   for (const byte of bytes) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);

@@ -37,7 +37,7 @@ export function parseImageReference(image: string): ImageReference {
   return { registry, path: registry === DOCKER_HUB && !path.includes('/') ? `library/${path}` : path, version };
 }
 
-/** Registry and path: what all versions of an image have in common. */
+/** Returns an image's registry and path, without its tag or digest. */
 export function imageRepositoryOf(image: string): string {
   const { registry, path } = parseImageReference(image);
   return `${registry}/${path}`;
@@ -84,5 +84,5 @@ export function registryFailureOf(message: string, image?: string): RegistryFail
   return (Object.keys(PATTERNS) as RegistryFailure[]).find((kind) => PATTERNS[kind].test(text));
 }
 
-/** The kubelet adds this to the error of a pull if the Pod would start with another pull policy. */
+/** The note that the kubelet adds to an image pull error if the Pod could start with a different imagePullPolicy. */
 export const PRESENT_IMAGE_NOTE = 'the node has an image of this name, but the pull policy is Always';

@@ -108,7 +108,7 @@ class Reader {
 
   #known: Map<string, unknown> | undefined;
 
-  /** Returns the document's anchors by name. Of several with the same name, the last one counts. */
+  /** Returns the document's anchors by name. If several anchors have the same name, the last is used. */
   #anchors(): Map<string, unknown> {
     if (this.#known !== undefined) return this.#known;
     const known = new Map<string, unknown>();

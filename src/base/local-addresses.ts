@@ -1,6 +1,6 @@
 /**
- * The single rule for which addresses a user may specify (docs/access.md lists the fields). Local addresses are
- * rejected because they lead to programs of the machine or its cloud provider, which trust anyone who can reach them.
+ * Defines which IP addresses a user may specify as a destination (docs/access.md lists the fields). Local addresses are
+ * rejected because they lead to services of the machine or its cloud provider, which trust anyone who can reach them.
  * Pure; `src/drivers/trust.ts` applies the rule to host names.
  */
 import { ipv4ToBigInt, ipv6ToBigInt } from './ip-numbers.ts';

@@ -1,7 +1,7 @@
 /**
- * Periodic work on the clock port. A loop runs until it is stopped, never runs two rounds at a time, continues after a
- * failure, and reports a streak of failures as a problem. Drivers and helper processes, which have real timers, may use
- * `setInterval` instead.
+ * Periodic work on the clock port. A loop runs until it is stopped, never runs two iterations at a time, continues
+ * after a failure, and reports a streak of failures as a problem. Drivers and helper processes, which have real timers,
+ * may use `setInterval` instead.
  */
 import { backoffMs } from './backoff.ts';
 import { errorMessageOf } from './fault.ts';
@@ -11,15 +11,16 @@ import type { ProblemKind } from './ports/problems.ts';
 
 export interface PeriodicLoop {
   /**
-   * Starts the loop. The first round begins after `firstMs`, by default the usual pause; with 0 it begins at once. Does
-   * nothing if the loop is running.
+   * Starts the loop. The first iteration begins after `firstMs`, by default the usual pause; with 0 it begins at once.
+   * Does nothing if the loop is running.
    */
   start(firstMs?: number): void;
-  /** Stops the loop. A round in progress finishes, and its failure is not reported. */
+  /** Stops the loop. An iteration in progress finishes, and its failure is not reported. */
   stop(): void;
   /**
-   * Schedules the next round within this delay, unless it is due earlier. Many calls thus cause one round, and cannot
-   * postpone it. A round in progress is followed by another. Does nothing while the loop is stopped.
+   * Schedules the loop's next iteration within this delay, unless it is due earlier. Many calls thus cause one
+   * iteration, and cannot postpone it. If an iteration is in progress, another follows it. Does nothing while the loop
+   * is stopped.
    */
   soon(delayMs?: number): void;
 }
@@ -29,13 +30,13 @@ export type LoopOptions = LoopTimes & (Fallible | Infallible);
 interface LoopTimes {
   clock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'>;
   /**
-   * Runs one round. It may return the pause before the next round, to override the usual one. To be the last round, it
-   * stops the loop.
+   * Runs one iteration of the loop. It may return the pause before the next iteration, to override the usual pause, or
+   * stop the loop to be the last iteration.
    */
   look: () => Promise<number | void> | number | void;
   /**
-   * The usual pause between rounds, which the clock may adjust to coincide with other loops. With Infinity, a round
-   * runs only when `soon` requests it.
+   * The usual pause between iterations, which the clock may adjust to coincide with other loops. With Infinity, an
+   * iteration runs only when `soon` requests it.
    */
   pauseMs: number;
   /**
@@ -48,15 +49,19 @@ interface LoopTimes {
 
 interface Fallible {
   log: Log;
-  /** The problem that is reported when rounds keep failing. The first successful round ends it, and so does `stop`. */
+  /**
+   * The problem that is reported when iterations keep failing. The first successful iteration clears it, and so does
+   * `stop`.
+   */
   problem: ProblemKind;
   /**
-   * Called for a failed round, with the delay until the next one. If absent, the first failure of a streak is logged.
+   * Called for a failed iteration, with the delay until the next iteration. If absent, the first failure of a streak is
+   * logged.
    */
   failed?: (error: unknown, inMs: number) => void;
 }
 
-/** The options of a loop whose rounds cannot fail. A failure is then a bug, which terminates the program. */
+/** The options of a loop whose iterations cannot fail. A failure is then a bug, which terminates the program. */
 interface Infallible {
   log?: undefined;
   problem?: undefined;
@@ -67,12 +72,15 @@ export function createLoop(options: LoopOptions): PeriodicLoop {
   const { clock, look, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed, log, problem } = options;
   let state: 'stopped' | 'waiting' | 'looking' = 'stopped';
   let timer: Timer | undefined;
-  /** The time at which the next round begins, while the loop is waiting. */
+  /** The time at which the next iteration begins, while the loop is waiting. */
   let dueMs = Infinity;
-  /** The shortest delay that `soon` has requested during the current round. */
+  /** The shortest delay that `soon` has requested during the current iteration. */
   let askedMs = Infinity;
   let failures = 0;
-  /** Incremented by each stop, so that a round from before it does not continue after the next start. */
+  /**
+   * A counter that each `stop` increments, so that an iteration from before the stop does not continue after the next
+   * start.
+   */
   let run = 0;
 
   function wait(delayMs: number): void {
@@ -93,8 +101,8 @@ export function createLoop(options: LoopOptions): PeriodicLoop {
     let restMs: number;
     try {
       const outcome = look();
-      // Avoid awaiting a synchronous result: most rounds of an idle node finish at once, and the await would cost more
-      // than the round.
+      // Avoid awaiting a synchronous result: on an idle node most iterations finish at once, and the await would cost
+      // more than the iteration.
       restMs = (outcome instanceof Promise ? await outcome : outcome) ?? clock.shared?.(pauseMs) ?? pauseMs;
       if (failures > 0 && ofRun === run) endStreak();
     } catch (error) {

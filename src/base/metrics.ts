@@ -44,9 +44,9 @@ export interface Metrics {
   collect(): void;
   text(): string;
   /**
-   * Returns all samples as numbers instead of text, for frequent readers. Each sample keeps its index, and new ones are
-   * appended. `from` is the first index whose name the caller does not know. When a series is removed, all others get
-   * new indexes, above those used before.
+   * Returns all metric samples as numbers instead of text, for frequent readers. Each sample keeps its index, and new
+   * samples are appended. `from` is the first index whose name the caller does not have yet. When a series is removed,
+   * all remaining samples get new indexes, above those used before.
    */
   figures(from: number): MetricSampleSnapshot;
   /**
@@ -67,7 +67,9 @@ export interface MetricSeriesDelta extends Pick<Family, 'name' | 'help' | 'type'
 }
 
 export interface MetricSampleSnapshot {
-  /** The index of the first value. When it changes, the caller must discard the names that it knows. */
+  /**
+   * The index of the first sample value. When it changes, the caller must discard the sample names that it has cached.
+   */
   first: number;
   /** The sample names with their labels, as in the text format, for the indexes from `from` on. */
   names: string[];

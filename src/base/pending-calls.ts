@@ -1,14 +1,17 @@
 /**
- * Calls to another process or node that wait for their answers, matched by id. The owner of the channel defines the messages: it
- * sends each call with its id, and passes on the answers.
+ * Tracks calls to another process or node that wait for a response, matched by id. The owner of the channel defines the
+ * messages: it sends each call with its id, and passes the responses to this class.
  */
 import type { Clock, Timer } from './ports/clock.ts';
 
-/** A deadline this near counts as reached. Otherwise rounding could make the timer fire again at the same moment, forever. */
+/**
+ * The margin within which a deadline is treated as reached. Without it, rounding could make the timer fire again at the
+ * same moment, forever.
+ */
 const EARLY_MS = 0.1;
 
 export interface CallDeadline {
-  /** What was called, for the error. */
+  /** The name of the called method, for the timeout error. */
   method: string;
   timeoutMs: number;
 }
@@ -17,8 +20,8 @@ export interface CallTimeouts {
   clock: Pick<Clock, 'after' | 'monotonicMs'>;
   errorOf: (deadline: CallDeadline) => Error;
   /**
-   * The timer keeps running while no call waits, so that a busy channel does not set and cancel one for each call. It then keeps
-   * the process alive until it fires, or until `rejectAll`.
+   * If true, the timer keeps running while no call is pending, so that a busy channel does not set and cancel a timer
+   * for each call. The timer then keeps the process alive until it fires, or until `rejectAll`.
    */
   keepsTimer?: boolean;
 }
@@ -34,7 +37,7 @@ export class PendingCalls<Result = unknown> {
   readonly #timeouts: CallTimeouts | undefined;
   readonly #pending = new Map<number, PendingCall<Result>>();
   #lastId = 0;
-  /** One timer serves all deadlines, since most calls are answered long before theirs. */
+  /** A single timer for the deadlines of all calls, since most calls get a response long before their deadline. */
   #timer: Timer | undefined;
   #timerDueMs = Infinity;
 
@@ -62,7 +65,9 @@ export class PendingCalls<Result = unknown> {
     });
   }
 
-  /** An answer to a call that no longer waits is ignored, here and in `reject`. */
+  /**
+   * Completes a call with its result. A response to a call that is no longer pending is ignored, here and in `reject`.
+   */
   resolve(id: number, result: Result): void {
     this.#remove(id)?.resolve(result);
   }

@@ -8,8 +8,8 @@ export type ProblemMessage =
 /** Creates the helper process's end of the relay. It only forwards reports; the node keeps the problem list. */
 export function createProblemSender(send: (message: ProblemMessage) => void): Problems {
   /**
-   * The ids of the problem kinds that may currently be failing. Loops report every success, and a success of any other
-   * kind must not send a message.
+   * The ids of the problem kinds that may currently be failing. Loops report every success, and a success of a kind
+   * that is not failing must not send a message.
    */
   const ids = new WeakMap<ProblemKind, number>();
   let lastId = 0;
@@ -32,7 +32,10 @@ export function createProblemSender(send: (message: ProblemMessage) => void): Pr
 
 export interface ProblemReceiver {
   take(message: ProblemMessage): void;
-  /** Clears the relayed problems after the helper process has exited. Its successor reports whatever still fails. */
+  /**
+   * Clears the relayed problems after the helper process has exited. The restarted process reports whatever still
+   * fails.
+   */
   clear(): void;
 }
 

@@ -3,7 +3,7 @@ import { BoundedCache, type CacheLimits } from './bounded-cache.ts';
 
 const BUCKET_BYTES = 64;
 
-/** `count` times in `periodMs` on average, and up to `burst` times at once. */
+/** A rate limit: `count` times in `periodMs` on average, and up to `burst` times at once. */
 export interface RateLimit {
   count: number;
   periodMs: number;
@@ -11,7 +11,10 @@ export interface RateLimit {
 }
 
 interface Bucket {
-  /** Tokens that are used and not refilled yet. Unlike the number that is left, it stays true when the limit changes. */
+  /**
+   * The tokens that are used and not yet refilled. Unlike a count of remaining tokens, this number stays correct when
+   * the limit changes.
+   */
   spent: number;
   atMs: number;
 }
@@ -20,13 +23,16 @@ export class RateLimiter {
   readonly #nowMs: () => number;
   readonly #buckets: BoundedCache<string, Bucket>;
 
-  /** A key that `memory` has no room for any more starts again with a full bucket. */
+  /** `memory` limits the cache of token buckets. A key that is evicted from it starts again with a full bucket. */
   constructor(nowMs: () => number, memory: CacheLimits) {
     this.#nowMs = nowMs;
     this.#buckets = new BoundedCache(memory);
   }
 
-  /** Takes a token of this key, and returns false if there is none. A refusal costs nothing. */
+  /**
+   * Consumes a token from this key's bucket, and returns false if the bucket is empty. A rejected call consumes
+   * nothing.
+   */
   take(key: string, { count, periodMs, burst }: RateLimit): boolean {
     const nowMs = this.#nowMs();
     const known = this.#buckets.get(key);

@@ -75,7 +75,7 @@ function compile(pattern: string): RE2JS {
   }
 }
 
-/** Returns undefined instead of throwing RegexpError. */
+/** Like `compileRegexp`, but returns undefined instead of throwing RegexpError. */
 export function tryCompileRegexp(pattern: string): Regexp | undefined {
   try {
     return compileRegexp(pattern);

@@ -101,6 +101,6 @@ export function formatUserValue(value: unknown): string {
     const text = JSON.stringify(value);
     return text.length > CHARACTERS_MAX ? `${text.slice(0, CHARACTERS_MAX)}…` : text;
   } catch {
-    return 'an object'; // The object may refer to itself.
+    return 'an object'; // The object could not be serialized, perhaps because it refers to itself.
   }
 }

@@ -11,10 +11,16 @@ const SLICES_PER_TURN = 4;
 /** The length of the first slice, which runs without queueing. A small request finishes within it. */
 const FIRST_SLICE_MS = 1;
 
-/** Resolves in a later turn of the event loop, for a few callers in each. The line is bounded by the requests that the API has admitted. */
+/**
+ * Waits for a later event-loop turn, in which only a few waiting callers resume. The queue's length is bounded by the
+ * number of requests that the API server has admitted.
+ */
 export const waitForSharedSlice = createTurnQueue(SLICES_PER_TURN);
 
-/** Slices that wait in line. After a wait by `waitForSharedSlice`, `restart` begins a whole slice. */
+/**
+ * A time slicer whose slices queue up with those of other requests. After a wait with `waitForSharedSlice`, `restart`
+ * begins a full-length slice.
+ */
 export class SharedTimeSlicer extends TimeSlicer {
   constructor(clock: Clock, unitsMax: number) {
     super(clock, unitsMax, { firstMs: FIRST_SLICE_MS, wait: () => waitForSharedSlice(clock) });

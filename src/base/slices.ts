@@ -6,13 +6,16 @@ interface Clock {
   soon(fire: () => void): void;
 }
 
-/** Well below the limit of 20 ms for one turn, because several slices may run in the same turn (shared-slices.ts). */
+/**
+ * The length of a time slice. It is well below the limit of 20 ms for one event-loop turn, because several slices may
+ * run in the same turn (shared-slices.ts).
+ */
 export const TIME_SLICE_MS = 4;
 
 interface SliceOptions {
-  /** Default: TIME_SLICE_MS. A process that has no consensus to serve may take longer ones. */
+  /** The length of a time slice; by default TIME_SLICE_MS. A process that does not run Raft may use longer slices. */
   lengthMs?: number;
-  /** The length of the first slice, where it differs. */
+  /** The length of the first time slice, if it differs from `lengthMs`. */
   firstMs?: number;
   /** Resolves when the next slice may begin. Default: in a later turn of the event loop. */
   wait?: () => Promise<void>;

@@ -194,8 +194,8 @@ export const machineEventText = (event: string): string =>
   EVENTS[event] ?? event.replaceAll(/[._]/g, ' ').toLowerCase().replace(/\bpod/, 'Pod');
 
 /**
- * Formats the guards that were true in a state machine's last decision and the resulting actions, by their state chart
- * names. Returns '' if there are none.
+ * Formats the guards that were true in a state machine's last decision, and the resulting actions, using their names in
+ * the state chart. Returns '' if there are none.
  */
 export function decisionText({ guards = [], actions = [] }: { guards?: string[]; actions?: string[] }): string {
   if (guards.length + actions.length === 0) return '';
@@ -203,8 +203,8 @@ export function decisionText({ guards = [], actions = [] }: { guards?: string[];
 }
 
 /**
- * Formats the state of one link in the output of `kontiki why`. The text is already readable, except that a leading
- * state machine state is replaced by its description.
+ * Formats the state of one object in the chain of causes that `kontiki why` prints. The text is already readable,
+ * except that a leading state name is replaced by its description.
  */
 export function whyLinkStateText(link: { kind: string; state: string; actor?: { state: string } | undefined }): string {
   return link.state.replace(/^[^;,]+/, (first) =>

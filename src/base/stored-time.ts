@@ -41,7 +41,10 @@ export interface ClockReading {
   readonly steadyMs: number;
 }
 
-/** Returns a function that reads the clock. A jump counts from the reading that notices it, so rare readings err on the safe side. */
+/**
+ * Returns a function that reads the wall clock and detects jumps. A jump is dated at the reading that notices it, so
+ * infrequent readings only make the clock trusted later.
+ */
 export function watchClockJumps(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): () => ClockReading {
   let sinceMs = clock.monotonicMs();
   let offsetMs = clock.wallMs() - sinceMs;

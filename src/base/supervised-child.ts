@@ -10,7 +10,10 @@ import { createProblemReceiver, type ProblemMessage } from './problem-relay.ts';
 
 /** The run time after which an exit no longer counts as a failed start, so that the back-off is reset. */
 const STEADY_MS = 60_000;
-/** A process is no longer reported as a problem once it has run this long, and twice as long as the previous one. */
+/**
+ * The minimum run time after which a restarted process is no longer reported as a problem. It must also have run twice
+ * as long as the previous process.
+ */
 const RECOVERED_MS = 10_000;
 
 export interface SupervisedChild {
@@ -58,13 +61,13 @@ export function superviseChild(options: {
   let recovery: Timer | undefined;
   let state: SupervisedChild['state'] = 'stopped';
   let companion: HelperProcess | undefined;
-  /** Incremented by each stop, which may happen while the initial messages are awaited. */
+  /** A counter that each stop increments, to detect a stop while the initial messages are awaited. */
   let stops = 0;
   /** The run time of the previous process. */
   let lastRunMs = 0;
   let hasFailed = false;
 
-  /** Runs the process once. Returns the restart delay after a long run, and throws after a short one. */
+  /** Runs the process once. Returns the restart delay if it ran for long enough, and throws if it exited early. */
   async function run(): Promise<number> {
     const before = stops;
     state = 'waiting';
@@ -77,7 +80,7 @@ export function superviseChild(options: {
       command,
       {
         message(message) {
-          // Late messages of a stopped process must not count as those of the next one.
+          // Ignore late messages of a stopped process, so that they are not mistaken for messages of its successor.
           if (before !== stops) return;
           if ((message as { type?: unknown } | undefined)?.type === 'problem') reported.take(message as ProblemMessage);
           else options.message(message);

@@ -42,7 +42,7 @@ function lineOfDamage(bytes: Uint8Array): number {
     try {
       decoder.decode(bytes.subarray(from, end < 0 ? bytes.length : end));
     } catch {
-      return line; // The problem is on this line.
+      return line; // The encoding error is on this line.
     }
     if (end < 0) return line;
     from = end + 1;

@@ -49,14 +49,14 @@ export class EventLoopTurnQueue {
       this.#waiting = this.#waiting.slice(this.#next);
       this.#next = 0;
     }
-    // Further calls in this turn count towards its limit; the scheduled turn resets the count.
+    // Later calls in this event-loop turn also use its budget; the scheduled next turn resets the count.
     if (this.#taken > 0) this.#schedule();
   }
 }
 
 /**
- * Returns a function that waits for a later turn of the event loop, in which at most `perTurn` of its callers continue, and only
- * until they have used one slice. Each clock stands for one thread, and has a queue of its own.
+ * Returns a function that waits for a later event-loop turn. In each turn at most `perTurn` callers resume, and only
+ * until they have used one time slice. Each clock represents one thread, and has its own queue.
  */
 export function createTurnQueue(perTurn: number): (clock: Clock) => Promise<void> {
   const queues = new WeakMap<Clock, FairTurns>();

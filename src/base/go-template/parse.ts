@@ -42,7 +42,10 @@ export function parseTemplate(
   return { nodes: reader.whole(variables), defined: reader.defined, functions };
 }
 
-/** Returns true if a definition has only white space and comments. In Go such a definition does not replace another. */
+/**
+ * Returns true if a template definition has only white space and comments. In Go such a definition does not replace an
+ * earlier definition.
+ */
 export const isBlankTemplate = (nodes: readonly TemplateNode[]): boolean =>
   nodes.every((node) => node.type === 'text' && node.text.trim() === '');
 
@@ -194,7 +197,7 @@ const TOKEN =
 interface Token {
   kind: 'text' | 'letter' | 'number' | 'variable' | 'set' | 'word' | 'field' | 'mark';
   text: string;
-  /** True when whitespace precedes it. */
+  /** True if white space precedes the token. */
   isApart: boolean;
 }
 const KINDS = ['text', 'letter', 'number', 'variable', 'set', 'word', 'field', 'mark'] as const;

@@ -46,7 +46,7 @@ interface Variable {
 
 interface Scope {
   dot: TemplateValue;
-  /** The variables in scope, innermost last. A block removes its own when it ends. */
+  /** The variables in scope, innermost last. A block removes the variables that it declared when it ends. */
   variables: Variable[];
 }
 

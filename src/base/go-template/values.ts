@@ -57,7 +57,7 @@ export function formatTemplateValue(value: TemplateValue): string {
   return `map[${pairs.join(' ')}]`;
 }
 
-/** The decimal exponent from which Go writes `1e+06` where no precision is given. */
+/** The decimal exponent from which Go uses scientific notation, such as `1e+06`, if no precision is given. */
 const SHORTEST_EXPONENT = 6;
 
 /** Writes a float as `%v`, or with `%.Ng` when a precision is given. */

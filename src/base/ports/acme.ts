@@ -1,8 +1,9 @@
 /**
- * The port for a certificate authority that speaks ACME (RFC 8555) and validates a name with an HTTP request to it
- * (HTTP-01). Every step identifies the order by its URL, so that another node can continue where one has stopped.
+ * The port for a certificate authority that speaks ACME (RFC 8555) and validates a host name by sending it an HTTP
+ * request (HTTP-01). Every step identifies the order by its URL, so that one node can continue an order that another
+ * began.
  * Faults: ACME_REFUSED if the authority rejects the request, so that a retry is pointless. ACME_UNREACHABLE if it may
- * respond later; `acmeRetryAfterMs` returns the delay, if the authority gave one.
+ * respond later; `acmeRetryAfterMs` returns the delay, if the authority specified one.
  */
 
 export interface AcmeSettings {

@@ -30,7 +30,7 @@ export interface HelperProcessOptions {
   isSmall?: boolean;
   /** The time that the process has to exit before it is killed; 15 s by default. */
   endMsMax?: number;
-  /** True for a process that works as hard as the node, and gets as large a young generation. */
+  /** True for a process that is as busy as the node's main process. It gets an equally large V8 young generation. */
   isBusy?: boolean;
   /** True if messages may contain bytes, numbers that JSON lacks, and bigints. */
   hasBytes?: boolean;

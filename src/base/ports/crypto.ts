@@ -63,8 +63,8 @@ export interface Crypto {
     backdatedDays?: number;
   }): Promise<CertificateAuthority>;
   /**
-   * Reissues an authority's certificate with the same name and key and a later expiry, so that everything it has signed
-   * stays valid.
+   * Reissues a certificate authority's certificate with the same name and key and a later expiry, so that everything it
+   * has signed stays valid.
    */
   extendAuthority(authority: CertificateAuthority, validityDays: number): Promise<CertificateAuthority>;
   /**

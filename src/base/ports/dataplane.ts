@@ -19,7 +19,7 @@ export interface DataplaneCapabilities {
   subnets?: string[];
   /** True if the machine's firewall forwards to its Pods only packets from the Pod range, as firewalld does. */
   needsPodSource?: boolean;
-  /** True if the node responds to the test packets of `cross`. */
+  /** True if the node responds to the test packets that the method `cross` sends between machines. */
   answersSelfTest?: true;
   /** The public key of this machine's end of encrypted links; absent if it has none. */
   publicKey?: string;
@@ -55,8 +55,8 @@ export interface PodRoute {
   /** True if the route is tunnelled, because direct routes to that machine were found not to carry Pod packets. */
   isTunnelled?: true;
   /**
-   * True if both machines route the self-test's second address by the alternative method: tunnelled instead of direct,
-   * or the reverse.
+   * True if both machines route the network self-test's second address by the method that Pods do not use: tunnelled
+   * instead of direct, or direct instead of tunnelled.
    */
   triesOtherWay?: true;
   /** The public key of the other machine, if traffic between machines is encrypted. */
@@ -106,7 +106,7 @@ export interface DataplaneServicePort {
   /** The Service port as namespace/name:port, for messages. */
   id: string;
   protocol: 'TCP' | 'UDP' | 'SCTP';
-  /** The family of all addresses below; absent: IPv4. */
+  /** The IP family of all addresses of this Service port; IPv4 if absent. */
   family?: 6;
   clusterIps: string[];
   port: number;
@@ -166,9 +166,9 @@ export interface PolicyPort {
   to?: number;
 }
 
-/** The data plane owner's inputs other than the Services. */
+/** The inputs, other than the Services, from which the process that owns the data plane builds its rules. */
 export interface ServiceRuleContext {
-  /** The ranges of this machine's nodes; each gets a Service for its self-test. */
+  /** The Pod ranges of this machine's nodes. Each range gets a Service for the network self-test. */
   podCidrs: readonly string[];
   /** True if the cluster has NetworkPolicies, which a userspace proxy would bypass. */
   hasPolicies: boolean;
@@ -179,7 +179,7 @@ export interface ServiceRuleContext {
 export interface NetworkTest {
   /** The address of the API's Service; absent if it does not exist. */
   service?: { ip: string; port: number } | undefined;
-  /** A name that the server at IP:PORT must resolve; absent: DNS is not tested. */
+  /** A name that the DNS server at IP:PORT must resolve. If absent, DNS is not tested. */
   dns?: { server: string; name: string } | undefined;
 }
 
@@ -214,7 +214,7 @@ export interface Dataplane {
    * Idempotent.
    */
   prepareNode(network: NodeNetwork): Promise<void>;
-  /** Resolves when this process owns the data plane; earlier owners' kernel locks are awaited. */
+  /** Resolves when this process owns the data plane, after earlier owners have released their kernel locks. */
   acquire(): Promise<void>;
   owns(): boolean;
   /**
@@ -223,8 +223,8 @@ export interface Dataplane {
    */
   claimAddress(ip: string): Promise<void>;
   /**
-   * Sets the carrier for connections to Pods of other machines. Returns true if those Pods are reachable only through
-   * it.
+   * Sets the dialer that carries connections to Pods of other machines over the links between nodes. Returns true if
+   * those Pods are reachable only through this dialer.
    */
   useCarrier(carrier: RemotePodDialer): boolean;
   /** Connects a Pod to the network; each node does this for its own Pods. Idempotent. */
@@ -239,12 +239,15 @@ export interface Dataplane {
     nodeIps?: readonly string[],
     around?: ServiceRuleContext,
   ): Promise<void>;
-  /** Tries a Service address and DNS by the path that Pods use; each node calls it. Rejects when the test itself cannot run. */
+  /**
+   * Tests a Service address and DNS over the network path that Pods use; each node calls it. Rejects if the test itself
+   * cannot run.
+   */
   selfTest(request: NetworkTest): Promise<NetworkTestResults>;
   /**
-   * Exchanges test packets between a Pod network here and one at the end of each route, and responds to such packets
-   * from then on. Each node calls it. The results are in the order of the routes. Absent where Pods have no routes.
-   * Rejects if the test cannot run.
+   * Exchanges test packets between a Pod network on this machine and a Pod network at the end of each route, and
+   * responds to such packets from then on. Each node calls it. The results are in the order of the routes. Absent where
+   * Pods have no routes. Rejects if the test cannot run.
    */
   cross?(routes: readonly PodRoute[]): Promise<RouteTestResult[]>;
   /**
@@ -252,17 +255,22 @@ export interface Dataplane {
    */
   applyRoutes(routes: readonly PodRoute[]): Promise<void>;
   /**
-   * Announces exactly these addresses on this machine's network. Call it again every 3 s, or the machine gives the
-   * addresses up. Only the owner calls it.
+   * Announces exactly these addresses on this machine's network. Call it again every 3 s, or the machine releases the
+   * addresses. Only the data plane's owner calls it.
    */
   announce(ips: readonly string[]): Promise<void>;
   /** Serve these health checks to load balancers; only the owner calls it. */
   applyHealthChecks(checks: readonly LoadBalancerHealthCheck[]): Promise<void>;
   /** Replace all policies for the Pods of this node. Each node calls it for its own Pods. */
   applyPolicies(policies: readonly PodNetworkPolicy[]): Promise<void>;
-  /** Give up ownership and listeners; rules of a routed data plane stay for the next owner. */
+  /**
+   * Releases ownership of the data plane and closes its listeners. The rules of a routed data plane remain for the next
+   * owner.
+   */
   release(): Promise<void>;
-  /** Removes everything that this cluster created (veths, tables, addresses), on a clean `down`. */
+  /**
+   * Removes everything that this cluster created (veths, tables, addresses). It is called on a clean `kontiki down`.
+   */
   removeAll(): Promise<void>;
 }
 

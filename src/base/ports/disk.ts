@@ -37,7 +37,8 @@ export interface Disk {
   remove(path: string): Promise<void>;
   syncDirectory(directory: string): Promise<void>;
   /**
-   * Creates an incremental SHA-256 for file contents. Absent if the machine has none that is faster than std/sha256's.
+   * Creates an incremental SHA-256 for file contents. Absent if the machine has no implementation that is faster than
+   * std/sha256.
    */
   sha256?(): RunningHash;
   /** Bytes still free on the file system. */

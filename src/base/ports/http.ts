@@ -32,8 +32,9 @@ export interface HttpBodyLimits {
   bytesMax: number;
   timeoutMs: number;
   /**
-   * Once `atBytes` have arrived, reading stops until `wait` has resolved, so that the rest stays with the client. If `wait` rejects, so
-   * does the read. A driver that already holds the whole body may ignore this.
+   * A pause in reading the request body. Once `atBytes` have arrived, reading stops until `wait` has resolved, so that
+   * the client holds back the rest. If `wait` rejects, so does the read. A driver that already holds the whole body may
+   * ignore this.
    */
   pause?: { atBytes: number; wait: () => Promise<unknown> };
 }
@@ -125,13 +126,13 @@ export interface RawStream {
 export type AcceptedConnection = object;
 
 /**
- * Helper processes that serve a server's connections, and forward to it the requests that they do not handle
- * themselves.
+ * Helper processes that serve an HTTP server's connections, and forward to that server the requests that they do not
+ * handle themselves.
  */
 export interface HttpHelpers {
   /** Offers a connection to the helper processes, and returns true if one accepts it. */
   take(connection: AcceptedConnection): boolean;
-  /** The folder in which the helper processes find this server. Only its owner can open it. */
+  /** The folder in which the helper processes find this server. Only the user who owns the folder can open it. */
   folder: string;
 }
 
@@ -144,7 +145,7 @@ export interface HttpServer {
   take?(connection: AcceptedConnection): void;
   /**
    * Switches to other certificates for new connections. Connections of clients that are no longer trusted are closed;
-   * others continue.
+   * all other connections stay open.
    */
   renew(identity: HttpServerIdentity): void;
   /** Closes the connections of clients with this certificate, including all requests on them. */

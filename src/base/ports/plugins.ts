@@ -48,7 +48,10 @@ export type PluginMethodHandlers = Record<string, Record<string, (request: objec
 export interface PluginFolder {
   /** Returns the host path for a path in the folder, for container mounts. */
   hostPath(path: string): string;
-  /** Translates a host path that a Pod specifies. This folder takes the place of a Kubernetes kubelet's directory. */
+  /**
+   * Translates a host path that a Pod specifies, so that a path in a Kubernetes kubelet's directory leads into this
+   * plug-in folder.
+   */
   ownPath(path: string): string;
   /**
    * Returns the path as this plug-in sees it. A plug-in in a Pod has the folder mounted at the path of a Kubernetes
@@ -64,8 +67,8 @@ export interface PluginFolder {
   /** Undoes `mount`. Idempotent. */
   unmount?(path: string): Promise<void>;
   /**
-   * Returns an identifier of the file system mounted at a path, which changes if another is mounted in its place;
-   * undefined if none is mounted. Absent if this node cannot inspect mounts.
+   * Returns an identifier of the file system mounted at a path, which changes if another file system is mounted in its
+   * place; undefined if nothing is mounted. Absent if this node cannot inspect mounts.
    */
   fileSystemAt?(path: string): string | undefined;
   /** Changes the group of all files in a folder, unless the folder itself already has that group. */

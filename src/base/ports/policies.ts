@@ -27,6 +27,6 @@ export interface RunningPolicy {
 export interface PolicyRunner {
   /** Returns a string that changes when the file does. Rejects if the file does not exist. */
   fingerprint(file: string): Promise<string>;
-  /** Runs the file's default export in an engine of its own. */
+  /** Runs the policy file's default export in a separate instance of the policy engine. */
   open(file: string, engine: PolicyEngineModule): RunningPolicy;
 }

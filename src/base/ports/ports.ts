@@ -51,7 +51,10 @@ export interface Ports {
   acme?: Acme;
   /** The TCP relay. If absent, an agent does not accept API requests on this node. */
   relay?: TcpRelay;
-  /** Absent: an agent does not take Ingress traffic here. */
+  /**
+   * The TCP relay whose ports stay open while the node restarts. If absent, an agent does not accept Ingress traffic on
+   * this node.
+   */
   lastingRelay?: LastingRelay;
   /** The port for OpenID signing keys. If absent, this node cannot verify tokens of OpenID issuers. */
   webKeys?: WebKeys;

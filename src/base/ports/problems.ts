@@ -21,11 +21,14 @@ export interface ProblemKind {
    * s.
    */
   afterMs?: number;
-  /** The time after the last failure at which the problem expires. By default only `ended` ends it. */
+  /**
+   * The time after the last failure at which the problem expires. By default the problem is cleared only by a call of
+   * `ended`.
+   */
   expiresMs?: number;
   /**
-   * True if the work needs a cluster leader. Without one its failures are not counted, because the missing leader is
-   * the real problem.
+   * True if the failing work needs a cluster leader. While there is no leader its failures are ignored, because the
+   * missing leader is the real problem.
    */
   needsLeader?: true;
 }
@@ -48,7 +51,9 @@ export interface Problems {
    * when nothing has failed.
    */
   ended(kind: ProblemKind, key?: string): void;
-  /** Lists the current problems: blocking ones first, then the oldest first. */
+  /**
+   * Lists the current problems. Problems that block traffic or Pods come first, and older problems before newer ones.
+   */
   list(): Problem[];
   /** Sets whether the cluster lacks a leader; see `ProblemKind.needsLeader`. */
   setLeaderless(isLeaderless: boolean): void;

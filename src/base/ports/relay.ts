@@ -18,15 +18,15 @@ export interface RelayListener {
 
 export interface RelayedPort {
   port: number;
-  /** As for `TcpRelay`. */
+  /** Returns HOST:PORT of the backends that are currently reachable, best first, as for `TcpRelay`. */
   targets: () => readonly string[];
 }
 
 /** A relay whose ports stay open while its node restarts. Real: drivers/lasting-relay.ts. */
 export interface LastingRelay {
   /**
-   * Takes the ports from the stand-in of the previous node, or opens them. Clients wait until `targetsKnown` has resolved. Faults: as
-   * `TcpRelay`; no port stays open then.
+   * Takes over the ports from the stand-in process that served them while the node restarted, or else opens them.
+   * Clients wait until `targetsKnown` has resolved. Faults: those of `TcpRelay`; no port stays open after a fault.
    */
   listen(options: {
     host: string;
@@ -36,6 +36,9 @@ export interface LastingRelay {
 }
 
 export interface LastingListener extends RelayListener {
-  /** Gives the ports and their connections to a process that serves the present targets until the next node listens. Without targets it does nothing. */
+  /**
+   * Hands the ports and their connections to a stand-in process, which forwards to the current targets until the
+   * restarted node listens again. If there are no targets it does nothing.
+   */
   leaveToStandIn(): Promise<void>;
 }

@@ -11,9 +11,9 @@ export interface RuntimeInfo {
   /** The scheme of container ids in the status of a Pod: `docker` in `docker://0a1b…`. */
   idScheme: string;
   /**
-   * The kind of containers on this runtime, which decides which fields of a Pod have an effect (src/api/effects). `isolated`: a
-   * container has an image, mounts and limits of its own. `hostProcess`: it is a process of this machine, with the machine's
-   * files.
+   * The kind of containers on this runtime, which decides which fields of a Pod have an effect (src/api/effects).
+   * `isolated`: a container has its own image, mounts and limits. `hostProcess`: a container is a plain process of this
+   * machine, and sees the machine's files.
    */
   containers: 'isolated' | 'hostProcess';
   /** How Pods get their address from this driver. */
@@ -77,7 +77,7 @@ export interface DnsSpec extends ResolverSettings {
    * here: all of them, or only the search domains.
    */
   fromHost?: 'all' | 'searches';
-  /** Entries of the Pod's dnsConfig. They come last, and their options win. */
+  /** The entries of the Pod's dnsConfig. They come last in resolv.conf, and their options take precedence. */
   more?: ResolverSettings;
 }
 
@@ -129,7 +129,7 @@ export interface ContainerMount {
   propagation?: 'HostToContainer' | 'Bidirectional';
 }
 
-/** A seccomp or AppArmor profile for a container. Without one, the engine applies its default. */
+/** A seccomp or AppArmor profile for a container. Without a profile, the container engine applies its default. */
 export type SecurityProfile = { type: 'RuntimeDefault' | 'Unconfined' } | { type: 'Localhost'; profile: string };
 
 export interface ContainerSpec {
@@ -180,15 +180,15 @@ export interface ContainerSpec {
   /** Replaces the stop signal that the image names. */
   stopSignal?: string;
   /**
-   * The file with the termination message. `orLogs`: the end of the log replaces it if the container failed and the file is
-   * empty.
+   * The file with the termination message. With `orLogs`, the end of the container's log is used instead if the
+   * container failed and the file is empty.
    */
   terminationMessage?: { path: string; orLogs: boolean };
   /** For an ephemeral container: the running container whose process namespace it shares. */
   targetContainerId?: string;
   tty: boolean;
   stdin: boolean;
-  /** Closes the container's stdin when the first attached client closes its own. */
+  /** If true, the container's stdin is closed when the first attached client closes its stdin. */
   stdinOnce?: boolean;
   labels: Record<string, string>;
 }
@@ -387,8 +387,8 @@ export interface ArchivedImage {
 }
 
 /**
- * A callback that receives the images found in an archive and returns the ones to load, with their new names. If it
- * throws, the engine stores no image.
+ * A callback that receives the images found in an archive and returns the images to load, with their new names. If it
+ * throws, the container engine stores no image.
  */
 export type ChooseImages = (found: ArchivedImage[]) => Promise<ArchivedImage[]>;
 
@@ -405,8 +405,8 @@ export interface ImageReceipt {
 }
 
 /**
- * A node's image receipts, keyed by the engine's name for the image. They persist across restarts, and
- * `removeUnusedImage` does not remove their images.
+ * A node's records of the loaded images that it has installed, keyed by the container engine's name for the image. They
+ * persist across restarts, and `removeUnusedImage` does not remove these images.
  */
 export interface ImageReceipts {
   readonly all: ReadonlyMap<string, ImageReceipt>;
@@ -427,13 +427,13 @@ export interface Runtime {
    */
   createContainer(sandboxId: string, spec: ContainerSpec): Promise<{ id: string; notes?: string[] }>;
   /**
-   * `connect` is called when the container has a network of its own that is not connected yet; the container's program runs once it
-   * is connected.
+   * Starts a container. `connect` is called if the container has its own network namespace that is not connected yet;
+   * the container's program runs once it is connected.
    */
   startContainer(id: string, connect?: (netnsPath: string) => Promise<void>): Promise<void>;
   /** Change the limits and weights of a container while it runs. */
   resizeContainer(id: string, resources: ContainerResources): Promise<void>;
-  /** Signal name such as SIGTERM. Idempotent on an exited container. */
+  /** Sends a signal, such as SIGTERM, to a container. Idempotent on an exited container. */
   signalContainer(id: string, signal: string): Promise<void>;
   removeContainer(id: string): Promise<void>;
   /** Lists all sandboxes in the engine that belong to this cluster and node. */
@@ -447,7 +447,10 @@ export interface Runtime {
    * 'self'. Returns undefined if the process has no network. A driver that does not count traffic omits this method.
    */
   traffic?(pid: number | 'self'): Promise<InterfaceTraffic[] | undefined>;
-  /** Events are hints and may be lost, so the kubelet also lists. Returns the function that ends the subscription. */
+  /**
+   * Subscribes to container events, and returns the function that ends the subscription. Events are hints and may be
+   * lost, so the kubelet also lists the containers.
+   */
   onEvent(handle: (event: RuntimeEvent) => void): () => void;
   logs(containerId: string, options: LogOptions): Promise<OutputStream>;
   /**
@@ -466,8 +469,8 @@ export interface Runtime {
   dial(sandboxId: string, port: number, options?: { tls: boolean }): Promise<DialedConnection>;
   /**
    * Makes sure that the image is present and that the Pod may use it. A Pod may use an image that needed no
-   * credentials, or one for which the registry has already accepted the Pod's credentials. Other Pods are checked
-   * against the registry, or rejected with RUNTIME_IMAGE_PRIVATE if the pull policy is `Never`.
+   * credentials, or an image for which the registry has already accepted the Pod's credentials. Any other Pod is
+   * checked against the registry, or rejected with RUNTIME_IMAGE_PRIVATE if the pull policy is `Never`.
    */
   ensureImage(
     image: string,
@@ -479,9 +482,9 @@ export interface Runtime {
   /** Exports an image as an archive that `loadImages` accepts on any node. Faults: RUNTIME_NOT_FOUND. */
   saveImage(image: string): Promise<OutputStream>;
   /**
-   * Loads an archive of images and returns their names. All Pods may use the images; with `granted`, only Pods that
-   * have the given credentials for that image may. With `choose`, the archive may be in OCI format or compressed, and
-   * its images count as pulled. Faults: RUNTIME_IMAGE_LOAD.
+   * Loads an archive of images and returns their names. All Pods may use the images, unless `granted` restricts an
+   * image to Pods that have the given credentials. With `choose`, the archive may be in OCI format or compressed, and
+   * its images are treated as if they had been pulled. Faults: RUNTIME_IMAGE_LOAD.
    */
   loadImages(
     archive: AsyncIterable<Uint8Array>,
@@ -493,7 +496,7 @@ export interface Runtime {
    * Faults: RUNTIME_REFUSED if a container uses the image.
    */
   removeImage?(name: string): Promise<void>;
-  /** The receipts of loaded images. Absent in drivers that have no images. */
+  /** The node's records of the loaded images that it has installed. Absent in drivers that have no images. */
   readonly imageReceipts?: ImageReceipts;
   /**
    * Remove the least recently used image among those that this node has pulled and that no container uses. Returns its name;

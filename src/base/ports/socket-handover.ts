@@ -3,7 +3,10 @@
  * connect through a socket path in the data directory.
  */
 
-/** The folder of the Ingress proxy in the data directory, and the socket in it at which a proxy hands its ports to the next one. */
+/**
+ * The folder of the Ingress proxy in the data directory, and the socket in it through which a proxy hands its ports to
+ * its successor.
+ */
 export const INGRESS_PROXY_FOLDER = 'ingress';
 export const HANDOVER_SOCKET = 'handover.sock';
 
@@ -22,6 +25,9 @@ export interface SocketHandover<Listener> {
    * `taken` is called after the sockets have been sent, and must close them in this process before it returns.
    */
   offer(path: string, to: { sockets: () => ReadonlyMap<string, Listener>; taken: () => void }): Promise<SocketOffer>;
-  /** The descriptors of the predecessor's sockets, by name; none if there is no predecessor. The caller closes those it does not use. */
+  /**
+   * Receives the descriptors of the predecessor process's listening sockets, by name; the map is empty if there is no
+   * predecessor. The caller closes the descriptors that it does not use.
+   */
   take(path: string): Promise<Map<string, number>>;
 }

@@ -83,7 +83,7 @@ export interface Transport {
     identity: LinkIdentity;
     /** Refuse a server whose certificate carries another common name. */
     expectedCommonName?: string;
-    /** The TLS server name (SNI) of the guest server to connect to. */
+    /** The TLS server name (SNI) that selects one of the additional servers on the listener's port (`GuestServers`). */
     serverName?: string;
     frameBytesMax: number;
     timeoutMs: number;

@@ -20,15 +20,15 @@ export interface VolumeFileStat {
   /** A file identifier that is equal for two paths, or a path and an open file, if they refer to the same file. */
   identity: string;
   /**
-   * A file identifier that survives renames and reboots. A copy of the file gets a different one, even under the same
-   * name.
+   * A file identifier that survives renames and reboots. A copy of the file gets a different identifier, even under the
+   * same name.
    */
   lastingIdentity: string;
 }
 
 /** An open file stays usable when it is renamed or deleted. Buffers must not change until the call has finished. */
 export interface VolumeFileHandle {
-  /** `count` is smaller than the buffer at the end of the file. */
+  /** Reads at an offset. At the end of the file, `count` is smaller than the buffer. */
   read(into: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void;
   readSync(into: Uint8Array, at: number): number;
   /** Writes at an offset. `count` may be less than the data length; the next write then fails with the cause. */
@@ -44,8 +44,8 @@ export interface VolumeFileHandle {
 }
 
 /**
- * `existing` fails if there is no file, `new` if there is one, and `any` creates it if needed. `durable` is like `existing`, and each write
- * is durable when it finishes.
+ * How a file is opened. `existing` fails if the file is missing, `new` fails if it exists, and `any` creates it if
+ * needed. `durable` is like `existing`, and each write is durable when it finishes.
  */
 export type OpenMode = 'existing' | 'new' | 'any' | 'durable';
 

@@ -64,7 +64,10 @@ export interface VolumePeerAddress {
 export interface VolumeNetwork {
   /** Accepts connections from the volume processes of other nodes. Port 0 selects any free port. */
   listen(certificates: VolumeTlsCredentials, port: number, listener: VolumePeerHandler): Promise<VolumeServerHandle>;
-  /** If the other process cannot be reached, the connection closes without a call of `opened`. */
+  /**
+   * Connects to another node's volume process. If that process cannot be reached, the connection closes without a call
+   * of `opened`.
+   */
   connect(to: VolumePeerAddress, opened: (isCompatible: boolean) => void): VolumeConnection;
   /**
    * Sends one request for volume content on a dedicated connection. Faults: VOLUME_LINK, and any fault that the peer

@@ -17,8 +17,8 @@ export interface VolumeExtent {
 
 export interface VolumeProcess {
   /**
-   * The id that a volume process started by this program reports, and the command that starts one. After an upgrade, a
-   * process started with this command takes over from the old one.
+   * The id that a volume process started by this program reports, and the command that starts such a process. After an
+   * upgrade, a process started with this command takes over from the old volume process.
    */
   readonly program: { id: string; command: readonly string[] };
   /**
@@ -34,6 +34,6 @@ export interface VolumeProcess {
   exchange(asked: object, given?: AsyncIterable<VolumeExtent>): AsyncGenerator<VolumeExtent, unknown, void>;
   /** Returns the free bytes on the disk that stores the volume copies. */
   freeBytes(): number;
-  /** Whether the data file of this node's copy is on the disk right now. */
+  /** Returns true if the data file of this node's copy of the volume is on the disk right now. */
   hasCopy(id: string): boolean;
 }

@@ -34,8 +34,8 @@ export class SendWindow {
   }
 
   /**
-   * Returns how many of `bytes` fit in the window. Waits until at least one byte fits or `isOver` tells the sender to
-   * give up.
+   * Returns how many of `bytes` fit in the send window. Waits until at least one byte fits, or until `isOver` returns
+   * true.
    */
   async room(bytes: number, isOver: () => boolean): Promise<number> {
     while ((this.#leftBytes ?? 1) <= 0 && !isOver()) await new Promise<void>((resolve) => this.#waiting.push(resolve));
@@ -47,7 +47,7 @@ export class SendWindow {
     if (this.#leftBytes !== undefined) this.#leftBytes -= bytes;
   }
 
-  /** Wakes the blocked senders, which check again. */
+  /** Wakes the blocked senders, which then check the send window again. */
   wake(): void {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }

@@ -187,7 +187,7 @@ export class SpdyConnectionImpl implements SpdyConnection {
         if (this.#isTheirs(frame.id)) this.send(frame);
         break;
       case 'goAway':
-        break; // We open no new streams; open ones continue.
+        break; // Ignore GOAWAY: this side opens no new streams anyway, and open streams continue.
       case 'settings':
         this.#changeStreamWindows(frame.values.get(SETTING_INITIAL_WINDOW_SIZE));
         break;
@@ -199,7 +199,7 @@ export class SpdyConnectionImpl implements SpdyConnection {
     }
   }
 
-  /** The client's streams and pings have odd numbers, the server's even ones. */
+  /** Returns true if the peer started the stream or ping with this id. A client uses odd ids, and a server even ids. */
   #isTheirs(id: number): boolean {
     return id % 2 === (this.#options.role === 'server' ? 1 : 0);
   }

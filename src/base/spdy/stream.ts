@@ -20,7 +20,7 @@ interface Carrier {
 
 export interface SpdyStream {
   readonly id: number;
-  /** The headers of its SYN_STREAM, with names in lower case. */
+  /** The headers of the stream's SYN_STREAM frame, with names in lower case. */
   readonly headers: SpdyHeaders;
   /** The next chunk; undefined when the other side has ended. One reader at a time. @throws Fault SPDY_CLOSED. */
   read(): Promise<Uint8Array | undefined>;

@@ -78,7 +78,10 @@ export type BatchItem = { session: string; sequence: number; transactions: Trans
 
 /** The store command that one Raft log entry contains. */
 export type StoreCommand =
-  /** Version 2 when a transaction uses something that version 1 does not have (`commandVersionNeeded`). */
+  /**
+   * A batch of transactions. Its version is 2 if a transaction uses a feature that version 1 lacks
+   * (`commandVersionNeeded`).
+   */
   | { version: CommandVersion; type: 'batch'; items: BatchItem[] }
   | { version: 1; type: 'openSession'; session: string }
   | { version: 1; type: 'compact'; revision: number }
@@ -93,8 +96,8 @@ export type StoreCommand =
   | { version: 2; type: 'checkpoint'; deep: boolean };
 
 /**
- * The version of the command format. Each release supports a range of versions, and a cluster uses one that all its
- * members support (`Store.commandVersion`).
+ * The version of the command format. Each release supports a range of versions, and a cluster uses a version that all
+ * its members support (`Store.commandVersion`).
  */
 export type CommandVersion = 1 | 2 | 3;
 

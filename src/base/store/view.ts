@@ -44,7 +44,7 @@ export interface KeyRange {
 export interface RangeOptions extends KeyRange {
   /** The maximum number of items to return; 0 means no limit. */
   limit: number;
-  /** The result ends with the value that reaches this many bytes. */
+  /** The size limit of the result, which ends with the value that reaches this many bytes. */
   bytesMax: number;
   /** Reads the range as it was at this earlier revision. */
   atRevision?: number;
@@ -55,8 +55,9 @@ export interface RangeOptions extends KeyRange {
 }
 
 /**
- * The limits of a read that needs every key of its range. Use it for the cluster's own records, for rules that must all be applied,
- * and where only keys are read. Code that decodes the objects of users reads them in steps, with a budget for each.
+ * The limits for a read that needs every key of its range. Use them for the cluster's internal records, for rules that
+ * must all be applied, and where only keys are read. Code that decodes users' objects instead reads them in steps, with
+ * a budget for each step.
  */
 export const WHOLE_RANGE = { limit: 0, bytesMax: Infinity } as const;
 /** The limits of a read that needs only the first key of its range, or the number of keys. */
