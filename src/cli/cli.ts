@@ -463,7 +463,10 @@ function whenUnread(error: NodeJS.ErrnoException): void {
   if (isLooking) process.exit(ENDED_BY_SIGPIPE);
 }
 
-/** The output may be closed early (`| head`). A command that changes something then finishes silently. */
+/**
+ * Handles an output that is closed early (`| head`). A command that changes something then still runs to completion,
+ * without output.
+ */
 function outliveReaders({ looks }: Command): void {
   isLooking = looks === true;
   for (const output of [process.stdout, process.stderr])
@@ -471,8 +474,8 @@ function outliveReaders({ looks }: Command): void {
 }
 
 /**
- * Runs one command line and returns the exit code. With `keepCode`, a node that has been leader saves the program's
- * compiled code.
+ * Runs one command line and returns the exit code. With `keepCode`, a node that has been leader saves the program's V8
+ * code cache.
  */
 export async function main(args: string[], keepCode?: SaveCodeCache): Promise<number> {
   const [typed, ...rest] = args;

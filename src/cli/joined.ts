@@ -39,7 +39,7 @@ export const COMMANDS_BY_BUNDLE: Readonly<Record<string, readonly string[]>> = {
   local: ['up', 'down'],
   run: ['run'],
   [TEST_CLUSTER_COMMAND]: [TEST_CLUSTER_COMMAND],
-  // The volume helper process has its own bundle. The telemetry process would not start faster with one.
+  // The volume helper process has its own bundle. The telemetry process has none, because it would not start faster.
   volumes: ['volumes'],
 };
 
@@ -94,7 +94,7 @@ export const bundleManifestFile = (file: string): string => file.replace(/\.cjs$
 
 /**
  * Finds the folder with an up-to-date version of a bundle. Only the bundle's own modules are checked, since a new
- * module matters only once an existing one imports it.
+ * module matters only once an existing module imports it.
  */
 function folderWith(file: string): string | undefined {
   if (!existsSync(BUNDLE_CACHE_DIRECTORY)) return undefined;
@@ -104,7 +104,7 @@ function folderWith(file: string): string | undefined {
     const sources = join(BUNDLE_CACHE_DIRECTORY, folder, bundleManifestFile(file));
     if (folder.startsWith('.') || !existsSync(sources)) return false;
     const text = readFileSync(sources, 'utf8');
-    // A power cut leaves a new file empty.
+    // Reject an incomplete manifest, since a power failure can leave a new file empty.
     if (!text.endsWith(']')) return false;
     const known = JSON.parse(text) as ReturnType<typeof fileFingerprint>[];
     return known.every((one) => fileFingerprint(one[0]).join() === one.join());

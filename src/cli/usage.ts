@@ -13,7 +13,7 @@ export class UsageError extends Error {}
 
 export interface FlagDefinition {
   type: 'string' | 'boolean';
-  /** One letter, where kubectl has one for the same flag. */
+  /** The flag's one-letter alias, if kubectl has the same alias for this flag. */
   short?: string;
   /** The placeholder for the value in the help text, such as DIR or PORT. */
   value?: string;
@@ -97,8 +97,9 @@ export function requireSubcommand<Task extends string>(given: string | undefined
 type Token = NonNullable<ReturnType<typeof parseArgs>['tokens']>[number];
 
 /**
- * Rejects empty values, which mostly come from an unset shell variable. If such a flag counted as omitted, a node that
- * should join a cluster would bootstrap its own, and an empty directory would mean the working directory.
+ * Rejects empty flag values, which mostly come from an unset shell variable. If such a flag were treated as omitted, a
+ * node that should join a cluster would bootstrap a new cluster, and an empty directory name would mean the working
+ * directory.
  */
 function refuseDoubtful(tokens: readonly Token[], table: FlagTable): void {
   const seen = new Map<string, string | undefined>();

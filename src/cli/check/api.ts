@@ -34,7 +34,9 @@ export async function openAdminApiClient(layout: ClusterFileLayout, shape: Clust
   let underWay = 0;
   let current = 0;
 
-  /** After a server has failed to answer, the next request goes to another. */
+  /**
+   * Sends a request to the current server. If that server fails to respond, the next request goes to another server.
+   */
   async function atServer<T>(send: (address: string) => Promise<T>): Promise<T> {
     if (underWay < REQUESTS_MAX) underWay += 1;
     else await new Promise<void>((resolve) => waiting.push(resolve));

@@ -28,8 +28,8 @@ import { type ClusterCheckRun, runCheckTest, withFreshDeadline } from './run.ts'
 import { planNodeTestSetup, startNodeTestSetup, type RunningNodeTestSetup } from './node-setup.ts';
 
 /**
- * The longest sequence of timed steps: the two Pods of a claim test, each with one step to start its container and one
- * to run its program.
+ * The length of the longest sequence of timed steps in `kontiki check`. A claim test has two Pods, each with one step
+ * to start its container and one to run its program.
  */
 const STEPS_MAX = 4;
 /** Extra Pod lifetime beyond the steps' time limits, for steps that started late and for the cleanup. */

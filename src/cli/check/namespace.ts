@@ -1,4 +1,4 @@
-/** Creates the Namespace that holds all objects of a check, and removes it together with its volumes. */
+/** Creates the Namespace that holds all objects of a `kontiki check` run, and removes it together with its volumes. */
 import { hostname } from 'node:os';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
@@ -36,8 +36,8 @@ export async function createCheckNamespace(run: ClusterCheckRun): Promise<void> 
 }
 
 /**
- * Lists the Namespaces left behind by checks that were killed. Namespaces of checks that are still running are
- * excluded.
+ * Lists the Namespaces left behind by `kontiki check` runs that were killed. Namespaces of runs that are still in
+ * progress are excluded.
  */
 export async function abandonedNamespaces(api: AdminApiClient): Promise<string[]> {
   const all = await api.list<Namespace>(`${NAMESPACES}?labelSelector=${LABEL}`);

@@ -1,4 +1,6 @@
-/** What `kontiki check` puts on each node: a server Pod with a Service and an Ingress, and a client Pod. */
+/**
+ * The objects that `kontiki check` creates for each node: a server Pod with a Service and an Ingress, and a client Pod.
+ */
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -15,7 +17,9 @@ export interface NodeTestSetup {
   index: number;
   address: string;
   machine: string | undefined;
-  /** The node's message about why it has no nftables rules, or undefined if it has them. */
+  /**
+   * The node's explanation of why it uses a userspace proxy instead of nftables rules; undefined if it uses nftables.
+   */
   userspace: string | undefined;
   hasEngine: boolean;
   /** The reason why no Pod is started on this node, or undefined if the node is ready. */

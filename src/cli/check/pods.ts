@@ -87,13 +87,14 @@ async function requireListening(run: ClusterCheckRun, name: string): Promise<voi
 export const fetchCheckPodLog = (run: ClusterCheckRun, name: string): Promise<string> =>
   run.api.text('GET', `${checkCollectionPath(run, 'pods')}/${name}/log`);
 
-/** Returns why a Pod is not running, from the last link of the `kontiki why` chain. */
+/** Returns the reason why a Pod is not running, taken from the root cause that `kontiki why` reports. */
 async function causeOf({ api, namespace }: ClusterCheckRun, name: string): Promise<string> {
   const { chain } = await api.get<WhyExplanation>(
     `/cluster/v1/why?${new URLSearchParams({ type: 'pod', name, namespace }).toString()}`,
   );
   const { kind, state, waitsFor, warning, placement } = chain.at(-1) ?? {};
-  // Omit affinity reasons: all other nodes reject the Pod because of its node affinity.
+  // Omit node affinity rejections from the scheduler's reasons: the Pod is pinned to one node, so every other node
+  // rejects it for that reason.
   const refusals = (placement?.refused ?? [])
     .map(({ reason }) => reason)
     .filter((reason) => !reason.includes('affinity'));

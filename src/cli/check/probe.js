@@ -73,7 +73,10 @@ function get({ host, port, expected }) {
   });
 }
 
-/** Queries the servers in the Pod's resolv.conf. With `only`, it does nothing unless the first server is one of these. */
+/**
+ * Sends a DNS query to the servers in the Pod's resolv.conf. With `only`, it does nothing unless the first server is
+ * listed in `only`.
+ */
 async function resolve({ name: asked, expected, only }) {
   const { Resolver } = process.getBuiltinModule('node:dns/promises');
   const resolver = new Resolver({ timeout: WAIT_MS, tries: 1 });

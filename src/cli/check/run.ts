@@ -23,7 +23,9 @@ export interface ClusterCheckRun {
   signal: AbortSignal;
 }
 
-/** Returns the run with a fresh deadline, so that a slow step does not use up the time of the next one. */
+/**
+ * Returns the `kontiki check` run with a fresh deadline, so that a slow step does not use up the time of the next step.
+ */
 export const withFreshDeadline = (run: ClusterCheckRun): ClusterCheckRun => ({
   ...run,
   deadlineMs: performance.now() + run.timeoutMs,

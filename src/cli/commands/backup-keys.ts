@@ -18,8 +18,8 @@ const SUFFIX = '.key';
 export async function saveBackupKey(backup: string, key: string): Promise<string> {
   const path = `${backup}${SUFFIX}`;
   if (!pathExistsOrThrow(path)) await writeOutputFile(path, key, { isSecret: true });
-  // An existing file is fine if it has the same key, as it does for an earlier backup of this cluster or of the cluster
-  // that this one was restored from.
+  // An existing key file is accepted if it has the same key. That is the case for an earlier backup of this cluster, or
+  // of the cluster from which this cluster was restored.
   else if (statSync(path).isDirectory() || !isSameKey(path, key)) {
     const next = "move it away, then 'kontiki secrets key FILE' writes the key of this backup";
     throw new Fault(

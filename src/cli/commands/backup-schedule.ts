@@ -41,8 +41,9 @@ export const BACKUP_SCHEDULE_FLAGS = {
 } as const;
 
 /**
- * Saves the key and stores the schedule. Settings of backups that the flags do not name stay. A schedule is proved by its first backup,
- * whose outcome is returned. Faults: BACKUP_FAILED, after the earlier settings were put back.
+ * Saves the backup key and stores the backup schedule. Backup settings that the flags do not name are left unchanged.
+ * The schedule is verified by running its first backup, whose outcome is returned. Faults: BACKUP_FAILED, after the
+ * earlier settings have been restored.
  */
 export async function scheduleBackups(
   layout: ClusterFileLayout,
@@ -113,7 +114,7 @@ export async function scheduleBackups(
   return first;
 }
 
-/** Returns what has become of the schedule. */
+/** Runs the steps that restore the earlier backup schedule, and returns a message that says whether that worked. */
 async function undo(steps: readonly Undo[]): Promise<string> {
   try {
     for (const step of steps) await step();
@@ -123,7 +124,7 @@ async function undo(steps: readonly Undo[]): Promise<string> {
   }
 }
 
-/** The merge patch (RFC 7386) that takes `patch` back. */
+/** Returns the merge patch (RFC 7386) that reverts `patch`. */
 function inversePatch(patch: unknown, before: unknown): unknown {
   if (!isRecord(patch) || !isRecord(before)) return before ?? null;
   return Object.fromEntries(Object.entries(patch).map(([name, value]) => [name, inversePatch(value, before[name])]));

@@ -13,8 +13,8 @@ const ANSWER_MS = 60_000;
 const LOOK_MS = 1000;
 const SILENT_MS = 120_000;
 /**
- * How long to wait for a backup. The leader allows each backup six hours, and another one may still be running before
- * this one.
+ * How long to wait for a backup. The leader allows each backup six hours, and the requested backup may have to wait for
+ * an earlier backup that is still running.
  */
 const WAIT_MS = 13 * 3_600_000;
 const MEBIBYTE = 1024 ** 2;
@@ -90,7 +90,7 @@ async function backUpNow(layout: ClusterFileLayout): Promise<ScheduledBackupStat
   }
 }
 
-/** Returns the exit code. */
+/** Prints the outcome of a backup, and returns the exit code. */
 function printOutcome(backups: ScheduledBackupStatus, isJson: boolean): number {
   if (isJson) console.log(JSON.stringify(backups, null, 2));
   else for (const line of describeBackups(backups, Date.now())) console.log(line);

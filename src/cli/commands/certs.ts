@@ -65,7 +65,7 @@ export async function certsCommand(args: string[]): Promise<number> {
   return left.some(({ state }) => state === 'spreading') ? 1 : 0;
 }
 
-/** Returns the roots that the command line selects for rotation. Faults: UsageError. */
+/** Returns the trust roots (CAs and keys) that the command line selects for rotation. Faults: UsageError. */
 function rootsOf({ values, positionals }: ParsedFlags): RotationTarget[] {
   const unknown = positionals.find((name) => !ROTATION_TARGETS.includes(name as RotationTarget));
   if (unknown !== undefined)
@@ -83,8 +83,8 @@ function rootsOf({ values, positionals }: ParsedFlags): RotationTarget[] {
 }
 
 /**
- * Waits until only kubeconfigs and Pods still depend on the old roots. Interrupting the command has no effect, because
- * the leader continues the rotation.
+ * Waits until only kubeconfigs and Pods still depend on the old trust roots. Interrupting the command does not stop the
+ * rotation, because the leader continues it.
  */
 async function untilReplaced(
   ask: Ask,
@@ -110,7 +110,10 @@ const isReplaced = ({ state, waitsFor }: Looked): boolean =>
 
 type Looked = RootView | (ClusterKeyView & { name: typeof CLUSTER_KEY_NAME });
 
-/** Returns the status of the requested roots. The cluster key comes first, because the other rotations wait for it. */
+/**
+ * Returns the rotation status of the requested trust roots. The cluster key comes first, because the other rotations
+ * wait for it.
+ */
 const selectedRoots = ({ clusterKey, roots }: CertificatesView, names: readonly RotationTarget[]): Looked[] => [
   ...(clusterKey !== undefined && names.includes(CLUSTER_KEY_NAME)
     ? [{ name: CLUSTER_KEY_NAME, ...clusterKey } as const]

@@ -47,7 +47,10 @@ export async function doctorCommand(args: string[]): Promise<number> {
   return hasErrors(all) ? 1 : 0;
 }
 
-/** Collects the findings of all machines. `own` is the key of this machine's findings in `nodes`. */
+/**
+ * Collects the diagnostic results of all machines for `kontiki doctor`. `own` is the key of this machine's results in
+ * `nodes`.
+ */
 async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorReport['nodes']; own: string }> {
   // Examine this machine first, because no other machine can find out why its node is unresponsive.
   const here = await examineSilentNode(layout);
@@ -55,7 +58,7 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorRepor
     const shape = readClusterTopology(layout);
     const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: TIMEOUT_MS };
     const { nodes } = (await requestWithFailover(layout, shape, request)) as DoctorReport;
-    // This machine may reach a member that the others do not.
+    // Look for members that are unresponsive to the other nodes, since this machine may still be able to reach them.
     const silent = shape.nodes.filter(({ name }) => nodes[name]?.some(({ check }) => check === 'answers'));
     const asked = { method: 'GET', path: '/cluster/v1/examination?own', timeoutMs: OWN_TIMEOUT_MS };
     await Promise.all(
@@ -66,8 +69,8 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorRepor
     );
     for (const { name, problems } of await agentProblems(layout, shape)) nodes[name] ??= healthFindings({ problems });
     const own = shape.partial ? (shape.nodes[0]?.name ?? HERE) : HERE;
-    // Drop the findings that others cannot reach this node: for a stopped node they do not indicate a port or network
-    // problem.
+    // Drop the reports that other nodes cannot reach this node: for a stopped node they do not indicate a port or
+    // network problem.
     if (here !== undefined) return { nodes: { ...withoutPathsTo(own, nodes), [own]: here }, own };
     return { nodes, own };
   } catch (error) {
@@ -153,8 +156,8 @@ function lastKnown({ directory }: ClusterFileLayout): DoctorReport['nodes'] {
 }
 
 /**
- * Converts the reason why no node could be queried into a finding. Having no cluster is not an error, because machines
- * are examined before a cluster is created.
+ * Converts the reason why no node could be queried into a `kontiki doctor` result. Having no cluster is not an error,
+ * because machines are also examined before a cluster is created.
  */
 const clusterFinding = ({ code, message }: Fault): DiagnosticFinding =>
   code === 'CLI_NO_CLUSTER'

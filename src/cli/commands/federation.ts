@@ -112,8 +112,8 @@ export async function federationCommand(args: string[]): Promise<number> {
     requestWithFailover(layout, shape, { method: 'POST', path: `${PATH}/${what}`, body, timeoutMs: TIMEOUT_MS });
   const [name = ''] = flags.positionals;
 
-  // Warn about a loopback address first, because a cluster that others cannot reach must change its address before it
-  // starts a federation.
+  // Warn about a loopback address first, because a cluster that other clusters cannot reach must change its address
+  // before it starts a federation.
   const isAddressed = flags.values['address'] !== undefined;
   if (!isJson && !isAddressed && (task === 'init' || task === 'invite') && isOnLoopback(shape))
     console.error(withUserInvocation(LOOPBACK));

@@ -54,8 +54,8 @@ export async function runInContainer(
   ];
   if (NEED_NODES.includes(command) && (await runningImage(container)) === undefined) {
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
-    // Two cases continue with a warning: `--json`, because scripts read the nodes' state from it, and `start`, because
-    // after a recovery one node is a whole cluster.
+    // With `--json` or the `start` command, a stopped container causes only a warning. Scripts read the nodes' state
+    // from the JSON, and after a recovery a single started node is a complete cluster.
     if (command !== 'start' && values['json'] !== true) throw new Fault('CLI_NO_ANSWER', stopped, 'later');
     console.error(withUserInvocation(`  ! ${stopped}`));
   }
@@ -82,8 +82,8 @@ async function down(layout: ClusterFileLayout, options: { keep: boolean }): Prom
   try {
     return await stopContainerCluster(await findNodeContainer(engine, layout, record), options);
   } catch (error) {
-    // A missing volume means that no node is running, since an engine never removes a volume that a container uses. If
-    // the engine has changed, though, the cluster may still run on the old one.
+    // If the container's volume is missing, no node is running, since a container engine never removes a volume that a
+    // container uses. If the user has switched engines, though, the cluster may still run on the old engine.
     if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
     console.log(withUserInvocation(`  no node was running\n  ! ${errorMessageOf(error)}`));
     return 0;

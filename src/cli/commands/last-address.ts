@@ -27,7 +27,10 @@ function textOf(file: string): string | undefined {
   }
 }
 
-/** The address in identity.json, for a restored directory or one of an earlier release. */
+/**
+ * Reads the node's address from identity.json, for a data directory that was restored or that an earlier release
+ * created.
+ */
 function placeFromIdentity(data: string): Place | undefined {
   try {
     const {

@@ -192,8 +192,8 @@ function membersOf(
 }
 
 /**
- * The state of a member. The leader's view takes precedence, but may be older than the death of a member that no longer
- * answers.
+ * Returns the state of a member. The leader's view takes precedence, but the leader may not have noticed yet that an
+ * unresponsive member has died.
  */
 function stateOf(seen: {
   isLeader: boolean;

@@ -91,7 +91,10 @@ function ruleFlags(asked: CheckedAction): string {
   return `${verb} --resource=${quoted(fullNameOf(asked))}${only}`;
 }
 
-/** Resources for which `kubectl create role` fails, because no API server has objects of them. */
+/**
+ * The resources for which `kubectl create role` fails, because they exist only in RBAC rules and no API server serves
+ * them.
+ */
 const UNKNOWN = ['uids', 'signers'];
 
 function clusterRoleOf(

@@ -1,4 +1,7 @@
-/** `kontiki net why POD NAME.NAMESPACE.svc.clusterset.local`: follows a connection to a Service of several clusters into each of them. */
+/**
+ * `kontiki net why POD NAME.NAMESPACE.svc.clusterset.local`: traces a connection to a multi-cluster Service into each
+ * of its clusters.
+ */
 import { CLUSTERSET_ZONE, importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';

@@ -143,7 +143,8 @@ function joinOf(flags: ParsedFlags): object | undefined {
   ) as [string, string, string];
   if (token !== '' && tokenFile !== '')
     throw new UsageError('--join-token and --join-token-file both give the token; leave out --join-token');
-  // With only one of the two flags the node would begin a cluster of its own, or fail later with a less helpful error.
+  // Require both the server and the token flag. With only one of them the node would bootstrap a new cluster, or fail
+  // later with a less helpful error.
   if ((server === '') !== (token === '' && tokenFile === ''))
     throw new UsageError(
       `--join-${server === '' ? 'server' : 'token'} is missing; a node that joins needs --join-server URL and --join-token-file FILE`,

@@ -14,7 +14,7 @@ export async function localAddressTowards(host: string): Promise<string | undefi
       resolve(address);
     };
     socket.once('error', () => end());
-    // Any port will do.
+    // The port number is irrelevant, since no packet is sent.
     socket.connect(9, host, () => end(socket.address().address));
   });
 }

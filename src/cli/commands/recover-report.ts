@@ -35,7 +35,7 @@ const DOUBTFUL_NAMED = 20;
 /** The message for surviving data directories that still form a quorum. */
 export const QUORUM_SURVIVES_MESSAGE = 'these directories form a quorum: start the nodes instead, and nothing is lost';
 
-/** One directory, as `--json` shows it. */
+/** The report row of one data directory, as `--json` prints it. */
 interface Row {
   directory: string;
   node: string;
@@ -51,7 +51,7 @@ export interface RecoveryReport {
   /** Sentences that describe which data survives and which is lost. */
   lines: string[];
   voters: string[];
-  /** Enough intact voters are here to continue without a recovery. */
+  /** True if enough voters have an intact data directory here for the cluster to continue without a recovery. */
   isQuorum: boolean;
 }
 
@@ -131,7 +131,7 @@ export function buildRecoveryReport(
   return { rows, lines, voters: [...new Set(groups.flat())], isQuorum };
 }
 
-/** Describes what a damaged snapshot has lost. */
+/** Describes the data that was lost from a damaged snapshot. */
 function inWords({ lost, doubtful }: SnapshotDamage): string {
   if (lost === 0 && doubtful.length === 0) return 'one wrong byte can be repaired, nothing is lost';
   const unread =

@@ -50,22 +50,22 @@ export const RECOVER_FLAGS = {
 } as const;
 
 interface Choice {
-  /** The directory that becomes the new cluster; undefined: the most complete one. */
+  /** The data directory from which the new cluster is created. If undefined, the most complete directory is used. */
   use: string | undefined;
   yes: boolean;
   force: boolean;
   isJson: boolean;
 }
 
-/** What `--json` prints. */
+/** The result of `kontiki recover`, as `--json` prints it. */
 interface Outcome {
   directories: RecoveryReport['rows'];
   voters: string[];
   /** True if the surviving nodes form a quorum and could simply be started. */
   isQuorum: boolean;
-  /** What is lost, and what was done, in sentences. */
+  /** Sentences that describe which data is lost and what the recovery did. */
   notes: string[];
-  /** The directory chosen for recovery: the most complete one, or the one given with `--use`. */
+  /** The data directory chosen for recovery: the directory given with `--use`, or else the most complete directory. */
   chosen: string;
   /** The new cluster, and the backup copy that was made first. Absent if nothing was changed. */
   recovered?: { cluster: string; node: string; copy: string };

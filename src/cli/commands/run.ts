@@ -83,8 +83,8 @@ function optionsOf(flags: ParsedFlags): object {
 function waitForCommand(child: ChildProcess, cluster: LaunchedCluster): Promise<number> {
   cluster.send({ type: 'command', pid: child.pid });
   for (const signal of ['SIGTERM', 'SIGHUP'] as const) process.on(signal, () => child.kill(signal));
-  // Do not forward these signals on a terminal: it already sends Ctrl-C to the command, and test runners skip their
-  // cleanup on a second one.
+  // Do not forward these signals when running on a terminal: the terminal already sends Ctrl-C to the command, and test
+  // runners skip their cleanup on a second Ctrl-C.
   const hasTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor));
   for (const signal of ['SIGINT', 'SIGQUIT'] as const) process.on(signal, () => hasTerminal || child.kill(signal));
   // Kill the command if its cluster exits, since it could only time out. `stop` then reports the cause.

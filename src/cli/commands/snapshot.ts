@@ -216,7 +216,10 @@ async function saveOffline(directory: string, write: OutputChunkWriter): Promise
   }
 }
 
-/** Refuses an incomplete log: a backup without acknowledged writes would seem good until it is needed. */
+/**
+ * Rejects an incomplete write-ahead log, because a backup that lacks acknowledged writes would look valid until it is
+ * restored.
+ */
 function checkWhole(path: string, log: StoppedNodeLog): void {
   if (log.repairTo !== undefined) throw notWhole(path, `${describeMissingEntries(log)} (${log.trouble})`);
   if (log.diverged !== undefined) throw notWhole(path, `its state has ${log.diverged}`);

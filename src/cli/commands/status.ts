@@ -56,17 +56,20 @@ export interface NodeStatusRow {
 export interface ClusterStatus {
   leader: string | null;
   term: number;
-  /** Why there is no leader, and what to do. */
+  /** The reason why the cluster has no leader, with a remedy. */
   outage: string | null;
   /** A description of the failures that the cluster can currently tolerate. */
   survival: string | null;
-  /** A change of voters that is needed and cannot be made now, with the reason. */
+  /** A needed change of Raft voters that cannot be made now, with the reason. */
   waiting: string | null;
   /** Members that have not answered for a long time. */
   absent: string[];
   /** The last changes of members, oldest first. */
   decisions: { atMs: number; reason: string }[];
-  /** Problems of single nodes: STATE_DIVERGED, DISK_FULL, CLOCK_APART, a damaged log that is being refilled. */
+  /**
+   * Alarms about individual nodes: STATE_DIVERGED, DISK_FULL, CLOCK_APART, or a damaged Raft log that is being rebuilt
+   * from other nodes.
+   */
   alarms: string[];
   /** The problems and self-test results of each node that reports them. */
   health: NamedHealthReport[];
@@ -124,7 +127,10 @@ export async function clusterStatus(layout: ClusterFileLayout, shape: ClusterTop
   };
 }
 
-/** The other nodes see only that this machine's node is silent. Here it can be seen whether it runs. */
+/**
+ * Adds to the status whether this machine's node is stopped. The other nodes see only that it is unresponsive, but this
+ * machine can check whether its process runs.
+ */
 async function withStoppedNode(
   lines: NodeStatusRow[],
   { directory }: ClusterFileLayout,
@@ -221,7 +227,7 @@ function lineOf(name: string, view: ClusterStatusView): NodeStatusRow {
     pid: answer?.pid ?? null,
     address: address === undefined ? '-' : `https://${address}`,
     ...indexesOf(answer, leader),
-    // A removed node may not learn of its removal.
+    // A removed node may still report itself as ready, because it may not learn of its removal.
     ready: isOlder ? null : !removed && (answer?.ready ?? false),
     unready: removed
       ? "it was removed from the cluster; 'kontiki join TOKEN@HOST:PORT --anew' on its machine rejoins it with its volumes"
@@ -247,7 +253,7 @@ function localLine(
   const said = answer === undefined ? undefined : unreadyOf(answer);
   return {
     name: node.name,
-    // Whether a node of another machine runs cannot be seen from here.
+    // This machine cannot see whether the process of a node on another machine is running.
     role: roleOf(answer) ?? (pid === null && !shape.partial ? 'down' : 'unreachable'),
     pid,
     address: nodeApiUrl(node),

@@ -1,7 +1,7 @@
 /**
- * `kontiki up`: starts a cluster on this machine. The first node bootstraps it; the others join in the same way as nodes on other
- * machines. A second start on the same data starts the same cluster. Where nodes on the machine would lack the rights that Pods
- * need, this command runs itself in a container (../container/).
+ * `kontiki up`: starts a cluster on this machine. The first node bootstraps the cluster, and the other nodes join in
+ * the same way as nodes on other machines. A second start on the same data starts the same cluster. If nodes on this
+ * machine would lack the permissions that Pods need, the command runs itself in a container (../container/).
  * Read next, in ../local/: up-flags.ts, cluster-shape.ts, start-checks.ts, start-nodes.ts, replace-cluster.ts.
  */
 import { statSync } from 'node:fs';
@@ -57,7 +57,8 @@ export async function upCommand(args: string[]): Promise<number> {
   const existing = isFresh ? undefined : placementOf(layout);
   if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
     throw flagConflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
-  // Choose the placement before --fresh deletes anything, because this step may find that no cluster can start.
+  // Choose where the nodes run (on the host or in a container) before --fresh deletes anything, because this step may
+  // find that no cluster can start.
   const placement = existing ?? (await chooseNodeHostingMode(wanted, shapeFromFlags(flags, defaults).runtime));
   if (isFresh && placementOf(layout) !== undefined)
     await requireReplaceable(layout, flags, { shape: shapeFromFlags(flags, defaults), placement });

@@ -55,7 +55,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, UPGRADE_FLAGS, 1);
   const waitMs = integerFlag(flags, 'wait', 120, { min: 1, max: 3600 }) * 1000;
   const directory = textFlag(flags, 'data', DATA_FLAG.default);
-  // The systemd unit may run a copy of the program rather than the one that the user invoked.
+  // The systemd unit may run a copy of the program rather than the executable that the user invoked.
   const [program, ...others] = unitsOfDirectory(directory)[0]?.program ?? [];
   const installed = installedProgram(others.length === 0 ? program : undefined);
   const layout = clusterFileLayoutOf(directoryIn(directory));
@@ -183,8 +183,8 @@ async function restarterOf({ directory }: ClusterFileLayout, program: string): P
       'never',
     );
   }
-  // Check that the key file can be unlocked. A node started from this command needs the operator's key for that, in
-  // either release.
+  // Check that the key file can be unlocked. A node that this command starts needs the operator's key for that, with
+  // both the old and the new release.
   const keys = join(directory, 'pki.json');
   if (pathExistsOrThrow(keys)) readDecryptedKeyFile(keys, createCrypto());
   return async () => {

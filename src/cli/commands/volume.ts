@@ -1,6 +1,6 @@
 /**
  * `kontiki volume`: shows replicated volumes, the nodes that hold their copies, and what the loss of a node would cost.
- * It also adds, moves and compares copies, and chooses between two diverged histories.
+ * It also adds, moves and compares volume copies, and chooses between copies whose data has diverged.
  */
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { formatTextTable } from '../help.ts';
@@ -147,7 +147,10 @@ async function changeCopies(
 
 const snapshotsText = (count: number): string => `${count} ${count === 1 ? 'snapshot' : 'snapshots'}`;
 
-/** Describes the progress of a new volume copy, or returns undefined once it has everything that a move waits for. */
+/**
+ * Describes the progress of a new volume copy, or returns undefined once the copy is complete enough for the move to
+ * continue.
+ */
 function progressOf(copy: VolumeCopyView, isForced: boolean): string | undefined {
   const { node, state, isUnconfirmed, missingMiB, missingSnapshots, receivedMiB = 0 } = copy;
   if (state !== 'whole' || isUnconfirmed === true)

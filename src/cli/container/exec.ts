@@ -28,7 +28,8 @@ export async function startProgramInContainer(
   program: ContainerExecOptions,
 ): Promise<ExecSession> {
   const session = await startDockerExec(engine, container, { stdin: false, ...program, tty: false, containerPid: 0 });
-  // Docker 20.10 leaves the stream open if a container with the host's process ids is killed.
+  // Also wait for the container to stop, because Docker 20.10 leaves the exec stream open if a container that shares
+  // the host's PID namespace is killed.
   const ended = new AbortController();
   engine.streams
     .getContainer(container)

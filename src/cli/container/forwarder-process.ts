@@ -60,7 +60,7 @@ async function forward(): Promise<void> {
 function serverFor(port: number): Server {
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => tunnel?.forward(client, port));
   server.maxConnections = CONNECTIONS_MAX;
-  // A failed accept loses one client. `listen` reports its own errors.
+  // Ignore server errors: a failed accept affects only one client, and `listen` reports its own errors.
   return server.on('error', () => undefined);
 }
 

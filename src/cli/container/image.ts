@@ -146,7 +146,7 @@ async function derive(
   }
 }
 
-/** Removes the images of this program's earlier sources. */
+/** Removes the images that were built from earlier versions of this program's sources. */
 async function removeOutdated(engine: InspectedEngine, current: readonly string[]): Promise<void> {
   const filters = { label: [`${MADE_BY}=${tagOf(PROGRAM_ROOT)}`] };
   const images = await callEngine(engine, 'images', engine.calls.listImages({ filters }));

@@ -1,4 +1,4 @@
-/** Keeps the kubeconfig in the user's data directory in sync with the one in the nodes' container. */
+/** Keeps the kubeconfig in the user's data directory in sync with the kubeconfig in the nodes' container. */
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';

@@ -14,8 +14,8 @@ export const NODEJS_PATH_IN_IMAGE = '/usr/local/bin/node';
 /** The programs that the image requires. Nodes build the kontiki/demo image with ldd, which is a bash script. */
 const NEEDED = 'ip nft nsenter unshare mount umount flock sh bash ldd cat sleep ln rm mkdir tar'.split(' ');
 /**
- * Optional programs. Any that this machine lacks are omitted from the image, just as a node on the host would run
- * without them.
+ * Optional programs for the image. A program that this machine lacks is omitted, just as a node on the host would run
+ * without it.
  */
 const USEFUL = [
   'conntrack bridge ping arping wg setpriv script stty',

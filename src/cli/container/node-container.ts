@@ -20,7 +20,7 @@ import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 
 /** The label on the container and the volume that records the user's data directory. */
 const DATA_LABEL = 'kontiki.data';
-/** The program in the image that is the far end of the tunnel. */
+/** The command in the image that runs the container's end of the port-forwarding tunnel. */
 export const TUNNEL_COMMAND = 'kontiki-tunnel';
 const AUTHORITIES = '/etc/kontiki/authorities.pem';
 const SOCKET = '/run/kontiki-engine.sock';
@@ -126,8 +126,8 @@ export async function startNodeContainer(container: NodeContainer, image: string
 }
 
 /**
- * Whether the engine rejected the container's settings. A 409 conflict does not count: it means that another command is
- * starting the same container.
+ * Returns true if the container engine rejected the container's settings. A 409 conflict is not a rejection: it means
+ * that another command is starting the same container.
  */
 const isRefusal = (error: unknown): boolean =>
   isFault(error, 'RUNTIME_REFUSED') && engineErrorStatus(error.cause) !== 409;
@@ -221,7 +221,8 @@ function containerOptions(
         { ...bind(volume), ...(rights === 'none' ? {} : { BindOptions: { Propagation: 'rshared' } }) },
         // Also mount the volume by name, so that `docker volume prune` sees that it is in use.
         { Type: 'volume', Source: name, Target: '/volume', ReadOnly: true },
-        // A user namespace may not mount /proc for the host's processes. Docker 20.10 does not bind it by itself.
+        // Bind-mount /proc on a rootless engine, because a user namespace may not mount /proc for the host's processes,
+        // and Docker 20.10 does not bind it automatically.
         ...(engine.isRootless ? [bind('/proc')] : []),
         // Bind all of /dev, because loop devices are created after the container starts.
         ...(rights === 'devices' ? [bind('/dev')] : []),

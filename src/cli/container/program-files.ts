@@ -25,10 +25,11 @@ interface Manifest {
   peerDependenciesMeta?: Record<string, { optional?: boolean }>;
 }
 
-/** The files whose change makes the image outdated. */
+/** Returns the tar entries of the program files whose change makes the nodes' image outdated. */
 export function programEntries(): TarEntry[] {
   const own = isCheckout() ? OF_CHECKOUT.flatMap((name) => copies(join(PROGRAM_ROOT, name))) : copies(PROGRAM_ROOT);
-  // A release has its packages below its root. In an npm package the root is dist/, below the manifest.
+  // A release has node_modules below its root folder. In an npm package the root is dist/, one level below
+  // package.json.
   const isRelease = !isCheckout() && existsSync(join(PROGRAM_ROOT, 'node_modules'));
   return [
     ...own,

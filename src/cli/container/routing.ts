@@ -12,7 +12,10 @@ const OF_CLUSTER = ['down', 'start', 'stop', 'kill-leader', 'status', 'doctor', 
 /** The commands whose arguments may be data directories of individual nodes. */
 const OF_NODES = ['wal', 'recover', 'snapshot'];
 
-/** The data directory of the cluster in whose container the command must run; undefined if it runs here. */
+/**
+ * Returns the data directory of the cluster in whose container the command must run; undefined if the command runs on
+ * the host.
+ */
 export function containerClusterOf(command: string, args: readonly string[]): string | undefined {
   const words = splitFlags(args);
   if (OF_CLUSTER.includes(command)) return [resolve(valueOf(words, '--data') ?? DATA_FLAG.default)].find(hasContainer);

@@ -70,7 +70,10 @@ export function replaceWithHostPaths(
   return first + rest.map((after) => (isLog(after) ? `${name}:${directory}` : layout.directory) + after).join('');
 }
 
-/** Passes on whole lines, because a path may be split between chunks. */
+/**
+ * Creates a writer that forwards only complete lines, because a path that must be rewritten may be split between
+ * chunks.
+ */
 function lineWriter(
   to: NodeJS.WritableStream,
   change: (text: string) => string,

@@ -83,7 +83,7 @@ export async function serveTunnel(ends: TunnelStreams, kubeconfig: string): Prom
 const duplexOf = (ends: TunnelStreams): Duplex => Duplex.from(ends as unknown as Duplex);
 
 function closeOf(session: Http2Session, link: Duplex): Promise<void> {
-  // Each error closes the session, and the caller acts on that.
+  // Ignore session errors: each error closes the HTTP/2 session, and the caller reacts to the close.
   session.on('error', () => undefined);
   link.on('error', () => session.destroy()).on('end', () => session.destroy());
   return new Promise((resolve) => session.once('close', resolve));

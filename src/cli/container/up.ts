@@ -161,7 +161,7 @@ export function upFlagsForContainer(
 }
 
 /**
- * Cleans up after a failed start. A failed first start leaves nothing behind, so that the next one can use different
+ * Cleans up after a failed start. A failed first start leaves nothing behind, so that the next start can use different
  * flags.
  */
 async function undoStart(container: NodeContainer, isNew: boolean): Promise<void> {
@@ -202,7 +202,8 @@ export async function removeFromEngine(layout: ClusterFileLayout): Promise<void>
     await stopContainerCluster(container, { keep: false, isQuiet: true });
     await removeContainerAndVolume(container);
   } catch (error) {
-    // If the engine has changed, the cluster may still run on the old one, and this directory is the only record of it.
+    // If the user has switched container engines, the cluster may still run on the old engine, and this directory is
+    // the only record of it.
     if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
   }
 }

@@ -1,6 +1,6 @@
 /**
  * `kontiki lab run` for an experiment on a controller: runs each variant on its target, prints the verdict, and writes
- * a file for each finding. Given such a file, it replays that one fault.
+ * a "finding" file for each fault that made the controller misbehave. Given such a file, it replays that one fault.
  * Read next: src/lab/controllers/controllers.ts, finding-files.ts.
  */
 import { availableParallelism } from 'node:os';
@@ -52,8 +52,8 @@ const EXIT_CODES: Record<ControllerOutcome, number> = { passed: 0, failed: 1, 'n
 const MARKS: Record<ControllerOutcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
 
 /**
- * Runs a controller experiment or replays a finding. Returns exit code 1 if a variant does not have its expected
- * outcome or a replayed finding reproduces, and 3 if no verdict was reached.
+ * Runs a controller experiment, or replays a failure that such an experiment has saved. Returns exit code 1 if a
+ * variant does not have its expected outcome or the replayed failure reproduces, and 3 if no verdict was reached.
  */
 export async function controllerExperimentCommand(
   path: string,
@@ -127,8 +127,8 @@ async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): P
 }
 
 /**
- * Divides the --minutes budget among the trials. Each call of the returned function gives the next trial its share of
- * the remaining time.
+ * Divides the --minutes budget among the trials of an experiment. Each call of the returned function gives the next
+ * trial its share of the remaining time.
  */
 function timeShares(flags: ParsedFlags, trials: number): () => Pick<ControllerTrial, 'isTimeUp'> {
   const given = textFlag(flags, 'minutes', '');
@@ -151,8 +151,8 @@ function printLine(line: string): void {
 }
 
 /**
- * Writes and prints each finding of a variant as it occurs. The first finding of each fault kind is printed in full,
- * later ones as a single line.
+ * Saves and prints each controller failure that an experiment variant finds, as it occurs. The first failure for each
+ * kind of injected fault is printed in full, and later failures as a single line.
  */
 function findingReporter({ folder, name, print }: { folder: string; name: string; print: (line: string) => void }) {
   const kinds: (string | undefined)[] = [];
@@ -270,8 +270,8 @@ async function withTargets<T>(
 }
 
 /**
- * Returns how many runs execute in parallel. Each lane has its own cluster, so memory also limits their number. Real
- * Pods may need the machine's ports and all its cores.
+ * Returns how many experiment runs execute in parallel. Each parallel run has its own cluster, so memory also limits
+ * their number. Real Pods may need the machine's ports and all its cores.
  */
 function lanesOf({ pods, variants }: ControllerExperiment, flags: ParsedFlags): number {
   if (flags.values['workers'] !== undefined && variants.every(({ controller }) => isSimulatedController(controller)))

@@ -85,7 +85,10 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
   });
 }
 
-/** Whether a file is a controller experiment or one of its findings. Faults: UsageError. */
+/**
+ * Returns true if a file is a controller experiment, or a failure that such an experiment has saved. Faults:
+ * UsageError.
+ */
 export const isControllerFile = (path: string): boolean => isControllerExperiment(readExperimentFileText(path));
 
 /** The absolute path of a file that the experiment at `path` names; undefined if there is none. */

@@ -1,6 +1,6 @@
 /**
- * Writes and reads the finding files of controller experiments. Each records what was found and what is needed to
- * replay it.
+ * Writes and reads the "finding" files of controller experiments. Each records a controller failure that the experiment
+ * found, and what is needed to replay it.
  */
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -12,18 +12,18 @@ import { UsageError } from '../usage.ts';
 import { readExperimentFileText } from './file.ts';
 
 export interface FindingFile {
-  /** The path of the experiment. On disk it is stored relative to the finding file. */
+  /** The path of the experiment. On disk it is stored relative to the file that records the failure. */
   experiment: string;
   variant: string;
   seed: number;
-  /** The titles of the steps. */
+  /** The titles of the experiment's steps. */
   steps: string[];
   finding: ControllerFinding;
 }
 
 /**
- * Writes a finding file and returns its path. `name` is the experiment's name, and `number` counts the variant's
- * findings.
+ * Writes the file for a failure that a controller experiment found, and returns its path. `name` is the experiment's
+ * name, and `number` counts the variant's failures.
  */
 export async function writeFinding(
   found: FindingFile,
@@ -39,7 +39,10 @@ export async function writeFinding(
   return path;
 }
 
-/** Reads a finding file, or returns undefined if the file is not a finding. Faults: UsageError. */
+/**
+ * Reads the file of a failure that a controller experiment found, or returns undefined if the file has another format.
+ * Faults: UsageError.
+ */
 export function readFindingFile(path: string): FindingFile | undefined {
   const file = jsonOf(readExperimentFileText(path)) as Partial<FindingFile> | null | undefined;
   if (file?.finding === undefined) return undefined;

@@ -233,12 +233,15 @@ async function runOnController(path: string, flags: ParsedFlags): Promise<number
 /** The exit code after a signal is 128 plus its number, as in a shell. */
 const SIGNALLED = 128;
 
-/** Two signals within this time count as one, because npm forwards a signal that the terminal has already sent. */
+/**
+ * Two signals within this time are treated as a single signal, because npm forwards a signal that the terminal has
+ * already sent.
+ */
 const SAME_SIGNAL_MS = 1000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
- * Handles interruption. The first Ctrl-C stops the experiment and keeps the results so far; a second one exits
+ * Handles interruption. The first Ctrl-C stops the experiment and keeps the results so far; a second Ctrl-C exits
  * immediately.
  */
 class EarlyEnd {
@@ -351,7 +354,7 @@ async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: Ea
   return { experiment, outcomes, version: KONTIKI_VERSION, tookMs, cases: {}, ...early };
 }
 
-/** The smallest failing case of each unsafe variant. */
+/** Finds the smallest failing test case for each experiment variant that violated a safety property. */
 async function casesOf({
   experiment,
   outcomes,

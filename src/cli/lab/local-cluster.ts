@@ -166,8 +166,8 @@ export class LocalCluster {
   }
 
   /**
-   * Returns the ids of the faults that had an effect: they killed a process, or a node noticed them. A fault has no
-   * effect if its target node is down or does not use its disk.
+   * Returns the ids of the injected faults that had an effect: they killed a process, or a node noticed them. A fault
+   * has no effect if its target node is down or does not use its disk.
    */
   changed(): Set<number> {
     const felt = this.shape.nodes.flatMap(({ name }) => {
@@ -273,13 +273,13 @@ const isOfExperiment = (directory: string): boolean =>
   });
 
 /**
- * Returns the data directory of a lane. Parallel runs have one cluster each: the first is in `directory`, and the
- * others are next to it.
+ * Returns the data directory of a parallel slot ("lane") of an experiment. Each slot has its own cluster: the first is
+ * in `directory`, and the other clusters are next to it.
  */
 export const laneDirectory = (directory: string, index: number): string =>
   index === 0 ? directory : `${directory}-lane-${index + 1}`;
 
-/** Like `stopExperiment`, but for the clusters of the additional parallel lanes. Returns true if there were any. */
+/** Like `stopExperiment`, but for the additional clusters of parallel runs. Returns true if there were any. */
 export async function stopLanes(directory: string): Promise<boolean> {
   const parent = dirname(directory);
   const lanes = (existsSync(parent) ? readdirSync(parent) : [])

@@ -1,6 +1,6 @@
 /**
- * `kontiki lab run --target local`: executes an experiment's runs on real processes on this machine, one at a time.
- * Both runs of a pair get the same faults and requests, but their delays differ because time is real.
+ * `kontiki lab run --target local`: executes an experiment's runs on real processes on this machine, one at a time. Two
+ * runs that are compared get the same faults and requests, but their delays differ because time is real.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
@@ -256,7 +256,7 @@ function notesIn({ layout, shape }: LocalCluster, sinceMs: number): RoleLogRecor
       ),
     ].map(([, hours, minutes, seconds, role = '', term]) => {
       const atMs = dayMs + Number(hours) * 3_600_000 + Number(minutes) * 60_000 + Number(seconds) * 1000;
-      // A time that seems to be long ago belongs to the next day.
+      // A log time that seems to be long before the run's start belongs to the next day.
       return { atMs: atMs < sinceMs - DAY_MS / 2 ? atMs + DAY_MS : atMs, member: name, role, term: Number(term) };
     }),
   );

@@ -17,7 +17,7 @@ import { createSimHost, runAsyncSimulation } from '../sim/event-loop.ts';
 import { decodeText } from '#src/base/text.ts';
 
 export class ExperimentRunner {
-  /** The smallest case that fails in the same way as the run. */
+  /** Shrinks a failing run to the smallest test case that fails in the same way. */
   async shrink(given: Run): Promise<ShrunkCase | undefined> {
     const run = resolvePlantedBugs(given);
     if (run.hunt?.tier === 'nodes' || run.world.tier !== 'consensus') return undefined;

@@ -12,7 +12,7 @@ const LOOK_MS = 500;
 
 const [directory = '', node = '', afterMs = ''] = process.argv.slice(2);
 const isOn = (): boolean => isExperimentDirectory(directory, process.env[EXPERIMENT_ENV_VARIABLE] ?? '');
-// The wait counts from the start of this process.
+// The restart delay is measured from the start of this process.
 for (let leftMs = Infinity; leftMs > 0 && isOn();) {
   leftMs = Number(afterMs) - performance.now();
   await sleep(Math.max(0, Math.min(leftMs, LOOK_MS)));

@@ -18,7 +18,8 @@ export async function restartUnlessStopped(
   directory: string,
   { isOn, start }: { isOn: () => boolean; start: () => Promise<unknown> },
 ): Promise<void> {
-  // Checked before the mark is written, because the directory may be being removed.
+  // Check that the experiment is still running before the marker file is written, because its directory may be in the
+  // middle of being removed.
   if (!isOn()) return;
   const mark = join(directory, `${MARK}${process.pid}`);
   try {

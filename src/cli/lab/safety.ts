@@ -1,4 +1,6 @@
-/** Tests a variant with random faults of the simulator, and finds the smallest case in which it fails. */
+/**
+ * Tests an experiment variant with the simulator's random faults, and finds the smallest test case in which it fails.
+ */
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
@@ -9,7 +11,7 @@ import { runConsensusCase } from '../sim/consensus.ts';
 import { runNodesSeed } from '../sim/event-loop.ts';
 
 const SHRINK_RUNS_MAX = 120;
-/** The real-time limit for shrinking a failing case. */
+/** The real-time limit for shrinking a failing simulator test case. */
 export const SHRINK_MS_MAX = 60_000;
 
 export async function runWithRandomFaults(run: Run): Promise<Outcome> {
@@ -49,15 +51,15 @@ function outcomeOf(
 }
 
 /**
- * Shrinks a failing run with random faults to the smallest case. Returns undefined if the recorded case does not fail
- * again.
+ * Shrinks a failing run with random faults to the smallest test case that still fails. Returns undefined if the
+ * recorded run does not fail again.
  */
 export async function shrinkRandomFaultRun(run: Run): Promise<ShrunkCase | undefined> {
   const untilMs = performance.now() + SHRINK_MS_MAX;
   const failed = await runConsensusCase(caseOf(run));
   const found = await shrinkConsensusCase({
     failed,
-    // After the time limit every smaller case counts as passed.
+    // After the time limit, every smaller test case is treated as passing, which ends the shrinking.
     run: (smaller) =>
       performance.now() < untilMs ? runConsensusCase(smaller) : Promise.resolve({ ...failed, violations: [] }),
     runsMax: SHRINK_RUNS_MAX,

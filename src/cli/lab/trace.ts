@@ -1,4 +1,4 @@
-/** `kontiki lab trace`: shows one run of an experiment, or a recorded case, step by step. */
+/** `kontiki lab trace`: shows one run of an experiment, or a recorded simulator test case, step by step. */
 import { readFile } from 'node:fs/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
@@ -73,7 +73,10 @@ async function shown(flags: ParsedFlags, play: (window: TraceTimeWindow) => Prom
   return (await play({ fromMs: failedMs - SHOWN_MS, toMs: failedMs })).trace;
 }
 
-/** Reads a recorded trace, the results of an experiment, or a case from those results or from `sim --shrink`. */
+/**
+ * Reads a recorded trace, the results of an experiment, or a failing test case from those results or from `kontiki sim
+ * --shrink`.
+ */
 async function fromFile(path: string, flags: ParsedFlags): Promise<RunTrace> {
   let found: (Partial<RunTrace> & Partial<ExperimentResults>) | null;
   try {
@@ -89,7 +92,7 @@ async function fromFile(path: string, flags: ParsedFlags): Promise<RunTrace> {
   return smallest === undefined ? ofExperiment(path, experiment, flags) : ofCase(path, smallest.run, flags);
 }
 
-/** The trace of a recorded case: a measured run, or a run with random faults. */
+/** Returns the trace of a recorded test case, which is either a measured run or a run with random faults. */
 async function ofCase(path: string, found: unknown, flags: ParsedFlags): Promise<RunTrace> {
   const { world, variant, seed } = (found ?? {}) as Partial<Run>;
   if (world !== undefined && variant !== undefined && seed !== undefined)

@@ -3,7 +3,10 @@ import { flushCompileCache } from 'node:module';
 import type { Run } from '#src/lab/experiment.ts';
 import { ExperimentRunner } from './player.ts';
 
-/** The interval of heartbeats to the parent during a run. A user's rule that never returns blocks them. */
+/**
+ * The interval of a worker's heartbeats to its parent process during a run. The heartbeats stop if a user-written rule
+ * never returns.
+ */
 const SIGN_OF_LIFE_MS = 1000;
 
 const player = new ExperimentRunner();

@@ -13,8 +13,8 @@ import { failedRunOutcome } from './player.ts';
 import { COMPILE_CACHE } from '../local/processes.ts';
 
 /**
- * The CPU time that a worker may use without sending a heartbeat. It sends one every second unless a user's rule never
- * returns.
+ * The CPU time that a worker may use without sending a heartbeat. A worker sends a heartbeat every second unless a
+ * user-written rule never returns.
  */
 const SILENCE_MS_MAX = 20_000;
 
@@ -156,15 +156,15 @@ export async function runCampaignOnWorkers(campaign: Campaign, options: WorkersO
 const huntOf = ({ hunt }: Run): Pick<Outcome, 'isHunt'> => (hunt === undefined ? {} : { isHunt: true });
 
 /**
- * Searches in a worker process for the smallest case with the same outcome as this run. Returns undefined if there is
- * none.
+ * Uses a worker process to shrink this run to the smallest test case with the same outcome. Returns undefined if there
+ * is none.
  */
 export async function shrinkInWorker(run: Run): Promise<ShrunkCase | undefined> {
   const worker = new Worker(SILENCE_MS_MAX);
   try {
     return (await worker.ask(run, true)).shrunk;
   } catch {
-    // The search for a smaller case hangs; the original run is reported without one.
+    // Shrinking hangs, so the original run is reported without a smaller test case.
     return undefined;
   } finally {
     worker.end();

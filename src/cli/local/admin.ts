@@ -105,7 +105,7 @@ export async function requestNode(
   node: TopologyNode,
   request: NodeRequest,
 ): Promise<unknown> {
-  // A response that cannot be decoded counts as no response.
+  // A response that cannot be decoded is treated as no response.
   return await request200(credentials, node, request).catch(() => undefined);
 }
 
@@ -147,7 +147,8 @@ const STRANGER =
 const OTHER_TIME = "it rejects a certificate that other nodes accept: compare 'date' on its machine with the others";
 
 /**
- * The longer timeout of a second attempt, since on a heavily loaded machine no node may respond within the usual one.
+ * The longer timeout of a second attempt, since on a heavily loaded machine no node may respond within the usual
+ * timeout.
  */
 const PATIENT_MS = 10_000;
 
@@ -258,9 +259,9 @@ export async function nodesByReachability(layout: ClusterFileLayout, shape: Clus
 export const FIRST_NODE_PROBE_TIMEOUT_MS = 300;
 
 /**
- * Like `nodesByReachability`, but lazy, for requests that try the next node only after a failure. If the first node knows a
- * leader, the others are not contacted: each handshake takes as long as the rest of a request, or times out if that
- * machine is off.
+ * Like `nodesByReachability`, but lazy, for requests that try the next node only after a failure. If the first node
+ * knows a leader, the other nodes are not contacted: each handshake takes as long as the rest of a request, or times
+ * out if that machine is off.
  */
 async function* oneByOne(layout: ClusterFileLayout, shape: ClusterTopology): AsyncGenerator<TopologyNode> {
   const [first] = shape.nodes;

@@ -34,7 +34,10 @@ export async function fetchBackupStatus(
   return { ...fields, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
 }
 
-/** Undefined if there is none, or the node does not answer. `node`: as above. */
+/**
+ * Fetches the stored status of scheduled backups from `node`, which is the leader or another node that responds.
+ * Returns undefined if there is no status or the node does not respond.
+ */
 export async function readBackupRecord(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
@@ -66,7 +69,8 @@ export async function duplicateSettingsLines(
     await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   const { group, version, resource } = CLUSTER_SETTINGS_RESOURCE;
   const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
-  // The object also has fields that are no section, and one of a later release may have more.
+  // Check only the known settings sections. The Settings object also has other fields, and a later release may add
+  // more.
   const sections = (Object.keys(SETTINGS_SECTIONS) as SettingsSection[]).filter(
     (section) => own?.spec?.[section] !== undefined,
   );
@@ -88,7 +92,7 @@ export function describeBackups(backups: ScheduledBackupStatus | undefined, nowM
       : isInFuture(Date.parse(goodAt), nowMs)
         ? `BACKUP of unknown age: the last good one is dated ${goodAt}, in the future, ${place}; check the clocks`
         : `backup: the last good one is ${age(goodAt)} old, ${place} (${bytes} bytes)${then}`,
-    // Always remind the user of the key, because nothing else mentions it before a backup is needed.
+    // Always remind the user of the backup key, because nothing else mentions it before a backup is needed.
     ...(goodAt === undefined
       ? []
       : [

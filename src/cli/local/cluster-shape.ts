@@ -130,7 +130,7 @@ export function placementOf(layout: ClusterFileLayout): NodeHostingMode | undefi
 /** Writes the cluster's topology file. Faults: CLI_STARTING if another command has written it in the meantime. */
 export async function writeShape(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
   const text = `${JSON.stringify(shape, null, 2)}\n`;
-  // An empty file is left from a power cut, not from another command that has just begun.
+  // An empty topology file is left over from a power failure; it does not mean that another command has just begun.
   if (pathExistsOrThrow(layout.shapeFile) && !isNonEmptyFile(layout.shapeFile))
     await writeClusterFile(layout.shapeFile, text);
   else if (!(await writeNewClusterFile(layout.shapeFile, text))) {

@@ -10,7 +10,10 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 const LOCK_GONE_MS = 10_000;
 const POLL_MS = 50;
 
-/** Acquires the lock and returns a function that releases it. Faults: DISK_LOCKED, and those of the Disk port. */
+/**
+ * Acquires the lock of a data directory and returns a function that releases it. Faults: DISK_LOCKED, and those of the
+ * Disk port.
+ */
 export async function acquireDirectoryLock(directory: string): Promise<() => Promise<void>> {
   const disk = createDisk(directory);
   for (const endMs = performance.now() + LOCK_GONE_MS; ; await sleep(POLL_MS)) {

@@ -106,7 +106,10 @@ export async function startFirstNode(
   await writeOutputFile(layout.kubeconfig, text, { isSecret: true });
 }
 
-/** Writes settings for nodes without any. All nodes but the first join through the first. Faults: CLI_NO_SETTINGS. */
+/**
+ * Writes settings files for the nodes that have none. All other nodes join through the first node. Faults:
+ * CLI_NO_SETTINGS.
+ */
 export async function writeMissingSettings(
   layout: ClusterFileLayout,
   shape: ClusterTopology,

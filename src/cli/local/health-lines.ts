@@ -1,4 +1,7 @@
-/** The lines that `up` and `join` print about the self-tests and problems of the nodes that they have started. */
+/**
+ * The lines that `kontiki up` and `kontiki join` print about the self-tests and problems of the nodes that they have
+ * started.
+ */
 import { problemText } from '#src/base/problems.ts';
 import { isLeaderOrAlarmProblem, type HealthReport } from '#src/node/health/health.ts';
 import type { SelfTest } from '#src/node/health/self-tests.ts';

@@ -48,8 +48,8 @@ export interface ClusterTopology {
   runtime: 'auto' | 'docker' | 'containerd' | 'process';
   nodes: TopologyNode[];
   /**
-   * Set for a multi-machine cluster, where local files describe only one node and the others are learned from its
-   * reports.
+   * Set for a multi-machine cluster, where local files describe only one node, and the other nodes are learned from
+   * that node's reports.
    */
   partial?: true;
 }

@@ -51,7 +51,7 @@ export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHel
   };
   const clean = async (node: StoppedNode): Promise<void> => {
     const identity = identityIn(node.directory);
-    // The node belongs to no cluster, but it may have belonged to one and be about to rejoin.
+    // The node belongs to no cluster now, but it may be a former member that is about to rejoin.
     if (identity === undefined) return await endVolumes(node);
     const { clusterId, nodeName, podCidr } = identity;
     const left = remains.get(clusterId) ?? { podUids: [], podCidrs: [] };

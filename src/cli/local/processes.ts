@@ -76,7 +76,7 @@ export function processStartTimeOf(pid: number): string | undefined {
     // A zombie has ended and waits only for its parent.
     return fields[0] === 'Z' ? undefined : fields[19];
   } catch {
-    // The process does not exist, or the system has no /proc; a signal shows which.
+    // The process does not exist, or the system has no /proc. Sending a signal to the pid distinguishes the two cases.
     try {
       process.kill(pid, 0);
       return existsSync('/proc/self/stat') ? undefined : '';
@@ -174,9 +174,9 @@ export async function waitFor<T>(what: string, deadlineMs: number, check: () => 
     if (performance.now() > end)
       throw new Fault('CLI_TIMEOUT', `${what} did not happen within ${Math.round(deadlineMs / 1000)} s`, 'later');
     const nowMs = performance.now();
-    // Back off, because on a busy machine the starting node needs the CPU more than this loop, and must also answer its
-    // requests. The delay grows to a twentieth of the elapsed time; a minute of polling at the initial rate would cost
-    // the nodes ten seconds of CPU time in total.
+    // Back off, because on a busy machine the starting node needs the CPU more than this loop does, and must also serve
+    // the loop's requests. The delay grows to a twentieth of the elapsed time; a minute of polling at the initial rate
+    // would cost the nodes ten seconds of CPU time in total.
     await sleep(Math.max(POLL_MS, 3 * (nowMs - askedMs), (nowMs - beganMs) / 20));
   }
 }

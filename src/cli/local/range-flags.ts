@@ -64,8 +64,8 @@ export function requireUsableRanges(ranges: GivenRanges, { isRouted }: { isRoute
 }
 
 /**
- * Checks that the ranges do not overlap the nodes' subnets, because the first node rejects a range that contains its
- * own address. Each subnet is written with that address. Faults: UsageError.
+ * Checks that the Pod and Service ranges do not overlap the nodes' subnets, because the first node rejects a range that
+ * contains its own address. Each subnet is given as the node's address with a prefix length. Faults: UsageError.
  */
 export function requireNoSubnetOverlap(ranges: GivenRanges, subnets: readonly string[]): void {
   for (const name of NAMES) {

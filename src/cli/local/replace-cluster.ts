@@ -1,4 +1,4 @@
-/** `kontiki up --fresh`: checks that a new local cluster can start, and only then deletes the old one. */
+/** `kontiki up --fresh`: checks that a new local cluster can start, and only then deletes the old cluster. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
@@ -42,7 +42,7 @@ export async function requireReplaceable(
   if (placement === 'container') await (await import('../container/up.ts')).prepareImage();
 }
 
-/** Faults: RUNTIME_*. */
+/** Checks that containerd can be used. Faults: RUNTIME_*. */
 async function requireContainerd(): Promise<void> {
   if (process.getuid?.() !== 0)
     throw new Fault('RUNTIME_PERMISSION', '--runtime containerd needs root; use docker or process', 'never');

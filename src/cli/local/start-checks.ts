@@ -1,4 +1,4 @@
-/** What a local cluster needs before its nodes start: an engine that answers, and free ports. */
+/** Checks what a local cluster needs before its nodes start: a container engine that responds, and free ports. */
 import { Fault } from '#src/base/fault.ts';
 import { runningPid } from './processes.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';

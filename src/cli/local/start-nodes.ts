@@ -126,7 +126,8 @@ async function startAll(
   return await waitFor('a leader with every node ready', READY_DEADLINE_MS, async () => {
     const ended = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) === undefined);
     const [first] = ended;
-    // Two of three nodes must be able to form the cluster when the disk of the third is damaged.
+    // Continue despite a failed node if a majority remains: two of three nodes must be able to form the cluster when
+    // the third node's disk is damaged.
     if (first !== undefined && (isNew || 2 * ended.length >= shape.nodes.length)) requireAlive(layout, first);
     const status = await clusterStatus(layout, shape);
     const missing = new Map(

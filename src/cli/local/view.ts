@@ -37,7 +37,8 @@ export async function fetchClusterStatusView(
   const answers = new Map([...asked.answers].map(([name, answer]) => [shape.partial ? answer.name : name, answer]));
   const credentials = readAdminCredentials(layout);
   let overview: ClusterOverview | undefined;
-  // Asks the best informed nodes first, because an isolated node knows less than the others.
+  // Query the nodes with the most recent cluster state first, because an isolated node has less information than the
+  // rest.
   for (const [name] of [...asked.answers].toSorted(([, a], [, b]) => byKnowledge(a, b))) {
     const node = shape.nodes.find((one) => one.name === name);
     const said = node && (await requestNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
@@ -65,7 +66,10 @@ export async function fetchClusterStatusView(
   };
 }
 
-/** Sorts better informed nodes first: by a known leader, the term, membership, and the commit index. */
+/**
+ * Sorts nodes with more recent cluster state first: by whether they know a leader, then by term, membership and commit
+ * index.
+ */
 function byKnowledge({ replica: a }: KontikiNodeStatus, { replica: b }: KontikiNodeStatus): number {
   const isLed = ({ leader }: ReplicaStatus): number => Number(leader !== undefined);
   const isMember = ({ self, voters, learners }: ReplicaStatus): number =>

@@ -1,11 +1,14 @@
-/** Formats diagnostic findings for users: what was measured, what it means, and how to fix it. */
+/** Formats the results of diagnostic checks for users: what was measured, what it means, and how to fix it. */
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { formatMemberList } from '#src/cluster/voters.ts';
 import { withUserInvocation } from '../self.ts';
 
 const MARKS = { ok: '✔', warning: '!', error: '✘', unknown: '?' };
 
-/** Formats one finding. `width` is the width of the name column, so that the lines of several nodes align. */
+/**
+ * Formats the result of one diagnostic check. `width` is the width of the name column, so that the lines of several
+ * nodes align.
+ */
 export function formatDiagnosticLines(
   { check, level, measured, effect, remedy }: DiagnosticFinding,
   width: number,
@@ -22,8 +25,8 @@ export const hasErrors = (findings: readonly DiagnosticFinding[]): boolean =>
   findings.some(({ level }) => level === 'error');
 
 /**
- * Groups findings by machine name. A finding that several machines share is listed once, after each machine's own
- * findings; passed checks stay with each machine.
+ * Groups diagnostic results by machine name. A problem that several machines share is listed once, after each machine's
+ * own results; passed checks stay with each machine.
  */
 export function groupSharedFindings(
   nodes: Readonly<Record<string, readonly DiagnosticFinding[]>>,

@@ -1,4 +1,7 @@
-/** The first start of this machine's node: `kontiki up --host` bootstraps a cluster, and `kontiki join` joins one. */
+/**
+ * The first start of this machine's node: `kontiki up --host` bootstraps a new cluster, and `kontiki join` joins an
+ * existing cluster.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
@@ -32,7 +35,7 @@ export async function startNewNode(
   const { supervisor } = choice;
   const file = settingsFileOf(supervisor);
   await makeClusterDirectory(directory);
-  // Stop any existing node first: one without data may be in a restart loop and holding the ports.
+  // Stop any existing node first: a node without data may be in a restart loop and holding the ports.
   await (await findSupervisor(directory))?.stop();
   await checkMachine(directory, { first: settings }, line);
 

@@ -55,7 +55,10 @@ export interface SupervisorPreferences {
   isBackground: boolean;
 }
 
-/** The supervisor that a node will have. Nothing is changed until `install`. */
+/**
+ * The supervisor chosen for a node: a systemd unit or a background process. Nothing is changed until `install` is
+ * called.
+ */
 export interface SupervisorChoice {
   supervisor: Supervisor;
   /** The reason why the node gets no systemd unit. */
@@ -90,8 +93,8 @@ function sharesWithInit(entry: string): boolean {
 export async function chooseSupervisor(directory: string, wish: SupervisorPreferences): Promise<SupervisorChoice> {
   const present = await findSupervisor(directory);
   const why = whyNoUnit(wish) ?? (await whyTaken(directory));
-  // Keep a member's working unit as it is. Only `kontiki upgrade` may change its program, whichever executable the user
-  // invoked.
+  // Keep the working systemd unit of a cluster member unchanged. Only `kontiki upgrade` may change its program,
+  // whichever executable the user invoked.
   const isWorking =
     hasIdentity(directory) && unitsOfDirectory(directory).some(({ program }) => existsSync(program[0] ?? ''));
   if (
@@ -110,7 +113,10 @@ const nothingToUndo = (): Promise<void> => Promise.resolve();
 /** Whether Kontiki may overwrite the unit file. False if someone else wrote or masked it. */
 const isOwnUnit = (): boolean => !existsSync(UNIT_FILE) || readFileSync(UNIT_FILE, 'utf8').startsWith(UNIT_HEADER);
 
-/** Returns why no unit can be installed if another node already has one; a machine has only one installed node. */
+/**
+ * Returns why no systemd unit can be installed if another node on this machine already has a unit; a machine has only
+ * one installed node.
+ */
 async function whyTaken(directory: string): Promise<string | undefined> {
   for (const { name, data } of installedUnits()) {
     if (isSamePath(data, directory)) continue;

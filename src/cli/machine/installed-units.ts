@@ -44,8 +44,8 @@ export const unitsOfDirectory = (directory: string): InstalledUnit[] =>
   installedUnits().filter((unit) => isSamePath(unit.data, directory) && unitHasConfiguredNode(unit));
 
 /**
- * Finds the units that start a node in these directories. Units with other names than `kontiki.service` are searched
- * for only in the first one.
+ * Finds the systemd units in these directories that start a node. Units with names other than `kontiki.service` are
+ * searched for only in the first directory.
  */
 export function findNodeUnits(folders: readonly string[]): InstalledUnit[] {
   const others = namesIn(folders[0] ?? '').filter((name) => name.endsWith('.service'));
@@ -69,7 +69,7 @@ export function findNodeUnits(folders: readonly string[]): InstalledUnit[] {
  */
 export function unitHasConfiguredNode({ settings }: InstalledUnit): boolean {
   if (settings === undefined) return true;
-  // An unreadable file counts as configured, because other users cannot read a node's settings.
+  // An unreadable settings file is assumed to be configured, because other users cannot read a node's settings.
   return existsSync(settings) && /^\s*[^#\s]/m.test(textOf(settings) ?? 'unreadable');
 }
 

@@ -65,7 +65,7 @@ export async function preflightMachine(
   throw new Fault('CLI_PREFLIGHT', `this machine cannot run a node yet:\n  ${lines.join('\n  ')}`, 'later');
 }
 
-/** Reports a finding if the machine no longer has the address that its node used at the last start. */
+/** Returns a diagnostic result if the machine no longer has the address that its node used at the last start. */
 export async function changedAddressFindings(data: string, file: string | undefined): Promise<DiagnosticFinding[]> {
   // A hand-written unit may have no settings file, and its flags are not known here.
   const given =

@@ -38,8 +38,9 @@ export function applyFirstSettings(file: Document, settings: NodeSettingsFile): 
 }
 
 /**
- * Removes the join token that a command wrote to the settings, once the node has joined. A server itself removes it
- * only from a file in its data directory, since any other file may be the operator's, with a permanent token.
+ * Removes the join token that a command wrote to the settings, once the node has joined. A server node removes the
+ * token by itself only from a file in its data directory, since any other file may belong to the operator and hold a
+ * permanent token.
  */
 export async function forgetToken(file: string): Promise<void> {
   const token = readNodeSettingsFile(file).join?.token;

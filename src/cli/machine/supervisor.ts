@@ -113,8 +113,8 @@ export function unitSupervisor(directory: string, unit: SystemdUnit, settings: s
     settings,
     async start() {
       await stray.stop();
-      // A failing unit counts as started between restart attempts, and `start` would wait for the next attempt, so
-      // restart it instead.
+      // Restart a failing unit instead of starting it: systemd reports it as started between restart attempts, and
+      // `systemctl start` would wait for the next attempt.
       await controlSystemdUnit(unit, (await readSystemdUnitState(unit)).pid === 0 ? 'restart' : 'start');
       ({ pid } = await readSystemdUnitState(unit));
       return pid;

@@ -177,7 +177,7 @@ async function nodeObjects(layout: ClusterFileLayout): Promise<string> {
   const nodes = items.map(({ metadata: { name, labels, annotations = {} }, spec, status }) => ({
     name,
     labels,
-    // Keep only Kontiki's annotations, because other programs may store anything in theirs.
+    // Keep only Kontiki's annotations, because other programs may store anything in their annotations.
     annotations: Object.fromEntries(Object.entries(annotations).filter(([key]) => key.startsWith('kontiki/'))),
     spec,
     status: { ...status, images: undefined },

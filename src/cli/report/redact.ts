@@ -5,7 +5,7 @@
 
 export const REDACTED_PLACEHOLDER = '[removed]';
 /**
- * The minimum length of a secret that is removed by value. A shorter one, such as `true` or `admin`, would match
+ * The minimum length of a secret that is redacted by value. A shorter secret, such as `true` or `admin`, would match
  * everywhere.
  */
 const VALUE_LENGTH_MIN = 8;
@@ -20,7 +20,7 @@ const FORMS: readonly [RegExp, string][] = [
   [/\beyJ[\w-]{8,}(?:\.[\w-]*){0,2}/g, REDACTED_PLACEHOLDER],
   [/\b(Bearer|Basic) [\w.~+/=-]{8,}/g, `$1 ${REDACTED_PLACEHOLDER}`],
   [/(:\/\/)[^/\s"]{1,500}@/g, `$1${REDACTED_PLACEHOLDER}@`],
-  // Webhooks of chat services have their key in the path, others in the query.
+  // Redact webhook URLs. Chat services put the key in the URL's path, and other services in the query.
   [/(:\/\/[^/\s"]{1,300}\/)(?=[^\s"]{0,500}(?:hook|services\/T|bot\d))[^\s"\\]+/gi, `$1${REDACTED_PLACEHOLDER}`],
   [/(:\/\/hooks\.[^/\s"]{1,300}\/)[^\s"\\]+/g, `$1${REDACTED_PLACEHOLDER}`],
   [/(:\/\/[^?\s"]{1,500}\?)[^\s"\\]+/g, `$1${REDACTED_PLACEHOLDER}`],

@@ -1,4 +1,6 @@
-/** Collects the values that must not appear in a bug report, should a log line or an error message quote one. */
+/**
+ * Collects the secret values that must not appear in a bug report, in case a log line or an error message quotes them.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Secret } from '#src/api/objects/namespace.ts';

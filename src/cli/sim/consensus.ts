@@ -1,4 +1,4 @@
-/** `kontiki sim --tier consensus`: runs a seed or a recorded case, or shrinks a failure. */
+/** `kontiki sim --tier consensus`: runs a seed or a recorded test case, or shrinks a failure. */
 import { readFile } from 'node:fs/promises';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import {
@@ -40,7 +40,7 @@ export async function runConsensusSeed(seed: number, wanted: SimOptions): Promis
   };
 }
 
-/** Replays a recorded case from a file. */
+/** Replays a recorded consensus test case from a file. */
 export async function replayConsensusCaseFile(path: string, write: (value: unknown) => Promise<void>): Promise<number> {
   const startedMs = performance.now();
   const result = await runConsensusCase(await caseFrom(path));
@@ -51,7 +51,10 @@ export async function replayConsensusCaseFile(path: string, write: (value: unkno
   return result.violations.length > 0 ? 1 : 0;
 }
 
-/** Finds the first of these seeds that fails, and shrinks it to the smallest case. Exit code 1 when one fails. */
+/**
+ * Finds the first of these seeds that fails, and shrinks it to the smallest failing test case. The exit code is 1 if a
+ * seed fails.
+ */
 export async function shrinkSeed(
   { first, count }: { first: number; count: number },
   wanted: SimOptions,
@@ -109,7 +112,7 @@ function caseOf(seed: number, { profile, nodes, mutation, core }: SimOptions): C
   return core === undefined ? drawn : { ...drawn, core };
 }
 
-/** The simulation settings that every case must have. A run without one of them would never end. */
+/** The simulation settings that every consensus test case must have. A run that lacks any of them would never end. */
 const KNOBS: Partial<Record<keyof ConsensusCase['knobs'], 'number' | 'object'>> = {
   voters: 'number',
   safetyMs: 'number',
@@ -124,7 +127,9 @@ const KNOBS: Partial<Record<keyof ConsensusCase['knobs'], 'number' | 'object'>> 
   clients: 'object',
 };
 
-/** Reads a recorded case from a file. Faults: UsageError if the file is missing or contains no case. */
+/**
+ * Reads a recorded consensus test case from a file. Faults: UsageError if the file is missing or contains no test case.
+ */
 async function caseFrom(path: string): Promise<ConsensusCase> {
   let read: unknown;
   try {
@@ -135,7 +140,9 @@ async function caseFrom(path: string): Promise<ConsensusCase> {
   return parseConsensusCase(read, `--faults ${path}`);
 }
 
-/** Validates a parsed case. `name` is what error messages call it. Faults: UsageError if it is not a case. */
+/**
+ * Validates a parsed consensus test case. `name` is what error messages call it. Faults: UsageError if it is invalid.
+ */
 export function parseConsensusCase(read: unknown, name: string): ConsensusCase {
   const found = (read as { case?: unknown } | null)?.case ?? read ?? {};
   const { seed, knobs, faults, mutations } = found as Partial<ConsensusCase>;

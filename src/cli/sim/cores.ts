@@ -34,8 +34,8 @@ export async function loadConsensusCore(
 }
 
 /**
- * Parses a core argument such as `kontiki`, `./core.ts` or `python3 raft.py`. Faults: UsageError if the module does not
- * exist.
+ * Parses the argument that selects a consensus implementation, such as `kontiki`, `./core.ts` or `python3 raft.py`.
+ * Faults: UsageError if the module does not exist.
  */
 export function parseCoreChoice(given: string): ConsensusCoreChoice {
   if (given === BUILT_IN_CORE_NAME) return BUILT_IN_CORE_NAME;
@@ -48,15 +48,18 @@ export function parseCoreChoice(given: string): ConsensusCoreChoice {
 
 // ── programs ────────────────────────────────────────────────────────────────────────────────────
 
-/** A program that does not respond within this time is considered hung. Time spent waiting for a CPU does not count. */
+/**
+ * An external consensus program that does not respond within this time is considered hung. Time spent waiting for a CPU
+ * is excluded.
+ */
 const ANSWER_MS = 10_000;
 /** The interval for checking a program's CPU time. Most responses arrive long before the first check. */
 const LOOK_MS = 50;
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 const NAP_MS = 0.05;
 /**
- * The longest sleep between polls for a response. Each poll costs as much as the shortest sleep, and a starting program
- * would need hundreds of those.
+ * The longest sleep between polls for a program's response. Each poll costs as much as the shortest sleep, and a
+ * starting program would need hundreds of such sleeps.
  */
 const NAP_MS_MAX = 1;
 /**
@@ -80,8 +83,8 @@ interface Answer {
 }
 
 /**
- * A consensus core that runs as an external process. Each call is one line sent to it, and each response is one line
- * read from it.
+ * A consensus implementation that runs as an external process. Each call is one line sent to the process, and each
+ * response is one line read from it.
  */
 class ProgramCore implements Core {
   readonly #line: Line;

@@ -8,15 +8,15 @@ import type { SeedOutcome } from './totals.ts';
 /** The number of simulated events between two turns of the real event loop, which handles signals and output. */
 const stepsPerTurn = 20_000;
 /**
- * The longest time between two real event-loop turns. An external core program makes events slow, especially on a busy
- * machine, and a worker must still send its heartbeats.
+ * The longest time between two real event-loop turns. An external consensus program makes simulated events slow,
+ * especially on a busy machine, and a worker must still send its heartbeats.
  */
 const turnMsMax = 500;
 const stepsPerLook = 256;
 
 /**
- * `process._tickCallback`, which Node keeps for embedders, runs all waiting microtasks at once when it is called outside of one.
- * A turn of the real event loop for every event would be much slower.
+ * `process._tickCallback`, which Node.js keeps for embedders, runs all pending microtasks at once when it is called
+ * outside a microtask. A turn of the real event loop for every simulated event would be much slower.
  */
 const runMicrotasks = (process as unknown as { _tickCallback: () => void })._tickCallback;
 
@@ -79,7 +79,7 @@ export function waitForPromisesToSettle(): Promise<void> {
 function settleWaiting(): void {
   isTurning = true;
   try {
-    // Resume one waiter at a time, so that everything it triggers has settled before the next one continues.
+    // Resume one waiter at a time, so that everything it triggers has settled before the next waiter continues.
     for (let i = 0; i < settledPerTurn && waiting.length > 0; i += 1) {
       waiting.shift()?.();
       runMicrotasks();

@@ -31,7 +31,8 @@ export async function findPlantedBugs(options: {
   const { minutes, seed, write, only = REPLICA_MUTATIONS } = options;
   const table: MutantFound[] = [];
   const endMs = performance.now() + minutes * 60_000;
-  // Give each bug a short time slice in turn, so that a hard one does not use up the time of the others.
+  // Give each planted bug a short time slice in turn, so that a bug that is hard to find does not use up the time for
+  // the other bugs.
   const waiting = new Map(only.map((mutation) => [mutation, { at: seed, seconds: 0 }]));
   const shareMs = 3000;
   while (waiting.size > 0 && performance.now() < endMs) {

@@ -1,4 +1,4 @@
-/** Reads the case that `kontiki sim --search` has saved. */
+/** Reads the failing test case that `kontiki sim --search` has saved. */
 import { readFile } from 'node:fs/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
@@ -17,7 +17,10 @@ import { SEARCH_WORLDS, type CodeUnderTest } from './worlds.ts';
 const core: CaseValidator = (value, place) =>
   (typeof value === 'object' ? objectRule({ run: listRule(stringRule, 1) }) : stringRule)(value, place);
 
-/** Reads and validates a saved case. Faults: UsageError that names the invalid field. */
+/**
+ * Reads and validates a test case that the simulator's search has saved. Faults: UsageError that names the invalid
+ * field.
+ */
 export async function readSavedSearchCase(path: string): Promise<SearchCase & { code: CodeUnderTest }> {
   let read: Partial<SearchCase & { code: CodeUnderTest }> | null;
   try {

@@ -1,6 +1,6 @@
 /**
- * `kontiki sim --search` and `--replay`: selects the simulated worlds, prints the search's coverage, and shrinks,
- * prints and saves a finding.
+ * `kontiki sim --search` and `--replay`: selects the simulated worlds to search for bugs, prints the coverage, and
+ * shrinks, prints and saves a failing test case.
  * Read next: worlds.ts, src/lab/sim/search/search.ts.
  */
 import { resolve } from 'node:path';
@@ -42,9 +42,12 @@ export const SEARCH_FLAGS = {
 } as const;
 
 const OF_RANDOM_RUNS = ['tier', 'seeds', 'profile', 'nodes', 'writes', 'story', 'shrink', 'faults'];
-/** The flags that replace a part of a saved case. */
+/** The flags that replace a part of a saved simulator test case when it is replayed. */
 const REPLACEABLE = ['rules', 'core', 'older'] as const;
-/** Bounds on the CPU time for shrinking a finding, which otherwise gets as much time as the search. */
+/**
+ * Bounds on the CPU time for shrinking a failing test case. Within them, shrinking gets as much time as the simulator's
+ * search.
+ */
 const SHRINK_SECONDS_MIN = 10;
 const SHRINK_SECONDS_MAX = 60;
 /** The exit code that a shell reports after Ctrl-C. */
@@ -55,11 +58,11 @@ const PROGRESS_SECONDS = 60;
 type Write = (value: unknown) => Promise<void>;
 
 /**
- * Returns this process's CPU time in seconds. The search is budgeted in CPU time, so that a busy machine searches as
- * much as an idle one.
+ * Returns this process's CPU time in seconds. The simulator's search is budgeted in CPU time, so that a busy machine
+ * searches as much as an idle machine.
  */
 export function usedCpuSeconds(): number {
-  // Every loop of the search checks the time, so this is where the watchdog gets its heartbeat.
+  // Send the watchdog's heartbeat here, because every loop of the simulator's search checks the time.
   sendWatchdogHeartbeat();
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
@@ -69,7 +72,8 @@ export const hasSearchFlags = ({ values }: ParsedFlags): boolean =>
   Object.keys(SEARCH_FLAGS).some((name) => values[name] !== undefined);
 
 /**
- * Runs the search. The exit code is 1 if a guarantee is violated or, with `--mutants`, if a planted bug is not found.
+ * Runs `kontiki sim --search`. The exit code is 1 if a guarantee is violated or, with `--mutants`, if a planted bug is
+ * not found.
  */
 export async function searchCommand(flags: ParsedFlags): Promise<number> {
   refuseMixtures(flags);
@@ -128,7 +132,7 @@ async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<nu
   return isCut || (values['coverage'] === true && missed.length > 0) ? 1 : 0;
 }
 
-/** Runs the search. The first Ctrl-C stops it as if its time were up; the second one exits the process. */
+/** Runs the simulator's search. The first Ctrl-C stops it as if its time were up; a second Ctrl-C exits the process. */
 async function searchUntilInterrupt(
   worlds: readonly SearchWorld[],
   options: SimSearchOptions,
@@ -191,7 +195,8 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
   if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
   if (flags.values['world'] === undefined) return able;
   const name = choiceFlag(flags, 'world', '', WORLD_NAMES);
-  // Without code options every world qualifies, and a `WORLD/KIND` name accepts no such options.
+  // Without options that select the code under test, every simulated world qualifies. A `WORLD/KIND` name accepts no
+  // such options.
   if (able.includes(name) || parts.length === 0) return [name];
   throw new UsageError(
     `--world is '${name}', which does not take this ${parts.join(' and ')}; choose ${able.join(' or ')}`,
@@ -199,8 +204,8 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
 }
 
 /**
- * Loads the worlds. A module that cannot be loaded is reported as bad input, because exit code 1 would look like a
- * finding.
+ * Loads the simulated worlds. A module that cannot be loaded is reported as bad input, because exit code 1 would look
+ * like a bug that the search found.
  */
 async function loaded(names: readonly string[], code: CodeUnderTest): Promise<SearchWorld[]> {
   try {
@@ -240,13 +245,13 @@ function figuresOf({ world, coverage, seconds, bounds }: WorldSearchStats): obje
   return { world: world.name, seconds, states, situations, setups, marksMissed: missed, bounds };
 }
 
-/** Returns the coverage marks that no world has reached. */
+/** Returns the coverage marks that the search has not reached in any simulated world. */
 function marksMissed(searched: readonly WorldSearchStats[]): string[] {
   const reached = new Set(searched.flatMap(({ coverage }) => coverage.marksReached));
   return [...new Set(searched.flatMap(({ world }) => world.marks))].filter((mark) => !reached.has(mark));
 }
 
-/** Shrinks and prints a finding. Returns the case to save. */
+/** Shrinks and prints a failure that the simulator's search found. Returns the test case to save. */
 async function shrinkAndPrint(
   world: SearchWorld,
   found: SearchFinding,
@@ -260,7 +265,10 @@ async function shrinkAndPrint(
   return smaller ?? found;
 }
 
-/** Replays a saved case. `given` replaces parts of the code under test, so that a fix can be tried against the case. */
+/**
+ * Replays a saved simulator test case. `given` replaces parts of the code under test, so that a fix can be tried
+ * against the test case.
+ */
 async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
   const saved = await readSavedSearchCase(path);
   const code = { ...saved.code };
@@ -282,7 +290,7 @@ async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
   });
 }
 
-/** Plants each known bug in turn, and searches the worlds in which it can be planted. */
+/** Plants each known bug in turn, and searches for it in the simulated worlds in which it can be planted. */
 async function huntMutants(
   names: readonly string[],
   { seed, seconds, print, write }: { seed: number; seconds: number; print: (line: string) => void; write: Write },
@@ -301,7 +309,7 @@ async function huntMutants(
       between: () => setImmediate(),
     });
     const took = usedCpuSeconds() - beganSeconds;
-    // A case that also fails without the planted bug does not count as finding it.
+    // A test case that also fails without the planted bug has not detected that bug.
     const plain = finding && (await describeSearchCase(await SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');

@@ -5,7 +5,8 @@
 import { Worker } from 'node:worker_threads';
 
 /**
- * The CPU time without a heartbeat after which the main thread counts as hung. One step of a search takes milliseconds.
+ * The CPU time without a heartbeat after which the main thread is considered hung. One step of the simulator's search
+ * takes milliseconds.
  */
 const HUNG_SECONDS = 10;
 const BEAT_MS = 500;

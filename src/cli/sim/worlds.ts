@@ -32,11 +32,11 @@ import { UsageError } from '../usage.ts';
 import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
 
-/** The code under test, as it is named on the command line and in a saved case. */
+/** The code under test, as it is named on the command line and in a saved simulator test case. */
 export interface CodeUnderTest {
   /** The name of the bug to plant. */
   mutation?: string | undefined;
-  /** The path of a module with rules. */
+  /** The path of a module with user-written rules. */
   rules?: string | undefined;
   core?: ConsensusCoreChoice | undefined;
   /** The folder of an older release. */
@@ -44,11 +44,11 @@ export interface CodeUnderTest {
 }
 
 interface Known {
-  /** The bugs that can be planted in this world. */
+  /** The bugs that can be planted in this simulated world. */
   mutations: readonly string[];
-  /** The other fields of `CodeUnderTest` that this world supports. */
+  /** The other fields of `CodeUnderTest` that this simulated world supports. */
   takes: readonly (keyof CodeUnderTest)[];
-  /** The names of this world's setup kinds, which can be searched separately. */
+  /** The names of this simulated world's kinds of setup, which `kontiki sim --search` can search separately. */
   kinds?: readonly string[];
   cases: SavedCaseSchema;
   load(code: CodeUnderTest): Promise<SearchWorld>;
@@ -136,14 +136,14 @@ export const WORLD_NAMES = Object.entries(SEARCH_WORLDS).flatMap(([name, { kinds
   ...kinds.map((kind) => `${name}/${kind}`),
 ]);
 
-/** Loads a world with the given code under test. `name` must be one of WORLD_NAMES. */
+/** Loads a simulated world with the given code under test. `name` must be one of WORLD_NAMES. */
 export async function loadWorld(name: string, code: CodeUnderTest): Promise<SearchWorld> {
   const [whole = '', kind] = name.split('/');
   const world = await SEARCH_WORLDS[whole]!.load(code);
   return kind === undefined ? world : world.kinds![kind]!;
 }
 
-/** The names of the worlds that can run this code. */
+/** Returns the names of the simulated worlds that can run this code under test. */
 export function worldsFor(code: CodeUnderTest): string[] {
   const given = (['rules', 'core', 'older'] as const).filter((part) => code[part] !== undefined);
   const fits = ({ mutations, takes }: Known): boolean =>

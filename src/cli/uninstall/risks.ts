@@ -1,4 +1,7 @@
-/** What a cluster would lose with this machine: the last copy of a volume, its quorum, or its backups. What cannot be checked counts as lost. */
+/**
+ * Determines what a cluster would lose if this machine were uninstalled: the last copy of a volume, its quorum, or its
+ * backups. Anything that cannot be checked is assumed to be lost.
+ */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRecord } from '#src/base/is-record.ts';
@@ -80,7 +83,10 @@ export async function assessUninstallRisks(
   return { membership, risks: [quorum, ...local, ...copies, backups].filter((risk) => risk !== undefined) };
 }
 
-/** Undefined unless the schedule names this node as its writer. `settings` is YAML, from the Settings object or a ConfigMap. */
+/**
+ * Describes the risk to backups if the backup schedule names this node as its writer; otherwise returns undefined.
+ * `settings` is YAML, from the Settings object or a ConfigMap.
+ */
 export function backupRisk(settings: string, name: string): string | undefined {
   const { document, errors } = parseOneDocument(settings);
   const values: unknown = errors.length === 0 ? document.toJS() : undefined;

@@ -15,7 +15,7 @@ export interface RestartSafety {
   voters: number;
 }
 
-/** The smallest number of voters at which one can restart while the others form a quorum. */
+/** The smallest number of voters at which one voter can restart while the remaining voters form a quorum. */
 const VOTERS_WITH_SPARE = 3;
 
 export const fetchRestartSafety = async (layout: ClusterFileLayout, shape: ClusterTopology): Promise<RestartSafety> =>
@@ -37,7 +37,7 @@ export function assessRestartSafety({
   const spare = tolerableVoterLosses(leader.replica, troubles);
   const isFit = voters >= VOTERS_WITH_SPARE ? spare > 0 : troubles.size === 0;
   if (!isFit) return { ...known, trouble: describeCurrentFaultTolerance(leader.replica, troubles) };
-  // A missing standby does not block the upgrade.
+  // A missing Raft learner (standby) does not block the upgrade.
   const behind = leader.replica.learners.filter((id) => {
     const its = leader.replica.progress[id];
     return its !== undefined && its.lastContactMs <= MEMBER_LIVENESS_MS && !its.caughtUp;

@@ -1,5 +1,6 @@
 /**
- * Replaces the program installed on this machine with another release, and restores the old one if the new one fails.
+ * Replaces the program installed on this machine with another release, and restores the old release if the new release
+ * fails.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -44,7 +45,7 @@ export function installedProgram(file = process.env['KONTIKI_FILE']): Installed 
   };
 }
 
-/** Installs the release and returns a function that rolls back to the old one. Faults: CLI_CANNOT_INSTALL. */
+/** Installs the release and returns a function that rolls back to the previous release. Faults: CLI_CANNOT_INSTALL. */
 export async function installRelease({ file, form }: Installed, release: ReleaseFile): Promise<() => void> {
   if (form !== release.form)
     throw new Fault(

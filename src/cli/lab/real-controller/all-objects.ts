@@ -113,7 +113,7 @@ export class ClusterObjectCache {
       .catch(this.#failed);
   }
 
-  /** Reports the changes up to this revision, and any later ones that follow without a gap. */
+  /** Reports the changes up to this revision, and any later changes that follow without a gap in the revisions. */
   #report(upTo: number): void {
     for (let [next] = this.#waiting; next !== undefined; [next] = this.#waiting) {
       const { revision, path, change } = next;

@@ -34,7 +34,7 @@ export class ApiConnection implements StageApiClient {
   readonly #port: number;
   readonly #agent: Agent;
 
-  /** Without a certificate, each request has to bring its own credentials. */
+  /** Opens a connection. Without a client certificate, each request must carry its own credentials. */
   constructor(port: number, tls: { authorityPem: string; certificatePem?: string; privateKeyPem?: string }) {
     const secureContext = createSecureContext({
       ca: tls.authorityPem,

@@ -152,7 +152,10 @@ export class ControllerInstances {
 export const isControllerInstancePod = ({ metadata }: KubeObject): boolean =>
   metadata?.labels?.[INSTANCE_LABEL] !== undefined;
 
-/** Wraps a gate so that no faults are injected at watch events of the instances' own Pods. */
+/**
+ * Wraps the request gate, which injects faults, so that it injects none at watch events of the controller instances'
+ * own Pods.
+ */
 function withoutOwnPods(gate: ControllerRequestGate): ControllerRequestGate {
   return {
     write: (request) => gate.write(request),

@@ -1,6 +1,6 @@
 /**
- * The experiment target for a controller that is a real process. A run mostly waits, so several run in parallel, each
- * in a lane with its own cluster.
+ * The experiment target for a controller that is a real process. A run spends most of its time waiting, so several runs
+ * execute in parallel, each in a slot ("lane") with its own cluster.
  * Read next: real-controller.ts (one lane).
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -16,8 +16,8 @@ import { createLane, type LaneOptions, type ParallelRunLane } from './real-contr
 const PORT_TAKEN = /address already in use|addrinuse/i;
 
 /**
- * Creates the target. Each lane's cluster starts with its first run. `close` stops all processes, whenever it is
- * called.
+ * Creates the experiment target for a real controller process. The cluster of each parallel slot starts with the slot's
+ * first run. `close` stops all processes, whenever it is called.
  */
 export function createRealControllerTarget(
   experiment: ControllerExperiment,

@@ -63,7 +63,7 @@ export class ApiProxy {
 
   constructor(setup: ProxySetup) {
     this.#setup = setup;
-    // The gate may hold a request for as long as a run lasts.
+    // Disable the request timeout, because fault injection may delay a request for as long as a run lasts.
     this.#server = createServer({ ...setup.tls, requestTimeout: 0, keepAliveTimeout: 0, noDelay: true });
     this.#server.on('connection', (socket: Duplex) => {
       this.#sockets.add(socket.on('close', () => this.#sockets.delete(socket)));
@@ -100,8 +100,8 @@ export class ApiProxy {
     const { host: _host, 'accept-encoding': _zip, 'transfer-encoding': _chunks, authorization, ...rest } = given;
     const headers: OutgoingHttpHeaders =
       this.#setup.token === undefined && authorization ? { ...rest, authorization } : rest;
-    // Request JSON instead of protobuf, because the gate must read the responses. A client that prefers protobuf still
-    // decodes a response by its Content-Type.
+    // Request JSON instead of protobuf, because the fault injection code must read the responses. A client that prefers
+    // protobuf still decodes a response by its Content-Type.
     if (given.accept !== undefined)
       headers.accept = given.accept.replaceAll('application/vnd.kubernetes.protobuf', 'application/json');
     return { method, path, headers };

@@ -33,8 +33,8 @@ export interface LaneOptions {
 }
 
 /**
- * Creates a lane, whose cluster starts with the first run. `close` stops all processes, whenever it is called.
- * `standardOf` returns the initial state of the experiment's first cluster.
+ * Creates a parallel slot ("lane") of an experiment, whose cluster starts with the first run. `close` stops all
+ * processes, whenever it is called. `standardOf` returns the initial state of the experiment's first cluster.
  */
 export function createLane(
   experiment: ControllerExperiment,
@@ -81,7 +81,7 @@ export function createLane(
       const stage: ControllerStage = {
         time: time.until(running),
         api: {
-          // Reject requests from a finished run, so that they cannot affect the next one.
+          // Reject requests from a finished run, so that they cannot affect the next run.
           send: async (...request) => (running.throwIfAborted(), await admin.send(...request)),
         },
         async follow(listener) {

@@ -158,7 +158,7 @@ export class ReusableCluster {
   }
 }
 
-/** Force-deletes an object. The responses are ignored, because the next round retries whatever remains. */
+/** Force-deletes an object. The responses are ignored, because the next cleanup pass retries whatever remains. */
 async function remove(admin: ApiConnection, path: string, { kind, metadata }: KubeObject): Promise<void> {
   await admin.send('DELETE', path, { gracePeriodSeconds: 0, propagationPolicy: 'Background' });
   // Keep the finalizer of a CustomResourceDefinition. It deletes the custom resources, which would otherwise reappear

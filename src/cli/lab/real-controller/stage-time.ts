@@ -1,6 +1,6 @@
 /**
  * The clock of an experiment on real processes. It pauses while the controller, the node or this process waits for a
- * processor or a disk, so a busy machine makes a run longer but not different.
+ * CPU or a disk, so a busy machine makes a run take longer without changing its outcome.
  */
 import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
 import type { StageClock } from '#src/lab/controllers/stage.ts';
@@ -8,7 +8,7 @@ import type { StageClock } from '#src/lab/controllers/stage.ts';
 const TICK_MS = 50;
 
 export class LoadCompensatedClock {
-  /** The processes whose waiting pauses the clock. Their descendants count too. */
+  /** The processes that pause the experiment's clock while they, or their descendants, wait for a CPU or a disk. */
   readonly pids = new Set<number>();
   readonly #clock = new UnloadedClock(() => this.pids, TICK_MS);
   readonly #sleepers = new Set<{ untilMs: number; wake: () => void }>();
