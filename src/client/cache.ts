@@ -64,8 +64,9 @@ const SHARED = {
 
 /**
  * The caches that every node has, including agents. Each method has its own scope: a Pod that is missing from `podsOf`
- * may run on another node, and `networkPods` returns all that this node may see of it. The API distinguishes the two
- * cases with 404 for an object that does not exist and 403 for one that this node may not see (registry/node-view.ts).
+ * may run on another node, and `networkPods` returns only the fields of that Pod that this node may see. The API
+ * responds with 404 for an object that does not exist, and with 403 for an object that this node may not see
+ * (registry/node-view.ts).
  */
 export interface NodeCache {
   shared<T extends KubeObject>(name: keyof typeof SHARED, options?: ViewOptions<T>): Informer<T>;
@@ -132,7 +133,7 @@ class Source {
   readonly copy: IndexedObjectCache<KubeObject>;
   readonly informer: Informer<KubeObject>;
   readonly #end: () => void;
-  /** The objects that are kept with all fields; of the others only metadata is kept. */
+  /** The objects that are cached with all fields. For all other objects only the metadata is cached. */
   #whole: 'all' | Only<KubeObject>[] = [];
   #readers = 0;
 
@@ -255,8 +256,8 @@ class View<T extends KubeObject> implements Informer<T> {
   }
 
   /**
-   * Wraps a handler so that an object entering the selection is ADDED and one leaving it is DELETED, as in a watch with
-   * a selector.
+   * Wraps a handler so that an object that enters the selection is ADDED and an object that leaves it is DELETED, as in
+   * a watch with a selector.
    */
   #selected(handler: ChangeHandler<T>): ChangeHandler<T> {
     return (type, object, previous) => {

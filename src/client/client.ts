@@ -219,7 +219,7 @@ export function writingVerbs(
   };
 }
 
-/** Turns a NotFound into undefined. */
+/** Resolves with the result of a request, or with undefined if it fails with NotFound. */
 export async function found<T>(got: Promise<T>): Promise<T | undefined> {
   try {
     return await got;

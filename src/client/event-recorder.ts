@@ -24,7 +24,10 @@ export const EVENT_BATCH_MAX = 200;
 export const EVENT_QUEUE_MAX = 1_000;
 /** The memory limit for remembering recent Events, so that repetitions can be counted. */
 const EVENT_MEMORY_BYTES_MAX = 16 * MIB;
-/** An Event repeated within this time increases the existing Event's count; a later one becomes a new object. */
+/**
+ * The time within which a repeated Event increases the existing Event's count. A later repetition becomes a new Event
+ * object.
+ */
 export const EVENT_AGGREGATION_MS = 600_000;
 const NS_PER_MS = 1_000_000n;
 const STAMP_STEP_NS = 1_000;
@@ -138,7 +141,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
         else remembered.delete(key);
       });
     } catch (error) {
-      // Drop the batch: when the cluster is failing, Events are the first writes to give up.
+      // Drop the batch: when the cluster is failing, Events are the least important writes.
       dropped += batch.length;
       for (const [key] of batch) remembered.delete(key);
       log.debug('events were dropped', { count: batch.length, dropped, error: errorMessageOf(error) });

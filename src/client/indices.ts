@@ -14,8 +14,8 @@ export const byOwner = (object: KubeObject): string[] =>
   (object.metadata?.ownerReferences ?? []).map((owner) => owner.uid);
 
 /**
- * Indexes an object by the uid of its controller. An object without one is under `orphan/NAMESPACE`, where it can be
- * found for adoption.
+ * Indexes an object by the uid of its controller. An object without a controller is indexed under `orphan/NAMESPACE`,
+ * where it can be found for adoption.
  */
 export const byController = (object: KubeObject): string[] => [
   controllerOf(object)?.uid ?? `orphan/${object.metadata?.namespace ?? ''}`,

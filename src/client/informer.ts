@@ -25,8 +25,8 @@ import {
 /** The page size of the initial list. The store can serve such a page without blocking the event loop for long. */
 export const LIST_PAGE_OBJECTS = 500;
 /**
- * The number of changes that are applied before yielding to other work, which takes a few milliseconds. With fewer,
- * writers would outrun the cache.
+ * The number of watch events that an informer applies before it yields to other work, which takes a few milliseconds.
+ * With a smaller number, writers would outrun the cache.
  */
 const CHANGES_A_SLICE = 128;
 export const INFORMER_RETRY_MIN_MS = 200;
@@ -57,7 +57,7 @@ export interface InformerSetup<T extends KubeObject> {
   random: Random;
   resource: ResourceRef;
   options?: InformerOptions<T>;
-  /** The object cache to fill, if other readers share it. By default the informer has its own. */
+  /** The object cache to fill, if other readers share it. By default the informer has a private cache. */
   copy?: IndexedObjectCache<T>;
 }
 
@@ -71,8 +71,8 @@ export interface Informer<T extends KubeObject> {
    */
   stop(): void;
   /**
-   * Resolves when the first list since the start is in the cache or, after a gap in the watch history, when the relist
-   * is.
+   * Resolves when the cache holds the result of the first list since the start or, after a gap in the watch history,
+   * the result of the relist.
    */
   synced(): Promise<void>;
   isSynced(): boolean;

@@ -68,7 +68,10 @@ export class IndexedObjectCache<T extends KubeObject> {
     return [...(this.#indices.get(keysOf)?.get(value)?.values() ?? [])];
   }
 
-  /** The objects of a namespace that have all of these labels. It scans as many objects as have the rarest of the labels. */
+  /**
+   * Returns the objects of a namespace that have all of these labels. It scans only the objects that have the rarest of
+   * the labels.
+   */
   withLabels(namespace: string, labels: Record<string, string>): T[] {
     let fewest: ReadonlyMap<string, T> | undefined;
     for (const [name, value] of Object.entries(labels)) {

@@ -12,13 +12,16 @@ import type { Client } from './client.ts';
 export const IN_FLIGHT_WRITES_MAX = 128;
 /** The lower bound of the limit on in-flight writes, so that a rollout makes progress under any load. */
 export const IN_FLIGHT_WRITES_MIN = 32;
-/** The target for how much of this thread's CPU work a write waits for. Other clients' writes wait about as long. */
+/**
+ * The target for the time that a write spends waiting for this thread's CPU work. Other clients' writes wait about as
+ * long.
+ */
 export const WRITE_WAIT_TARGET_MS = 15;
 /** The fraction by which the limit grows after a full limit's worth of writes has completed quickly. */
 const GROWTH = 1 / 4;
 /**
- * The time after which a write stops counting against the limit, so that a slow one, such as one waiting for a webhook,
- * does not block the others.
+ * The time after which a write no longer occupies an in-flight slot, so that a slow write, such as one waiting for a
+ * webhook, does not block other writes.
  */
 export const WRITE_SLOT_HOLD_MS_MAX = 1000;
 

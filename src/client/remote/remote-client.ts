@@ -57,7 +57,7 @@ export function createRemoteClient({ ask, identity }: { ask: SendRemoteApiReques
     const headers = headersOf(identity);
     const body = given.body === undefined ? undefined : new TextEncoder().encode(JSON.stringify(given.body));
     // Always send Content-Length: a server reserves the maximum size for a body of unknown length, and has capacity for
-    // only 85 of those.
+    // only 85 such bodies.
     const about = { 'content-type': given.type ?? 'application/json', 'content-length': String(body?.length) };
     const answer = await ask(
       body ? { method, url, headers: { ...headers, ...about }, body } : { method, url, headers },

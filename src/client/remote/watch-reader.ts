@@ -45,8 +45,8 @@ export function readWatch<T extends KubeObject>(
       }
       return eventOf<T>(type, isLean ? stripManagedFields(object) : object);
     },
-    // A remote watch cannot request a bookmark. Servers send one about once a minute, and only work that runs on the
-    // leader needs more.
+    // A remote watch cannot request a bookmark. Servers send a bookmark about once a minute, and only work that runs on
+    // the leader needs them more often.
     requestBookmark: () => undefined,
     cancel() {
       isCancelled = true;
