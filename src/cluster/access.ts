@@ -50,15 +50,18 @@ export interface AccessRecord {
   usedMs?: number;
   /** The name of the CA that signed the certificate. If absent, it is the cluster's first CA. */
   authority?: string;
-  /** The names of the serving CAs in the certificate's kubeconfig. If absent, it has the cluster's first one. */
+  /**
+   * The names of the serving CAs in the certificate's kubeconfig. If absent, the kubeconfig has only the cluster's
+   * first serving CA.
+   */
   servers?: string[];
   /** The node into whose data directory the kubeconfig was written. */
   node?: string;
-  /** When that node replaced the kubeconfig with a new one. Copies of the old one may still be in use. */
+  /** When the node replaced this kubeconfig in its data directory. Copies of the old kubeconfig may still be in use. */
   replacedMs?: number;
   /**
-   * The fingerprint of the certificate with which a tool requested this one. Revoking that certificate also revokes
-   * this one.
+   * The fingerprint of the parent certificate, with which a tool requested this certificate. Revoking the parent also
+   * revokes this certificate.
    */
   by?: string;
   withdrawnMs?: number;
@@ -82,7 +85,8 @@ export interface ClientCertificateView extends Omit<AccessRecord, 'by'> {
 
 export interface ClientCertificateRegistry {
   /**
-   * Records a new certificate and removes the records of expired ones. Faults: CLUSTER_ACCESS if there are too many.
+   * Records a new client certificate, and removes the records of expired certificates. Faults: CLUSTER_ACCESS if there
+   * are too many.
    */
   register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void>;
   /** Records the use of a certificate, at most once a day. */

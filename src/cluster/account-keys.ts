@@ -35,8 +35,8 @@ export function createServiceAccountKeys(options: {
     return (known = { text, pems, facts: pems.map((pem) => crypto.describePublicKey(pem)) });
   };
   const unseal = async (): Promise<string> => {
-    // Prefer the node's own copy of the private key, which matches the public key that it names in tokens. The store
-    // may already have a newer one.
+    // Prefer the node's own copy of the private key, which matches the public key that the node names in tokens. The
+    // store may already have a newer key.
     const sealed = keys.sealedTrust ?? (await records.sealedTrust());
     const trust = await decryptTrustBundle(crypto, keys, sealed);
     return trust.serviceAccount.privateKeyPem;

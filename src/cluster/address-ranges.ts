@@ -1,4 +1,4 @@
-/** Address ranges: parsing, overlap, and the choice of free ones. IPv4, pure. */
+/** Parses IPv4 address ranges, checks them for overlap, and chooses free ranges. Pure. */
 import { Fault } from '#src/base/fault.ts';
 
 export interface Ipv4AddressRange {
@@ -71,8 +71,9 @@ const NETWORK_BITS_MIN = 8;
 const CANDIDATE_BITS = 16;
 
 /**
- * Chooses two /16 ranges that the host does not route. A VPN may route all private addresses: then the ranges are cut out of its
- * widest route, since the cluster's narrower routes win. They never overlap `taken`. Faults: CLUSTER_RANGE.
+ * Chooses two /16 ranges that the host does not route. If a VPN routes all private addresses, the ranges are taken from
+ * within its widest route, since the cluster's narrower routes take precedence. The ranges never overlap `taken`.
+ * Faults: CLUSTER_RANGE.
  */
 export function chooseRanges(
   mode: 'routed' | 'loopback',

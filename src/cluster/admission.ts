@@ -70,7 +70,8 @@ async function tryAdmit(
     );
   }
   const ranges = podRangesOf(view);
-  // A name keeps its range also after the cluster was recovered, because the range in its Node object cannot change.
+  // A node name keeps its Pod range even after the cluster was recovered, because the range in its Node object cannot
+  // change.
   const own = [...ranges].find(([, { node }]) => node === name);
   let podIndex = own?.[0] ?? 0;
   while (own === undefined && ranges.has(podIndex)) podIndex += 1;
@@ -104,8 +105,8 @@ async function tryAdmit(
 }
 
 /**
- * Creates the fault for a node that joins in a different role. A server has promised to keep the log, and an agent has
- * no key for it, so one's data directory cannot become the other's.
+ * Creates the fault for a node that joins in a different role than before. A server has promised to keep the Raft log,
+ * and an agent has no key for it, so a data directory cannot switch between the two roles.
  */
 function otherRole(name: string, { role }: NodeRecord): Fault {
   return new Fault(

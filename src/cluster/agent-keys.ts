@@ -35,15 +35,15 @@ export function describeAgentKeys(crypto: Crypto, { peer, trust }: Pick<NodeKeys
   return { endsMs: notAfterMs, authority: issuerCommonName, trustHash: sha256HexOfText(crypto, JSON.stringify(trust)) };
 }
 
-/** Issues new keys for an agent, or returns undefined if its current ones are still good. */
+/** Issues new keys for an agent, or returns undefined if its current keys are still valid. */
 export async function renewAgentKeysIfNeeded(
   options: { crypto: Crypto; keys: NodeKeys; records: Pick<ClusterRecords, 'sealedTrust'>; nowMs: number },
   member: string,
   { endsMs, trustHash }: AgentKeysView,
 ): Promise<AgentKeys | undefined> {
   const { crypto, keys, records, nowMs } = options;
-  // How much later a new certificate would expire. If the current one expires together with its root, renewing gains
-  // nothing.
+  // Returns how much later a new certificate would expire. If the current certificate expires together with its root
+  // CA, renewing gains nothing.
   const gainMs = (): number => {
     const root = crypto.describeCertificate(keys.trust.peer);
     return Math.min(nowMs + LIFE_MS, root.notAfterMs) - endsMs;

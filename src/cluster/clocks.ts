@@ -35,9 +35,9 @@ export function formatClockOffset(aheadMs: number): string {
 }
 
 /**
- * Returns how far this clock is ahead of most others, as the median of `others`, which gives how far each other clock
- * is ahead of this one. Of two middle values the larger difference is used, because nothing shows which of two clocks
- * is wrong. Returns undefined if no other clock was measured.
+ * Returns how far this node's clock is ahead of most other clocks. It uses the median of `others`, which lists how far
+ * each other clock is ahead of this node's. Of two middle values the larger difference is used, because it is unknown
+ * which of two clocks is wrong. Returns undefined if no other clock was measured.
  */
 export function medianClockOffsetMs(others: readonly number[]): number | undefined {
   if (others.length === 0) return undefined;
@@ -47,7 +47,10 @@ export function medianClockOffsetMs(others: readonly number[]): number | undefin
   return middle === 0 ? 0 : -middle;
 }
 
-/** The alarm for a node's clock; undefined when its time is right. The text begins with a stable name, as all alarms do. */
+/**
+ * Returns the alarm for a node's clock; undefined if the clock is accurate. The text begins with a stable name, as all
+ * alarms do.
+ */
 export function clockAlarm(aheadMs: number | undefined): string | undefined {
   if (aheadMs === undefined || Math.abs(aheadMs) < REPORT_APART_MS) return undefined;
   const effect = 'tokens, certificates and times that one of them makes may be refused or misread by the others';

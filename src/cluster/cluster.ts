@@ -201,9 +201,9 @@ export async function admitNode(options: Admitting, request: JoinRequest): Promi
   try {
     return await admitKnown(options, request);
   } catch (error) {
-    // Return a single-use token after a definite rejection, for example of the node's name, so that it stays valid.
-    // After any other failure the node may have been admitted, and it retries with the same token. If returning the
-    // token fails, the operator creates a new one.
+    // Release a single-use join token after a definite rejection, for example of the node's name, so that the token
+    // stays valid. After any other failure the node may have been admitted, and it retries with the same token. If
+    // releasing the token fails, the operator creates a new token.
     if (isTaken && isFault(error) && error.retry === 'never')
       await records.tokens.giveBack(token, joiner).catch(() => undefined);
     throw error;
@@ -214,15 +214,15 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   const { crypto, clock, keys, records, membership, clientAddress } = options;
   const { nodeName, peerAddress, role } = request;
   // Compare the clocks, because this node's clock dates the certificates and the joining node validates them with its
-  // own.
+  // own clock.
   if (request.nowMs !== undefined)
     requireClocksInSync(request.nowMs - clock.wallMs(), `the leader, ${membership.status().self}`);
   const { clusterId, ranges } = await records.cluster();
   await endFormer(records, request);
   const member = await records.nextMember(nodeName, membership.status());
   requireMutuallyReachable({ name: member, address: peerAddress, addresses: membership.status().addresses });
-  // If the name was used before, add the new member first. That waits until the old member's removal is committed, so
-  // the record never names a member whose predecessor still votes.
+  // If the node name was used before, add the new Raft member first. Adding it waits until the old member's removal is
+  // committed, so the node's record never names a member whose predecessor still votes.
   if (role !== 'agent' && member !== nodeName && findCurrentMember(membership.status(), nodeName) === undefined)
     await addMember(clock, membership, member, peerAddress);
   const podRanges = nodeRangeCount(parseRange(ranges.pods));
@@ -263,8 +263,8 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
 }
 
 /**
- * Releases the name of an agent that rejoins as a server. An agent has made no promises that other members rely on, so
- * it can leave and rejoin in one request.
+ * Releases the name of an agent that rejoins as a server. An agent has no Raft votes or log entries that other members
+ * rely on, so it can leave and rejoin in one request.
  */
 async function endFormer(records: ClusterRecords, { nodeName, former }: JoinRequest): Promise<void> {
   if (former === undefined) return;

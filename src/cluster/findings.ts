@@ -1,4 +1,4 @@
-/** Diagnostic findings about a node, for `kontiki doctor` and for the checks before a first start. Pure. */
+/** The results of diagnostic checks of a node, for `kontiki doctor` and for the checks before a first start. Pure. */
 import { clockAlarm } from './clocks.ts';
 import { nodeNameOfMember } from './member-names.ts';
 import { isLoopbackAddress } from './reach.ts';
@@ -58,8 +58,8 @@ export function isPoorLink({ answers = 0, late = 0 }: LinkPingStats): boolean | 
 }
 
 /**
- * Returns a sentence for each node with poor links, starting with the node that has the most, since the cause is
- * probably there. Late responses from a leader that reports being busy do not count against its links.
+ * Returns a sentence for each node with poor links. The node with the most poor links comes first, since the cause is
+ * probably there. Late responses from a leader that reports being busy are not blamed on its links.
  */
 export function poorLinksOf(
   nodes: readonly {
@@ -91,8 +91,8 @@ export function poorLinksOf(
 }
 
 /**
- * Builds the finding about a node's clock. `aheadMs` is how far it is ahead of most others, or undefined if no other
- * clock was measured.
+ * Builds the diagnostic result for a node's clock. `aheadMs` is how far it is ahead of most other clocks, or undefined
+ * if no other clock was measured.
  */
 export function clockFinding(aheadMs: number | undefined): DiagnosticFinding {
   if (aheadMs === undefined) return { check: 'clock', level: 'unknown', measured: 'no other clock to compare with' };

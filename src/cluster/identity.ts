@@ -71,7 +71,7 @@ export interface NodeKeys extends ClusterKeyring {
 const IDENTITY = 'identity.json';
 /** The file in the first node's data directory that holds the join token for other nodes. */
 export const JOIN_TOKEN_FILE = 'join-token';
-/** The file with the number of process starts and one line for each of the most recent ones. */
+/** The file with the number of process starts, and one line for each of the most recent starts. */
 const BOOTS = 'boots';
 /** A file that exists while a recovery or a restore rewrites the directory. */
 const REBUILDING = 'rebuilding';
@@ -90,7 +90,10 @@ const RUN_LENGTH = 13;
 export const RECORDED_STARTS_MAX = 256;
 const KEYS = 'pki.json';
 const FILE_BYTES_MAX = 1024 * 1024;
-/** The advice never says to remove the directory, because it may be the last copy of the data. */
+/**
+ * The advice for a node that must rejoin. It never says to remove the data directory, which may be the last copy of the
+ * data.
+ */
 const REJOIN_ADVICE =
   "while other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps its volumes)";
 
@@ -190,7 +193,10 @@ export async function countBoot(disk: Disk, run: string): Promise<NodeStartHisto
   return start;
 }
 
-/** Returns true if this start is the one that the cluster has seen, or a later start of the same directory. */
+/**
+ * Returns true if this process start is the start that the cluster last saw, or a later start of the same data
+ * directory.
+ */
 export function continuesSeenStart(start: NodeStartHistory, seen: { boots: number; run: string | undefined }): boolean {
   if (start.boots < seen.boots) return false;
   const then = start.runs.at(seen.boots - start.boots - 1);
@@ -200,8 +206,8 @@ export function continuesSeenStart(start: NodeStartHistory, seen: { boots: numbe
 }
 
 /**
- * Marks the directory as a copy, so that it never starts again. Another process with the same name was active at the
- * same time, and this directory lacks the promises (votes and acknowledged entries) that the other one made.
+ * Marks the data directory as a copy, so that it never starts again. Another process with the same node name was active
+ * at the same time, and this directory lacks that process's votes and acknowledged entries.
  */
 export async function markDirectoryAsCopy(disk: Disk, why: string): Promise<void> {
   await writeFileAtomic(disk, COPY, `${why}\n`);

@@ -36,7 +36,10 @@ export interface JoinRequest {
   nowMs?: number;
   /** Set if the node joins as an agent. Absent for a server, which holds the whole state. */
   role?: 'agent';
-  /** For an agent that becomes a server: the incarnation that its directory had as an agent, which it now gives up. */
+  /**
+   * For an agent that becomes a server: the incarnation id that its data directory had as an agent, which is now
+   * retired.
+   */
   former?: string;
 }
 
@@ -226,7 +229,10 @@ export async function checkReachableFromCluster(
   return ((await requestWithJoinToken(joining, parseToken(joining.token), how)) as { trouble?: string }).trouble;
 }
 
-/** Asks whether the token would admit a node in this role, and does not use it up. Faults: those of `joinCluster`. */
+/**
+ * Asks the cluster whether the join token would admit a node in this role, without consuming the token. Faults: those
+ * of `joinCluster`.
+ */
 export async function checkToken(joining: Omit<Joining, 'request'>, role: 'server' | 'agent'): Promise<void> {
   const how = { path: '/cluster/v1/reach', body: { role }, timeoutMs: TIMEOUT_MS };
   await requestWithJoinToken(joining, parseToken(joining.token), how);
@@ -266,7 +272,7 @@ async function authorityOf(asking: Asking, authorityHash: string): Promise<strin
   const { crypto, clock, server } = asking;
   const { status, headers, body } = await sendRequest(asking, {
     method: 'GET',
-    // During a CA rotation the cluster has several CAs, and returns the one with this hash.
+    // During a CA rotation the cluster has several CAs, and returns the CA with this hash.
     url: `${server}/cluster/v1/ca?sha256=${authorityHash}`,
     timeoutMs: TIMEOUT_MS,
   });

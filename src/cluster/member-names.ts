@@ -13,7 +13,10 @@ export function nodeNameOfMember(member: string): string {
   return member.split('.', 1)[0] ?? member;
 }
 
-/** Returns which membership of its node a member is, counting from 1. */
+/**
+ * Returns the membership number in a member name: 1 for a node's first membership (`n2`), 2 after it has rejoined
+ * (`n2.2`), and so on.
+ */
 export function membershipNumberOf(member: string): number {
   return Number(member.split('.')[1] ?? 1);
 }

@@ -104,7 +104,8 @@ export async function applyMemberRequest(
     case 'demote':
       if (!status.voters.includes(name)) throw refused(`${name} stands by already`);
       requireOthers(status, name);
-      // Mark the member as held first, so that the cluster does not automatically promote it again in between.
+      // First record that the member must stay a learner, so that the cluster does not automatically promote it again
+      // in between.
       await records.hold(name, true);
       await membership.demote(name, reason);
       return await done(`${name} is a standby until 'kontiki member promote ${name}'`);
@@ -127,8 +128,8 @@ export async function applyMemberRequest(
 }
 
 /**
- * Creates the fault for removing a node that is still running. Removal is final, and most operators who name a running
- * node mean another one that is lost.
+ * Creates the fault for removing a node that is still running. Removal is final, and an operator who names a running
+ * node usually means a different node that is lost.
  */
 function stillThere(name: string): Fault {
   const node = nodeNameOfMember(name);
@@ -184,7 +185,7 @@ function requireMember(status: ReplicaStatus, name: string): void {
   if (!isMember(status, name)) throw refused(`'${name}' is not a member; the members are ${members.join(', ')}`);
 }
 
-/** Rejects the change if the remaining voters could not form a quorum without this one. */
+/** Rejects the change if the remaining voters could not form a quorum without this voter. */
 function requireOthers(status: ReplicaStatus, name: string): void {
   const next = status.voters.filter((id) => id !== name);
   if (next.length === 0)

@@ -124,7 +124,7 @@ export function createClusterKeyRotation(options: {
     throw new Fault('CLUSTER_BUSY', "others change the cluster's keys at the same time; try again", 'later');
   }
 
-  /** Updates the rotation record, provided that it still refers to the key with this id. */
+  /** Updates the stored state of the cluster key rotation, provided that it still refers to the key with this id. */
   const rewrite = (id: string, next: Partial<NonNullable<ClusterKeyRecord['next']>>): Promise<boolean> =>
     change(async (view) => {
       const record = recordIn(view);
@@ -227,7 +227,7 @@ function recordIn(view: StoreView): ClusterKeyRecord {
   return record;
 }
 
-/** Returns when the first cluster key was created, which is when the first trust roots were. */
+/** Returns when the first cluster key was created, which is the creation time of the first trust roots. */
 function bornMs(crypto: Crypto, trust: TrustBundle): number | undefined {
   const first = TRUST_ROOT_NAMES.map((root) => ({
     root,

@@ -34,7 +34,7 @@ export interface ClusterKeyRecord {
     sinceMs: number;
     /** The id of the next key, or '' if the leader has not generated it yet. */
     id: string;
-    /** The members that may have the next key. No other member is given it. */
+    /** The members that may receive the next cluster key. No other member is given it. */
     members: string[];
     /** The trust roots to rotate once the new key is in use, so that no new root is ever encrypted with the old key. */
     roots: string[];
@@ -63,7 +63,7 @@ export function keyringForStoreState<K extends ClusterKeyring>(keys: K, view: St
   return present === undefined ? keys : withCurrentClusterKey(keys, present);
 }
 
-/** Returns the keys with `clusterKey` as the current key, and the previous current key among the former ones. */
+/** Returns the keys with `clusterKey` as the current key, and the previous current key moved to the former keys. */
 export function withCurrentClusterKey<K extends ClusterKeyring>(keys: K, clusterKey: string): K {
   const { nextClusterKey, ...rest } = keys;
   if (clusterKey === keys.clusterKey) return keys;

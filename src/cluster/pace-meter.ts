@@ -36,8 +36,8 @@ export function createReplicaLatencyMeter({ clock, disk }: { clock: Clock; disk:
   /** The longest recent delay of a timer. */
   const delay = { ms: 0, atMs: 0 };
   /**
-   * The times at which timers fired in the last two event-loop turns. The loop polls for I/O between turns, so a call
-   * that is still pending in the last turn had not finished in the one before.
+   * The times at which timers fired in the last two event-loop turns. The loop polls for I/O between turns, so a disk
+   * call that is still pending in the last turn had not finished in the turn before.
    */
   const turns = { lastMs: -Infinity, beforeMs: -Infinity };
 
@@ -46,7 +46,7 @@ export function createReplicaLatencyMeter({ clock, disk }: { clock: Clock; disk:
   function fired({ setMs, dueMs }: { setMs: number; dueMs: number }): void {
     const nowMs = clock.monotonicMs();
     if (nowMs - dueMs > delayAt(nowMs)) Object.assign(delay, { ms: nowMs - dueMs, atMs: nowMs });
-    // A timer that was set earlier may fire in the same turn as the last one.
+    // A timer that was set before the last recorded turn may have fired in that same turn.
     if (setMs >= turns.lastMs) Object.assign(turns, { beforeMs: turns.lastMs, lastMs: nowMs });
   }
 
@@ -115,8 +115,8 @@ export function createReplicaLatencyMeter({ clock, disk }: { clock: Clock; disk:
       freeBytes: () => disk.freeBytes(),
       lock: (lost) => disk.lock(lost),
     },
-    // The measured syncs include the large ones of snapshots, so the replica's own figure serves as an upper bound for
-    // its log.
+    // The measured syncs include the large syncs of snapshots, so the replica's own figure serves as an upper bound for
+    // the sync time of its log.
     diskMs: (measuredMs) => Math.min(measuredMs, syncsMs.toSorted((a, b) => a - b)[syncsMs.length >> 1] ?? Infinity),
     linkMs: (measuredMs) => Math.max(0, measuredMs - DELAYS_PER_ROUND_TRIP * delayAt(clock.monotonicMs())),
   };

@@ -16,7 +16,7 @@ export const NODE_CERTIFICATE_DAYS = 30;
  * stays below the 398 days that browsers accept.
  */
 const BACKDATED_DAYS = 365;
-/** The lifetime of the certificates of tools, which can request a new one. */
+/** The lifetime of the client certificates of tools, which can request a new certificate. */
 const CLIENT_DAYS = 365;
 
 export const TRUST_ROOT_NAMES = ['peer', 'client', 'serving', 'frontProxy'] as const;
@@ -36,7 +36,8 @@ export type Rotation<Pair> =
       /** The former root's certificate in PEM. Its private key has been discarded. */
       former: string;
       /**
-       * The new root, cross-signed by the former one. Servers present it to clients that trust only the former root.
+       * The new root CA, cross-signed by the former root. Servers present it to clients that trust only the former
+       * root.
        */
       crossed: string;
     };
@@ -63,8 +64,8 @@ export interface TrustBundle {
 }
 
 /**
- * The public certificates of the roots, which every node has. During a rotation a field contains several certificates,
- * starting with the one that signs.
+ * The public certificates of the root CAs, which every node has. During a rotation a field contains several
+ * certificates, starting with the CA that currently signs.
  */
 export interface PublicTrust {
   peer: string;
@@ -151,7 +152,9 @@ export async function createTrust(crypto: Crypto): Promise<TrustBundle> {
 export const rootCreationMs = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
   Math.max(notBeforeMs, notAfterMs - AUTHORITY_DAYS * 86_400_000);
 
-/** Creates the successor of a root. Each root has a distinct name, so that a certificate shows which one signed it. */
+/**
+ * Creates the successor of a root CA. Each root has a distinct name, so that a certificate shows which root signed it.
+ */
 export async function createSuccessorRoot(
   crypto: Crypto,
   trust: TrustBundle,
@@ -204,8 +207,9 @@ export function issuePeerCertificate(
 }
 
 /**
- * The lifetime of an agent's certificate. It is long because an agent cannot sign a new one, and must be able to
- * reconnect after months without power. A removed agent is kept out by its record, not by expiry.
+ * The lifetime of an agent's certificate. It is long because an agent cannot sign a new certificate, and must be able
+ * to reconnect after months without power. A removed agent is rejected because of its record in the store, not by
+ * expiry.
  */
 export const AGENT_CERTIFICATE_DAYS = AUTHORITY_DAYS;
 

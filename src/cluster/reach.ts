@@ -59,7 +59,7 @@ export function poorlyConnectedVoters(
   const areLinked = (a: string, b: string): boolean => {
     const ofA = links.get(a);
     const ofB = links.get(b);
-    // A member that did not report its links counts as linked, because the leader is in contact with it.
+    // A member that did not report its links is assumed to be connected, because the leader is in contact with it.
     return ofA === undefined || ofB === undefined || ofA.has(b) || ofB.has(a);
   };
   let left = [...voters];

@@ -46,7 +46,7 @@ export interface NodeRecord {
   member?: string;
   /** Set for an agent, which is not a member of the Raft group. Absent for a server. */
   role?: 'agent';
-  /** Set for an agent of the cluster before a recovery or a restore that has not reconnected yet. */
+  /** Set for an agent that belonged to the cluster before a recovery or a restore, and has not reconnected yet. */
   isAwaited?: true;
   /** True if the operator has removed an agent, or cancelled a join that was never completed. */
   left?: boolean;

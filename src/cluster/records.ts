@@ -72,7 +72,10 @@ export interface ClusterRecords {
   tokens: JoinTokenRegistry;
   access: ClientCertificateRegistry;
   nodes(): Promise<Map<string, NodeRecord>>;
-  /** Returns the member name for a node that joins under this name: its current one, or a new one after a removal. */
+  /**
+   * Returns the Raft member name for a node that joins under this node name: its current member name, or a new member
+   * name after a removal.
+   */
   nextMember(name: string, members: Pick<ReplicaStatus, 'voters' | 'learners' | 'removed'>): Promise<string>;
   /**
    * Reserves the name and a free Pod range. A data directory that joins again gets its old range. Faults:
@@ -100,7 +103,7 @@ export interface ClusterRecords {
   forgetStoreNote(name: string, run: string | undefined): Promise<void>;
   /** Moves the store's reserve back to this server's quota, if the state has shrunk below that quota. */
   resetStoreReserve(name: string): Promise<void>;
-  /** Keeps a member as a standby, or allows the cluster to promote it again. */
+  /** Keeps a member as a Raft learner (standby), or allows the cluster to promote it to voter again. */
   hold(name: string, held: boolean): Promise<void>;
   note(decision: MembershipDecision): Promise<void>;
   /** Returns the recorded membership decisions from the local state, oldest first. */
@@ -205,7 +208,7 @@ export function createClusterRecords(options: {
       const recorded = known?.member ?? name;
       const removed = lastRemovedMember(members, name);
       const lastLife = removed === undefined ? 0 : membershipNumberOf(removed);
-      // An agent that has left may have been a server before, and was removed as one.
+      // An agent that has left may earlier have been a server that was removed from the Raft group.
       const isOver = known?.left === true || membershipNumberOf(recorded) <= lastLife;
       // A node that was admitted and not yet added as a member keeps the name that it was given.
       return isOver ? formatMemberName(name, Math.max(membershipNumberOf(recorded), lastLife) + 1) : recorded;

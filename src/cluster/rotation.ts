@@ -58,7 +58,7 @@ export interface RotationInputs extends ClockReading {
   reports: ReadonlyMap<string, CertificateReport>;
   /**
    * Returns human-readable names of everything that works only with this CA: kubeconfigs, and Pods that started when it
-   * was the only one.
+   * was the only trusted CA.
    */
   dependents: (root: TrustRootName, authority: string) => string[];
 }
@@ -85,7 +85,7 @@ export async function beginRotation(
   return { ...trust, rotations };
 }
 
-/** Makes the next root the one that signs. */
+/** Makes the next root CA the signing CA. */
 export async function signWithNext(
   crypto: Crypto,
   trust: TrustBundle,

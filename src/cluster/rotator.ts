@@ -64,7 +64,7 @@ export interface RootView {
   /** The expiry time. Absent for a key that does not expire. */
   notAfterMs?: number;
   state: 'stable' | 'spreading' | 'signing';
-  /** The other trusted roots: the next one, or former ones. */
+  /** The other trusted root CAs: the next root, or former roots. */
   others: string[];
   /** What the next step of the rotation waits for. */
   waitsFor: string[];
@@ -222,8 +222,8 @@ export function createTrustRotator(options: {
     async finish(names) {
       let client = '';
       await change(async (trust) => {
-        // Skip rotations that have already finished. Those of the peer roots finish automatically, so `--all` includes
-        // some.
+        // Skip rotations that have already finished. Rotations of the peer roots finish automatically, so `--all` may
+        // include finished rotations.
         const left = names.filter((name) =>
           name === 'serviceAccount' ? (trust.formerAccounts ?? []).length > 0 : trust.rotations?.[name] !== undefined,
         );

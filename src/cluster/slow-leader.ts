@@ -24,7 +24,7 @@ const CHECK_MS = 2000;
 const SLOW_CHECKS = 3;
 /** The pause after a check that found no better leader, or after a failed transfer. */
 const PAUSE_MS = 30_000;
-/** A thread that works for this share of the time is busy. */
+/** The fraction of the time that a thread must be working to be considered busy. */
 const BUSY_SHARE = 0.9;
 
 const BUSY: ProblemKind = {

@@ -1,6 +1,6 @@
 /**
  * Determines the store's quota. Each server records the largest state that it can hold, and the smallest of these
- * values applies. Standbys count like voters, since they hold the same state. Pure.
+ * values applies. Learners (standbys) are included like voters, since they hold the same state. Pure.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { listNodeRecords, type NodeRecord } from './record-data.ts';
@@ -27,9 +27,9 @@ export function defaultStoreQuotaBytes(memoryBytes: number): number {
 }
 
 /**
- * Returns the quota information that a server records at startup. If the state already exceeds a new quota, the reserve
- * starts at the state's size, so that the cluster keeps running. A restart never raises that size, or the state would
- * grow by one reserve each time.
+ * Returns the quota information that a server records at startup. If the stored state already exceeds a new quota, the
+ * reserve is measured from the state's current size, so that the cluster keeps running. A restart never raises that
+ * size, or the state could grow by one reserve with each restart.
  */
 export function storeQuotaRecordOf(known: NodeRecord['store'], quotaBytes: number, storedBytes: number) {
   const foundBytes = known?.quotaBytes === quotaBytes ? Math.min(known.foundBytes, storedBytes) : storedBytes;

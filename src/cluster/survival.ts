@@ -1,7 +1,7 @@
 /**
- * Computes how many nodes an operator may switch off right now, and explains why there is no leader. A voter counts
- * only if it could work without the others, because an operator who reads "survives the loss of 1" will restart a node.
- * Pure.
+ * Computes how many nodes an operator may switch off right now, and explains why there is no leader. A voter is counted
+ * as healthy only if it could keep working after another voter stops, because an operator who reads "survives the loss
+ * of 1" will restart a node. Pure.
  */
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { poorlyConnectedVoters } from './reach.ts';
@@ -19,7 +19,10 @@ export type MemberSelfReport =
 type LeaderStatus = Pick<ReplicaStatus, 'self' | 'voters' | 'votersOutgoing' | 'learners' | 'progress'> &
   Partial<Pick<ReplicaStatus, 'commitIndex'>>;
 
-/** A member whose commit index trails the leader's by at most this many entries has merely not been notified yet. */
+/**
+ * The number of entries by which a member's commit index may trail the leader's while the member is still considered up
+ * to date. Such a member has merely not been notified of the latest commits yet.
+ */
 const CLOSE_ENTRIES = 64;
 
 /**
@@ -53,7 +56,8 @@ function troubleOf(
   if (statement === 'silent') return 'silent';
   if (id !== self && (its === undefined || its.lastContactMs > MEMBER_LIVENESS_MS)) return 'silent';
   if (statement?.stalled !== undefined) return 'stalled';
-  // A damaged member votes only for a candidate that has everything it may have lost, and such a candidate may be missing.
+  // A member with a damaged log votes only for a candidate that has every entry that the member may have lost, and
+  // there may be no such candidate.
   if (statement?.impaired === true || statement?.diverged === true) return 'refilled';
   // A member's acknowledgement makes a write durable only if that member also has all earlier entries.
   if (id !== self && its?.caughtUp !== true && !isClose(leader, statement)) return 'behind';
@@ -62,8 +66,8 @@ function troubleOf(
 }
 
 /**
- * Whether a member's own commit index is close to the leader's. A newly elected leader does not yet know its followers'
- * progress, but they do.
+ * Returns true if a member's own commit index is close to the leader's. The member's own report is used because a newly
+ * elected leader does not yet know its followers' progress.
  */
 const isClose = (
   { commitIndex = Infinity }: LeaderStatus,
@@ -123,8 +127,8 @@ export function describeCurrentFaultTolerance(
 
 /**
  * Returns the voter problems that block writes right now. Voters with a full disk still write, and voters that cannot
- * reach each other still reach the leader, so both matter only after another failure. The latter do count if the leader
- * is no longer a voter, since it is about to step down.
+ * reach each other still reach the leader, so both problems matter only after another failure. Missing links between
+ * voters are included if the leader is no longer a voter, since it is about to step down.
  */
 const hindering = (
   { self, voters }: LeaderStatus,
@@ -150,7 +154,7 @@ export function tolerableVoterLosses(
   return Math.min(...groups.map((group) => spareOf(group, troubles)));
 }
 
-/** Names the standby that will replace a voter that stays unresponsive (voters.ts). */
+/** Names the learner (standby) that will replace a voter that stays unresponsive (voters.ts). */
 function describeReplacement(
   { learners, progress }: LeaderStatus,
   troubles: ReadonlyMap<string, VoterUnavailableReason>,
@@ -214,8 +218,8 @@ export function explainNoLeader(
   const missing = names.filter((id) => id !== self && !reached.has(id));
   const isEnough = voters.length - missing.length >= needed;
   const seen = missing.length === 0 ? 'reaches all of them' : `does not reach ${formatMemberList(missing)}`;
-  // Promise a quick election only if this node is not hindered, because the same cause, such as a shared disk, may
-  // hinder all nodes.
+  // Promise a quick election only if nothing prevents this node from taking part, because the same cause, such as a
+  // shared disk, may affect all nodes.
   const hope = hindered === undefined ? ', so one should be elected within seconds' : '';
   // An isolated node cannot know whether the others have elected a leader.
   const outlook = isEnough ? hope : `: down, or it is ${self} that is cut off`;

@@ -1,6 +1,7 @@
 /**
  * The join tokens in the store, with their role, expiry and allowed uses. The store has only the hash of a token's
- * secret. A record without fields never expires; the first node's token and those of earlier releases are like that.
+ * secret. A token whose record has no fields never expires; that applies to the first node's token and to tokens of
+ * earlier releases.
  * Read next: join.ts (the token format), cluster.ts (a join).
  */
 import type { Clock } from '#src/base/ports/clock.ts';

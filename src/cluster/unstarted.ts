@@ -27,7 +27,10 @@ const NOT_REMOVED: ExpiringProblemKind = {
 export const UNSTARTED_MEMBER_REMOVAL_MS = 10 * 60_000;
 const CHECK_MS = 30_000;
 
-/** Standbys that have not contacted this leader for UNSTARTED_MEMBER_REMOVAL_MS and whose process has never registered. */
+/**
+ * Finds the learners (standbys) that have not contacted this leader for UNSTARTED_MEMBER_REMOVAL_MS and whose process
+ * has never registered.
+ */
 export function findUnstartedMembers(
   { role, learners, progress }: Pick<ReplicaStatus, 'role' | 'learners' | 'progress'>,
   bootsOf: (member: string) => { boots: number; isPast: boolean },

@@ -43,7 +43,7 @@ export interface VoterView {
   progress: Readonly<ReplicaStatus['progress']>;
   /** Zones by member. Members without a zone share the zone ''. */
   zones: Readonly<Record<string, string>>;
-  /** Members that the operator keeps as standbys. */
+  /** The members that the operator keeps as learners (standbys). */
   held: ReadonlySet<string>;
   /** A voter that is unresponsive for longer than this counts as lost. */
   replaceAfterMs: number;
@@ -123,7 +123,8 @@ export function decideVoters(view: VoterView): VoterDecision {
     const who = `${formatMemberList(lost)} ${lost.length === 1 ? 'has' : 'have'} been unreachable${duration}`;
     if (replacements.length === lost.length)
       return propose([...kept, ...replacements], `${who}; promoting ${formatMemberList(replacements)}`);
-    // Shrink to three voters: three of five tolerate no further failure, whereas three of three tolerate one.
+    // Shrink to three voters: three live voters out of five tolerate no further failure, whereas three out of three
+    // tolerate one.
     if (kept.length === 3 && voters.length > 3 && replacements.length === 0)
       return propose(kept, `${who}; ${formatMemberList(kept)} remain voters`);
     return {
@@ -147,7 +148,7 @@ export function decideVoters(view: VoterView): VoterDecision {
 type Propose = (next: readonly string[], reason: string) => VoterDecision;
 
 /**
- * Promotes standbys in one step, up to the desired number of voters or the largest possible odd number. In a cluster of
+ * Promotes learners in one step, up to the desired number of voters or the largest possible odd number. In a cluster of
  * two members, both vote.
  */
 function grow(view: VoterView, fit: readonly string[], wanted: number, propose: Propose): VoterDecision {
@@ -159,7 +160,7 @@ function grow(view: VoterView, fit: readonly string[], wanted: number, propose: 
   return propose(next, `${formatMemberList(next.slice(voters.length))} caught up; ${next.length} voters`);
 }
 
-/** Replaces one of two voters in the same zone by a standby in a zone without a voter. */
+/** Replaces one of two voters in the same zone by a learner in a zone without a voter. */
 function spread(view: VoterView, fit: readonly string[], propose: Propose): VoterDecision {
   const { voters, leader } = view;
   const zoneOf = (id: string): string => view.zones[id] ?? '';
@@ -176,7 +177,9 @@ function spread(view: VoterView, fit: readonly string[], propose: Propose): Vote
   );
 }
 
-/** Chooses standbys to promote: first those in new zones, then those with the longest log. */
+/**
+ * Chooses learners to promote, preferring learners in zones without a voter, and then learners with the longest log.
+ */
 function chosen(fit: readonly string[], beside: readonly string[], count: number, view: VoterView): string[] {
   const zoneOf = (id: string): string => view.zones[id] ?? '';
   const zones = new Map<string, number>();
@@ -215,7 +218,7 @@ export function formatMemberList(ids: readonly string[]): string {
   return ids.length <= 1 ? (ids[0] ?? '') : `${ids.slice(0, -1).join(', ')} and ${ids.at(-1)}`;
 }
 
-/** The members' zones and the members held as standbys, from the cluster's records. */
+/** The members' zones, and the members that the operator keeps as learners, from the cluster's records in the store. */
 export interface MemberZonesAndHolds {
   zones: Record<string, string>;
   held: Set<string>;
@@ -236,8 +239,8 @@ export function createVoterManager(options: {
   clock: Clock;
   log: Log;
   /**
-   * Reads the members' zones and holds from the local state, which is fresh enough because the configuration already
-   * contains these members.
+   * Reads the members' zones, and which members must stay learners, from the local state. That state is fresh enough
+   * because the Raft configuration already contains these members.
    */
   facts: () => MemberZonesAndHolds;
   /** Records a decision that was carried out, for operators. */
