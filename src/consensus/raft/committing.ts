@@ -109,8 +109,8 @@ export function continueMembershipChange(core: RaftCoreState): void {
     if (core.safeguards.isRemoved(core)) stepDownAfterRemoval(core);
     return;
   }
-  // During a transfer, do not append: the next leader leaves the joint configuration, or this one does if the transfer
-  // fails.
+  // Do not append during a leadership transfer. The next leader leaves the joint configuration, or this leader does if
+  // the transfer fails.
   if (core.safeguards.isHandingOver(core)) return;
   appendConfiguration(core, leaveJoint(core.configuration));
 }

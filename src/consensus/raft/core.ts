@@ -63,8 +63,8 @@ export interface RaftConfig {
    */
   leaseMs?: number;
   /**
-   * How long a member with a torn last write waits for a voter that does not report where its log ends (doubt.ts). The
-   * default is forever.
+   * How long a member whose last log write was torn waits for a voter that does not report where its log ends
+   * (doubt.ts). The default is forever.
    */
   doubtTicks?: number;
   /** Rules that override the default rules. */
@@ -80,8 +80,8 @@ export const RAFT_DEFAULTS: RaftConfig = {
   heartbeatTicks: 1,
   appendBytesMax: 1024 * 1024,
   inflightMessagesMax: 256,
-  // Entries for a member that is catching up are encoded in one event-loop turn here, and decoded, checked and written
-  // in one turn there. This limit keeps both turns short, and is enough for a fast link.
+  // Entries for a member that is catching up are encoded in one event-loop turn on the leader, and decoded, checked and
+  // written in one turn on the member. This limit keeps both turns short, and is enough for a fast link.
   inflightBytesMax: 4 * 1024 * 1024,
   uncommittedBytesMax: 64 * 1024 * 1024,
 };
@@ -128,7 +128,7 @@ export class RaftCoreState {
    * releases send them on request.
    */
   readonly takesMissing: boolean;
-  /** The view of this member that is passed to the rules. */
+  /** The view of this member that is passed to the replaceable Raft rules (rules.ts). */
   readonly member: Member;
   tick = 0;
 
@@ -159,7 +159,9 @@ export class RaftCoreState {
 
   /** Set while it is unknown whether a torn last write contained an acknowledged entry (doubt.ts). */
   doubt: TornWriteDoubt | undefined;
-  /** True if the doubt about the last write was not resolved in time, so this member votes anyway. */
+  /**
+   * True if it could not be determined in time whether the torn last write was committed, so this member votes anyway.
+   */
   doubtGivenUp = false;
 
   // The ticks since the leader's last heartbeat.
@@ -193,7 +195,7 @@ export class RaftCoreState {
   hardStateDirty = false;
   appendDue = false;
   heartbeatDue = false;
-  /** The ticks since which entries and reads have been held back for batching. */
+  /** The ticks at which the leader began to hold back entries and reads for batching. */
   holdsSendsSince: number | undefined;
   holdsReadsSince: number | undefined;
   readonly writes = new Writes();
@@ -242,14 +244,14 @@ export class RaftCoreState {
     }
     this.appliedIndex = snapshot?.index ?? 0;
     this.handedIndex = this.appliedIndex;
-    // A disk that has lost entries may hold older ones in their place, so the stored commit index is not trusted and
+    // A disk that has lost entries may hold older entries in their place, so the stored commit index is not trusted and
     // must be learned from the leader again.
     const storedCommit = this.repairTo > this.appliedIndex ? 0 : (hardState?.commitIndex ?? 0);
     this.commitIndex = Math.min(this.log.lastIndex, Math.max(this.appliedIndex, storedCommit));
     this.resetElection();
-    // A sole voter campaigns immediately. Another member could be elected only through a voter change that is not in
-    // this log; such a leader commits nothing without this member, and until then uses no lease. So there is no leader
-    // to wait for.
+    // A sole voter campaigns immediately, because there is no leader to wait for. Another member could be elected only
+    // through a voter change that is not in this log. Such a leader can commit nothing without this member, and uses no
+    // lease until it has committed an entry.
     if (this.#isAlone) {
       this.promisedTick = 0;
       this.electionTimeout = 1;
@@ -316,7 +318,7 @@ export class RaftCoreState {
     this.electionTimeout = ticksOf(this.rules.electionWait(this.member));
   }
 
-  /** Returns true if the rules grant a candidate the vote that safety allows. */
+  /** Returns true if the replaceable Raft rules grant a candidate a vote that the safety checks allow. */
   favours(id: NodeId, { term, lastLogIndex, lastLogTerm, preVote }: RaftMessage & { type: 'vote' }): boolean {
     return this.rules.favours(this.member, { id, term, lastLogIndex, lastLogTerm, preVote });
   }

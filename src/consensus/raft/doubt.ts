@@ -25,19 +25,25 @@ import type { NodeId, RaftMessage } from './types.ts';
 
 type EntryId = { index: number; term: number };
 
-/** The state of the doubt about a torn write that may have been acknowledged. */
+/** The state of a member's check whether its torn last write was acknowledged and committed ("doubt"). */
 export interface TornWriteDoubt {
   /** The last entry that may have been committed with this member's acknowledgement. */
   index: number;
   term: number;
-  /** The number of the current inquiry round. Responses to an earlier round are ignored. */
+  /** The number of the current round of queries for the voters' log ends. Responses to an earlier round are ignored. */
   inquiry: number;
-  /** The number of rounds that all voters have answered. */
+  /** The number of query rounds in which all voters have reported where their logs end. */
   answeredRounds: number;
   readonly untilTick: number;
-  /** The members queried in this round: the voters of this log, and the voters named in responses. */
+  /**
+   * The members asked for their log ends in this query round: the voters of this log, and the voters named in
+   * responses.
+   */
   readonly asked: Set<NodeId>;
-  /** The members whose logs end before the entry in doubt, with the last entry that each reported in this round. */
+  /**
+   * The members whose logs end before the possibly lost entry, with the last entry that each reported in this query
+   * round.
+   */
   readonly lacking: Map<NodeId, EntryId>;
   /**
    * The last member that requested a vote. If the lost write was the log's first, the log names no other member to
@@ -80,11 +86,11 @@ export function logEndsBefore(
 }
 
 /**
- * Returns true while the doubt remains, and clears it once it is resolved. It is resolved when the log reaches the end
- * of the lost write or has an entry of a newer term. Up to there the log then equals that of a leader, which had every
- * committed entry of the write. This member need not learn of the commit, since members that waited for that could
- * deadlock. A sole voter has nobody to ask, so it has no doubt. An empty log names no voters although there are some,
- * so its doubt remains.
+ * Returns true while it is unknown whether the torn last write contained a committed entry, and clears that state once
+ * it is resolved. It is resolved when the log reaches the end of the lost write or has an entry of a newer term. Up to
+ * there the log then equals a leader's log, which had every committed entry of the write. This member need not learn of
+ * the commit, since members that waited for that could deadlock. A sole voter has nobody to ask, so it never waits. An
+ * empty log names no voters although voters exist, so the question stays open.
  */
 export function isLastWriteInDoubt(core: TornWriteDoubtContext): boolean {
   const { doubt, log } = core;
@@ -98,8 +104,8 @@ export function isLastWriteInDoubt(core: TornWriteDoubtContext): boolean {
 }
 
 /**
- * Asks all voters where their logs end, instead of campaigning. Returns true if the wait has timed out and the doubt is
- * given up.
+ * Asks all voters where their logs end, instead of campaigning. Returns true if the wait has timed out, after which the
+ * member disregards its torn last write.
  */
 export function queryVoterLogEnds(core: TornWriteDoubtContext): boolean {
   const { doubt } = core;
@@ -159,7 +165,10 @@ export function buildInquiryResponse(
   return { inquiry, lastLogIndex: core.log.lastIndex, lastLogTerm: core.log.lastTerm, voters: votersOf(core) };
 }
 
-/** Handles a response to an inquiry. Returns true if it resolves the doubt. */
+/**
+ * Handles a voter's report of where its log ends. Returns true if that settles whether the torn last write was
+ * committed.
+ */
 export function onInquiryResponse(
   core: TornWriteDoubtContext,
   from: NodeId,

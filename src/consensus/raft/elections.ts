@@ -87,9 +87,9 @@ function askForVote(core: RaftCoreState, to: NodeId, isWritten: boolean, agreedI
 }
 
 /**
- * Whether this member may campaign. Voters may, unless they have lost entries or are in doubt about their last write.
- * So may a member that an uncommitted entry removes from the voters: it may be the only one with that entry, and then
- * nobody else could be elected (Ongaro thesis §4.2.2).
+ * Returns true if this member may campaign. A voter may, unless it has lost entries or its torn last write may have
+ * been committed. A member that an uncommitted entry removes from the voters may campaign too: it may be the only
+ * member with that entry, and then nobody else could be elected (Ongaro thesis §4.2.2).
  */
 export function mayCampaign(core: RaftCoreState): boolean {
   if (!core.safeguards.isWhole(core) || isLastWriteInDoubt(core)) return false;
@@ -143,7 +143,7 @@ function sendMissing(core: RaftCoreState, to: NodeId, message: RaftMessage & { t
   const { log } = core;
   const { preVote, term, lastLogIndex, lastLogTerm, commitIndex, inquiry } = message;
   if (commitIndex === undefined || inquiry !== undefined || core.hearsLeader) return false;
-  // A log that may have lost entries cannot stand in for a leader's log.
+  // A member whose log may have lost entries must not send entries to a candidate in place of a leader.
   if (
     !core.safeguards.isWhole(core) ||
     isLastWriteInDoubt(core) ||
@@ -185,8 +185,8 @@ export function onMissingEntries(core: RaftCoreState, from: NodeId, message: Raf
     // A later leader may have committed an entry that the voter has never seen.
     if (at <= core.commitIndex) return;
     if (at <= log.lastIndex && !safeguards.mayCut(core)) {
-      // Truncating needs a new term. The voter has no leader and would vote for the completed log, so count its message
-      // as a pre-vote; a majority of those starts the next term.
+      // Truncating the log needs a new term. The voter has no leader and would vote for this candidate once it has the
+      // missing entries, so count the message as a pre-vote. A majority of pre-votes starts the next term.
       core.votes.set(from, true);
       countVotes(core);
       return;
@@ -205,7 +205,8 @@ export function onMissingEntries(core: RaftCoreState, from: NodeId, message: Raf
 
 export function onVoteReply(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'voteReply' }): void {
   if (message.inquiry !== undefined) {
-    // This member sent an inquiry instead of campaigning. If the response resolves its doubt, it may campaign now.
+    // Because of a torn last write, this member asked the voters for their log ends instead of campaigning. If the
+    // response settles that question, it may campaign now.
     if (onInquiryResponse(core, from, message) && core.role === 'follower' && !core.hearsLeader)
       campaignIfAllowed(core);
     return;

@@ -51,7 +51,10 @@ export interface ClusterChecker {
 
 export function createClusterChecker(): ClusterChecker {
   const leaders = new Map<number, NodeId>();
-  /** Each committed entry, by index: the node that showed it first, and the term in which it was committed (not written). */
+  /**
+   * The committed entries by index, each with the first node on which it was observed, and the term in which it was
+   * committed (not written).
+   */
   const committed = new Map<number, { term: number; data: Uint8Array; by: NodeId; committedInTerm: number }>();
   const checkedTo = new Map<NodeId, number>();
 

@@ -100,7 +100,7 @@ function finishTransfer(core: RaftCoreState, to: NodeId): void {
 
 /**
  * Returns since when, and for how many ticks, entries or reads have been held back for batching, in the form that the
- * rules take.
+ * replaceable Raft rules accept.
  */
 function waitingSince(
   core: RaftCoreState,

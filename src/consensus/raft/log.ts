@@ -122,7 +122,8 @@ export class RaftLog {
   }
 
   /**
-   * Drops the configurations from `index` on, whose entries were truncated, so that the previous one is in force again.
+   * Drops the configurations from `index` on, whose entries were truncated, so that the preceding configuration is in
+   * force again.
    */
   protected rollBackConfigurations(index: number): void {
     while (this.#configurations.length > 1 && this.configurationIndex >= index) this.#configurations.pop();

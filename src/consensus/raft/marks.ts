@@ -4,7 +4,7 @@
  */
 
 export const RAFT_MARKS = [
-  // Elections.
+  // Coverage marks for elections.
   'raft: vote refused under a live leader',
   'raft: vote refused to a shorter log',
   'raft: no vote of a damaged member',
@@ -17,38 +17,38 @@ export const RAFT_MARKS = [
   'raft: leader of an older term refused',
   'raft: leader stepped down without a quorum',
   'raft: leader rests',
-  // Membership changes.
+  // Coverage marks for membership changes.
   'raft: several voters changed at once',
   'raft: change refused while another is under way',
   'raft: change refused before an entry of the term is committed',
   'raft: configuration rolled back with the log',
   'raft: leader removed itself',
-  // Log replication.
+  // Coverage marks for log replication.
   'raft: entries cut by another leader',
   'raft: late append cut nothing',
   'raft: write overtaken by a cut',
   'raft: entry of an older term committed through a newer one',
   'raft: commit withheld from an entry of an older term',
   'raft: committed before the own disk had it',
-  // Flow control.
+  // Coverage marks for flow control.
   'raft: append paused by a full window',
   'raft: probe after a loss',
   'raft: append refused, and probed further back',
   'raft: proposal refused above the uncommitted bytes',
-  // Snapshots.
+  // Coverage marks for snapshots.
   'raft: snapshot wanted by a member',
   'raft: snapshot transfer failed',
   'raft: snapshot offered but superseded',
   'raft: log replaced by an installed snapshot',
-  // Linearizable reads.
+  // Coverage marks for linearizable reads.
   'raft: read waited for an entry of the term',
   'raft: read answered under a lease',
   'raft: read dropped with the leadership',
   'raft: answer to a read of an earlier life ignored',
-  // Leadership transfer.
+  // Coverage marks for leadership transfer.
   'raft: transfer waited for the heir',
   'raft: transfer timed out',
-  // Damaged disks.
+  // Coverage marks for damaged disks.
   'raft: damaged member refilled',
   'raft: member learned that its disk had lost entries',
   'raft: leader forgot what a damaged member had',

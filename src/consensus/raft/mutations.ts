@@ -18,7 +18,7 @@ class TrustingLog extends RaftLog {
 
 class ForgetfulLog extends RaftLog {
   protected override rollBackConfigurations(): void {
-    // The truncated configurations wrongly stay in force.
+    // Planted bug: the configurations of truncated entries stay in force.
   }
 }
 
@@ -28,40 +28,43 @@ function sendEarly(type: RaftMessage['type'], outbox: RaftOutbox, to: NodeId, me
 }
 
 const MISTAKES = {
-  /** A vote is sent before it is on disk. */
+  /** Planted bug: a vote is sent before it is on disk. */
   'vote-not-durable': { sendPromise: (outbox, to, message) => sendEarly('voteReply', outbox, to, message) },
-  /** A candidate becomes leader with the others' votes before its own vote is on disk. */
+  /** Planted bug: a candidate becomes leader with the other members' votes before its own vote is on disk. */
   'leads-before-own-vote': { isOwnVoteWritten: () => true },
-  /** Entries are acknowledged before they are on disk. */
+  /** Planted bug: entries are acknowledged before they are on disk. */
   'ack-before-sync': {
     openLog: (snapshot, entries) => new TrustingLog(snapshot, entries),
     sendPromise: (outbox, to, message) => sendEarly('appendReply', outbox, to, message),
   },
-  /** The leader counts its own copy before its sync. */
+  /** Planted bug: the leader counts its own copy of an entry towards the quorum before it has synced that copy. */
   'leader-counts-unsynced': { ownMatchIndex: ({ log }) => log.lastIndex },
-  /** Entries of older terms commit when enough members have them (Raft figure 8). */
+  /** Planted bug: entries of older terms commit when enough members have them (Raft figure 8). */
   'commit-old-term-by-counting': { isOfOwnTerm: () => true },
-  /** Reads are answered before an entry of the term is committed. */
+  /** Planted bug: reads are answered before an entry of the leader's term is committed. */
   'read-before-noop': { isTermCommitted: () => true },
-  /** Reads are answered without asking a quorum. */
+  /** Planted bug: reads are answered without confirmation by a quorum. */
   'read-without-quorum': { isConfirmed: () => true },
-  /** A read response meant for the member's previous process is accepted by the current one. */
+  /** Planted bug: a read response meant for the member's previous process is accepted by its current process. */
   'read-answer-of-old-life': { isOfThisProcess: () => true },
-  /** A membership change is accepted while another is in progress, or before an entry of the term is committed. */
+  /**
+   * Planted bug: a membership change is accepted while another is in progress, or before an entry of the leader's term
+   * is committed.
+   */
   'change-before-commit': {
     refusalOfChange: (core) => (isJoint(core.configuration) ? RAFT_SAFEGUARDS.refusalOfChange(core) : undefined),
   },
-  /** A configuration stays in force after its entry is truncated. */
+  /** Planted bug: a configuration stays in force after its entry is truncated. */
   'configuration-not-rolled-back': { openLog: (snapshot, entries) => new ForgetfulLog(snapshot, entries) },
-  /** A member that was removed may be added again under its id. */
+  /** Planted bug: a member that was removed may be added again under the same id. */
   'removed-id-comes-back': { configurationToChange: (configuration) => ({ ...configuration, removed: [] }) },
-  /** In a joint configuration one majority is enough. */
+  /** Planted bug: in a joint configuration one majority is enough. */
   'joint-single-majority': { decidingVoters: (configuration) => ({ ...configuration, votersOutgoing: [] }) },
-  /** A leader that removed itself keeps leading. */
+  /** Planted bug: a leader that removed itself keeps leading. */
   'removed-leader-stays': { isRemoved: () => false },
-  /** Votes are given while a leader is live. */
+  /** Planted bug: votes are granted while a leader is alive. */
   'vote-under-live-leader': { mayEndTerm: () => true },
-  /** A pre-candidate raises its term. */
+  /** Planted bug: a pre-candidate raises its term. */
   'pre-vote-raises-term': {
     beginPreVote(core) {
       RAFT_SAFEGUARDS.beginPreVote(core);
@@ -70,17 +73,17 @@ const MISTAKES = {
       core.hardStateDirty = true;
     },
   },
-  /** A member that is not a voter according to its own log refuses to vote. */
+  /** Planted bug: a member that is not a voter according to its own log refuses to vote. */
   'learner-refuses-vote': {
     mayVote: (core, message) => isVoter(core.configuration, core.id) && RAFT_SAFEGUARDS.mayVote(core, message),
   },
-  /** A vote is granted to a candidate with a shorter log. */
+  /** Planted bug: a vote is granted to a candidate with a shorter log. */
   'vote-for-shorter-log': { isUpToDate: () => true },
-  /** A candidate accepts entries from any voter, and truncates its own to make room for them. */
+  /** Planted bug: a candidate accepts entries from any voter, and truncates its own log to make room for them. */
   'candidate-takes-older-log': { isBehind: () => true },
-  /** A candidate truncates entries while still in the term of the leader to which it acknowledged them. */
+  /** Planted bug: a candidate truncates entries while still in the term of the leader to which it acknowledged them. */
   'candidate-cuts-within-term': { mayCut: () => true },
-  /** A pre-candidate starts a new term without a majority in order to truncate entries. */
+  /** Planted bug: a pre-candidate starts a new term without a majority in order to truncate entries. */
   'cut-raises-term': {
     mayCut(core) {
       core.becomeFollower(core.currentTerm + 1, undefined);
@@ -88,43 +91,60 @@ const MISTAKES = {
       return true;
     },
   },
-  /** A candidate takes entries of its own term from a voter, and counts its votes by the configuration in them. */
+  /**
+   * Planted bug: a candidate accepts entries of its own term from a voter, and counts its votes by the configuration in
+   * them.
+   */
   'candidate-takes-own-term': { isTermTaken: () => false },
-  /** A voter sends the same batch again and again. */
+  /** Planted bug: a voter sends a candidate the same batch of missing entries again and again. */
   'missing-repeats-batch': { agreedIndex: ({ commitIndex }) => commitIndex },
-  /** A snapshot older than the log is installed. */
+  /** Planted bug: a snapshot older than the log is installed. */
   'stale-snapshot-installed': { isNewer: () => true },
-  /** The completion of a disk write marks entries as durable that have since replaced the written ones. */
+  /**
+   * Planted bug: the completion of a disk write marks entries as durable that have since replaced the written entries.
+   */
   'append-aba': { isStillInLog: () => true, writesWereCut: () => false },
-  /** A heartbeat's commit index is not limited to the entries that the member has. */
+  /** Planted bug: a heartbeat's commit index is not limited to the entries that the member has. */
   'unclamped-heartbeat-commit': { commitFor: (_log, commitIndex) => ({ commitIndex }) },
-  /** A delayed, shorter append message truncates the log. */
+  /** Planted bug: a delayed, shorter append message truncates the log. */
   'truncate-on-stale-append': { firstConflict: (_log, entries) => Math.min(0, entries.length - 1) },
-  /** Leadership is handed to a member that lacks entries. */
+  /** Planted bug: leadership is transferred to a member that lacks entries. */
   'transfer-to-laggard': { mayTakeOver: () => true, isHandingOver: () => false },
-  /** Messages that were lost are not sent again. */
+  /** Planted bug: messages that were lost are not sent again. */
   'no-probe-after-loss': { resend: () => undefined },
-  /** A member whose disk has lost entries still votes. */
+  /** Planted bug: a member whose disk has lost entries still votes. */
   'damaged-member-votes': { isWhole: () => true, mayVote: () => true },
-  /** A member whose disk has lost entries trusts the commit index in a heartbeat. */
+  /** Planted bug: a member whose disk has lost entries trusts the commit index in a heartbeat. */
   'damaged-member-believes-heartbeat': { believesHeartbeat: () => true },
-  /** An incomplete last write is assumed never to have been acknowledged. */
+  /** Planted bug: an incomplete last write is assumed never to have been acknowledged. */
   'lost-write-taken-for-torn': { doubtOf: () => undefined },
-  /** When no other log has the last entry of a lost write, none of its entries counts as committed. */
+  /**
+   * Planted bug: when no other log has the last entry of a lost write, none of that write's entries is treated as
+   * committed.
+   */
   'doubt-ends-with-last-entry': { remainingDoubt: () => ({ index: 0, term: 0 }) },
-  /** One inquiry round is trusted, although a leader could still commit the lost write after it. */
+  /**
+   * Planted bug: after a torn write, a member trusts a single round of queries for the voters' log ends, although a
+   * leader could still commit the lost write after that round.
+   */
   'doubt-ends-in-one-round': { inquiryRounds: () => 1 },
-  /** With five voters, the inquiry ends without one voter's response, although that voter may be the leader. */
+  /**
+   * Planted bug: with five voters, the query for log ends after a torn write finishes without one voter's response,
+   * although that voter may be the leader.
+   */
   'doubt-ends-without-a-voter': { unheardMax: (voters) => Math.max(0, Math.floor((voters - 3) / 2)) },
-  /** The inquiry reaches only the voters that the shortened log knows. */
+  /** Planted bug: the query for log ends after a torn write reaches only the voters named in the shortened log. */
   'doubt-asks-former-voters': { votersToHear: () => [] },
-  /** A leader lease never expires. */
+  /** Planted bug: a leader lease never expires. */
   'lease-for-ever': { leaseMs: () => Infinity },
-  /** A leader lease stays valid during a leadership transfer. */
+  /** Planted bug: a leader lease stays valid during a leadership transfer. */
   'lease-through-transfer': { isLeaseGivenUp: ({ leaseGivenUp }) => leaseGivenUp },
-  /** A member that was restarted, or lost its link to the leader, votes before a lease can have ended. */
+  /**
+   * Planted bug: a member that was restarted, or lost its link to the leader, votes before the leader's lease can have
+   * ended.
+   */
   'vote-within-lease': { promisedTicks: () => 0 },
-  /** A new leader sends its first entry to learners, too, before a majority has it. */
+  /** Planted bug: a new leader sends its first entry to learners before a majority of voters has it. */
   'learner-ahead-of-voters': { waitsForCommit: () => false },
 } satisfies Record<string, Partial<RaftSafeguards>>;
 

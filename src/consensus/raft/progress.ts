@@ -104,7 +104,7 @@ export function recordAppendRejected(progress: FollowerProgress, rejectedIndex: 
   // The rejection concerns a message from before the snapshot; the snapshot transfer decides how replication continues.
   if (state === 'snapshot') return false;
   // Either the rejection is stale, or the member's disk has lost acknowledged entries. Resending the same probe would
-  // be rejected in an endless loop; the next heartbeat tells that member about its loss.
+  // be rejected in an endless loop; the member detects its loss from the next heartbeat instead.
   if (rejectedIndex <= progress.matchIndex) return false;
   if (state === 'probe' && rejectedIndex !== progress.nextIndex - 1) return false;
   becomeProbe(progress);

@@ -72,8 +72,8 @@ export class Raft extends RaftView {
   /** Advances the logical clock by `count` ticks. One call with many ticks is equivalent to many calls with one. */
   tick(count = 1): void {
     const { core } = this;
-    // No response arrives between these ticks, so a quorum that counts as alive after the last tick does so after each
-    // one.
+    // No response arrives between these ticks, so if a quorum is still considered alive after the last tick, it was
+    // alive after every tick.
     const isQuorumSure = count > 1 && core.role === 'leader' && hasRecentQuorumContact(core, core.tick + count);
     for (let i = 0; i < count; i += 1) {
       core.tick += 1;
@@ -224,7 +224,7 @@ export class Raft extends RaftView {
   persisted(readyId: number): void {
     const { core } = this;
     const ownVoteTerm = core.writes.end(readyId, core.log, core.safeguards.isStillInLog);
-    // This member's own vote counts once it is on disk, like any other (Raft §5.2).
+    // This member's own vote is counted once it is on disk, like any other vote (Raft §5.2).
     if (ownVoteTerm === core.currentTerm && core.role === 'candidate') {
       core.votes.set(core.id, true);
       countVotes(core);
@@ -395,8 +395,8 @@ function onHeartbeat(core: RaftCoreState, from: NodeId, message: RaftMessage & {
   core.followLeader(from, message.restTicks);
   // A heartbeat's commit index never exceeds what this member has acknowledged. So if that entry is missing here, the
   // disk has lost data that it had reported as durable. The member then marks itself as impaired and stops trusting the
-  // commit index of heartbeats, since older entries may be in the place of the lost ones, and applying those would make
-  // its state diverge. It stays impaired until the leader has resent the entries.
+  // commit index of heartbeats: older entries may be in the place of the lost entries, and applying them would make its
+  // state diverge. It stays impaired until the leader has resent the entries.
   if (!core.impaired && lacks(core, message)) {
     core.mark('raft: member learned that its disk had lost entries');
     core.repairTo = message.commitIndex;

@@ -16,24 +16,26 @@ const PENDING_READS_MAX = 10_000;
 export type ReadRequest = { from: NodeId; id: number };
 type Round = { context: number; index: number; requests: ReadRequest[] };
 
-/** The maximum number of unconfirmed heartbeat rounds that are remembered. Older ones can no longer renew the lease. */
+/**
+ * The maximum number of unconfirmed heartbeat rounds that are remembered. Older rounds can no longer renew the lease.
+ */
 const LEASE_ROUNDS_MAX = 64;
 
 export class ReadRounds {
-  /** The number of the newest round; 0 when this term has none. */
+  /** The number of the newest ReadIndex heartbeat round; 0 if this term has none. */
   context = 0;
   /**
    * Requests that wait until an entry of this term is committed. Before that, the leader does not know what is
    * committed (Raft §8).
    */
   #early: ReadRequest[] = [];
-  /** Requests that arrived in this turn and will go into the next round. */
+  /** The read requests that arrived in this event-loop turn and will be confirmed by the next heartbeat round. */
   #next: ReadRequest[] = [];
-  /** Rounds that wait for a quorum, oldest first. */
+  /** The heartbeat rounds that wait for confirmation by a quorum, oldest first. */
   #rounds: Round[] = [];
   /** The total number of requests in `#early`, `#next` and `#rounds`. */
   #pending = 0;
-  /** When each round of this term was sent, by the caller's clock, oldest first. */
+  /** The time at which each heartbeat round of this term was sent, by the caller's clock, oldest first. */
   #sent: { context: number; atMs: number }[] = [];
   /** The latest time at which this member is confirmed by a quorum to have been leader. */
   #confirmedAtMs = -Infinity;
@@ -75,7 +77,7 @@ export class ReadRounds {
     if (this.#sent.length > LEASE_ROUNDS_MAX) this.#sent.shift();
   }
 
-  /** Renew the lease by the newest round that a quorum has confirmed. */
+  /** Renews the leader lease from the newest heartbeat round that a quorum has confirmed. */
   renewLease(hasConfirmed: (context: number) => boolean): void {
     const newest = this.#sent.findLastIndex(({ context }) => hasConfirmed(context));
     if (newest < 0) return;
@@ -111,7 +113,7 @@ export class ReadRounds {
     return true;
   }
 
-  /** Removes and returns the rounds that a quorum has confirmed, oldest first. */
+  /** Removes and returns the heartbeat rounds that a quorum has confirmed, with their reads, oldest first. */
   confirmed(hasConfirmed: (context: number) => boolean): Round[] {
     const count = this.#rounds.findIndex(({ context }) => !hasConfirmed(context));
     const done = this.#rounds.splice(0, count < 0 ? this.#rounds.length : count);

@@ -236,8 +236,8 @@ export class RaftOutbox {
   }
 
   /**
-   * Drops pending snapshot sends when this member stops leading. Sent in the new term, they would make the receiver
-   * take it for the leader.
+   * Drops pending snapshot sends when this member stops leading. If they were sent in the new term, the receiver would
+   * mistake this member for the leader.
    */
   dropSnapshots(): void {
     this.#content.snapshotsFor = [];

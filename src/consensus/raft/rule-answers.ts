@@ -37,9 +37,9 @@ const WANTED: Readonly<Record<keyof RaftRules, Wanted>> = {
 type AnyRule = (member: Member, ...more: unknown[]) => unknown;
 
 /**
- * Wraps the rules so that their return values are validated. If a rule throws or returns an invalid value, the wrapper
- * throws a Fault RAFT_RULE with the rule's name, the calling member and the value. `tell` is also called with the
- * fault, because it may be turned into another error as it propagates.
+ * Wraps the Raft rules so that their return values are validated. If a rule throws or returns an invalid value, the
+ * wrapper throws a Fault RAFT_RULE with the rule's name, the calling member and the value. The callback `tell` also
+ * receives the fault, because it may be turned into another error as it propagates.
  */
 export function checkedRules(
   rules: Partial<RaftRules> | undefined,

@@ -60,8 +60,7 @@ export interface RaftRules {
   /** Returns true if this member runs a pre-vote first, and raises its term only if it would win (thesis §9.6). */
   asksFirst: (member: Member) => boolean;
   /**
-   * Returns true if a candidate gets a vote that safety allows. Votes that safety forbids are refused before this is
-   * called.
+   * Returns true if a candidate gets this member's vote. It is called only for votes that Raft's safety checks allow.
    */
   favours: (member: Member, candidate: Candidate) => boolean;
   /**

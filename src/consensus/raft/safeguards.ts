@@ -69,24 +69,28 @@ export const RAFT_SAFEGUARDS = {
    */
   writesWereCut: ({ writes, log }: State, index: number): boolean => writes.cutFrom(index, log),
   /**
-   * Returns the entry to be in doubt about. After a torn last write, an acknowledged entry may be missing (doubt.ts).
+   * Returns the entry that must be treated as possibly lost. After a torn last write, an acknowledged entry may be
+   * missing (doubt.ts).
    */
   doubtOf: (found: EntryId | undefined): EntryId | undefined => found,
   /**
-   * Returns the entry that stays in doubt when all logs end before the lost write does. An earlier entry of that write
-   * may be committed, and the longest log has it.
+   * Returns the entry that must still be treated as possibly lost when all voters' logs end before the torn write does.
+   * An earlier entry of that write may be committed, and the longest log has it.
    */
   remainingDoubt: (longest: EntryId): EntryId => longest,
-  /** The number of inquiry rounds. The first round shows only that no leader still counts on the lost write. */
+  /**
+   * The number of rounds in which a member with a torn last write asks the voters where their logs end. The first round
+   * shows only that no leader still relies on the lost write.
+   */
   inquiryRounds: (): number => 2,
   /**
-   * The number of voters that may leave an inquiry unanswered: none, because any voter may be the leader that still
-   * counts on the lost write.
+   * The number of voters that may fail to report their log end after a torn write: none, because any voter may be the
+   * leader that still relies on the lost write.
    */
   unheardMax: (_voters: number): number => 0,
   /**
-   * Returns the additional voters to query. All voters named in responses count, because the lost write may have
-   * changed the voters.
+   * Returns the additional voters to ask for their log ends. All voters named in responses are included, because the
+   * lost write may have changed the voters.
    */
   votersToHear: (named: readonly NodeId[]): readonly NodeId[] => named,
 
@@ -112,9 +116,9 @@ export const RAFT_SAFEGUARDS = {
   isBehind: ({ log }: State, { lastLogIndex, lastLogTerm }: Pick<Vote, 'lastLogIndex' | 'lastLogTerm'>): boolean =>
     log.isUpToDate(lastLogIndex, lastLogTerm) && (log.lastIndex !== lastLogIndex || log.lastTerm !== lastLogTerm),
   /**
-   * Whether this member may truncate its log for a voter's entries. A leader of the current term may count on entries
-   * that this member acknowledged, so only a candidate may: it has started its own term, in which it has acknowledged
-   * nothing.
+   * Returns true if this member may truncate its log to accept a voter's entries. Only a candidate may, because it has
+   * started its own term and acknowledged nothing in it. For any other member, a leader of the current term may rely on
+   * the entries that it acknowledged.
    */
   mayCut: (core: State): boolean => core.role === 'candidate',
   /**
@@ -124,8 +128,8 @@ export const RAFT_SAFEGUARDS = {
   isTermTaken: ({ currentTerm }: State, { lastLogTerm }: Pick<Vote, 'lastLogTerm'>): boolean =>
     lastLogTerm >= currentTerm,
   /**
-   * Returns the index after which the voter's next batch starts. It must advance with each batch, or a conflict more
-   * than one batch ahead would never be reached.
+   * Returns the index after which a voter's next batch of missing entries for this candidate starts. It must advance
+   * with each batch, or a conflict more than one batch ahead would never be reached.
    */
   agreedIndex: ({ commitIndex }: State, batch: readonly RaftEntry[]): number =>
     Math.max(commitIndex, batch.at(-1)?.index ?? 0),
@@ -157,9 +161,9 @@ export const RAFT_SAFEGUARDS = {
     return commitTerm === undefined ? { commitIndex: known } : { commitIndex: known, commitTerm };
   },
   /**
-   * Whether a learner must wait for entries until the leader has committed one of its own term. Otherwise the learner
-   * could end up with the newest log: it never campaigns, and would refuse a candidate whose uncommitted configuration
-   * needs its vote.
+   * Returns true if a learner must wait for entries until the leader has committed an entry of its own term. Otherwise
+   * the learner could end up with the newest log: it never campaigns, and would refuse a candidate whose uncommitted
+   * configuration needs its vote.
    */
   waitsForCommit: ({ commitIndex, termStartIndex, configuration }: State, id: NodeId): boolean =>
     commitIndex < termStartIndex && !isVoter(configuration, id),
@@ -222,16 +226,16 @@ export const RAFT_SAFEGUARDS = {
    */
   isConfirmed: (core: State, hasConfirmed: (id: NodeId) => boolean): boolean => core.quorum(hasConfirmed),
   /**
-   * Whether a read id belongs to this process. Read ids restart with each process, so a response to the previous one
-   * must be ignored (A3.5).
+   * Returns true if a read id belongs to this process. Read ids restart with each process, so a response meant for the
+   * previous process must be ignored (A3.5).
    */
   isOfThisProcess: (id: number, { from, count }: { from: number; count: number }): boolean =>
     id >= from && id < from + count,
   /** Returns how long a lease lasts after the heartbeat that a quorum confirmed. */
   leaseMs: ({ config }: State): number => config.leaseMs ?? 0,
   /**
-   * Whether a leadership transfer ends the lease. It does so before its message is sent, because the transferee may be
-   * elected while this leader still relies on the lease (A3.6).
+   * Returns true if a leadership transfer ends the leader lease. The lease ends before the transfer message is sent,
+   * because the transferee could otherwise be elected while this leader still relies on the lease (A3.6).
    */
   isLeaseGivenUp: (_core: State): boolean => true,
   /** Returns the number of ticks for which a member that may have confirmed a lease votes for nobody. */
@@ -261,7 +265,8 @@ function mayVote(core: State, message: Vote): boolean {
 /**
  * Returns true if a candidate's log is at least as up to date as this member's log was before the damage. The candidate
  * then has every entry that was committed with this member's acknowledgement (Raft §5.4.1). A damaged member must be
- * able to vote for such a log: with two voters, only it can elect the other, which must then repair it.
+ * able to vote for such a log: with two voters, the intact voter needs that vote to be elected and repair the damaged
+ * member.
  */
 function hasLostEntries(core: State, { lastLogTerm, lastLogIndex }: Vote): boolean {
   const { repairTerm, repairTo } = core;

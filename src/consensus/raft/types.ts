@@ -79,18 +79,21 @@ export type RaftMessage =
       granted: boolean;
       inquiry?: number;
       /**
-       * The end of the sender's log, in response to an inquiry. Absent if the sender has lost entries and does not know
-       * what it had.
+       * The end of the sender's log, in response to a query from a member with a torn last write. Absent if the sender
+       * has lost entries and does not know what it had.
        */
       lastLogIndex?: number;
       lastLogTerm?: number;
       /**
-       * In response to an inquiry: the members that may be voters according to the sender's log. Older releases omit
-       * it.
+       * In response to a query for the log's end: the members that may be voters according to the sender's log. Older
+       * releases omit it.
        */
       voters?: NodeId[];
     }
-  /** A voter's reply in place of a refusal: the entries after `prevIndex` that the candidate lacks (elections.ts). */
+  /**
+   * A voter's reply to a candidate in place of a vote refusal: the entries after `prevIndex` that the candidate lacks
+   * (elections.ts).
+   */
   | {
       type: 'missing';
       term: number;

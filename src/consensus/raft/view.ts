@@ -77,13 +77,17 @@ export class RaftView {
     return { index: this.core.repairTo, term: this.core.repairTerm };
   }
 
-  /** The last entry of the torn final write before this start, or undefined once that doubt is resolved. */
+  /**
+   * The last entry of the torn final write before this start, or undefined once it is known that no committed entry was
+   * lost with it.
+   */
   get doubt(): { index: number; term: number } | undefined {
     return isLastWriteInDoubt(this.core) ? this.core.doubt : undefined;
   }
 
   /**
-   * True if the doubt about the last write was not resolved in time, so the missing part may have been acknowledged.
+   * True if it could not be determined in time whether the torn last write was committed, so its missing part may have
+   * been acknowledged.
    */
   get doubtGivenUp(): boolean {
     return this.core.doubtGivenUp;

@@ -18,17 +18,20 @@ interface Parts {
 }
 
 const MISTAKES = {
-  /** A linearizable read is answered without asking the leader. */
+  /** Planted bug: a linearizable read is answered without confirmation by the leader. */
   'stale-read': ({ reads }) => {
     const confirm = reads.confirm.bind(reads);
     reads.confirm = (freshness, options) =>
       confirm(freshness.type === 'linearizable' ? { type: 'atLeast', revision: 0 } : freshness, options);
   },
-  /** A membership change counts as done when its index is applied, whatever the term of the entry there (A3.20). */
+  /**
+   * Planted bug: a membership change is treated as done when its index is applied, whatever the term of the entry at
+   * that index (A3.20).
+   */
   'result-by-index-only': ({ members }) => {
     members.isApplied = (place, entry) => place.index === entry.index;
   },
-  /** A lease is revoked without the condition on the leader's term (A3.22). */
+  /** Planted bug: a store lease is revoked without the condition on the leader's term (A3.22). */
   'old-leader-revoke': ({ writes }) => {
     const propose = writes.propose.bind(writes);
     writes.propose = (transactions, options) =>
@@ -41,15 +44,18 @@ const MISTAKES = {
         options,
       );
   },
-  /** A leader whose disk hangs keeps leading (A3.19). */
+  /** Planted bug: a leader whose disk hangs keeps leading (A3.19). */
   'disk-hang-ignored': ({ consensus }) => {
     consensus.pauseForDisk = () => false;
   },
-  /** Entries sent by a voter are written while a snapshot is being installed (A3.30). */
+  /** Planted bug: entries sent by a voter are written while a snapshot is being installed (A3.30). */
   'missing-during-snapshot': ({ consensus }) => {
     consensus.writesToLog = ({ type }) => type === 'append';
   },
-  /** A due election always waits for a punctual timer, so it never starts where every timer is late. */
+  /**
+   * Planted bug: a due election always waits for a punctual timer, so it never starts on a machine where every timer is
+   * late.
+   */
   'late-timers-wait-for-ever': ({ consensus }) => {
     consensus.ticker.isPutOff = () => true;
   },

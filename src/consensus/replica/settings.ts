@@ -19,9 +19,10 @@ export interface ReplicaSettings {
   diskHangMs: number;
   /**
    * After a power failure, how long a node with a torn last write waits for voters that may have the entry. It covers
-   * the difference in boot time between machines whose power returned together. If the others continue without an
-   * absent voter, entries that only that voter has, and that this disk lost, are gone. But a disk loses an entry only
-   * if it breaks its sync guarantee, whereas a majority without a leader is an outage; etcd does not wait at all.
+   * the difference in boot time between machines whose power returned together. If the cluster continues without an
+   * absent voter, any entry that this disk lost and only that voter has is gone. The wait is bounded anyway, because a
+   * disk loses an entry only if it breaks its sync guarantee, whereas a majority without a leader is an outage. etcd
+   * does not wait at all.
    */
   doubtMs: number;
   /**
@@ -47,7 +48,7 @@ export interface ReplicaSettings {
   trailingBytes: number;
   /**
    * The bytes of log that stay in memory for a member that is catching up, regardless of snapshots. Without this, under
-   * sustained writes the member would already be behind the log after each snapshot, and would need another one
+   * sustained writes the member would already be behind the log after each snapshot, and would need new snapshots
    * forever.
    */
   laggingBytes: number;
@@ -147,9 +148,9 @@ export const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
  */
 export const IN_FLIGHT_ITEMS_MAX = 64;
 /**
- * The average transaction size from which a call counts as large. Large calls enter the log only while this node's
- * large calls in flight stay within IN_FLIGHT_LARGE_BYTES_MAX, or one at a time. The log is applied in order, so this
- * bounds what a small write has to wait behind.
+ * The average transaction size from which a `propose` call is considered large. Large calls enter the log one at a
+ * time, or as long as this node's large calls in flight stay within IN_FLIGHT_LARGE_BYTES_MAX. The log is applied in
+ * order, so this bounds how long a small write has to wait.
  */
 export const LARGE_TRANSACTION_BYTES = 32 * 1024;
 export const IN_FLIGHT_LARGE_BYTES_MAX = 1024 * 1024;
@@ -210,8 +211,8 @@ export const RAFT_LOG_BYTES_MAX = 512 * 1024 * 1024;
  */
 export const SNAPSHOT_TURN_BYTES = 256 * 1024;
 /**
- * Thresholds for taking a snapshot while idle, which shortens the next startup because less log must be replayed. One
- * is taken if little was written for SNAPSHOT_IDLE_MS, and the log exceeds both SNAPSHOT_IDLE_BYTES and
+ * Thresholds for taking a snapshot while idle, which shortens the next startup because less log must be replayed. A
+ * snapshot is taken if little was written for SNAPSHOT_IDLE_MS, and the log exceeds both SNAPSHOT_IDLE_BYTES and
  * SNAPSHOT_IDLE_PART of the last snapshot.
  */
 export const SNAPSHOT_IDLE_MS = 1000;
@@ -230,8 +231,8 @@ export const SNAPSHOT_IDLE_WRITES = 256 * 1024;
 /** The pause between snapshot chunks on an idle replica, used instead of `SNAPSHOT_CHUNK_PAUSE_MS`. */
 export const SNAPSHOT_IDLE_CHUNK_PAUSE_MS = 1;
 /**
- * The pause between two chunks (256 KiB, a few ms of work) of a snapshot that is being taken. A snapshot may take
- * seconds, but a write must not.
+ * The pause between two chunks (256 KiB, a few ms of work) of a snapshot that is being taken. The pauses may make a
+ * snapshot take seconds, but they keep writes fast.
  */
 export const SNAPSHOT_CHUNK_PAUSE_MS = 4;
 /**
@@ -260,9 +261,9 @@ export const REFILL_RETRY_MS = 200;
  */
 export const REFILL_TIMEOUT_MS = 60_000;
 /**
- * The longest time that a snapshot stream may make no progress, and the longer time for the receiver's final response,
- * which comes once everything is on its disk. A link can die without either side noticing, and a member that waits for
- * it rejects every other snapshot.
+ * The timeout for a snapshot stream that makes no progress. The receiver's final response, which comes once everything
+ * is on its disk, has a longer timeout. The timeouts are needed because a link can die unnoticed, and a member that
+ * waits on that link rejects every other snapshot.
  */
 export const SNAPSHOT_STALL_MS = 10_000;
 export const SNAPSHOT_ACK_TIMEOUT_MS = 60_000;

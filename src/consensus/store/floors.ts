@@ -15,17 +15,23 @@ import type { StoreKey, StoreOperation, Transaction } from '#src/base/store/comm
 import type { StoreState } from './state.ts';
 
 const PREFIX = '/kontiki/floors/';
-/** The counters that bound the floors' validity: they cover everything written after `since` and up to `through`. */
+/**
+ * The counters that bound the validity of the per-kind compaction floors. The floors cover everything written after
+ * `since` and up to `through`.
+ */
 const SINCE: StoreKey = `${PREFIX}since`;
 const THROUGH: StoreKey = `${PREFIX}through`;
 const OF = `${PREFIX}of`;
 
 /**
- * The maximum number of kinds with their own floor. Above it, the kinds that have been quiet longest lose theirs and
- * count as written.
+ * The maximum number of kinds with their own compaction floor. Above it, the kinds that have had no writes for longest
+ * lose their floor and are treated as recently written.
  */
 export const COMPACTION_FLOORS_MAX = 4096;
-/** The maximum number of restores that are tracked. Above it, everything before the last restore is forgotten. */
+/**
+ * The maximum number of cluster restores that the compaction floors track. Above it, everything before the last restore
+ * is forgotten.
+ */
 const LIVES_MAX = 64;
 
 const lifeKeys = (life: number): { known: StoreKey; begins: StoreKey } => ({
@@ -82,8 +88,8 @@ export function buildFloorsTransaction(state: StoreState, through: number): Tran
   if (raised === undefined) return undefined;
   const operations = [...raised].map(([key, revision]): StoreOperation => {
     const before = state.counters.get(key) ?? 0;
-    // Floors only rise. If another leader raised this one first, the sum exceeds the maximum and the transaction has no
-    // effect.
+    // Compaction floors only rise. If another leader raised this floor first, the sum exceeds the maximum and the
+    // transaction has no effect.
     return { type: 'addBounded', key, delta: revision - before, max: Math.max(revision, before) };
   });
   return { conditions: [], operations };
@@ -138,8 +144,8 @@ function forgetQuietest(counters: Counters, raised: Map<StoreKey, number>): void
 }
 
 /**
- * Returns the counters for a restored cluster that starts at revision `begins` with this state. Up to `known`, the old
- * and the restored cluster have the same history; writes that clients saw after it may be lost.
+ * Returns the compaction floor counters for a restored cluster that starts at revision `begins` with this state. Up to
+ * `known`, the old and the restored cluster have the same history; writes that clients saw after it may be lost.
  */
 export function floorCountersAfterRestore(
   state: StoreState,

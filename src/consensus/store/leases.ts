@@ -7,13 +7,13 @@
 import { assert } from '#src/base/fault.ts';
 import type { LeaseId, StoreKey } from '#src/base/store/command.ts';
 
-/** The maximum number of leases in the store. Granting another one fails. */
+/** The maximum number of leases in the store. Granting a further lease fails. */
 export const LEASES_MAX = 10_000;
 /** The maximum number of keys per lease; a put that exceeds it fails. This bounds what one revocation deletes. */
 export const LEASE_KEYS_MAX = 10_000;
 export const LEASE_ID_LENGTH_MAX = 128;
 /**
- * The shortest lease TTL. The leader checks leases only a few times a second, so a shorter one could not be honoured.
+ * The shortest lease TTL. The leader checks leases only a few times a second, so a shorter TTL could not be honoured.
  */
 export const LEASE_TTL_MS_MIN = 1000;
 export const LEASE_TTL_MS_MAX = 7 * 24 * 3600 * 1000;

@@ -8,7 +8,7 @@ import { STORE_SAFEGUARDS, type StoreSafeguards } from './safeguards.ts';
 import type { VersionEvent } from './version.ts';
 import { type StoreWatchImpl, WatchHub } from './watch.ts';
 
-/** One event in this many is not delivered. */
+/** The planted bug that loses watch events drops one event in this many. */
 const LOST_EVENT_EVERY = 61;
 
 class LossyHub extends WatchHub {
@@ -41,15 +41,15 @@ function swaying(): Pick<StoreSafeguards, 'latestOf' | 'transactionsOf'> {
 }
 
 const MISTAKES = {
-  /** A repeated sequence is executed again. */
+  /** Planted bug: a batch item with a repeated sequence number is executed again. */
   'no-dedup': () => ({ isAnswered: (known): known is BatchItemOutcome => known === UNKNOWN_ITEM_OUTCOME }),
-  /** A watch misses an event now and then. */
+  /** Planted bug: a watch occasionally misses an event. */
   'lost-watch-event': () => ({ openHub: (state, mark) => new LossyHub(state, mark) }),
-  /** A bookmark reports a revision whose event has not been delivered yet (etcd #15220). */
+  /** Planted bug: a bookmark reports a revision whose event has not been delivered yet (etcd #15220). */
   'bookmark-overtakes-events': () => ({ openHub: (state, mark) => new HastyHub(state, mark) }),
-  /** Compaction removes live keys that have not been written recently. */
+  /** Planted bug: compaction removes live keys that have not been written recently. */
   'compaction-drops-live-key': () => ({ isGone: () => true }),
-  /** After a snapshot is installed, its last revision is issued again. */
+  /** Planted bug: after a snapshot is installed, its last revision is issued again. */
   'revision-reset-after-install': () => ({
     restore(reader) {
       const state = STORE_SAFEGUARDS.restore(reader);
@@ -57,9 +57,9 @@ const MISTAKES = {
       return state;
     },
   }),
-  /** The result of an entry depends on the node. */
+  /** Planted bug: the result of applying a log entry depends on the node. */
   'non-deterministic-apply': swaying,
-  /** An entry of an unknown command version is skipped. */
+  /** Planted bug: a log entry with an unknown command version is skipped. */
   'apply-skips-unknown-version': () => ({
     readCommand: (data, commands) =>
       isCommandVersionSupported(data, commands)

@@ -13,7 +13,7 @@ import { WatchHub } from './watch.ts';
 
 export const STORE_SAFEGUARDS = {
   /**
-   * Decodes an entry. A replica that cannot decode one stops, because skipping it would make its state diverge
+   * Decodes a log entry. A replica that cannot decode an entry stops, because skipping it would make its state diverge
    * (docs/developers/raft-traps.md A3.21).
    */
   readCommand: (data: Uint8Array, commands: CommandRange): StoreCommand => decodeCommand(data, commands),

@@ -53,7 +53,7 @@ export class SnapshotSalvage {
   /** The sessions found in the snapshot. Log entries of other sessions are not executed. */
   readonly sessions = new Set<string>();
   #held = NOTHING;
-  /** The position of `#held` in the stream. */
+  /** The position of the buffered bytes (`#held`) in the snapshot stream. */
   #position = 0;
   readonly #damaged: { from: number; to: number }[] = [];
   #searching = false;
@@ -61,10 +61,10 @@ export class SnapshotSalvage {
   #newest = 0;
   #count = 0;
   #written: number | undefined;
-  /** The bodies of `base` records, by key. */
+  /** The bodies of the snapshot's `base` records, which hold the keys' values, by key. */
   readonly #values = new Map<StoreKey, Uint8Array>();
   readonly #doubtful = new Set<StoreKey>();
-  /** The bodies of the other records, with their type. */
+  /** The bodies of all snapshot records other than `base` records, with their type. */
   readonly #others: { type: number; body: Uint8Array }[] = [];
 
   push(bytes: Uint8Array, isSound: boolean): void {
@@ -183,7 +183,8 @@ export class SnapshotSalvage {
         const appliedIndex = reader.varint();
         reader.u32();
         must(reader.remaining === 0);
-        // Remember whether the header is doubtful: if its revision is too low, some revisions would be issued twice.
+        // Remember whether the snapshot's header lies in a damaged region: if its revision is too low, some revisions
+        // would be issued twice.
         this.#header = { version, revision, appliedIndex, isDoubtful };
         return;
       }
@@ -228,7 +229,7 @@ export class SnapshotSalvage {
     this.#others.push({ type, body: body.slice() });
   }
 
-  /** Copies a lease without its keys that no longer exist, because an expiring lease deletes its keys. */
+  /** Copies a lease, omitting its keys that no longer exist, because an expiring lease deletes its keys. */
   #copyLease(reader: ByteReader, writer: ByteWriter): void {
     writer.string(reader.string());
     writer.varint(reader.varint());

@@ -29,8 +29,8 @@ export const SEQUENCES_MAX = 2 ** 40;
  */
 export const SESSION_RESULTS_MAX = 16_384;
 /**
- * The maximum number of sessions; above it, the least recently used one is discarded. A proposer process opens one or a
- * few.
+ * The maximum number of proposer sessions; above it, the least recently used session is discarded. A proposer process
+ * opens one or a few.
  */
 export const SESSIONS_MAX = 512;
 

@@ -60,8 +60,8 @@ export class SlabAllocator {
       const full = this.#current;
       this.#current = new Slab(new Uint8Array(SLAB_BYTES));
       this.#heldBytes += SLAB_BYTES;
-      // Most values may have been freed while the slab was being filled, as rolled-back writes are, and the remaining
-      // ones may stay forever.
+      // Check whether the full slab is already mostly free. Most values may have been freed while it was being filled,
+      // as rolled-back writes are, and the remaining values may stay forever.
       if (full !== undefined && isSparse(full)) this.#empty(full);
     }
     const from = this.#current.used;

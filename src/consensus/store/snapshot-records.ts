@@ -68,7 +68,7 @@ export function readEvent(reader: ByteReader, state: StoreState, slab: Slab | un
   else state.index.setLatest(record, value);
   const revision = value.modRevision;
   // For a deletion exactly at the compaction floor, the previous value has been compacted. Watches start above the
-  // floor, so none shows this event.
+  // floor, so no watch receives this event.
   const event: VersionEvent = deleted
     ? { type: 'delete', key, revision, value, previous: previous ?? value }
     : { type: 'put', key, revision, value, previous };

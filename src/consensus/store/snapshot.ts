@@ -33,8 +33,8 @@ export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
 /** The number of keys that are scanned before searching the index again, since it may have changed in the meantime. */
 const SCAN_KEYS = 256;
 /**
- * A chunk ends early after visiting this many versions. A frequently written key has many, and possibly none of them is
- * needed.
+ * The number of key versions after which a snapshot chunk ends early. A frequently written key has many versions, and
+ * possibly none of them is needed.
  */
 const SCAN_VERSIONS = 8192;
 export const SNAPSHOT_FRAME_HEADER_BYTES = 4;
@@ -138,7 +138,10 @@ function* cut(capture: StoreStateCapture): Generator<Uint8Array, void, void> {
   if (out.length > 0) yield out.take();
 }
 
-/** Writes the framed records. Yields false when there is enough for a chunk, and true when a pause is due. */
+/**
+ * Writes the snapshot's framed records. Yields false when there is enough data for a chunk, and true when a pause is
+ * due.
+ */
 function* records(capture: StoreStateCapture, out: ByteWriter): Generator<boolean, void, void> {
   const { state, revision, floor } = capture;
   const check = (key: StoreKey, version: KeyVersion): void => {

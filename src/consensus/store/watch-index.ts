@@ -70,8 +70,9 @@ export class WatchIndex<T extends Ranged> {
   }
 
   /**
-   * Recomputes the greatest ends from this slot on. Each value follows from the previous one, so the update stops at
-   * the first that is already correct. With thousands of watches, always going to the end would take quadratic time.
+   * Recomputes the greatest range ends from this slot on. Each value follows from the previous value, so the update
+   * stops at the first value that is already correct. With thousands of watches, always going to the end would take
+   * quadratic time.
    */
   #correctFrom(at: number): void {
     for (let place = at; place < this.#places.length; place++) {

@@ -205,7 +205,7 @@ export class StoreWatchImpl implements StoreWatch {
     return this.#waiter !== undefined;
   }
 
-  /** Returns true if the queue holds as much as one `next` reads from the history. */
+  /** Returns true if the watch's queue holds as many events as one call of `next` reads from the history. */
   get isFull(): boolean {
     return this.#queue.length >= CATCH_UP_EVENTS_MAX || this.#queueBytes >= this.#queueBytesMax;
   }

@@ -1,6 +1,7 @@
 /**
- * Reads a file that may have bad sectors. A disk returns an error for those rather than wrong bytes. They are replaced
- * with zeros here, so that the checksums detect them like any other damage and the data around them remains usable.
+ * Reads a file that may have bad sectors. For a bad sector a disk returns an error rather than wrong bytes. This module
+ * substitutes zeros, so that the checksums detect the sector like any other damage and the data around it remains
+ * usable.
  * Imports: ports, std.
  */
 import { isFault } from '#src/base/fault.ts';
@@ -9,8 +10,8 @@ import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 /** The kernel's smallest read unit. One bad sector makes this much unreadable. */
 const pageBytes = 4096;
 /**
- * The maximum number of unreadable pages in one file (1 MiB). With more, the disk is considered broken, and each one
- * may take seconds to fail.
+ * The maximum number of unreadable pages in one file (1 MiB). With more, the disk is considered broken, and each
+ * further page may take seconds to fail.
  */
 const holesMax = 256;
 

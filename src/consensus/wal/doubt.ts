@@ -1,10 +1,10 @@
 /**
- * Persists the doubt about a torn last batch. Such a batch may have been acknowledged, because a disk can lose a write
+ * Records on disk that the log's last batch was torn and may have been acknowledged, because a disk can lose a write
  * that it reported as durable. The next write overwrites the torn batch, which is the only evidence of how far the log
  * went. After another restart, the node would then treat its shortened log as complete, and could vote for a candidate
- * that lacks a committed entry. So the batch's last index and term are first saved in a marker file. The marker
- * survives any number of restarts, until the other members have shown that the batch contained no acknowledged entry
- * (raft/doubt.ts).
+ * that lacks a committed entry. So the batch's last index and term are first saved in a marker file, the "doubt
+ * marker". The marker survives any number of restarts, until the other members have shown that the batch contained no
+ * acknowledged entry (raft/doubt.ts).
  */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -29,8 +29,8 @@ interface Read {
 }
 
 /**
- * Saves the doubt marker if the last batch was torn. Returns the last entry of a torn batch from this start or an
- * earlier one, or undefined if there is none.
+ * Saves the torn-write marker file if the last batch was torn. Returns the last entry of a torn batch from this start
+ * or an earlier start, or undefined if there is none.
  */
 export async function saveDoubtMarker(
   place: { disk: Disk; directory: string; log: Log },
@@ -38,7 +38,8 @@ export async function saveDoubtMarker(
 ): Promise<LogEnd | undefined> {
   const path = walMarkerPath(place.directory, NOTE);
   const note = await readWalMarker<LogEnd>(place.disk, path);
-  // A damaged marker does not say how far the batch went, but its term was not newer than the current one.
+  // A damaged marker file does not say how far the torn batch went, but the batch's term was not newer than the current
+  // term.
   const unknown = { index: Number.MAX_SAFE_INTEGER, term: hardState.currentTerm };
   const earlier = note === undefined ? undefined : 'says' in note ? note.says : unknown;
   const last = entries.at(-1) ?? snapshot?.meta ?? { index: 0, term: 0 };
@@ -58,7 +59,10 @@ export async function saveDoubtMarker(
   return { index, term };
 }
 
-/** Removes the doubt marker, once the other members have shown that the torn batch contained no acknowledged entry. */
+/**
+ * Removes the torn-write marker file, once the other members have shown that the torn batch contained no acknowledged
+ * entry.
+ */
 export async function removeDoubtMarker({ disk, directory }: { disk: Disk; directory: string }): Promise<void> {
   await removeWalMarker(disk, walMarkerPath(directory, NOTE));
 }

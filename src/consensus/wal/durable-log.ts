@@ -1,4 +1,6 @@
-/** The on-disk log. Each batch is written after the previous one, or as the first batch of a new segment. */
+/**
+ * The on-disk write-ahead log. Each batch is written after the previous batch, or as the first batch of a new segment.
+ */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -26,7 +28,7 @@ export class DurableLog {
   #hardState: HardState;
   #snapshot: SnapshotRecord | undefined;
   #epoch: number;
-  /** True if the newest batch may be the only one that refers to the snapshot. */
+  /** True if the newest batch may be the only batch that refers to the snapshot. */
   #endsWithSnapshot: boolean;
   #chain: number;
   /** The offset in the newest segment at which the next batch is written. */
@@ -160,7 +162,10 @@ export class LogPlan {
     return this.#snapshotIndex;
   }
 
-  /** Validates an append and adds it to the plan. Violating the asserted rules would silently lose entries. */
+  /**
+   * Validates an append and adds it to the planned state of the log. Violating the asserted rules would silently lose
+   * entries.
+   */
   append(hardState: HardState | undefined, entries: readonly RaftEntry[]): void {
     let last = this.lastIndex;
     const [first] = entries;
@@ -183,8 +188,8 @@ export class LogPlan {
   }
 
   /**
-   * Adds a snapshot to the plan. Returns true if the entries after it are kept, because the log has the snapshot's last
-   * entry.
+   * Adds a snapshot to the planned state of the log. Returns true if the entries after the snapshot are kept, because
+   * the log has the snapshot's last entry.
    */
   snapshot(meta: SnapshotMeta): boolean {
     const keepsLog = this.#terms.snapshot(meta);
@@ -196,8 +201,8 @@ export class LogPlan {
 }
 
 /**
- * The idle time after which the end marker is written. It is long enough that a busy log writes none, and short
- * compared with a machine's uptime.
+ * The idle time after which the log's end marker is written. It is long enough that a busy log writes no markers, and
+ * short compared with a machine's uptime.
  */
 const noteDelayMs = 50;
 /** After this many consecutive failures, writing the end marker is retried at the longer interval. */

@@ -52,10 +52,10 @@ export interface SnapshotRecord {
 export type WalRecord =
   | { type: 'hardState'; hardState: HardState }
   /**
-   * A record of where the log ends. In a batch without entries, it says how far the previous batch went, in case that
-   * one gets damaged. At the start of a batch that has entries and spans several sectors, it says how far this batch is
-   * meant to go, in case it gets torn. On disk it is a special kind of hard state record. The real hard state always
-   * follows in the same batch, and that is the one that older releases use.
+   * A record of where the log ends. In a batch without entries, it gives the end of the previous batch, in case that
+   * batch gets damaged. At the start of a batch that has entries and spans several sectors, it gives the intended end
+   * of this batch, in case the batch gets torn. On disk it is a special kind of hard state record. The real hard state
+   * always follows in the same batch, and older releases use that record.
    */
   | { type: 'logEnd'; index: number; term?: number }
   | { type: 'entry'; entry: RaftEntry }
@@ -190,7 +190,10 @@ export interface RawWalRecord {
   previous: number;
   crc: number;
   payload: Uint8Array;
-  /** The offset after the record: that of the next record, or of the next batch if this record is the batch's last. */
+  /**
+   * The offset after the record. It is the start of the next record, or of the next batch if this record is its batch's
+   * last.
+   */
   end: number;
 }
 

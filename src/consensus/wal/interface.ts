@@ -100,7 +100,7 @@ export interface Wal {
   beginRepair(lost: { index: number; term: number }): Promise<void>;
   /** Ends the repair, once the leader has resent the lost entries. */
   endRepair(): Promise<void>;
-  /** Removes the doubt marker, once it no longer matters whether the torn write had been acknowledged. */
+  /** Removes the torn-write marker file, once it no longer matters whether the torn write had been acknowledged. */
   endDoubt(): Promise<void>;
   /** Finishes the queued writes and closes the files. */
   close(): Promise<void>;

@@ -6,7 +6,7 @@
 import { WAL_SAFEGUARDS, type WalSafeguards } from './safeguards.ts';
 
 const MISTAKES = {
-  /** The log retries a failed sync and trusts the result (Rebello et al., ATC 2020). */
+  /** Planted bug: the log retries a failed sync and trusts the result (Rebello et al., ATC 2020). */
   'retry-failed-sync': {
     async syncBatch(file) {
       try {
@@ -16,21 +16,27 @@ const MISTAKES = {
       }
     },
   },
-  /** Damage in the middle of the newest segment is truncated like a torn tail (Alagappan et al., FAST 2018). */
+  /**
+   * Planted bug: damage in the middle of the newest segment is truncated like a torn tail (Alagappan et al., FAST
+   * 2018).
+   */
   'damage-cut-like-torn-tail': { isMissing: () => false },
-  /** The end marker, which distinguishes damage in the newest batch from a torn tail, is lost in a power failure. */
-  // The doubt marker is disabled too, because it guards against the same loss and would hide this bug.
+  /**
+   * Planted bug: the end marker, which distinguishes damage in the newest batch from a torn tail, is lost in a power
+   * failure.
+   */
+  // The torn-write marker file is disabled too, because it guards against the same loss and would hide this bug.
   'note-not-synced': { syncNote: () => undefined, noteDoubt: () => Promise.resolve(undefined) },
-  /** A new segment's directory entry is not durable when entries in it are acknowledged. */
+  /** Planted bug: a new segment's directory entry is not durable when entries in the segment are acknowledged. */
   'rename-without-directory-sync': { syncNames: () => Promise.resolve() },
-  /** The older snapshot and segments are released before the log records the new snapshot. */
+  /** Planted bug: the older snapshot and segments are released before the log records the new snapshot. */
   'release-before-snapshot-durable': {
     async replaceSnapshot(record, release) {
       await release();
       await record();
     },
   },
-  /** Term and vote are left out of a batch that has entries. */
+  /** Planted bug: term and vote are left out of a batch that has entries. */
   'hard-state-not-written': {
     recordsOf(parts, before) {
       const all = WAL_SAFEGUARDS.recordsOf(parts, before);

@@ -72,9 +72,9 @@ interface ReadSegment {
 }
 
 /**
- * Reads the segments from the newest backwards, as far as their headers link them. A segment before a gap had been
- * released, and its directory entry reappeared after a crash. The predecessor is usually the next older file, so that
- * one is prefetched.
+ * Reads the segments from the newest backwards, as far as their headers link them. A segment before a gap is ignored:
+ * it had been released, and its directory entry reappeared after a crash. The predecessor is usually the next older
+ * file, so that file is prefetched.
  */
 async function readSegments(place: WalContext, names: string[]): Promise<ReadSegment[]> {
   const ids = names.map(segmentIdOf).filter((id) => id !== undefined);
@@ -227,8 +227,9 @@ export function isTailUnreadable(
 }
 
 /**
- * Examines what follows the last complete batch. Records of the next batch, in any state, are a torn tail. A record of
- * a later batch proves that the next one had been synced and acknowledged, so the log is corrupt.
+ * Examines what follows the last complete batch. Records of the immediately following batch, in any state, are a torn
+ * tail. A record of any later batch proves that the following batch had been synced and acknowledged, so the log is
+ * corrupt.
  */
 function checkTail(
   place: WalContext,

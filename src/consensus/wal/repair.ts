@@ -23,8 +23,8 @@ const NOTE = 'repair';
 const ASIDE = damagedDirectory;
 const FRESH = repairedDirectory;
 /**
- * The advice for a log that cannot be repaired. This directory may be the last copy, so it should be given up only if
- * other nodes have everything.
+ * The advice for a log that cannot be repaired. This directory may be the last copy, so it should be discarded only if
+ * other nodes have all the data.
  */
 const REMEDY =
   "While other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps volumes); " +
@@ -62,8 +62,8 @@ export async function readRepairMarker({
 }
 
 /**
- * Writes a repair marker for missing entries up to this one, which only the leader has reported. The disk shows no
- * damage, so without the marker the next start would treat the log as intact and vote with it.
+ * Writes a repair marker for missing entries up to the given entry, a loss that only the leader has reported. The disk
+ * shows no damage, so without the marker the next start would treat the log as intact and vote with it.
  */
 export async function recordLostEntries(
   place: WalContext,

@@ -54,7 +54,10 @@ interface Seen {
   configuration: { epoch: number; value: RaftConfiguration } | undefined;
   /** The epoch of the last intact batch before the damage. */
   soundEpoch: number;
-  /** The last crc of that batch, from which the next segment must continue. Undefined before the first segment. */
+  /**
+   * The last crc of the last intact batch, from which the next segment must continue. Undefined before the first
+   * segment.
+   */
   soundChain: number | undefined;
   /**
    * The id of the newest segment. If an older segment's end is missing, the header of the following segment reveals
@@ -64,7 +67,7 @@ interface Seen {
 }
 
 /**
- * Salvages a log; an undamaged one is returned in full. `lastCopy` means that no other copy exists, so a damaged
+ * Salvages a log; an undamaged log is returned in full. `lastCopy` means that no other copy exists, so a damaged
  * snapshot is better than none.
  */
 export async function salvageLog(
@@ -99,9 +102,9 @@ export async function salvageLog(
   const replayed = seen.log.entries;
   const entries = replayed[0] === undefined || replayed[0].index > first ? [] : replayed;
   const behind = entries.filter(({ index }) => index >= first);
-  // The snapshot may have come from a leader after these entries and replaced them (Raft §7). In that case their term
-  // is older than that of the snapshot's last entry, because that entry is committed and a member that lacked it could
-  // never lead again.
+  // The snapshot may have come from a leader after these entries and replaced them (Raft §7). In that case the entries'
+  // term is older than the term of the snapshot's last entry, because that entry is committed and a member that lacked
+  // it could never lead again.
   const kept = (behind[0]?.term ?? 0) < (snapshot?.meta.term ?? 0) ? [] : behind;
   const last = kept.at(-1)?.index ?? snapshot?.meta.index ?? 0;
   return {
@@ -133,8 +136,8 @@ function contiguousIds(names: readonly string[]): number[] {
 }
 
 /**
- * Where a segment ended when the log continued in the next one, according to that one's header. A torn batch may follow
- * this point.
+ * The position at which a segment ended, according to the header of the next segment. A torn batch may follow this
+ * point.
  */
 interface End {
   offset: number;
@@ -246,7 +249,7 @@ async function wholeSnapshot(
   return undefined;
 }
 
-/** Returns any snapshot, even a damaged one or one whose log record was lost in the damage. */
+/** Returns any snapshot, even if it is damaged or its log record was lost in the damage. */
 async function anySnapshot(
   place: WalContext,
   names: readonly string[],

@@ -443,7 +443,7 @@ export interface RecoveredWalContents {
   end: number;
   epoch: number;
   chain: number;
-  /** The newest batch in the active segment, which is the only one whose sync may have failed. */
+  /** The newest batch in the active segment, which is the only batch whose sync may have failed. */
   newest: { offset: number; bytes: Uint8Array };
   /** The unreadable ranges after the last batch in the active segment. They do not matter until they are written. */
   holes: readonly UnreadableRange[];

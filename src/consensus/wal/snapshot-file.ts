@@ -153,8 +153,8 @@ export async function measureSnapshotFile(disk: Disk, path: string): Promise<Sna
 }
 
 /**
- * The number of checksum chains that are tried. After a damaged block, the next checksum may continue from the stored
- * checksum or from that of the block's bytes.
+ * The number of checksum chains that are tried. After a damaged block, the next checksum may continue from the block's
+ * stored checksum or from the checksum computed over its bytes.
  */
 const chainsMax = 2;
 
@@ -267,8 +267,8 @@ export async function mendSnapshotFile(disk: Disk, path: string, facts: Snapshot
 }
 
 /**
- * Reads consecutive blocks with read-ahead. Most blocks are as long as the previous one, so the next ones are read
- * while the caller processes the current one. Those reads run on other threads, which also allocate their memory from
+ * Reads consecutive blocks with read-ahead. Most blocks are as long as the previous block, so the next blocks are read
+ * while the caller processes the current block. Those reads run on other threads, which also allocate their memory from
  * the kernel. A single block of a different length does not change the predicted length.
  */
 class BlockReadAhead {

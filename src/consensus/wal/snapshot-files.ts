@@ -40,7 +40,7 @@ export class WalSnapshotFiles {
     const { disk, directory } = this.#place;
     const name = offer === undefined ? file + temporarySuffix : partialSnapshotName(offer.sha256);
     const temporary = this.#path(name);
-    // Remove partial files of other snapshots, which nobody will offer again once this one exists.
+    // Remove partial files of other snapshots, which no leader will offer again once this snapshot exists.
     for (const other of await disk.list(directory))
       if (isPartialSnapshotName(other) && other !== name) await disk.remove(this.#path(other));
     let isKept = offer !== undefined;

@@ -67,7 +67,7 @@ export interface RecoveredRaftState {
   repairTo?: number;
   /** The highest term that any of the missing entries can have. */
   repairTerm?: number;
-  /** The last entry of a torn final write, found at this start or an earlier one (raft/doubt.ts). */
+  /** The last entry of a torn final write, found at this start or an earlier start (raft/doubt.ts). */
   doubt?: { index: number; term: number };
 }
 
@@ -157,7 +157,7 @@ async function openSound(
   writer.maintain();
   writer.noteStart();
   const { hardState, entries, snapshot } = found;
-  // Save the doubt marker before anything overwrites the torn batch.
+  // Save the torn-write marker file before anything overwrites the torn batch.
   const doubt = await place.safeguards.noteDoubt(place, found);
   if (replaced.length > 0) {
     await writer.removeSnapshots(replaced);
@@ -181,7 +181,7 @@ function segmentBytesFor(space: number): number {
 
 /**
  * Checks that the snapshot file named in the log exists. Other snapshot files are left from an unfinished save: newer
- * ones are removed here, and older ones are returned for the writer to remove.
+ * files are removed here, and older files are returned for the writer to remove.
  */
 async function checkSnapshots(place: WalContext, found: RecoveredWalContents, names: string[]): Promise<string[]> {
   const wanted = found.snapshot;

@@ -323,8 +323,8 @@ export class WalWriter implements Wal {
       const freed = await this.#segments.freeReserve();
       if (freed) this.#place.mark?.('wal: reserve given up for a snapshot');
       if (freed) this.#place.log.warn('the disk is full; the reserve was given up to save a snapshot');
-      // Retry even if nothing was left to free: another part of the same batch, which did not fit, has been rejected by
-      // now.
+      // Retry even if no space was left to free: another part of the same batch, which did not fit, has been rejected
+      // by now.
       return await work();
     }
   }
@@ -350,8 +350,8 @@ export class WalWriter implements Wal {
     if (this.#state.is === 'failed') return;
     this.#state = { is: 'failed', cause };
     this.#place.mark?.('wal: log ended by a failed write or sync');
-    // DISK_LOCKED is not an error: another holder of the disk now writes the log, as after a change of the leader that
-    // held it.
+    // DISK_LOCKED is not reported as an error. It means that another process now holds the disk and writes the log, as
+    // happens when the leader that held the disk is replaced.
     const isTaken = isFault(cause, 'DISK_LOCKED');
     this.#place.log[isTaken ? 'info' : 'error']('the log cannot be written any more', {
       reason: errorMessageOf(cause),

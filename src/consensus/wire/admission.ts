@@ -104,9 +104,9 @@ export function admitPeer(
 }
 
 /**
- * Rejects a second process with the name of a connected peer; the first one stays. If the first answers a ping sent
- * after the second's hello, both are alive at the same time, so the second runs on a copy of the data directory.
- * Faults: WIRE_DUPLICATE, WIRE_REFUSED.
+ * Rejects a second process that has the name of a connected peer; the first process stays connected. If the first
+ * process answers a ping sent after the second's hello, both are alive at the same time, so the second runs on a copy
+ * of the data directory. Faults: WIRE_DUPLICATE, WIRE_REFUSED.
  */
 export function refuseSecondProcess(
   peer: KnownPeer,
@@ -133,8 +133,8 @@ export function refuseSecondProcess(
 }
 
 /**
- * Rejects a group's former leader. Of two leaders, the one with the newer term represents the group. Faults:
- * WIRE_DUPLICATE.
+ * Rejects the former leader of a group of nodes. Of two leaders, the leader with the newer term represents the group.
+ * Faults: WIRE_DUPLICATE.
  */
 function refuseFormerLeader(
   { name, link }: KnownPeer,

@@ -161,8 +161,8 @@ const once = (act: () => void): (() => void) => {
 const retryOf = (word: string): Fault['retry'] => (word === 'later' || word === 'elsewhere' ? word : 'never');
 
 /**
- * Wraps a stream so that the first byte in either direction accepts it. A handler that throws before that rejects the
- * stream with its own fault.
+ * Wraps a stream so that the first byte sent or read in either direction marks it as accepted. A handler that throws
+ * before that rejects the stream with its own fault.
  */
 const acceptedByUse = (stream: ByteStream, accept: () => void): ByteStream => ({
   ...stream,

@@ -14,7 +14,7 @@ import { createPeerLink, type PeerLink } from './peer-link.ts';
 export const CLIENT_ORGANIZATION = 'kontiki:clients';
 /** The maximum number of concurrent client links. Further links are closed. */
 const CLIENT_LINKS_MAX = 256;
-/** The maximum number of one client's requests that are served concurrently. Further ones are rejected. */
+/** The maximum number of one client's requests that are served concurrently. Further requests are rejected. */
 const CLIENT_REQUESTS_MAX = 4096;
 /**
  * How long a client that connects before this node has read its disk is kept waiting. It is shorter than the time after
@@ -96,7 +96,7 @@ export function createClientLinks(options: {
       log,
       hello,
       admit: (other) => admitClient(link, hello, other),
-      onMessage: () => undefined, // One-way messages are only for members, so a client's are dropped unread.
+      onMessage: () => undefined, // One-way messages are only for cluster members, so a client's messages are dropped unread.
       onRequest(method, payload) {
         if (isWithdrawn?.(link.peer.fingerprint ?? '') === true) {
           link.close('the certificate of this client was withdrawn');

@@ -26,14 +26,15 @@ export interface PeerHello {
   /** An id that is new at each start of the process. */
   incarnation: string;
   version: string;
-  /** The number of times that a process has started on this data directory, including this one. */
+  /** The number of times that a process has started on this data directory, including the current start. */
   boots?: number;
   /**
    * The run ids of the directory's most recent starts, oldest first and separated by spaces. This start is the last.
    */
   runs?: string;
   /**
-   * Set if the sender understands a pong with the time of day. Earlier releases close the link when they receive one.
+   * Set if the sender understands a pong with the time of day. Earlier releases close the link when they receive such a
+   * pong.
    */
   clocks?: true;
 }

@@ -6,8 +6,8 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 export const PING_INTERVAL_MS = 1000;
 /**
- * How long a due ping waits for another frame to travel with. Sent alone, pings and their responses cause more than a
- * third of an idle node's wake-ups.
+ * How long a due ping waits to be combined with another outgoing frame. Sent alone, pings and their responses cause
+ * more than a third of an idle node's wake-ups.
  */
 const PING_WAIT_MS = 250;
 /**
@@ -43,7 +43,7 @@ export class LinkHeartbeat {
   #rttMs: number | undefined;
   /** A ring buffer of the latest round-trip times. */
   readonly #tookMs: number[] = [];
-  /** The same round-trip times, minus the time in which this thread was busy and could not see the response. */
+  /** The latest round-trip times, minus the time in which this thread was busy and could not see the response. */
   readonly #waitedMs: number[] = [];
   #answers = 0;
   #late = 0;
@@ -84,7 +84,7 @@ export class LinkHeartbeat {
     this.#timer?.cancel();
   }
 
-  /** Called when a frame is about to be sent, so that a due ping can travel with it. */
+  /** Called when a frame is about to be sent, so that a due ping can be included in it. */
   ride(): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#dueMs - PING_SOON_MS) this.#beat(nowMs);

@@ -27,8 +27,8 @@ import type { Random } from '#src/base/ports/random.ts';
 
 const CONNECT_TIMEOUT_MS = 1500;
 /**
- * The maximum number of links of one kind that a peer may have open here. It needs only one, but abandoned links take
- * `LINK_SILENCE_MAX_MS` to close.
+ * The maximum number of links of one kind that a peer may have open to this node. A peer needs only one link, but
+ * abandoned links take `LINK_SILENCE_MAX_MS` to close.
  */
 export const LINKS_PER_PEER_MAX = 32;
 
@@ -52,8 +52,8 @@ export interface PeerLinkSetOptions {
   /** Called when a process has been admitted. */
   onAdmitted?: (name: NodeName, process: ConnectingProcess) => void;
   /**
-   * If true, each name stands for a group that its leader represents, and `boots` is that leader's term. A process with
-   * a newer term then replaces the connected one, instead of being rejected as a duplicate.
+   * If true, each peer name stands for a group of nodes that its leader represents, and `boots` is that leader's term.
+   * A process with a newer term then replaces the connected process, instead of being rejected as a duplicate.
    */
   areGroups?: boolean;
   /** The timeout for opening a peer link. The default is CONNECT_TIMEOUT_MS. */
@@ -188,9 +188,9 @@ export class PeerLinkSet {
   }
 
   /**
-   * Pings a peer's bulk links. A machine that restarts before its silence is noticed has lost those too. An idle one
-   * would stay here forever: the next stream on it would fail, and those that the peer had dialed would add up to
-   * LINKS_PER_PEER_MAX.
+   * Pings a peer's bulk links, because a peer machine that restarts before it is noticed as unresponsive has lost those
+   * links too. An idle dead link would otherwise stay here forever: the next stream on it would fail, and dead links
+   * that the peer had dialed would accumulate up to LINKS_PER_PEER_MAX.
    */
   #probeBulkLinks(peer: KnownPeer): void {
     void peer.bulk?.then(
@@ -348,7 +348,7 @@ class Dialer {
   }
 
   /**
-   * Schedules a redial after a link closed before both sides had sent their hello. The link counts as never
+   * Schedules a redial after a link closed before both sides had sent their hello. The link is treated as never
    * established, and the other side does not dial again.
    */
   endedUnheard(peer: KnownPeer): void {

@@ -17,7 +17,7 @@ interface AnswersOptions {
   /** The name of the peer. */
   peer: string;
   onRequest: (method: string, payload: unknown) => Promise<unknown>;
-  /** The maximum number of requests that are served concurrently. Further ones are rejected. */
+  /** The maximum number of requests that are served concurrently. Further requests are rejected. */
   servesMax: number;
 }
 

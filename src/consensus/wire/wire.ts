@@ -38,7 +38,7 @@ export interface WireOptions extends PeerLinkSetOptions {
    */
   isWithdrawn?: (fingerprint: string) => boolean;
   listen: { host: string; port: number };
-  /** Handles links that arrive on the same port but do not belong to this wire. */
+  /** Handles links that arrive on the same port but do not belong to this peer network. */
   guests?: GuestServers | undefined;
 }
 
@@ -87,7 +87,7 @@ function stateOf({ name, address, link, isAgent, heardMs }: KnownPeer, nowMs: nu
   };
 }
 
-/** Starts listening and returns a wire that is ready for `setAddress`. Faults: NETWORK_ADDRESS_IN_USE. */
+/** Starts listening and returns the peer network ("wire"), ready for `setAddress`. Faults: NETWORK_ADDRESS_IN_USE. */
 export async function createWire(given: WireOptions): Promise<Wire> {
   const options = { ...given, log: given.log.scope('wire') };
   const { transport, clock, self, isWithdrawn } = options;
@@ -145,7 +145,7 @@ export async function createWire(given: WireOptions): Promise<Wire> {
   };
 }
 
-/** The sending side of the wire. Messages from a node to itself use no link. */
+/** The sending side of the peer network. Messages from a node to itself use no link. */
 function createSender(options: {
   clock: Clock;
   self: NodeName;

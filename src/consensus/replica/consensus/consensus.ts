@@ -29,15 +29,15 @@ import { READ_INDEX_TIMEOUT_MS } from '../settings.ts';
 const LEASE_PAUSE_MS_MAX = 20;
 
 /**
- * The election timeout factor from which a leader counts as busy. It corresponds to working at least half of the time
- * (load-meter.ts).
+ * The election timeout factor from which a leader is considered busy. It corresponds to working at least half of the
+ * time (load-meter.ts).
  */
 const BUSY_TIMEOUTS = 4;
 
 /** The index and term of a proposed entry in the leader's log. The entry is not committed yet. */
 export type ProposedEntryId = { index: number; term: number };
 
-/** The other replica components that this one notifies and queries. */
+/** The other replica components that the Raft driver notifies and queries. */
 interface Parts extends ReplicaContext {
   readonly consensus: RaftDriver;
   readonly state: {
@@ -176,7 +176,7 @@ export class RaftDriver {
    * cluster's.
    */
   propose(command: Uint8Array): ProposedEntryId | undefined {
-    // The only command allowed above the cluster's version is the one that raises the version.
+    // The only command allowed above the cluster's command version is the command that raises the version.
     if (!isSetVersion(command) && command[0]! > this.#parts.members.versions.allowed()) {
       this.#parts.mark('replica: proposal of too high a command version refused');
       return undefined;
@@ -283,8 +283,8 @@ export class RaftDriver {
       for (const { id, index } of ready.reads) this.#readRounds.confirm(id, index);
       for (const to of ready.snapshotsFor) void state.giveSnapshot(to);
       this.#noticeChange();
-      // Applying may wait while this member has new entries to acknowledge, unless a local caller is waiting for the
-      // committed ones.
+      // Applying committed entries may be deferred while this member has new entries to acknowledge, unless a local
+      // caller is waiting for them.
       const mayWait = ready.entries.length > 0 && !writes.busy && !reads.busy;
       if (ready.committed.length > 0) state.applier.enqueue(ready.committed, { mayWait });
     }
@@ -331,7 +331,7 @@ export class RaftDriver {
     return nowMs - this.#leaderHeardMs >= settings.electionMs ? silence : undefined;
   }
 
-  /** Returns why this member has just given up its leader and is requesting votes, for the log message. */
+  /** Returns why this member has just stopped following its leader and is requesting votes, for the log message. */
   #whyLeaderless(): string | undefined {
     const { leader } = this.#seen;
     if (leader === undefined || this.#raft.role !== 'preCandidate') return undefined;
@@ -464,7 +464,8 @@ class ReadRounds {
 
   /**
    * Starts a ReadIndex request; `ask` sends its id to the leader. Every attempt gets a fresh id, so that a late
-   * response to another attempt is never mistaken for the response to this one (docs/developers/raft-traps.md A3.5).
+   * response to another attempt is never mistaken for the response to this attempt (docs/developers/raft-traps.md
+   * A3.5).
    */
   begin(ask: (id: number) => void): Promise<number> {
     const id = ++this.#lastId;

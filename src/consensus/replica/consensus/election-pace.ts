@@ -77,8 +77,8 @@ export class AdaptiveElectionTimeout {
   }
 
   /**
-   * Returns the new election timeout in ticks, or undefined if it is unchanged. Load counts only while there is a
-   * leader, because it does not explain a closed link and must not slow down an election.
+   * Returns the new election timeout in ticks, or undefined if it is unchanged. Load lengthens the timeout only while
+   * there is a leader, because load does not explain a closed link and must not slow down an election.
    */
   adapted(configuration: RaftConfiguration, keyCount: number, hasLeader: boolean): number | undefined {
     const now = this.#clock.monotonicMs();

@@ -1,7 +1,7 @@
 /**
  * Estimates by what factor the current load should lengthen the election timeout. A busy leader stalls for several
  * hundred milliseconds when it also competes for CPUs. Each member measures its own thread, and the leader reports its
- * figure, since it may be the only busy one.
+ * measurement to the followers, since it may be the only busy member.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -9,7 +9,7 @@ import { ELECTION_STRETCH_MAX, type Raft } from '#src/consensus/raft/raft.ts';
 
 /** The channel on which the leader reports its load. Members of earlier releases ignore it. */
 const LOAD_CHANNEL = 'replica.load';
-/** Each such share of the time that the thread is busy adds one election timeout. */
+/** The fraction of busy time on the thread that adds one more election timeout to the wait. */
 const BUSY_SHARE_PER_TIMEOUT = 1 / 8;
 const WINDOW_MS = 500;
 /**
@@ -18,8 +18,8 @@ const WINDOW_MS = 500;
  */
 const HOLD_MS_MIN = 3000;
 /**
- * The time that each busy window adds to the hold time, because the garbage from a long load is collected well after it
- * ends.
+ * The time by which each busy measurement window extends how long a measured load applies, because the garbage from a
+ * long load is collected well after it ends.
  */
 const HOLD_MS_PER_WINDOW = 1000;
 const HOLD_MS_MAX = 60_000;

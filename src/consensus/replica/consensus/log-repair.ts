@@ -1,7 +1,7 @@
 /**
- * Tracks the repair of a log that is damaged, has a torn last write, or has lost entries that its disk had reported as
- * durable. Once the leader has resent the entries, or the doubt about the last write is resolved, the repair marker is
- * removed from the disk.
+ * Tracks the repair of a Raft log that is damaged, has a torn last write, or has lost entries that its disk had
+ * reported as durable. The repair marker is removed from the disk once the leader has resent the entries, or once it is
+ * known that the torn write held no committed entry that is missing.
  */
 import type { LogWriterDependencies } from './log-writes.ts';
 
@@ -21,7 +21,8 @@ export class LogRepair {
   #lostTo: number;
   #doubt: StartupLogDamage['doubt'];
   /**
-   * The last log index when the doubt was resolved. The marker stays on disk until the log is durable up to this index.
+   * The last log index at the time when the torn last write was found to be harmless. The repair marker stays on disk
+   * until the log is durable up to this index.
    */
   #settledAt: number | undefined;
 

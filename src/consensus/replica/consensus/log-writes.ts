@@ -100,7 +100,7 @@ export class RaftLogWriter {
 
   /** Returns true once the write is durable, or false if the replica stopped first. */
   async #write({ id, hardState, entries }: RaftReady, before: Promise<boolean>): Promise<boolean> {
-    // If an earlier write found the disk full, this one waits for it, because the log must not have gaps.
+    // If an earlier write found the disk full, this write waits for it, because the log must not have gaps.
     let waits = this.#diskFull;
     let left = entries;
     for (;;) {

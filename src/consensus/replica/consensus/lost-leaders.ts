@@ -1,6 +1,6 @@
 /**
  * Records the elections that this member has seen, each with the reason why the previous leader was lost. A leadership
- * transfer does not count as a loss, and neither does a leader that makes contact again in the same term.
+ * transfer is not recorded as a loss, and neither is a leader that makes contact again in the same term.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 
@@ -20,7 +20,7 @@ export interface LostLeader {
 
 export class LostLeaders {
   readonly #losses: LostLeader[] = [];
-  /** A loss that no election has followed yet. */
+  /** A loss of the leader that has not been followed by an election yet. */
   #open: { loss: LostLeader; term: number } | undefined;
 
   get all(): readonly LostLeader[] {
@@ -31,7 +31,10 @@ export class LostLeaders {
     this.#open = { loss, term };
   }
 
-  /** Records that a leader of this term is known, which confirms a pending loss if the term is newer. */
+  /**
+   * Records that a leader of this term is known. If the term is newer, this confirms the pending loss of the previous
+   * leader.
+   */
   found(term: number): void {
     if (this.#open !== undefined && term > this.#open.term) this.#losses.push(this.#open.loss);
     if (this.#losses.length > LOSSES_MAX) this.#losses.shift();

@@ -11,13 +11,13 @@ import { TIMER_DELAY_MS_MIN } from '../settings.ts';
 
 type Heartbeat = RaftMessage & { type: 'heartbeat' };
 
-/** How long the fastest members have to respond before the others are asked too. */
+/** How long the fastest members have to confirm a read before the remaining members are asked too. */
 const LATE_MS = 4;
 /** The interval at which all members are asked, to find out which are currently fastest. */
 const RACE_MS = 1000;
 /**
  * The longest time that a member goes without a heartbeat while there are reads, since a regular heartbeat may have
- * been merged into a read round.
+ * been merged into a ReadIndex heartbeat round.
  */
 const SILENCE_MS = 20;
 
@@ -27,19 +27,22 @@ export class ReadHeartbeatRouter {
   readonly #configuration: () => RaftConfiguration;
   readonly #deliver: (to: NodeId, message: RaftMessage) => void;
   #term = 0;
-  /** The number of the newest read round in this term. */
+  /** The number of the newest ReadIndex heartbeat round in this term. */
   #context = 0;
-  /** The last round that was sent to all members to find the fastest. */
+  /** The last heartbeat round that was sent to all members to find the fastest members. */
   #race = { context: 0, atMs: 0 };
-  /** The fastest members in that round. Undefined until a quorum has responded to it. */
+  /**
+   * The members that responded fastest to the last heartbeat round sent to all members. Undefined until a quorum has
+   * responded to it.
+   */
   #quickest: ReadonlySet<NodeId> | undefined;
-  /** The newest round that each member has confirmed. */
+  /** The newest ReadIndex heartbeat round that each member has confirmed. */
   readonly #confirmed = new Map<NodeId, number>();
   /** The time at which a heartbeat was last sent to each member. */
   readonly #sentMs = new Map<NodeId, number>();
   /** The newest held-back heartbeat for each member. */
   readonly #held = new Map<NodeId, Heartbeat>();
-  /** The oldest unconfirmed round for which heartbeats are being held back. */
+  /** The oldest unconfirmed ReadIndex round for which heartbeats are being held back. */
   #waiting = { context: 0, sinceMs: 0 };
   #timer: Timer | undefined;
 
@@ -72,7 +75,7 @@ export class ReadHeartbeatRouter {
     }
   }
 
-  /** Records that a member has confirmed all rounds up to `context`. */
+  /** Records that a member has confirmed all ReadIndex heartbeat rounds up to `context`. */
   answered(from: NodeId, { term, context }: RaftMessage & { type: 'heartbeatReply' }): void {
     if (term !== this.#term) return;
     this.#confirmed.set(from, Math.max(context, this.#confirmed.get(from) ?? 0));
@@ -86,8 +89,8 @@ export class ReadHeartbeatRouter {
   }
 
   /**
-   * Returns true if this heartbeat starts a new read round. A heartbeat with an older round's number is a regular one,
-   * and goes to all members.
+   * Returns true if this heartbeat starts a new ReadIndex round. A heartbeat with an older round's number is a regular
+   * heartbeat, and goes to all members.
    */
   #begins({ term, context }: Heartbeat): boolean {
     if (term !== this.#term) {
@@ -101,7 +104,7 @@ export class ReadHeartbeatRouter {
     return isNew;
   }
 
-  /** Returns true if this round goes to all members, to find the fastest. */
+  /** Returns true if this ReadIndex round is sent to all members, to find the fastest members. */
   #races(nowMs: number): boolean {
     const quickest = this.#quickest;
     if (quickest === undefined) return true;

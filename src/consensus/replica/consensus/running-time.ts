@@ -1,7 +1,7 @@
 /**
  * Measures the time in which this process was able to receive disk completions. A monotonic clock also advances while
- * the process is stopped or its thread is busy. The process cannot receive a completion then, so that time must not
- * count against the disk.
+ * the process is stopped or its thread is busy. The process cannot receive a completion then, so that time must not be
+ * attributed to the disk.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 

@@ -55,7 +55,10 @@ export class RaftTicker {
    * postpones the deadline.
    */
   #owesTick = false;
-  /** True if a late timer has already deferred that tick. The next timer then delivers it, however late it is. */
+  /**
+   * True if a late timer has already deferred the tick that triggers a deadline. The next timer then delivers that
+   * tick, however late it is.
+   */
   #hasWaited = false;
   #running = false;
 
@@ -67,8 +70,8 @@ export class RaftTicker {
     /** Returns true if this member is a leader without other members, so that its heartbeats reach no one. */
     alone: () => boolean;
     /**
-     * Returns true if the next deadline concludes from silence that others have failed, as an election does; a
-     * heartbeat does not.
+     * Returns true if the next deadline is a failure-detection timeout, such as the election timeout, rather than a
+     * heartbeat.
      */
     judges: () => boolean;
     pass: (count: number) => void;
@@ -95,7 +98,7 @@ export class RaftTicker {
     this.#timer?.cancel();
   }
 
-  /** Delivers the elapsed ticks without triggering a deadline. Call it before an input that may postpone one. */
+  /** Delivers the elapsed ticks without triggering a deadline. Call it before an input that may postpone a deadline. */
   catchUp(): void {
     if (this.#running) this.#advance(this.#ticksLeft() - 1);
   }
@@ -147,8 +150,8 @@ export class RaftTicker {
   }
 
   /**
-   * Returns true if the deadline has been postponed, given `ticksLeft` until the next one. The withheld tick is then
-   * discarded.
+   * Returns true if the deadline has been postponed, given `ticksLeft` until the next deadline. The withheld tick is
+   * then discarded.
    */
   isPutOff(ticksLeft: number): boolean {
     return ticksLeft > 1;

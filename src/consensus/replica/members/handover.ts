@@ -84,7 +84,7 @@ export class LeadershipHandover {
     try {
       return await this.#handOver(transfer, { self, before });
     } catch (error) {
-      // Abort only this call's transfer; another call may have started its own.
+      // Abort only the leadership transfer that this call started; another call may have started a different transfer.
       if (this.#transfer === transfer) consensus.drive((raft) => raft.keepLeadership());
       throw error;
     }
@@ -113,7 +113,8 @@ export class LeadershipHandover {
         );
       if (leads && !availability.stays(target)) target = this.#offer(transfer);
       else if (leads && transferee === undefined && to === undefined && !late.has(target)) {
-        // The target's process may be paused or just slow, so keep waiting for it unless there is another candidate.
+        // The transferee's process may be paused or just slow, so keep waiting for it unless another voter could take
+        // over.
         late.add(target);
         if (this.#successor(late) !== undefined) target = this.#offer(transfer);
       }
@@ -141,8 +142,8 @@ export class LeadershipHandover {
   }
 
   /**
-   * Waits for this member's own election to finish. A member that was just asked to take over holds the others' votes,
-   * and if it stopped now there would be no leader for a while.
+   * Waits for this member's own election to finish. A member that was just asked to take over has the other members'
+   * votes, and if it stopped now there would be no leader for a while.
    */
   async #votesCounted(): Promise<void> {
     const { clock, raft, members } = this.#parts;

@@ -325,9 +325,9 @@ class Leadership {
 const STOPPING_CHANNEL = 'replica.stops';
 
 /**
- * Tracks which members could take over leadership: those that are neither shutting down nor disconnected. A leader that
- * shuts down transfers leadership to one of them. When a whole cluster is stopped there is none, and nobody waits for a
- * successor; timeouts alone would reveal that a second later.
+ * Tracks which members could take over leadership: members that are neither shutting down nor disconnected. A leader
+ * that shuts down transfers leadership to such a member. When a whole cluster is stopped there is no such member, so
+ * the leader does not wait for a successor. With timeouts alone it would learn that only a second later.
  */
 class Availability {
   readonly #parts: Parts;

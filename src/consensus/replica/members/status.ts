@@ -50,7 +50,7 @@ export interface ReplicaStatus {
   diverged: boolean;
   /**
    * The reason why this node's log currently accepts no writes. The node cannot keep up, and clients should use another
-   * one. The reason is also among the alarms.
+   * node. The reason is also among the alarms.
    */
   stalled: string | undefined;
   /**

@@ -74,7 +74,8 @@ export class CommandVersionManager {
 
   applied(): void {
     const { commandVersion } = this.#parts.store;
-    // A lowering may still take effect until its index is applied, however long ago it was proposed.
+    // A command that lowers the command version may still take effect until its index is applied, however long ago it
+    // was proposed.
     if (this.#lowering !== undefined && this.#parts.state.applier.appliedIndex >= this.#lowering.index)
       this.#lowering = undefined;
     if (commandVersion === this.#seen) return;

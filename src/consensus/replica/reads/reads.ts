@@ -33,9 +33,9 @@ interface Parts extends ReplicaContext {
 export class ReplicaReader implements StoreReader {
   readonly #parts: Parts;
   readonly #confirmation: Confirmation;
-  /** The reads that have not been assigned to a round yet. */
+  /** The reads that have not been assigned to a ReadIndex request yet. */
   #unasked: Waiting[] = [];
-  /** The reads in a round that the leader has not answered yet. */
+  /** The reads whose ReadIndex request the leader has not answered yet. */
   #asking: Waiting[] = [];
   /** Reads that wait until this node has applied the index that the leader has confirmed. */
   #byIndex: { index: number; readers: Waiting[] }[] = [];
@@ -226,7 +226,10 @@ export class ReplicaReader implements StoreReader {
  * A gap of this length between calls of `note`, which is called every few ticks, means that this process was paused.
  */
 const STOOD_STILL_MS = 1000;
-/** Messages that arrive this soon after a pause were queued during it, so their age is unknown. */
+/**
+ * The time after a process pause in which arriving messages are assumed to have been queued during the pause, so that
+ * their age is unknown.
+ */
 const OLD_NEWS_MS = 100;
 
 /**
@@ -254,7 +257,10 @@ class Confirmation {
     return this.#at === undefined ? undefined : this.#parts.clock.monotonicMs() - this.#at;
   }
 
-  /** Records the last contact while the core still has it; the core forgets it when the leader is lost. */
+  /**
+   * Records the time of the last leader contact while the Raft core still has it; the core forgets it when the leader
+   * is lost.
+   */
   note(): void {
     const now = this.#parts.clock.monotonicMs();
     if (now - this.#notedAt > STOOD_STILL_MS) this.#doubtedTo = now + OLD_NEWS_MS;

@@ -50,7 +50,9 @@ export class StateDivergenceChecker {
    * the new state.
    */
   #generation = 0;
-  /** The hashes that this replica has recently reported, by index. The leader may later declare one of them wrong. */
+  /**
+   * The state hashes that this replica has recently reported, by index. The leader may later declare any of them wrong.
+   */
   #mine = new Map<number, { term: number; hash: string }>();
   #rounds = new Map<number, Round>();
 

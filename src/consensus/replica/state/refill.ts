@@ -37,7 +37,10 @@ export async function readDivergenceMarker(disk: Disk, directory: string): Promi
   return 'says' in note ? note.says.why : 'diverged, and the note of how is damaged';
 }
 
-/** The dependencies of the repair: the state to replace, and the membership, since another member must lead. */
+/**
+ * The dependencies for repairing a diverged state: the state to replace, and the Raft membership, since another member
+ * must be leader.
+ */
 interface Parts extends ReplicaContext {
   readonly state: {
     readonly applier: CommittedEntryApplier;
@@ -72,8 +75,8 @@ export class DivergedStateRepair {
   }
 
   /**
-   * Starts replacing the state, which differs from the majority's as of `index`. Does nothing if a replacement is
-   * already in progress.
+   * Starts replacing this replica's state with the leader's, because it differs from the majority's state as of
+   * `index`. Does nothing if a replacement is already in progress.
    */
   begin(index: number, why: string): void {
     if (this.#reason !== undefined || this.#stopped) return;
@@ -83,7 +86,10 @@ export class DivergedStateRepair {
     void this.#run(index, why);
   }
 
-  /** Removes the marker once a snapshot of the repaired state is on disk and the previous snapshot is gone. */
+  /**
+   * Removes the divergence marker file once a snapshot of the repaired state is on disk and the previous snapshot is
+   * gone.
+   */
   renewed(): void {
     if (this.#reason === undefined) void this.#note(undefined);
   }
@@ -133,8 +139,8 @@ export class DivergedStateRepair {
         reader.push(chunk);
       }
       await acknowledgeSnapshot(stream);
-      // The leader had applied at least as much as this replica, so any entries after the last command in its state are
-      // not commands.
+      // The leader had applied at least as much as this replica. So the entries between the last command in the
+      // leader's state and this replica's applied index contain no commands, and can be skipped.
       index = Math.max(stood, reader.finish().appliedIndex);
     } catch (error) {
       stream.cancel(errorMessageOf(error));
@@ -195,8 +201,8 @@ export class DivergedStateRepair {
         why === undefined ? removeWalMarker(this.#parts.disk, path) : writeWalMarker(this.#parts.disk, path, { why }),
       )
       .catch((error: unknown) => {
-        // This is only a warning. Without the marker, a restart trusts the state until the next comparison; with a
-        // stale marker, it needlessly replaces a correct state.
+        // Only warn if the divergence marker cannot be changed. Without the marker, a restart trusts the state until
+        // the next comparison; with a stale marker, a restart needlessly replaces a correct state.
         this.#parts.log.warn('the note of the diverged state could not be changed', { why: errorMessageOf(error) });
       });
     return this.#noted;

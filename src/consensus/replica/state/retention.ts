@@ -33,7 +33,8 @@ export type RetentionSample = RevisionAtTime & {
 };
 
 /**
- * Adds a sample, unless nothing was written since the last one. The oldest sample is dropped when there are too many.
+ * Adds a sample, unless nothing was written since the last sample. The oldest sample is dropped when there are too
+ * many.
  */
 export function addRetentionSample(samples: RetentionSample[], sample: RetentionSample): void {
   if (samples.at(-1)?.revision === sample.revision) return;
@@ -132,8 +133,8 @@ export class HistoryRetention {
       const isWritten = await this.#write(floors).catch(() => false);
       this.#noting = false;
       this.#failures = isWritten ? 0 : this.#failures + 1;
-      // Eventually compact even without the floors, because memory must stay bounded. Every kind then counts as
-      // written, so its watches expire.
+      // After repeated failures, compact even without the per-kind compaction floors, because memory must stay bounded.
+      // Every kind is then treated as recently written, so watches that resume from a compacted revision expire.
       if (!isWritten && this.#failures < FLOOR_ATTEMPTS_MAX) return;
     }
     this.#parts.consensus.propose(encodeCommand({ version: 1, type: 'compact', revision }));

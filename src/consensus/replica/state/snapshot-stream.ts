@@ -196,8 +196,8 @@ interface Parts extends ReplicaContext {
 }
 
 /**
- * The number of attempts to get a usable snapshot. One that is already being taken may be older than the log in memory,
- * but the next one is not.
+ * The number of attempts to get a usable snapshot. A snapshot that is already being taken may be older than the log in
+ * memory, but the next snapshot is not.
  */
 const SEND_TRIES = 3;
 
@@ -253,7 +253,7 @@ export class RaftSnapshotSender {
       }
       return true;
     } catch (error) {
-      // The snapshot on this disk is damaged, so the next one is taken from the state in memory.
+      // The snapshot on this disk is damaged, so take a new snapshot from the state in memory.
       if (isFault(error, 'WAL_CORRUPT')) state.snapshots.distrustSaved();
       // The core will retry; the member may just be unreachable.
       log.warn('snapshot not sent', { to, why: errorMessageOf(error) });
@@ -382,7 +382,7 @@ export class SnapshotReceiver {
       // A member that is being sent snapshots receives no entries, so no other write would notice that the log has
       // failed.
       if (isFault(error, 'WAL_FAILED')) this.#parts.fail(error);
-      // Record only lasting causes; a broken link is not one.
+      // Record only lasting reasons why a snapshot cannot be installed. A broken link is temporary.
       const why = isFault(error, 'DISK_FULL') ? noRoom(bytes) : whyNever(error);
       if (why !== undefined) this.#untaken = { index: meta.index, why };
       throw error;

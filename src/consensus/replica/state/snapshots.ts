@@ -46,9 +46,9 @@ export class StateSnapshotter {
   /** The size of the last snapshot that was taken or installed. */
   #lastBytes = 0;
   /**
-   * The fraction of the log limit by which the next snapshot comes early. All replicas apply the same entries, so
-   * without this offset they would snapshot at the same time, and a write needs a majority that is not busy with its
-   * disk. Once staggered they stay so, because their limits are equal.
+   * The fraction of the log limit by which this replica takes its next snapshot early. All replicas apply the same
+   * entries, so without this offset they would snapshot at the same time, and a write needs a majority that is not busy
+   * with its disk. Once staggered they stay so, because their limits are equal.
    */
   #earlier: number | undefined;
   /** The time at which `tick` last checked the write volume, and the bytes written by then. */
@@ -165,7 +165,7 @@ export class StateSnapshotter {
     void this.take(SNAPSHOT_IDLE_CHUNK_PAUSE_MS);
   }
 
-  /** Takes a snapshot now, or waits for the one in progress. Resolves once the log has been compacted up to it. */
+  /** Takes a snapshot now, or waits for the snapshot in progress. Resolves once the log has been compacted up to it. */
   take(restMs = SNAPSHOT_CHUNK_PAUSE_MS): Promise<void> {
     this.#taking ??= this.#take(restMs).finally(() => {
       this.#taking = undefined;
@@ -179,7 +179,7 @@ export class StateSnapshotter {
     const { log, store, wal, state, consensus } = this.#parts;
     const meta = this.#metaNow();
     const generation = this.#generation;
-    // The log keeps its existing snapshot if this one is not newer.
+    // The write-ahead log keeps its existing snapshot if the new snapshot is not newer.
     const isNewer = meta.index > wal.snapshotIndex;
     const capture = store.snapshot();
     try {

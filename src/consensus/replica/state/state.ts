@@ -23,7 +23,10 @@ import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } fr
 
 const PURGE_LOOK_MS = 100;
 
-/** The other replica components that this one notifies. Some of its own work is proposed like any caller's write. */
+/**
+ * The other replica components that the state machine notifies. It also proposes some of its own work like any caller's
+ * write.
+ */
 interface Parts extends ReplicaContext {
   readonly consensus: RaftDriver;
   readonly state: ReplicaStateMachine;
@@ -137,7 +140,7 @@ export class ReplicaStateMachine {
     this.checks.tick();
     this.#sessions.tick();
     if (!this.isSaving && this.alarm === undefined) {
-      // The log accepts only a snapshot that is newer than its current one.
+      // The write-ahead log accepts only a snapshot that is newer than its current snapshot.
       const isDue = this.#isSnapshotOwed && this.applier.appliedIndex > wal.snapshotIndex;
       if (isDue) void this.snapshots.take();
       else this.snapshots.tick(nowMs);
@@ -178,7 +181,7 @@ export class ReplicaStateMachine {
     const { wal, clock } = this.#parts;
     if (!(await wal.renewFiles())) return false;
     const { lastIndex } = wal;
-    // The log accepts only a snapshot that is newer than its current one.
+    // The write-ahead log accepts only a snapshot that is newer than its current snapshot.
     const isDue = (): boolean =>
       !this.isSaving && this.applier.appliedIndex >= lastIndex && this.applier.appliedIndex > wal.snapshotIndex;
     while (this.#parts.isRunning && !isDue()) await pause(clock, PURGE_LOOK_MS);
@@ -209,8 +212,8 @@ export class ReplicaStateMachine {
   // ── a state that is not to be trusted ───────────────────────────────────────────────────────
 
   /**
-   * Handles a checksum mismatch in the in-memory state. If there is another voter, its state replaces this one.
-   * Otherwise this node still has its log and last snapshot, which a restart reads again.
+   * Handles a checksum mismatch in the in-memory state. If there is another voter, that voter's state replaces this
+   * node's state. Otherwise this node still has its log and last snapshot, which a restart reads again.
    */
   rotten(fault: Fault): void {
     if (!this.#parts.isRunning) return;
@@ -238,7 +241,7 @@ export class ReplicaStateMachine {
 
   /**
    * Resumes applying after the state was repaired. The snapshot on disk may have been taken from the diverged state, so
-   * a new one is scheduled.
+   * a new snapshot is scheduled.
    */
   soundAgain(): void {
     this.snapshots.distrustSaved();
@@ -270,10 +273,10 @@ export class ReplicaStateMachine {
 const LOOKS = 4;
 
 /**
- * Discards the stored outcomes of abandoned sessions. Each process that has exited leaves a session with up to a
- * thousand outcomes in every member's memory and snapshots. The leader finds unused sessions and moves their window far
- * ahead, with an item that has no transactions. A writer that was merely idle is told that its next sequence number is
- * unknown, and opens a new session.
+ * Discards the stored outcomes of abandoned proposer sessions. Each process that has exited leaves a session with up to
+ * a thousand outcomes in every member's memory and snapshots. The leader finds unused sessions and moves their sequence
+ * window far ahead, with a batch item that has no transactions. A writer that was merely idle gets the outcome
+ * `unknown` for its next sequence number, and opens a new session.
  */
 class SessionSweep {
   readonly #parts: Parts;
@@ -352,7 +355,7 @@ export class LeaseClock {
     this.#lookedAt = now;
     const { leases } = this.#parts.store;
     if (leases.size === 0 && this.#watched.size === 0) return;
-    // Time in which this process was paused does not count, because it could not receive keep-alives. An idle replica
+    // Exclude the time in which this process was paused, because it could not receive keep-alives then. An idle replica
     // may skip one check, which is not a pause.
     const pause = elapsed > 3 * LEASE_EXPIRY_CHECK_MS ? elapsed - LEASE_EXPIRY_CHECK_MS : 0;
     if (pause > 0) this.#parts.mark('replica: pause of the leader not counted against leases');

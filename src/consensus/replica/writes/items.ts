@@ -66,7 +66,7 @@ export class ItemsInFlight {
     return calls.slice(taken);
   }
 
-  /** Returns the large calls that must wait for earlier large ones. Small calls overtake them. */
+  /** Returns the large calls that must wait for earlier large calls. Small calls overtake them. */
   heldBack(calls: readonly ProposeCall[]): ProposeCall[] {
     const large = calls.filter(isLargeProposeCall);
     if (large.length === 0) return large;
@@ -90,8 +90,8 @@ export class ItemsInFlight {
   }
 
   /**
-   * Removes already answered calls from an item that is in no log. A caller that was told that nothing was proposed
-   * must be able to rely on that.
+   * Removes calls that already have a result from a batch item that is in no log. A caller whose error says that
+   * nothing was proposed must be able to rely on that.
    */
   leaveOutSettled(item: InFlightBatchItem): void {
     item.calls = item.calls.filter(({ settled }) => !settled);

@@ -138,7 +138,7 @@ export class ReplicaWriter implements Proposer {
     this.leaderBatch.flush();
   }
 
-  /** Resends the items that were sent to the old leader to the new one. */
+  /** Resends the batch items that were sent to the old leader to the new leader. */
   leaderChanged(): void {
     if (this.#parts.raft.role !== 'leader') this.leaderBatch.reset();
     const { leader } = this.#parts.consensus;
@@ -244,7 +244,7 @@ export class ReplicaWriter implements Proposer {
     const others = due.filter((call) => call.version !== version);
     const same = others.length === 0 ? due : due.filter((call) => call.version === version);
     const left = this.#items.join(session, same);
-    // Alternate the order, so that the version that came last this time comes first next time.
+    // Alternate the order of the command versions, so that the calls that came last this time come first next time.
     this.#waiting = [...this.#items.join(session, others), ...left, ...held];
   }
 
@@ -296,7 +296,8 @@ export class ReplicaWriter implements Proposer {
       return;
     }
     if (outcome.type === 'done') this.#answer(item, outcome.results);
-    // This entry shows that one attempt was not executed, so the outcome is uncertain only if there were more attempts.
+    // This log entry shows that one attempt to send the batch item was not executed, so the outcome is uncertain only
+    // if there were more attempts.
     else this.#sessionLost(item, item.uncertainAttempts > 1);
     if (this.#waiting.length > 0) this.#flushLater();
   }
