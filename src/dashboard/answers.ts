@@ -20,7 +20,7 @@ export interface RecentChange {
   kind: string;
   namespace?: string;
   name: string;
-  /** The text that follows the object's name: "got version 3: nginx:1.27". */
+  /** The description of a recent change, shown after the object's name: "got version 3: nginx:1.27". */
   what: string;
 }
 
@@ -144,7 +144,7 @@ export interface ChangedObject extends ObjectSearchResult {
   more: number;
   /** True if only the object's status changed. */
   isStatus: boolean;
-  /** True if another object created this one, as a Deployment creates its Pods. */
+  /** True if another object created this object, as a Deployment creates its Pods. */
   isOwned: boolean;
   /** The reason why the object's content was not recorded. */
   unkept?: string;
@@ -177,6 +177,6 @@ export interface ChartRepository {
   name: string;
   url: string;
   versions: { version: string; appVersion?: string }[];
-  /** The reason why versions are missing. */
+  /** The reason why the repository's chart versions could not be listed. */
   problem?: string;
 }

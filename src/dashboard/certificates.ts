@@ -38,8 +38,8 @@ type Facts = Pick<ServedCertificate, 'dnsNames' | 'notBeforeMs' | 'notAfterMs'>;
 type Reader = (of: { ingresses: readonly Ingress[]; gateways: readonly Gateway[] }) => Promise<ServedCertificate[]>;
 
 /**
- * `client` may read all Secrets. Only what any TLS client would see is returned, so users need no permission to read the
- * Secret.
+ * Creates the reader of served TLS certificates. `client` may read all Secrets. Only what any TLS client would see is
+ * returned, so users need no permission to read the Secret.
  */
 export function createCertificateReader(of: { client: Client; clock: Clock; crypto: Crypto }): Reader {
   const { client, clock, crypto } = of;
@@ -149,8 +149,8 @@ export const certificateChanges = (served: readonly ServedCertificate[], nowMs: 
   );
 
 /**
- * Event reasons with which a certificate authority or proxy reports a failure. The failure counts until a later Event
- * reports an issued certificate.
+ * The Event reasons with which a certificate authority or proxy reports a failure. The failure is shown until a later
+ * Event reports an issued certificate.
  */
 const REFUSED = ['CertificateFailed', 'CertificateRefused', 'NoAuthority'];
 export const CERTIFICATE_EVENTS: readonly string[] = [...REFUSED, 'CertificateIssued'];

@@ -70,7 +70,7 @@ export interface PageFiles {
 export interface DashboardOptions {
   registry: Registry;
   random: Random;
-  /** Undefined on a node without the page, as in the simulator. */
+  /** The files of the dashboard's web page; undefined on a node without the page, as in the simulator. */
   files: PageFiles | undefined;
   sessions: DashboardSessions;
   objects: OverviewSource;
@@ -84,7 +84,7 @@ export interface DashboardOptions {
   openid?: OpenIdLogin;
   clusters?: ClusterProxy;
   charts?: ChartFetcher;
-  /** Absent on a node that keeps no history. */
+  /** The history of past object versions; absent on a node that keeps no history. */
   past?: ObjectHistory | undefined;
 }
 
@@ -117,8 +117,8 @@ export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
   const turns = new DashboardRequestLimiter();
 
   /**
-   * A forwarded port needs a session that it can check on later requests, so a user who authenticated with a
-   * certificate gets a session for it.
+   * Opens a port forward. A forwarded port needs a dashboard session that it can check on later requests, so a user who
+   * authenticated with a certificate gets a session for it.
    */
   async function openPortForward({ request, identity, query }: RouteCall): Promise<unknown> {
     const [namespace = '', name = ''] = valuesIn(query, 'namespace', 'pod');
@@ -153,7 +153,7 @@ export function createDashboard(options: DashboardOptions): NodeHttpRoute[] {
     response.head(200, {
       ...pageHeaders(nonce),
       'content-type': type,
-      // The names of all other files change with their content, so browsers may cache them.
+      // Browsers may cache every file except the HTML page, because the names of those files change with their content.
       'cache-control': name === PAGE ? 'no-store' : 'public, max-age=31536000, immutable',
       ...(file.isBrotli ? { 'content-encoding': 'br', vary: 'accept-encoding' } : {}),
     });
@@ -263,7 +263,7 @@ function pageHeaders(nonce: string): Record<string, string> {
   const policy = [
     "default-src 'none'",
     "script-src 'self'",
-    // The terminal creates styles while it runs.
+    // Allow styles with the nonce, because the web terminal creates styles at run time.
     `style-src 'self' 'nonce-${nonce}'`,
     "img-src 'self' data:",
     "font-src 'self'",

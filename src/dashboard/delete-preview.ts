@@ -27,7 +27,8 @@ export async function countDependents(
   for (const kind of ownedKinds(registry)) {
     if (namespace !== '' && !kind.namespaced) continue;
     const found = await lists.read(kind);
-    // Most objects have no owner. List items do not name their kind.
+    // Skip objects without an owner, which are the majority. Add the kind to the rest, because list items do not
+    // include it.
     for (const object of found)
       if (object.metadata?.ownerReferences?.length) objects.push({ kind: kind.kind, metadata: object.metadata });
   }

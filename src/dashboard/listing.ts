@@ -5,8 +5,8 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
 /**
- * Like `createListChecker`, but first queries the authorization webhook for all namespaces and, if that is denied, for the
- * given one.
+ * Like `createListChecker`, but first queries the authorization webhook for all namespaces and, if that is denied, for
+ * the given namespace.
  */
 export async function listCheckerWithWebhook(
   registry: Registry,

@@ -31,7 +31,7 @@ export function createUserLister(registry: Registry, identity: Identity, namespa
       if (kind === undefined) return [];
       const place = kind.namespaced && namespace !== '' ? { namespace } : {};
       try {
-        // The node's local state is as fresh as a watch would be.
+        // Read from the node's local state, which is as fresh as a watch would be.
         const list = () => client.list<T>(kind, { ...place, resourceVersion: '0', isLean: true });
         return (await withWebhookAuthorization(registry, list)).items;
       } catch (error) {

@@ -60,7 +60,7 @@ export function findObjectIssues(
     ...findCertificateIssues(certificates, events, nowMs),
   ];
   const rank = ({ severity, kind }: ObjectIssue): number => (severity === 'bad' ? 0 : 2) + (kind === 'Node' ? 0 : 1);
-  // A node's problem is bounded already, and the command that helps comes late in its text.
+  // Do not truncate a node's problem: its length is already limited, and the helpful command is at the end of its text.
   const bounded = (one: ObjectIssue): ObjectIssue =>
     one.state === 'Problem' ? one : { ...one, reason: shortened(one.reason) };
   return all.map(bounded).toSorted((a, b) => rank(a) - rank(b) || b.sinceMs - a.sinceMs);

@@ -249,7 +249,7 @@ export function createBrowserPortForwards(of: {
       });
     if (of.ports === undefined) return await serve(0);
     for (const port of of.ports) {
-      const server = await serve(port).catch(() => undefined); // Listening fails if this node or another one already uses the port; then the next port is tried.
+      const server = await serve(port).catch(() => undefined); // Listening fails if this node or another node already uses the port; then the next port is tried.
       if (server !== undefined) return server;
     }
     throw new ApiError(

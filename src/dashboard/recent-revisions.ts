@@ -9,7 +9,7 @@ export interface RecentRevisionSources {
   clock: Clock;
   /** Recent revisions with their monotonic times in milliseconds, the oldest first. */
   moments: () => readonly { atMs: number; revision: number }[];
-  /** The store no longer has the objects of revisions older than this one. */
+  /** Returns the store's compacted revision. The objects of older revisions can no longer be read. */
   compactedRevision: () => number;
 }
 

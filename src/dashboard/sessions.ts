@@ -38,7 +38,7 @@ export interface IssuedSessionToken {
 export interface DashboardSessions {
   /** Issues a login to the owner of a client certificate. @throws ApiError 401 without a certificate. */
   login(request: HttpRequest): Promise<IssuedSessionToken>;
-  /** Issues a login to an OpenID user. The resulting session expires with the ID token, at `untilMs`. */
+  /** Issues a login token to an OpenID user. The resulting session expires with the ID token, at `untilMs`. */
   loginOf(identity: Identity, untilMs: number): Promise<IssuedSessionToken>;
   /** Exchanges a login for a session. @throws ApiError 401 if the login has expired or was already used. */
   open(login: string): Promise<IssuedSessionToken>;
@@ -59,8 +59,8 @@ export function createDashboardSessions(of: {
   const { clock, random, registry } = of;
   const usedHere = new BoundedCache<string, true>({ bytesMax: USED_BYTES_MAX });
   /**
-   * Marks a login as used. Without a leader nothing can be written, yet that is when users need the dashboard most, so
-   * a login can then be used once on each node.
+   * Marks a dashboard login token as used. Without a leader nothing can be written, yet that is when users need the
+   * dashboard most, so a login token can then be used once on each node.
    */
   async function isFirstUse(login: DashboardUser): Promise<boolean> {
     if (usedHere.get(login.id)) return false;

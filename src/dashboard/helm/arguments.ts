@@ -76,7 +76,7 @@ export const goStringSlice = (items: readonly string[]): TemplateValue => withGo
 export const isNil = (value: TemplateValue): boolean =>
   value === undefined || (typeof value === 'object' && GO_TYPES.get(value)?.isNil === true);
 
-/** Accepts only a value that contains no structs, because Go prints and compares their private fields. */
+/** Accepts only a value that contains no Go structs, because Go prints and compares the private fields of a struct. */
 export function plainDataArg(value: TemplateValue): TemplateValue {
   if (value instanceof GoStruct)
     return value.text === '' || value instanceof GoByteSlice ? failUnsupported('this object here') : value;

@@ -203,7 +203,7 @@ function coalesced(chart: Chart, own: ChartFields, keepsNull: boolean): ChartFie
   const values = { ...chart.values, ...own };
   for (const [name, its] of Object.entries(chart.values)) {
     const mine = own[name];
-    // A null also has to remove what the subchart itself sets.
+    // A null value must also remove the value that the subchart itself sets.
     const isSubchart = chart.dependencies.some(({ metadata }) => metadata.name === name);
     if (mine === null && !keepsNull) delete values[name];
     else if (isRecord(mine) && isRecord(its)) values[name] = over(mine, its, keepsNull || isSubchart);
@@ -214,7 +214,7 @@ function coalesced(chart: Chart, own: ChartFields, keepsNull: boolean): ChartFie
     if (!isRecord(given)) throw new ChartProblem(`the value ${name} must be a map, because a subchart has that name`);
     values[name] = coalesced(part, withGlobals(given, values), keepsNull);
   }
-  // The values are deep-copied because templates can modify maps, so no two charts may share one.
+  // The values are deep-copied because templates can modify maps, so no two charts may share a map.
   return JSON.parse(JSON.stringify(values)) as ChartFields;
 }
 
@@ -229,7 +229,7 @@ function withGlobals(own: ChartFields, parent: ChartFields): ChartFields {
   return { ...own, [GLOBAL]: over(Object.fromEntries(fitting), inner, true) };
 }
 
-/** Helm adds the defaults of subcharts to those of a chart that lists dependencies. */
+/** Adds the default values of subcharts to the defaults of a chart that lists dependencies, as Helm does. */
 function withDefaults(chart: Chart): Chart {
   const whole = { ...chart, dependencies: chart.dependencies.map(withDefaults) };
   return dependenciesOf(chart).length === 0 ? whole : { ...whole, values: coalesced(whole, {}, true) };

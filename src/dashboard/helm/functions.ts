@@ -212,8 +212,8 @@ const ALL: TemplateFunctions = {
 };
 
 /**
- * Functions that also have a `must…` variant. In Helm that variant fails where the plain one returns nothing; here both
- * fail.
+ * The template functions that also have a `must…` variant. In Helm that variant fails where the plain function returns
+ * nothing; here both fail.
  */
 const STRICT =
   /^(regex(?!Quote)|(toJson|toRawJson|toPrettyJson|toYaml|fromJson|first|last|rest|initial|append|push|prepend|reverse|uniq|without|has|compact|slice|chunk|merge|mergeOverwrite|deepCopy)$)/;

@@ -1,13 +1,13 @@
 /**
- * The check before an upgrade: the installed revision is rendered again from Helm's record of it. If the result differs from the manifest
- * that Helm stored, this renderer cannot be trusted with the chart.
+ * Verifies the renderer before a Helm upgrade, by rendering the installed revision again from Helm's release record. If
+ * the result differs from the manifest that Helm stored, this renderer cannot be trusted with the chart.
  */
 import { ChartProblem, applyChartValues, type Chart, type ChartFile, type ChartFields } from './chart.ts';
 import { renderChart, type HelmTargetCluster } from './render.ts';
 
 type Packed = readonly { name: string; data?: string | null }[] | null;
 
-/** The parts of Helm's record that rendering needs. */
+/** The parts of Helm's release record that rendering needs. */
 export interface InstalledRelease {
   name: string;
   namespace: string;
@@ -41,7 +41,8 @@ export async function checkReleaseReproducible(
     return linesOf(manifest, isCompared);
   };
   let difference: string | undefined;
-  // A rollback copies the manifest of an earlier revision, which may have been the installation.
+  // A rollback copies the manifest of an earlier revision, which may have been rendered as an install rather than an
+  // upgrade.
   const isRollback = installed.info.description?.startsWith('Rollback') === true;
   try {
     for (const isInstall of isRollback ? [true, false] : [installed.info.description === 'Install complete']) {
@@ -80,7 +81,8 @@ function chartOf(
   const locked = (chart.lock as { dependencies?: Dependency[] } | null | undefined)?.dependencies ?? [];
   const wanted = (next.metadata['dependencies'] ?? []) as Dependency[];
   const unchanged = new Set<string>();
-  // Helm has replaced the name of a dependency by its alias, and has left out those that are disabled.
+  // In its release record, Helm has replaced each dependency's name by its alias, and has left out disabled
+  // dependencies.
   const dependencies = (metadata.dependencies ?? []).flatMap((one): Dependency[] => {
     const shown = one.alias || (one.name ?? '');
     const name = wanted.find(({ alias }) => alias === shown)?.name ?? one.name;

@@ -182,7 +182,7 @@ function templatesOf({ chart, values, release, cluster }: RenderRequest): Templa
     },
   };
   const all: Template[] = [];
-  // A chart and its subcharts share their maps of values, so that a `set` in one shows in the other.
+  // A chart and its subcharts share their maps of values, so that a `set` in one chart is visible in the others.
   const add = (one: Chart, own: ValueMap, path: string): { [name: string]: TemplateValue } => {
     const parts: { [name: string]: TemplateValue } = {};
     const data: { [name: string]: TemplateValue } = {
@@ -258,7 +258,7 @@ function filesData(files: readonly (readonly [name: string, content: GoByteSlice
     const byName = Object.fromEntries(
       files.map(([name, content]) => [name.split('/').at(-1) ?? '', encode(content.string)]),
     );
-    // Among files with the same name, Helm keeps a random one.
+    // If several files have the same name, Helm keeps a random file among them.
     return Object.keys(byName).length === files.length
       ? toYaml(byName)
       : failUnsupported('files with the same name in one map');

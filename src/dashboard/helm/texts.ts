@@ -64,7 +64,7 @@ function words(text: string): string[] {
 }
 export const capitalizeWord = (word: string): string => word.charAt(0).toUpperCase() + word.slice(1);
 
-/** As in Go, an empty match directly after another match does not count. */
+/** Finds the matches of a pattern. As in Go, an empty match directly after another match is ignored. */
 function matches(pattern: string, text: string, most = -1): RegexpMatch[] {
   const regexp = compileRegexp(pattern);
   const found: RegexpMatch[] = [];

@@ -41,7 +41,7 @@ export interface ExternalRoute {
   trouble?: string;
 }
 
-/** One side of a connection. */
+/** The sending or receiving side of the traffic that a NetworkPolicy rule allows. */
 export interface TrafficPeer {
   /** A description of the rule's selector: 'everybody', 'Pods app=web in namespaces team=shop', '10.0.0.0/8'. */
   text: string;

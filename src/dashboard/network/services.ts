@@ -12,7 +12,7 @@ const ENDPOINTS_MAX = 20;
 export function summarizeServices(of: {
   services: readonly Service[];
   slices: readonly EndpointSlice[];
-  /** Undefined if the user may not see all the Pods that the Services could select. */
+  /** The Pods that the Services could select; undefined if the user may not see all of them. */
   pods: readonly Pod[] | undefined;
 }): ServiceSummary[] {
   const slicesOf = Map.groupBy(

@@ -253,8 +253,8 @@ function changeOf(
   const before = within(life, pastOf(kind, one.before));
   const after = within(life, one.after === undefined ? presentOf(kind, view.get(one.key)) : pastOf(kind, one.after));
   const unkept = one.before.unkept ?? one.after?.unkept;
-  // Without a version from the current namespace's lifetime, even the object's name may come from an earlier namespace
-  // of the same name.
+  // If no version of the object dates from the current namespace's lifetime, omit it: even its name may come from an
+  // earlier namespace of the same name.
   if (life !== undefined && before === undefined && after === undefined && one.firstMs < life.ownSinceMs)
     return undefined;
   if (before === undefined && after === undefined && unkept === undefined) return 'passed';
@@ -330,7 +330,10 @@ export interface FieldChanges {
   isStatus: boolean;
 }
 
-/** `entries` are the keys of a Secret whose values changed; the values themselves are not recorded. */
+/**
+ * Lists the fields in which two versions of an object differ. `entries` are the keys of a Secret whose values changed;
+ * the values themselves are not recorded.
+ */
 export function diffObjectFields(before: KubeObject, after: KubeObject, entries: readonly string[] = []): FieldChanges {
   const found: ChangedField[] = entries.map((name) => ({ path: `data.${name}` }));
   compare(before, after, '', found);

@@ -1,8 +1,8 @@
 /**
  * Sends the previous version of each changed object to this node's telemetry process (src/telemetry/objects/). Writes
- * are not slowed down: every few seconds the changes are read from the store's own history, and only the first of
- * several changes to an object counts. After a restart the recorder resumes where it stopped. If the store has
- * compacted changes that were not sent, the history starts over, and other nodes then have a longer one.
+ * are not slowed down: every few seconds the changes are read from the store's own history, and of several changes to
+ * an object only the first is sent. After a restart the recorder resumes where it stopped. If the store has compacted
+ * changes that were not sent, this node's object history starts over, and other nodes then have a longer history.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -24,12 +24,15 @@ import type {
 const EVERY_MS = 5_000;
 /** How often the recorder reports that nothing has changed. An idle cluster only renews Leases. */
 const CALM_MS = 30_000;
-/** A busy store compacts its history sooner, so it is read more often. */
+/** The shorter interval at which a busy store's history is read, because such a store compacts its history sooner. */
 const BUSY_EVERY_MS = 1_000;
 const BUSY_CHANGES = 2_000;
 /** Yields to other work after this many bytes of objects. */
 const SLICE_BYTES = 256 * 1024;
-/** The size limit of one message, and of all messages of one round. Beyond it, only the fact of a change is sent. */
+/**
+ * The size limit of one message, and of all messages of one recording pass. Beyond it, only the fact that an object
+ * changed is sent.
+ */
 const MESSAGE_CHARS_MAX = 1024 * 1024;
 const ROUND_CHARS_MAX = 16 * 1024 * 1024;
 const QUEUE_BYTES_MAX = 8 * 1024 * 1024;
@@ -74,7 +77,7 @@ export function createHistoryRecorder({
   moments,
   ask,
 }: HistoryRecorderOptions): ObjectHistoryRecorder {
-  /** The round in progress. A caller that arrives during it waits for the next round. */
+  /** The recording pass in progress. A caller that arrives during it waits for the next pass. */
   let running: Promise<number> | undefined;
   /** The revision up to which all changes have been sent; undefined until the telemetry process has been queried. */
   let known: number | undefined;
@@ -165,7 +168,7 @@ async function changesIn(
   { from, until }: { from: number; until: number },
   slices: TimeSlicer,
 ): Promise<Map<string, Change>> {
-  // All events are taken before the first pause, in which later ones would arrive.
+  // Collect all watch events before first yielding to the event loop, since later events would arrive during the pause.
   const events: StoreEvent[] = [];
   const watch = view.watch({ ...ALL, afterRevision: from, queueBytesMax: QUEUE_BYTES_MAX });
   try {
