@@ -11,7 +11,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
  */
 const timeoutMsMax = 2_147_483_647;
 
-/** The maximum number of callback rounds at the end of an event-loop turn before I/O is polled again. */
+/** The maximum number of passes over the end-of-turn callbacks before I/O is polled again. */
 const settleRoundsMax = 8;
 
 /**
@@ -41,8 +41,8 @@ export const unrefClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
 };
 
 /**
- * The range of delays that are coalesced, which covers periodic timers. Shorter delays wait for something specific, and
- * longer ones cost nothing.
+ * The range of timer delays that are coalesced, which covers periodic timers. A shorter delay waits for something
+ * specific, and a longer delay costs nothing.
  */
 const SHARED_MS = { min: 250, max: 60_000 };
 
@@ -124,8 +124,8 @@ function afterPromises(then: () => void): void {
 
 const LAG_MS = 30_000;
 /**
- * The largest timer delay since `sinceMs`, and in the interval before it. Other work blocked the event loop for that
- * long.
+ * The largest timer delay since `sinceMs`, and the largest in the interval before it. Other work blocked the event loop
+ * for that long.
  */
 const lag = { sinceMs: 0, mostMs: 0, beforeMs: 0 };
 

@@ -9,9 +9,9 @@ import { onChildEnd } from '#src/base/child-process.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 
 /**
- * V8 flags that keep a helper process small: it has few long-lived objects, and idle memory still counts. Making V8
- * optimize functions earlier or later (`--invocation-count-for-…`, `--always-sparkplug`, `--no-use-osr`) makes no
- * difference to the first metrics query.
+ * V8 flags that keep a helper process small: it has few long-lived objects, and its memory matters even when it is
+ * idle. Making V8 optimize functions earlier or later (`--invocation-count-for-…`, `--always-sparkplug`,
+ * `--no-use-osr`) makes no difference to the first metrics query.
  */
 const COMPANION_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
 /** V8 flags for busy helper processes: the same semi-space sizes as a node. */

@@ -64,7 +64,9 @@ export function createContainerLogs(options: {
   let isKnown = false;
   const once = createOnce(log);
 
-  /** A container whose log file does not exist yet is linked at the next check. */
+  /**
+   * Links each container's current log file. A container whose log file does not exist yet is linked at the next check.
+   */
   const follow = (): void => {
     for (const [name, path] of files)
       once('the log of a container has no place among those of its node', () => giveName(path, join(directory, name)));

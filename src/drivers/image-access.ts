@@ -43,9 +43,9 @@ export interface ImageAccess {
     before: string | undefined,
     pull: () => Promise<T>,
   ): Promise<T>;
-  /** Opens an image to everyone, because the machine's owner has loaded it again. */
+  /** Allows everyone to use an image, because the machine's owner has loaded it again. */
   open(present: PresentImage): void;
-  /** Returns true if it is time to call `keepOnly` with the images that exist. */
+  /** Returns true if so many images are recorded that `keepOnly` should be called to drop the deleted ones. */
   isFull(): boolean;
   /** Forgets all images that the engine no longer has. */
   keepOnly(imageIds: ReadonlySet<string>): void;
@@ -97,7 +97,10 @@ const isAllowed = (image: string, allowlist: readonly string[] = []): boolean =>
   );
 };
 
-/** `directory` is the node's `runtime` folder; without it the records are kept only in memory. */
+/**
+ * Creates the image access records. `directory` is the node's `runtime` folder; without it the records are kept only in
+ * memory.
+ */
 export function createImageAccess(
   directory: string | undefined,
   { policy, allowlist }: ImageVerification = { policy: 'NeverVerifyPreloadedImages' },
@@ -230,7 +233,7 @@ function createNeighbours(directory: string | undefined): () => Notes[] {
       if (known?.changed !== changed) kept.set(file, (known = { changed, notes: readNotes(file) }));
       return known.notes;
     } catch {
-      return undefined; // That node has pulled nothing, or no longer exists.
+      return undefined; // The neighbouring node has pulled no image, or no longer exists.
     }
   };
   return () => {

@@ -1,7 +1,8 @@
 /**
- * The LastingRelay port. A node that stops gives its listening sockets and its connections to a small process, the stand-in. The next
- * node takes the listening sockets from it, in the same way as one Ingress proxy from another. So the ports never close, and no process
- * takes memory between two restarts.
+ * Implements the LastingRelay port, whose listening ports stay open while the node restarts. A stopping node passes its
+ * listening sockets and connections to a small temporary process, the stand-in. The next node process takes the
+ * listening sockets over from it, as one Ingress proxy does from another. So no extra process uses memory between
+ * restarts.
  * Read next: relay-stand-in.ts, socket-handover.ts.
  */
 import { spawn } from 'node:child_process';
@@ -20,7 +21,7 @@ import type { InheritedSide, StandInOrder } from './relay-stand-in.ts';
 import { createRelayServer, type RelayedSide, type RelayServer } from './relay.ts';
 import { descriptorOf, socketHandover } from './socket-handover.ts';
 
-/** After standard input, output and error. */
+/** The first file descriptor after stdin, stdout and stderr. */
 const FIRST_DESCRIPTOR = 3;
 const ERROR_CHARS_MAX = 500;
 
@@ -29,7 +30,7 @@ interface OpenPort extends RelayedPort {
   relay: RelayServer;
 }
 
-/** `directory` is the node's data directory. */
+/** Creates the relay whose ports stay open while the node restarts. `directory` is the node's data directory. */
 export function createLastingRelay(directory: string): LastingRelay {
   const handoverPath = resolve(directory, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET);
   return {
@@ -67,7 +68,10 @@ export function createLastingRelay(directory: string): LastingRelay {
   };
 }
 
-/** Resolves when a successor can take the ports from the stand-in. */
+/**
+ * Starts the stand-in process that relays during a restart. Resolves when the next node process can take the ports over
+ * from it.
+ */
 async function startStandIn(open: readonly OpenPort[], handoverPath: string): Promise<void> {
   mkdirSync(dirname(handoverPath), { recursive: true, mode: 0o700 });
   const descriptors: number[] = [];
@@ -94,12 +98,12 @@ async function startStandIn(open: readonly OpenPort[], handoverPath: string): Pr
   const child = spawn(process.execPath, [...LOW_MEMORY_V8_FLAGS, main, 'ingress-relay'], {
     stdio: ['pipe', 'pipe', 'pipe', ...descriptors],
     detached: true,
-    // A supervisor's socket is the node's alone.
+    // The supervisor's notification socket is for the node only, so the child process does not inherit it.
     env: { ...process.env, NOTIFY_SOCKET: undefined, NODE_OPTIONS: undefined },
   });
   for (const socket of sockets) socket.destroy();
   for (const { relay } of open) relay.close();
-  // A node that stops has lowered its own priority.
+  // The child's priority is reset to normal, because it inherits the lowered priority of the stopping node.
   setNiceness(child.pid, constants.priority.PRIORITY_NORMAL);
   child.unref();
   await new Promise((ready, fail) => {
@@ -107,6 +111,6 @@ async function startStandIn(open: readonly OpenPort[], handoverPath: string): Pr
       fail(new Error(`the stand-in has exited: ${message || status}`)),
     );
     child.stdout?.once('data', ready);
-    child.stdin?.on('error', () => undefined).end(JSON.stringify(order)); // Its exit is reported above.
+    child.stdin?.on('error', () => undefined).end(JSON.stringify(order)); // Errors on stdin are ignored, because the child's exit is reported above.
   });
 }

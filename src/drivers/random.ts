@@ -4,8 +4,8 @@ import { assert } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 
 /**
- * Requests this short are too small for secrets and are served from a pool, because a system call for the five bytes of
- * a name costs more than writing the name.
+ * Requests for at most this many random bytes are too short to be secrets and are served from a pool. A system call for
+ * a name's five random bytes would cost more than writing the name.
  */
 const SHORT_BYTES = 8;
 const POOL_BYTES = 4096;

@@ -7,19 +7,28 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createRelayServer, type RelayedSide } from './relay.ts';
 import { socketHandover } from './socket-handover.ts';
 
-/** The stand-in learns of no change among the targets, so it closes the ports after this time. `kontiki upgrade` waits as long. */
+/**
+ * The stand-in process closes the ports after this time, because it receives no updates to the list of targets.
+ * `kontiki upgrade` waits equally long.
+ */
 const ALONE_MS_MAX = 120_000;
-/** The relay cannot see where a request ends, so it waits for client or server to close each connection. */
+/**
+ * The maximum time to wait for the client or server to close each connection, since the relay cannot see where a
+ * request ends.
+ */
 const CONNECTIONS_MS_MAX = 3_600_000;
 const POLL_MS = 250;
 
 export interface InheritedSide {
   fd: number;
-  /** Base64. */
+  /** The bytes that were read but not yet forwarded, in base64. */
   unsent: string;
 }
 
-/** What the node sends to the standard input, as JSON. After an upgrade of the Debian package, the next release reads it. */
+/**
+ * The JSON message that the node writes to the stand-in process's stdin. After an upgrade of the Debian package, the
+ * reader is the next release.
+ */
 export interface StandInOrder {
   handoverPath: string;
   nodePid: number;
@@ -32,8 +41,9 @@ export interface StandInOrder {
 }
 
 /**
- * Resolves when the ports are handed over or closed, and the connections have ended. `onReady` is called when a successor can take the
- * ports. `unwanted` resolves when none will.
+ * Runs the stand-in relay, and resolves when its ports are handed over or closed and its connections have ended.
+ * `onReady` is called when a successor process can take over the ports. `unwanted` resolves when no successor will
+ * come.
  */
 export async function runRelayStandIn(
   { handoverPath, ports }: StandInOrder,
@@ -59,7 +69,7 @@ export async function runRelayStandIn(
   await Promise.race([unwanted, waitWhile(() => offer.isOpen(), ALONE_MS_MAX)]);
   offer.close();
   closePorts();
-  // `kontiki uninstall` removes the folder.
+  // The stand-in is no longer needed once `kontiki uninstall` has removed the folder.
   const isNeeded = (): boolean =>
     existsSync(dirname(handoverPath)) && open.some(({ relay }) => relay.connectionCount > 0);
   await waitWhile(isNeeded, CONNECTIONS_MS_MAX);

@@ -19,17 +19,20 @@ export interface RelayedSide {
 
 export interface RelayedConnection {
   client: RelayedSide;
-  /** Absent while the targets are being dialed. */
+  /** The server side of the connection; absent while the targets are being dialled. */
   server?: RelayedSide & { target: string };
 }
 
 export interface RelayServer {
-  /** It does not listen yet. */
+  /** The relay's TCP server, which is not yet listening when it is returned. */
   readonly listener: Server;
   readonly connectionCount: number;
-  /** Continues a connection that another process has relayed. */
+  /** Takes over a connection that another process was relaying. */
   adopt(connection: RelayedConnection): void;
-  /** Stops copying. The caller passes the sockets on and destroys them in the same turn of the event loop, or bytes are lost. */
+  /**
+   * Stops relaying and returns the open connections. The caller must hand over the sockets and destroy them in the same
+   * event-loop turn, or bytes are lost.
+   */
   freeze(): RelayedConnection[];
   close(): void;
 }
@@ -47,9 +50,9 @@ export function createTcpRelay(): TcpRelay {
   };
 }
 
-/** Clients wait until `targetsKnown` has resolved. */
+/** Creates a TCP relay server. Accepted clients wait until `targetsKnown` has resolved. */
 export function createRelayServer(targets: () => readonly string[], targetsKnown?: Promise<void>): RelayServer {
-  /** By the sockets of clients. */
+  /** The open connections, keyed by client socket. */
   const open = new Map<Socket, { target?: string; freeze: () => RelayedConnection }>();
 
   function join(client: Socket, server: Socket, target: string): void {
@@ -65,7 +68,7 @@ export function createRelayServer(targets: () => readonly string[], targetsKnown
     open.set(client, { target, freeze });
   }
 
-  /** Joins the client with the first target that takes the connection. */
+  /** Connects the client to the first target that accepts the connection. */
   async function passOn(client: Socket): Promise<void> {
     await targetsKnown;
     for (const target of targets()) {
@@ -138,7 +141,7 @@ function copy(from: Socket, to: Socket): () => Buffer {
   else from.once('end', () => to.end());
   return () => {
     from.off('data', write);
-    // Node does not document this member.
+    // `_handle.writeQueueSize` is an undocumented Node field.
     const queued = (to as unknown as { _handle?: { writeQueueSize: number } | null })._handle?.writeQueueSize ?? 0;
     return Buffer.concat([last.subarray(last.length - queued), bufferedIn(from)]);
   };

@@ -16,8 +16,8 @@ import { createProcessRuntime } from './process/process.ts';
 
 export interface RuntimeChoice {
   /**
-   * The requested runtime. `auto` means the one that the node used before; on the first start it means docker if the
-   * engine responds within three seconds, otherwise process.
+   * The requested runtime. `auto` selects the runtime that the node used before. On the first start, it selects
+   * `docker` if the engine responds within three seconds, otherwise `process`.
    */
   wanted: 'auto' | 'docker' | 'containerd' | 'process';
   node: string;
@@ -27,7 +27,7 @@ export interface RuntimeChoice {
    * True if the data plane can connect network namespaces, which needs root; otherwise the engine assigns addresses.
    */
   routed: boolean;
-  /** The hostPort rules of that data plane. */
+  /** The hostPort rules of the data plane that connects the Pods. */
   hostPorts?: HostPortRules | undefined;
   imageVerification?: ImageVerification | undefined;
   clock: Clock;

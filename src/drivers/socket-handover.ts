@@ -44,7 +44,7 @@ export const socketHandover: SocketHandover<Server> = {
   async offer(path, { sockets, taken }) {
     rmSync(path, { force: true });
     const server = createServer({ pauseOnConnect: true }, (successor) => {
-      successor.on('error', () => undefined); // The successor has disconnected; the sockets are given up anyway.
+      successor.on('error', () => undefined); // An error means that the successor process has disconnected. The sockets are released anyway.
       try {
         send(successor, sockets());
       } catch {
@@ -56,7 +56,7 @@ export const socketHandover: SocketHandover<Server> = {
     });
     server.listen(await shortenSocketPath(path));
     await once(server, 'listening');
-    // A failed accept loses one successor, and must not crash this process.
+    // An accept error is ignored: it affects only one successor's connection, and must not crash this process.
     server.on('error', () => undefined).unref();
     return { isOpen: () => server.listening && existsSync(path), close: () => void server.close() };
   },

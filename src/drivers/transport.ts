@@ -120,7 +120,8 @@ function linkOf(socket: WebSocket, peer: LinkPeer, stream: TLSSocket, side: 'cli
     peer,
     send(frame) {
       if (socket.readyState !== WebSocket.OPEN) return;
-      // Our frames are neither compressed nor fragmented, so this one cannot land inside another frame of ws.
+      // Writing directly to the stream is safe: our frames are neither compressed nor fragmented, so this frame cannot
+      // land inside one that `ws` is writing.
       if (frame.length <= ONE_PIECE_BYTES_MAX) stream.write(framed(frame, side));
       else {
         const { chunk, release } = concatIntoPooledBuffer([frame]);
@@ -206,8 +207,8 @@ async function listen(options: Parameters<Transport['listen']>[0]): Promise<Link
       return;
     }
     const tls = request.socket as TLSSocket;
-    // Resumed TLS sessions are rejected, because they carry over a certificate verdict that another server may have
-    // made.
+    // Resumed TLS sessions are rejected, because they reuse a certificate verification result that may come from
+    // another server.
     if (tls.isSessionReused()) {
       socket.destroy();
       return;
@@ -268,7 +269,7 @@ function connectFault(address: string, error: NodeJS.ErrnoException): Fault {
 function connect(options: Parameters<Transport['connect']>[0]): Promise<TransportLink> {
   const { identity, address } = options;
   return new Promise((resolve, reject) => {
-    // ws passes these on to tls.connect; its types do not list them all.
+    // `ws` passes these options on to `tls.connect`, although its types do not list them all.
     const tlsOptions = { secureContext: dialContextOf(identity), minVersion: 'TLSv1.3' } as const;
     const socket = new WebSocket(`wss://${address}${PATHS[options.kind]}`, {
       ...tlsOptions,

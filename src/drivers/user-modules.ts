@@ -1,7 +1,7 @@
 /**
- * Imports modules that users write: rules, policies, cores, controllers and invariants. `npm init` declares a project
- * as CommonJS, and Node then rejects `export` in its .ts and .js files. Here each file's own syntax decides its format,
- * whatever the project declares.
+ * Imports modules that users write: rules, policies, consensus cores, controllers and invariants. `npm init` declares a
+ * project as CommonJS, and Node then rejects `export` in its .ts and .js files. Here each file's own syntax decides its
+ * format, whatever the project declares.
  */
 import { readFileSync } from 'node:fs';
 import { registerHooks, type ResolveFnOutput } from 'node:module';

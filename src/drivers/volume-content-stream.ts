@@ -81,7 +81,7 @@ function stayAlive(socket: Duplex): void {
     if (socket.writableLength === 0 && socket.writable) socket.write(headOf(ALIVE, 0));
   }, ALIVE_MS);
   socket.on('close', () => clearInterval(timer));
-  // The reader or writer receives the error.
+  // The socket's error is ignored here, because the code that reads or writes the socket receives it.
   socket.on('error', () => undefined);
 }
 

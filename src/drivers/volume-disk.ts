@@ -55,7 +55,8 @@ function factsOf({ size, blocks, mtimeMs, birthtimeMs, dev, ino }: fs.Stats): Vo
     usedBytes: blocks * BLOCK_BYTES,
     modifiedMs: mtimeMs,
     identity: `${dev}/${ino}`,
-    // Device numbers change between boots, and a new file often gets the inode number of a deleted one.
+    // The file identity is the inode number plus the creation time, because device numbers change between boots and a
+    // new file often reuses a deleted file's inode number.
     lastingIdentity: `${ino}/${birthtimeMs}`,
   };
 }

@@ -23,7 +23,7 @@ const PIECES = 'kontiki-pieces';
 const AGENTS = 'kontiki:agents';
 const NODES: ReadonlySet<unknown> = new Set(['kontiki:nodes', AGENTS]);
 
-/** `protocol` is the ALPN name of the message format. */
+/** Creates the real VolumeNetwork. `protocol` is the ALPN name of the message format. */
 export function createVolumeNetwork(protocol: string): VolumeNetwork {
   return {
     async listen(certificates, port, listener) {

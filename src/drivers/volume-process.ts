@@ -36,7 +36,8 @@ const LINE_CHARS_MAX = 16 * 1024 * 1024;
 const folderOf = (directory: string): string => join(directory, 'volumes');
 
 /**
- * `directory` is the absolute path of the node's data directory. `id` identifies this program (src/host/machine.ts).
+ * Creates the node's handle to its volume process. `directory` is the absolute path of the node's data directory. `id`
+ * identifies this program (src/host/machine.ts).
  */
 export function createVolumeProcess(directory: string, id: string): VolumeProcess {
   const folder = folderOf(directory);
@@ -87,8 +88,8 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
     hasCopy: (id) => existsSync(join(folder, 'copies', id, 'data')),
     async connect(on) {
       let socket = await dial(socketPath);
-      // A process that is taking over from another already holds all volumes but does not listen yet. The node waits
-      // for it, because starting a second one would unmount them.
+      // A volume process that is taking over from an older one already holds all volumes but does not listen yet. The
+      // node waits for it, because starting a second one would unmount them.
       for (const endMs = performance.now() + START_MS; socket === undefined; socket = await dial(socketPath)) {
         const [pid] = pidsOf(directory);
         if (pid === undefined) break;

@@ -1,6 +1,6 @@
 /**
- * containerd needs a plug-in of the container network interface (CNI) for each Pod's network. A machine without one gets a
- * plug-in that does nothing: Kontiki's own data plane connects the network namespace then.
+ * Installs a no-op CNI plug-in on a machine that has none, because containerd needs a CNI plug-in for each Pod's
+ * network. Kontiki's own data plane then connects the network namespace.
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -62,7 +62,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
   const owner = { node, directory, cgroupParent: facts.cgroupParent };
   const runtimeDirectory = join(directory, 'runtime');
   const subPaths = createSubPaths(join(runtimeDirectory, 'sub-paths'), log);
-  // If a plug-in connects the Pods, it also provides the routes to them.
+  // If a CNI plug-in connects the Pods, it also provides the routes to them.
   const hostPorts = createHostPorts(log, facts.network === 'netns' ? options.hostPorts : undefined);
   const images = createCriImages(engine, log, runtimeDirectory, options.imageVerification);
   const { version, network } = facts;

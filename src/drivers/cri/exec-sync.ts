@@ -36,7 +36,7 @@ export function execSyncWithTimeout(
   const exited = result.then(({ exitCode, isLate = false }) => ({ exitCode, isLate }));
   exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
   // Cancelling does nothing: the session lasts until the engine responds. Otherwise the next probe would overlap with
-  // this one and slow the engine further.
+  // this probe and slow the engine further.
   const cancel = (): void => undefined;
   return {
     output: {

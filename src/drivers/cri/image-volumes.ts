@@ -29,7 +29,8 @@ export async function mountImage(socketPath: string, image: string, target: stri
     return;
   }
   mkdirSync(target, { recursive: true });
-  // After a power cut the snapshot exists and the mount does not.
+  // Remove a leftover containerd snapshot first: after a power failure the snapshot still exists, but its mount does
+  // not.
   await runCtr(socketPath, ['snapshots', 'rm', target]).catch(() => undefined);
   try {
     await runCtr(socketPath, ['images', 'mount', image, target]);

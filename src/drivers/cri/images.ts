@@ -66,7 +66,10 @@ export interface CriImages {
   ensurePause(name: string): Promise<void>;
 }
 
-/** `directory` holds the records of which images this node pulled, and for whom. */
+/**
+ * Creates the manager of containerd's images. `directory` holds the records of which images this node pulled, and with
+ * which credentials.
+ */
 export function createCriImages(
   engine: CriEngine,
   log: Log,
@@ -124,7 +127,8 @@ export function createCriImages(
     async remove(name) {
       const found = await findImage(name);
       if (found === undefined) return;
-      // The CRI removes an image with all its names, even while it is in use.
+      // Use `ctr` to remove a single name, because the CRI removes an image with all its names, even while it is in
+      // use.
       if (found.nameCount > 1) await runCtr(socketPath, ['images', 'rm', found.name]);
       else if ((await usesOf(engine))(found))
         throw new Fault('RUNTIME_REFUSED', `a container or volume uses the image ${name}`, 'later');
@@ -217,12 +221,13 @@ async function removeUnused(
     const found = await lookUp(engine, image);
     if (found && (isUsed(found) || hasImageReceipt(receipts, found.imageId))) continue;
     pulled.forget(image);
-    // An image that is recorded by id but has a name is removed through the record of that name.
+    // Skip an image that is recorded by id but also has a name; it is removed when the pull record of that name is
+    // processed.
     if (!found || (image === found.imageId && found.nameCount > 0)) continue;
     try {
       await engine.call('RemoveImage', { image: { image: found.imageId } });
     } catch (error) {
-      // The image still exists, so it is queued again behind the others.
+      // The image could not be removed, so it moves to the end of the removal queue.
       pulled.add(image);
       throw error;
     }

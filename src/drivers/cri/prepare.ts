@@ -26,7 +26,7 @@ export interface CriEngineInfo {
 
 interface CriStatus {
   info: Record<string, string>;
-  /** The field exists from containerd 2 on. */
+  /** This field exists only in containerd 2 and later. */
   runtimeHandlers?: { name: string; features: { recursiveReadOnlyMounts: boolean } | null }[];
 }
 

@@ -20,7 +20,9 @@ const textOf = (path: string): string => (existsSync(path) ? readFileSync(path, 
 
 export interface CriSandboxes {
   at: (id: string) => Promise<{ raw: CriSandbox; state: SandboxState }>;
-  /** Lists the sandboxes. Also opens the host ports of ready sandboxes and closes those of removed ones. */
+  /**
+   * Lists the sandboxes. Also opens the host ports of ready sandboxes, and closes the host ports of removed sandboxes.
+   */
   list: () => Promise<SandboxState[]>;
   run: (spec: SandboxSpec) => Promise<SandboxState>;
   stop: (id: string) => Promise<void>;

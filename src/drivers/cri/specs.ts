@@ -12,7 +12,8 @@ const CPU_QUOTA_US_MIN = 1000;
 const CPU_SHARES_MIN = 2;
 
 /**
- * The parent cgroup when systemd manages cgroups. It must be a slice, and this is the one that Docker's containers use.
+ * The parent cgroup when systemd manages cgroups. It must be a systemd slice, and Docker's containers use this same
+ * slice.
  */
 export const SYSTEMD_PARENT_SLICE = 'system.slice';
 
@@ -59,7 +60,7 @@ export function buildCriSandboxConfig(
         namespaceOptions: namespacesOf(spec),
         seccomp: { profileType: PROFILE.RuntimeDefault },
         ...(spec.seLinux ? { selinuxOptions: spec.seLinux } : {}),
-        // containerd refuses a privileged container without this.
+        // containerd rejects a privileged container unless its sandbox is privileged too.
         privileged,
       },
       sysctls: spec.sysctls ?? {},

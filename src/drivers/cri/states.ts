@@ -119,9 +119,9 @@ export function ignoreCriNotFound(error: unknown): undefined {
 }
 
 /**
- * Awaits a create call, and frees the name if it is taken. containerd assigns each name only once, but a retry uses the
- * same attempt number. So whatever a late response or a later failure left behind is removed, and the next try finds
- * the name free.
+ * Awaits a create call, and frees the name if it is already in use. containerd assigns each name only once, but a retry
+ * uses the same attempt number and thus the same name. So the object that a late response or a later failure left
+ * behind is removed, and the next try finds the name free.
  */
 export async function freeNameOnConflict<T>(making: Promise<T>, remove: (id: string) => Promise<void>): Promise<T> {
   try {

@@ -139,8 +139,8 @@ export async function signCertificateRequest(
   const certificate = await x509.X509CertificateGenerator.create(
     {
       notBefore,
-      // For a long-lived certificate the requested duration includes the backdating; for a short-lived one it counts
-      // from now.
+      // For a long-lived certificate the requested duration includes the backdating; for a short-lived certificate it
+      // is measured from now.
       notAfter: spec.validityMs < shortMs ? notAfter : new Date(notAfter.getTime() - clockSkewMs),
       serialNumber: serialNumber(),
       subject: request.subjectName,

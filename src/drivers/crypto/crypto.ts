@@ -74,7 +74,10 @@ async function makeToolKeyPair(): Promise<KeyPair> {
   return { privateKeyPem: privateKey, publicKeyPem: publicKey };
 }
 
-/** The size of the cache of parsed certificates. A node inspects only a few repeatedly: its own and the roots. */
+/**
+ * The size of the cache of parsed certificates. A node repeatedly inspects only a few: its own certificates and the
+ * root CAs.
+ */
 const DESCRIBED_MAX = 32;
 const described = new BoundedCache<string, CertificateInfo>({ bytesMax: MIB, entriesMax: DESCRIBED_MAX });
 

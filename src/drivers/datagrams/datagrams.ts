@@ -34,8 +34,8 @@ function listenFault(error: NodeJS.ErrnoException, host: string, port: number): 
 }
 
 /**
- * A synchronous `lookup`, since all hosts are already IP addresses. With the default one, each packet would wait for an
- * event-loop turn.
+ * A synchronous `lookup`, since all hosts are already IP addresses. With the default lookup, each packet would wait for
+ * an event-loop turn.
  */
 const lookup = (
   host: string,

@@ -42,7 +42,7 @@ export function createAddressAnnouncer(programs: { ip: string; nft: string }, lo
     // An earlier process of this node may have added the address.
     const there = listed.find(({ ifname }) => ifname !== undefined)?.ifname;
     if (there !== undefined) return { device: there };
-    // An address without a route must not delay the others; it is retried in the next round.
+    // An address without a route must not delay the other addresses; it is retried at the next announcement.
     const found = await runSystemCommand(ip, ['-j', 'route', 'get', address]).catch(() => '[]');
     const [route] = JSON.parse(found) as { dev?: string }[];
     return route?.dev === undefined ? undefined : { device: route.dev };
@@ -71,7 +71,7 @@ export function createAddressAnnouncer(programs: { ip: string; nft: string }, lo
         if (place !== undefined && place !== 'own') wanted.set(address, place.device);
       }
       const gone = [...devices.keys()].filter((address) => !wanted.has(address));
-      // The rules are written each time, because reloading the machine's own firewall removes them.
+      // The rules are rewritten at every announcement, because reloading the machine's own firewall removes them.
       if (wanted.size + gone.length > 0) await guard(network, [...wanted.keys(), ...gone]);
       for (const [address, device] of wanted) {
         const life = `valid_lft ${ANNOUNCED_ADDRESS_SECONDS} preferred_lft 0`;
@@ -83,8 +83,8 @@ export function createAddressAnnouncer(programs: { ip: string; nft: string }, lo
         );
         if (!devices.has(address)) log.info('answers for the address of a load balancer', { address, device });
         devices.set(address, device);
-        // The announcement is repeated each time, because after a link outage neighbours may still have another holder
-        // cached.
+        // The ARP announcement is repeated at every renewal, because after a link outage neighbours may still have
+        // cached another machine for this address.
         await announceToNeighbours(address, device);
       }
       for (const address of gone) {

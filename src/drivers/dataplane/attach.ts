@@ -115,7 +115,7 @@ export function buildAttachScript(programs: Programs, pod: PodAttachment, link: 
     link.isStale ? `${ip} link del dev ${device} 2>/dev/null || true\n` : '',
     link.isThere ? `${has(`${pod.ip}/32`)} || { ${ip} link del dev ${device}; ${ip} ${make}; }\n` : '',
     batch(ip, link.isThere ? outside : [make, ...outside]),
-    // This is set before the other end is up, so that the link never gets an address of its own.
+    // Configure IPv6 on the link before its other end is up, so that the link never gets an automatic address.
     `echo ${hasSecond ? 0 : 1} 2>/dev/null > ${setting('ipv6', device, 'disable_ipv6')} || true\n`,
     // Lets connections to a node port on 127.0.0.1 be routed out of the host's network. The nftables rules block such
     // traffic from outside.

@@ -8,7 +8,7 @@ import { isFault } from '#src/base/fault.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
 
-/** The maximum number of delete commands per round; each may remove many flows. */
+/** The maximum number of conntrack delete commands per cleanup; each may remove many flows. */
 const DELETIONS_MAX = 500;
 
 const FLOW = /\bsrc=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .*?\bsrc=(\S+) dst=\S+ sport=(\d+) dport=\d+/;
@@ -23,7 +23,8 @@ export function findStaleUdpFlows(
   for (const service of services.filter(({ protocol }) => protocol === 'UDP')) {
     const { endpoints, internal, outside = [], kept = [], externalIps = [], clusterIps, port, nodePort } = service;
     const targets = [...endpoints, ...(internal?.host ?? []), ...outside, ...kept];
-    // A Service without other endpoints keeps its flows, because a Pod that is briefly not ready is better than none.
+    // Keep the UDP flows of a Service that has no other endpoints, because a Pod that is briefly not ready is better
+    // than no endpoint.
     if (targets.length === 0) continue;
     const addresses = [...clusterIps, ...externalIps].map((ip) => `${ip}:${port}`);
     // The other IP family has a node port with the same number, which leads to different addresses.
@@ -85,7 +86,7 @@ export function createFlowCleaner(program: string): (services: readonly Dataplan
         if (!(isFault(error) && error.message.includes('0 flow entries'))) throw error;
       });
     }
-    // Flows beyond the limit, and those whose deletion failed, are retried when the rules are next repaired.
+    // Flows beyond the limit, and flows whose deletion failed, are retried when the rules are next repaired.
     if (stale.length <= DELETIONS_MAX) cleaned = wanted;
   };
 }

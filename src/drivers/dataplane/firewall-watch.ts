@@ -21,8 +21,8 @@ const FIREWALL_DROPS: ProblemKind = {
 
 const LIMITS_MS = 30_000;
 /**
- * The minimum interval between opening the firewall. It is shorter than the interval at which unchanged rules are
- * reapplied, so that both always happen together.
+ * The minimum interval between two updates of the firewall's accept rules for Pod traffic. It is shorter than the
+ * interval at which unchanged Service rules are reapplied, so that both always happen together.
  */
 const PASS_MS = 25_000;
 

@@ -103,8 +103,8 @@ async function openChain(nft: string, chain: ForwardChain, prefix: string): Prom
 }
 
 /**
- * Inserts a rule with iptables. Returns false if no iptables on this machine can read the chain, in which case none can
- * save it incorrectly either.
+ * Inserts a rule with iptables. Returns false if no iptables program on this machine can read the chain, in which case
+ * no iptables program can save the chain incorrectly either.
  */
 async function insertWithIptables({ family, name }: ForwardChain, rule: string): Promise<boolean> {
   const iptables = findProgram(`${family}tables-nft`);

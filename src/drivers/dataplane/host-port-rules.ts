@@ -85,7 +85,7 @@ function placeOf(
 }
 
 /**
- * Builds the nftables table of host ports, which replaces the previous one in one transaction. `ports` have addresses
+ * Builds the nftables table of host ports, which replaces the previous table in one transaction. `ports` have addresses
  * of this family; without any ports there is no table.
  */
 export function hostPortRuleset(
@@ -135,8 +135,8 @@ export function hostPortRuleset(
     ]),
     block('set open', ['type inet_proto . inet_service', ...elements(every.keys())]),
     block('set self', [`type ${address} . ${address}`, ...elements(pods)]),
-    // These chains run after those of Services, so that a node port keeps its clients. Rules for specific addresses
-    // come first, including those in the tables of other nodes.
+    // These host port chains run after the Service chains, so that a node port takes precedence over a host port. Rules
+    // for specific addresses come first, including such rules in the tables of other nodes.
     block('chain preroutingsingle', ['type nat hook prerouting priority -99; policy accept', ...toSingle]),
     block('chain prerouting', ['type nat hook prerouting priority -98; policy accept', ...toEvery]),
     // In IPv6 the node process proxies the machine's local clients, including to servers that have no IPv6.

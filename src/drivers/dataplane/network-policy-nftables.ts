@@ -91,7 +91,10 @@ const block = (head: string, lines: readonly string[]): string =>
   `  ${head} {\n${lines.map((line) => `    ${line}\n`).join('')}  }\n`;
 const elements = (all: readonly string[]): string[] => (all.length === 0 ? [] : [`elements = { ${all.join(', ')} }`]);
 
-/** The table of NetworkPolicies, which replaces the earlier one in one transaction. Without any policy there is no table. */
+/**
+ * Builds the nftables table of NetworkPolicies, which replaces the previous table in one transaction. Without any
+ * policy there is no table.
+ */
 export function policyRuleset(network: NodeNetwork, policies: readonly PodNetworkPolicy[], family = NFT_IPV4): string {
   const { ip, address } = family;
   const { serviceCidr, nodeIp } = networkForFamily(network, family) ?? network;

@@ -119,8 +119,8 @@ export function createPathFinder(ip: string, nowMs: () => number = () => perform
 }
 
 /**
- * Whether a packet of this size gets through. One reply to several pings is enough, so that a packet lost on a bad link
- * does not look like one that was too large.
+ * Returns true if a packet of this size gets through. One reply to several pings is enough, so that a packet lost on a
+ * bad link is not mistaken for a packet that was too large.
  */
 async function passes(ping: string, to: string, size: number): Promise<boolean> {
   const interval = process.getuid?.() === 0 ? '0.01' : '0.2'; // The shortest interval that every version of ping allows.
@@ -128,7 +128,7 @@ async function passes(ping: string, to: string, size: number): Promise<boolean> 
   const args = ['-n', '-q', ...several, '-M', 'do', '-s', String(size - PING_HEADERS), to];
   return await runSystemCommand(ping, args).then(
     () => true,
-    () => false, // The packet was too large, lost, or not answered; a probe with the smallest size distinguishes these.
+    () => false, // The packet was too large, lost, or not answered; a probe with the smallest size distinguishes these cases.
   );
 }
 

@@ -19,7 +19,10 @@ export type TableAcceptanceCheck = (
   form: ServiceTableVariant,
 ) => Promise<boolean>;
 
-/** The Service without its rare features. Addresses with source ranges are closed, never opened to all. */
+/**
+ * Returns the Service without its rarely used features. An address that is restricted to source ranges is then closed,
+ * rather than opened to all clients.
+ */
 export function withoutRareFeatures(service: DataplaneServicePort): DataplaneServicePort {
   const { sessionAffinity, internal, restricted, externalIps = [], ...rest } = service;
   if (!sessionAffinity && restricted === undefined && (internal?.pods.length ?? 0) === 0) return service;

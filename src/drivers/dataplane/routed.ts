@@ -206,8 +206,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     async acquire() {
       known();
       await ownership?.acquire();
-      // The lock's owner must open the firewall, since no other process can. It is retried whenever the Service rules
-      // are applied.
+      // The owner of the data plane lock must open the firewall, since no other process can. This is retried whenever
+      // the Service rules are applied.
       await firewalls.pass(known());
     },
     owns,

@@ -95,7 +95,10 @@ export function planPodRoutes(
   return plan;
 }
 
-/** The size of the largest packet that the plan lets through to a range; undefined if it has no route there. */
+/**
+ * Returns the size of the largest packet that the planned routes let through to a range; undefined if there is no route
+ * to it.
+ */
 export function routeMtu(plan: PodRoutePlan, range: string): number | undefined {
   const how = plan.routes.get(range);
   if (how === undefined) return undefined;
@@ -115,7 +118,7 @@ function encrypt(
   }
   plan.routes.set(podCidr, `dev ${wireguardDeviceName(clusterId)} src ${src}`);
   plan.tunnelMtu = Math.min(plan.tunnelMtu ?? Infinity, path.mtu - WIREGUARD_OVERHEAD_BYTES);
-  // The nodes of one machine share a key; if two report different keys, the key is just being changed.
+  // The nodes of one machine share a WireGuard key; if two of them report different keys, a key change is in progress.
   const known = plan.encrypted.find((peer) => peer.publicKey === publicKey);
   if (known) known.ranges.push(podCidr);
   else plan.encrypted.push({ publicKey, via, port, ranges: [podCidr] });
@@ -194,7 +197,8 @@ export function createRouteKeeper(
   async function prepareCarrier(network: NodeNetwork, plan: PodRoutePlan): Promise<void> {
     if (network.tunnel !== 'wireguard') return await prepareTunnel(network, plan);
     if (plan.tunnelMtu !== undefined) await wireguard.apply(network, plan.encrypted, plan.tunnelMtu);
-    // A lost device is recreated even without peers, because other machines never route to this one without its key.
+    // A lost WireGuard device is recreated even without peers, because other machines never route to this machine
+    // without its key.
     else if (wireguard.isLost?.()) await wireguard.prepare(network);
   }
 

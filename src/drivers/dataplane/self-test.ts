@@ -1,7 +1,8 @@
 /**
- * Tests the network as a Pod sees it. The node keeps one network namespace that is connected like a Pod's, at the first address of
- * its range, which no Pod gets. From there a short program connects to a Service whose only endpoint is that program itself, so
- * the packets pass the rules of Services, forwarding, the host's firewalls and masquerading. Then it resolves a name.
+ * Tests the network as a Pod sees it. The node keeps one network namespace that is connected like a Pod's, at the first
+ * address of the node's Pod range, which no Pod gets. From there a short program connects to a Service whose only
+ * endpoint is that program itself, so the packets pass the Service rules, forwarding, the host's firewalls and
+ * masquerading. Then the program resolves a DNS name.
  * Read next: test-namespace.ts, crossing.ts (the test between machines).
  */
 import { Resolver } from 'node:dns/promises';

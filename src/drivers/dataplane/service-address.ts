@@ -20,8 +20,8 @@ export class ServiceAddress {
   }
 
   /**
-   * The endpoints that clients may be sent to. The client's node is not visible here, so all clients count as being on
-   * this host.
+   * Returns the endpoints that clients may be sent to. The proxy cannot see a client's node, so all clients are treated
+   * as being on this host.
    */
   endpoints(): ServiceEndpoint[] {
     const { clusterIps, internal, endpoints } = this.service;
@@ -30,8 +30,8 @@ export class ServiceAddress {
   }
 
   /**
-   * The index of the endpoint to try first: the client's last one with affinity, otherwise the next in round-robin
-   * order.
+   * Returns the index of the endpoint to try first: with session affinity, the endpoint that the client used last;
+   * otherwise the next endpoint in round-robin order.
    */
   firstOf(endpoints: readonly ServiceEndpoint[], client: string | undefined): number {
     return this.placeOf(endpoints, client) ?? (this.#turn += 1);

@@ -40,7 +40,10 @@ export function serviceTableContainers({ address }: NftFamily): readonly Contain
 }
 
 export interface AddressClaim {
-  /** The priority of the claim. The lowest rank wins, so an external IP can never take over a ClusterIP. */
+  /**
+   * The priority of a Service's claim on an address. The lowest rank wins, so an external IP can never take over a
+   * ClusterIP.
+   */
   rank: 0 | 1;
   /** Passes each element to `emit`: `cnt`, `10.0.0.1. 6. 80: goto r3`. */
   elements: (emit: EmitElement) => void;
@@ -50,8 +53,8 @@ export interface AddressClaim {
 type EmitElement = (container: string, element: string) => void;
 
 /**
- * The claims of a Service port, keyed by what only one Service port can own. They are recomputed and not cached,
- * because their strings would make up most of the table's memory.
+ * The addresses that a Service port claims, keyed by the address and port that only one Service port can own. They are
+ * recomputed and not cached, because their strings would make up most of the table's memory.
  */
 export type AddressClaims = ReadonlyMap<string, AddressClaim>;
 

@@ -85,7 +85,7 @@ export function createServiceFamilies(
         hasFailed = false;
         await fallback.end(network);
       } catch (error) {
-        // A single failure may be transient, so the fallback starts only after a second one.
+        // A single failure may be transient, so the fallback proxy starts only after a second failure.
         const isLasting = hasFailed;
         hasFailed = true;
         if (hasPolicies) await fallback.end(network);

@@ -119,7 +119,8 @@ function* addressesOf(
     if (service.protocol === 'SCTP' || service.family === 6) continue;
     const set = (ip: string, port: number): unknown => result.set(`${ip}:${port}/${service.protocol}`, service);
     for (const ip of service.clusterIps) set(ip, service.port);
-    // Only the external IPs of this machine are listened on; the network delivers the others to their own machines.
+    // Listen only on the external IPs of this machine; the network delivers traffic for other external IPs to their own
+    // machines.
     for (const ip of service.externalIps ?? []) if (own.has(ip)) set(ip, service.port);
     if (service.nodePort !== undefined) for (const ip of ofNodes) set(ip, service.nodePort);
     yield;

@@ -105,8 +105,9 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
   const { needPodSource = [] } = network;
   const fromOutside = `${ip} saddr != ${pods} fib saddr type != local`;
   const links = `"${devicePrefix(network.clusterId)}*"`;
-  // A reply without a conntrack entry, such as a late one, would not be translated back to the Service's address, and the
-  // client would reset the connection. All packets of these Pods pass here, so that each has an entry.
+  // Matches packets without a conntrack entry. Such a reply, for example a late one, would not be translated back to
+  // the Service's address, and the client would reset the connection. All packets of these Pods pass through here, so
+  // every valid packet has an entry.
   const stray = (way: 'iifname' | 'oifname'): string => `${way} ${links} ct state invalid drop`;
   const dispatch = [
     `${fromOutside} ${KEY} vmap @out`,
@@ -169,8 +170,8 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
             `ct status dnat ${ip} saddr != ${pods} ${ip} daddr { ${needPodSource.join(', ')} } snat to ${network.nodeIp}`,
           ]),
       `ct status dnat ${ip} saddr ${loopback} ${ip} daddr != ${loopback} masquerade`,
-      // The reply must return through this node, over the Pod network. For a Pod on this host it does, so that Pod sees the
-      // client's address.
+      // Masquerade, because the reply must return through this node, over the Pod network. A Pod on this host replies
+      // that way anyway, so it is exempt and sees the client's address.
       `ct status dnat ${ip} saddr != ${pods} ${ip} daddr ${pods} oifname != ${links} masquerade`,
       `ct status dnat ${ip} saddr != ${pods} ${ip} daddr @hosts oifname != "kt*" fib saddr type != local masquerade`,
       `${ip} saddr ${pods} ${ip} daddr != ${pods} fib daddr type != local masquerade`,
@@ -197,7 +198,10 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
 const elementLines = (verb: 'add' | 'delete', table: string, all: ReadonlyMap<string, string[]>): string[] =>
   [...all].map(([name, elements]) => `${verb} element ${table} ${name} { ${elements.join()} }`);
 
-/** The nft commands that turn the previous table into the next one, in one transaction; '' if nothing changes. */
+/**
+ * Returns the nft commands that turn the previous Service table into the new table, in one transaction; '' if nothing
+ * changes.
+ */
 export function renderServiceTableChange(
   { clusterId }: NodeNetwork,
   change: ServiceTableChange,

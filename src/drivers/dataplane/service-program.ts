@@ -1,7 +1,7 @@
 /**
  * Keeps the kernel's Service table up to date: writes it in full once, then only the differences. When nothing has
- * changed, it checks by a stamp that the table is still its own, and periodically rewrites it. If the kernel rejects a
- * table, it writes as much as the kernel accepts.
+ * changed, it checks a stamp in the table to confirm that no other program has replaced it, and periodically rewrites
+ * it. If the kernel rejects a table, it writes as much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
@@ -110,7 +110,7 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
             () => false,
           );
       const before = reduction;
-      // The search is not repeated while its last result still holds.
+      // Do not search again for a reduced table that the kernel accepts while the last search result is still valid.
       const isSame = before !== undefined && [...before.substitutes.keys()].every((one) => services.includes(one));
       reduction =
         isSame && (await accepts(applyTableReduction(services, before), before.form))

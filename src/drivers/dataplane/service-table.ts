@@ -89,7 +89,8 @@ export class ServiceTable {
       yield;
     }
     if (isContested) {
-      // The first claimant of an address is not necessarily the winner, so the elements are collected again.
+      // The first Service that claims an address does not necessarily get it, so the table's elements are collected
+      // again.
       this.#chains.clear();
       [first, few] = [new Map(), new Map()];
       yield* this.#eachHeld(take);
@@ -104,14 +105,14 @@ export class ServiceTable {
   }
 
   /**
-   * Like `update`, but one Service per step. Until all steps are done, the table is neither the old nor the new one.
+   * Like `update`, but processes one Service per step. Until all steps are done, the table is in an intermediate state.
    */
   *updateSteps(services: readonly DataplaneServicePort[]): Generator<undefined, ServiceTableChange> {
     const before = new Map<string, Claimant | undefined>();
     const touch = (claims: AddressClaims): void => {
       for (const key of claims.keys()) if (!before.has(key)) before.set(key, this.#holder(key));
     };
-    /** Claims are memoized, because with thousands of endpoints they take milliseconds to compute. */
+    /** Memoize each Service's address claims, because with thousands of endpoints they take milliseconds to compute. */
     const known = new Map<DataplaneServicePort, AddressClaims>();
     const claimsOf = (service: DataplaneServicePort): AddressClaims => {
       const claims = known.get(service) ?? this.#claimsOf(service);
@@ -250,8 +251,8 @@ export class ServiceTable {
 }
 
 /**
- * Reorders the endpoints of `now` so that those also in `old` keep their positions where possible. Elements are
- * numbered, so removing one would otherwise renumber all that follow.
+ * Reorders the endpoints of `now` so that endpoints that are also in `old` keep their positions where possible. The
+ * nftables elements are numbered, so removing an endpoint would otherwise renumber all that follow.
  */
 function arranged(old: DataplaneServicePort, now: DataplaneServicePort): DataplaneServicePort {
   const endpoints = inPlace(old.endpoints, now.endpoints);

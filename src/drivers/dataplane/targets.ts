@@ -64,7 +64,7 @@ function idOf(text: string, used: Set<number>): number {
 /**
  * The key of the affinity map: the client and the Service. With a key longer than 16 bytes nft 1.0.6 (Debian 12)
  * crashes, or writes the value into the key. So only the last four bytes of both IPv6 addresses are used, and clients
- * that have the same ones share an endpoint.
+ * whose addresses end in the same four bytes share an endpoint.
  */
 const CLIENT = {
   ip: 'ip saddr . ip daddr . meta l4proto . th dport',

@@ -31,13 +31,13 @@ export interface TestSockets {
 
 export interface TestNamespace {
   /**
-   * The command that runs a program inside. The first call creates the namespace.
+   * Returns the command that runs a program inside the test namespace. The first call creates the namespace.
    * Faults: DATAPLANE_ATTACH when it cannot be connected, DATAPLANE_COMMAND when it cannot be created.
    */
   enter(): Promise<[string, ...string[]]>;
   /** The namespace's sockets; the same object is returned until the namespace is closed. Faults: as for `enter`. */
   sockets(): Promise<TestSockets>;
-  /** Closes the namespace. The next use creates and connects a new one. */
+  /** Closes the test namespace. The next use creates and connects a new namespace. */
   close(): void;
 }
 

@@ -158,7 +158,7 @@ function joinCarried(client: Socket, stream: RemotePodStream): void {
       // The stream's close is handled only from here on, because earlier a part of the response may still be unread.
       stream.onClose(() => client.destroySoon());
     } catch {
-      client.resetAndDestroy(); // The link broke. A reset keeps the client from mistaking a partial response for a complete one.
+      client.resetAndDestroy(); // The link broke. A reset keeps the client from mistaking a partial response for a complete response.
     }
   })();
 }

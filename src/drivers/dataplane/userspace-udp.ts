@@ -32,7 +32,7 @@ export interface UdpListener {
 }
 
 interface UdpChoice {
-  /** Endpoints that get no new clients but keep their existing ones. */
+  /** Returns the endpoints that get no new clients but keep serving their existing clients. */
   kept?: () => readonly ServiceEndpoint[];
   /** The index of the endpoint to which a client must return, by its address. */
   placeOf?: (address: string) => number | undefined;

@@ -79,7 +79,8 @@ export async function mkdirDurably(path: string): Promise<void> {
 }
 
 /**
- * Asserts that a path stays inside the data directory. Paths come from our own code, so one that leaves it is a bug.
+ * Asserts that a path stays inside the data directory. Paths come from Kontiki's own code, so a path outside it is a
+ * bug.
  */
 function checked(path: string): string {
   assert(!path.startsWith('/') && !path.split('/').includes('..'), `disk path ${path} leaves the data directory`);

@@ -176,8 +176,8 @@ async function takeNext(directory: string, draft: string, root: string): Promise
     if (codeOf(error) === 'EEXIST') return undefined;
     throw error;
   }
-  // The listing may have been stale. If a higher generation exists, `next` had already been used and removed before we
-  // created it.
+  // The directory listing may have been stale. If a higher lock generation exists, the generation `next` had already
+  // been used and removed before this process created it.
   if ((await generationsIn(directory)).at(-1) !== next) {
     await rm(join(directory, String(next)), { force: true });
     return undefined;

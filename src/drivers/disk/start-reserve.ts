@@ -16,7 +16,9 @@ export const START_RESERVE_BYTES = 1024 * 1024;
 const LEFT_BYTES_MIN = 128 * 1024;
 /** The reserve file grows only if it can grow by at least this much. */
 const GROWTH_BYTES_MIN = 64 * 1024;
-/** How often the reserve is refilled if there is space. */
+/**
+ * The interval at which the reserve file for starting on a full disk is grown back to its full size, if there is space.
+ */
 const LOOK_MS = 5000;
 
 const roomOf = (root: string): string => join(root, 'lock', 'room');
@@ -35,8 +37,9 @@ export function releaseStartReserve(root: string): void {
 }
 
 /**
- * Fills the reserve, and refills it while a node holds `root`. The returned function stops the refills and waits for a running one,
- * so that no file is created in a directory that its owner has released and may be removing.
+ * Fills the reserve file that lets a node start on a full disk, and tops it up periodically while a node holds `root`.
+ * The returned function stops the top-ups and waits for any that is running, so that no file is created in a directory
+ * that its owner has released and may be removing.
  */
 export async function maintainStartReserve(root: string): Promise<() => Promise<void>> {
   let filling = growStartReserve(root);

@@ -2,7 +2,7 @@
  * Decides whether to fsync a file synchronously or in the thread pool. The pool keeps the event loop free, but on a
  * disk with a write cache, waking its threads costs as much as the sync itself. So small syncs run synchronously while
  * the disk is fast.
- * Most disks are slow from time to time, so there is a time budget: fast syncs earn credit, and slow synchronous ones
+ * Most disks are slow from time to time, so there is a time budget: fast syncs earn credit, and slow synchronous syncs
  * spend it.
  */
 
@@ -16,7 +16,10 @@ const POOL_QUICK_MS = 4;
 /** The credit for one fast sync: sixteen of them earn a millisecond. */
 const EARNED_MS = QUICK_MS / 16;
 const EARNED_MS_MAX = 10;
-/** The cap on the debt, so that one long stall does not disable synchronous syncs for hours. */
+/**
+ * The cap on the time debt from slow synchronous syncs, so that one long stall does not disable synchronous syncs for
+ * hours.
+ */
 const DEBT_MS_MAX = 100;
 /** The size limit for a synchronous sync. Syncing more than this is slow on any disk. */
 const BYTES_MAX = 64 * 1024;

@@ -106,7 +106,10 @@ export async function createContainer(
   }
 }
 
-/** The groups of the Pod, and those of the image that the engine would drop. An image whose groups cannot be read still runs. */
+/**
+ * Returns the Pod's supplementary groups, plus the image's groups that the engine would drop. A container still runs if
+ * its image's groups cannot be read.
+ */
 async function groupsOf(
   host: DockerDriverState,
   spec: ContainerSpec,
@@ -173,8 +176,8 @@ export async function startDockerContainer(
 }
 
 /**
- * Verifies that a started container really got its volumes, which is visible only once it runs. A Pod's first container
- * is still waiting at its start gate; others may have run for a moment.
+ * Verifies that a started container really got its volumes, which is visible only once it runs. At that point a Pod's
+ * first container is still blocked in the start gate program; later containers may have run for a moment.
  */
 async function requireVolumes(host: DockerDriverState, id: string): Promise<void> {
   const volumes = host.mounted.get(id);

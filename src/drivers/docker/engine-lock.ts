@@ -64,7 +64,10 @@ export async function runOnceWithEngineLock<T>(engine: DockerEngine, log: Log, o
   }
 }
 
-/** Names a process uniquely, by the machine's boot, the pid namespace and the process. Undefined if that cannot be determined. */
+/**
+ * Returns a unique identity of a process, from the machine's boot id, the pid namespace and the process. Undefined if
+ * that cannot be determined.
+ */
 function nameOf(pid: number): { place: string; process: string | undefined } | undefined {
   if (process.platform !== 'linux') return undefined;
   return { place: `${bootId()} ${readlinkSync('/proc/self/ns/pid')}`, process: processStartTime(pid) };

@@ -56,7 +56,8 @@ class BriefAgent extends Agent {
 export function connectEngine(
   { where, socketPath, remote }: EngineAddress = resolveDockerEngineAddress(),
 ): DockerEngine {
-  // TLS and ssh engines need dockerode's own agents. Connections are not reused, because the engine closes idle ones.
+  // TLS and ssh engines need dockerode's own agents. Connections are not reused, because the engine closes idle
+  // connections.
   const options = (maxSockets = Infinity): DockerOptions =>
     socketPath === undefined ? { ...remote } : ({ socketPath, agent: new BriefAgent({ maxSockets }) } as DockerOptions);
   return {
@@ -222,7 +223,7 @@ function loadClient(): typeof Docker {
     }
     return require('dockerode') as typeof Docker;
   } finally {
-    // Later imports get the real packages.
+    // Remove the lazy stand-ins from the require cache, so that later imports get the real packages.
     for (const path of standing) delete require.cache[path];
   }
 }

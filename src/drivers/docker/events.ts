@@ -23,7 +23,10 @@ export interface DockerEventSource {
   subscribe(handle: (event: RuntimeEvent) => void): () => void;
 }
 
-/** `onChange` gets the container's id before the listeners do. */
+/**
+ * Creates the source of the Docker engine's container events. `onChange` gets the container's id before the listeners
+ * do.
+ */
 export function createDockerEventSource(options: {
   engine: DockerEngine;
   directory: string;

@@ -47,15 +47,18 @@ export interface DockerDriverState {
   coming: Map<string, PendingContainerStart>;
   /** The node-mounted volumes of each container, keyed by container id and kept until it starts (hidden-mounts.ts). */
   mounted: Map<string, string[]>;
-  /** The path of the start gate for single-container Pods; undefined if it cannot be used here. */
+  /**
+   * Returns the path of the start gate, the program that delays a single-container Pod until its network is connected;
+   * undefined if it cannot be used here.
+   */
   gate: () => Promise<string | undefined>;
   /** The directory of the Pods' hosts and resolv.conf files. */
   files: string;
   /** The Docker network mode of sandboxes. */
   networkMode: string;
   /**
-   * Cached inspect results that cannot have changed: those of exited containers, and of running ones for which no event
-   * has arrived.
+   * Cached inspect results that cannot have changed: the results for exited containers, and for running containers for
+   * which no event has arrived.
    */
   known: BoundedCache<string, ContainerInspectInfo>;
   /** The inspect calls in progress. A call that hangs is not repeated until it returns. */
@@ -70,7 +73,7 @@ export interface PendingContainerStart {
   isFirst: boolean;
   /** The program that the start gate will exec; absent if the container has no gate. */
   program?: string | undefined;
-  /** Called when other containers of its Pod may continue. */
+  /** Called when the other containers of this container's Pod may continue to start. */
   settled: () => void;
 }
 

@@ -11,7 +11,7 @@ interface EngineInfo {
   /** The engine's storage driver. */
   Driver?: string;
   DriverStatus?: [string, string][] | null;
-  /** The field exists from API 1.46 on. */
+  /** This field exists only in Docker API 1.46 and later. */
   Containerd?: { Address?: string } | null;
 }
 

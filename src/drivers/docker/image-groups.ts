@@ -1,6 +1,7 @@
 /**
- * The groups that an image's /etc/group gives a user. Kubernetes keeps them beside `runAsGroup`, and Docker drops them as soon as a
- * group is named, so the driver reads them and names them too.
+ * Reads the supplementary groups that an image's /etc/group gives a user. Kubernetes keeps these groups in addition to
+ * `runAsGroup`, but Docker drops them as soon as a group is specified, so the driver reads them and passes them
+ * explicitly.
  */
 import { hash } from 'node:crypto';
 import { posix } from 'node:path';
@@ -30,10 +31,16 @@ interface AccountFiles {
   group: string;
 }
 
-/** Faults: RUNTIME_UNAVAILABLE; any other if the files of this image cannot be read. */
+/**
+ * Returns the supplementary groups of a user in an image. Faults: RUNTIME_UNAVAILABLE, or any other fault if the
+ * image's files cannot be read.
+ */
 export type ImageGroups = (image: string, user: User) => Promise<number[]>;
 
-/** `directory` is the node's, and tells it from others on the same engine. */
+/**
+ * Creates the reader of images' groups. `directory` is the node's data directory, which distinguishes this node from
+ * other nodes on the same engine.
+ */
 export function createImageGroups(engine: DockerEngine, directory: string): ImageGroups {
   const known = new BoundedCache<string, AccountFiles>({ bytesMax: 8 * MIB });
   const reading = new Map<string, Promise<AccountFiles>>();
@@ -50,7 +57,8 @@ export function createImageGroups(engine: DockerEngine, directory: string): Imag
       );
     try {
       await remove();
-      // It is never started: the engine shows the files of an image only in a container.
+      // This container is never started. It is needed because the engine exposes the files of an image only through a
+      // container.
       const body = { name, Image: imageId, Cmd: ['none'], NetworkDisabled: true };
       await callEngine(engine, 'create helper', engine.calls.createContainer(body));
       const passwd = await readFile(engine, name, '/etc/passwd');
@@ -73,7 +81,10 @@ export function createImageGroups(engine: DockerEngine, directory: string): Imag
   };
 }
 
-/** As in containerd, a number that /etc/passwd lacks has no groups, and the group with the user's own name is left out. */
+/**
+ * Returns a user's groups from an image's account files. As in containerd, a uid that is not in /etc/passwd has no
+ * groups, and the group with the user's own name is left out.
+ */
 function groupsOfUser({ passwd, group }: AccountFiles, { uid, name = '' }: User): number[] {
   const rowsOf = (text: string): string[][] => text.split('\n').map((line) => line.trim().split(':'));
   const wanted = String(uid ?? name);
@@ -101,7 +112,7 @@ async function readFile(engine: DockerEngine, container: string, path: string, l
 
 async function firstEntryOf(archive: NodeJS.ReadableStream, path: string): Promise<{ text: string; link?: string }> {
   const entries = extract();
-  // An error of the source ends the loop below.
+  // An error in the archive stream also ends the loop below, so it is ignored here.
   pipeline(archive, entries).catch(() => undefined);
   for await (const entry of entries) {
     const { type, size, linkname } = entry.header;

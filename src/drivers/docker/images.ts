@@ -48,8 +48,9 @@ export interface DockerImages {
 }
 
 /**
- * `directory` holds the records of which images this node pulled, and for whom; all other images belong to the engine's
- * owner. Without `directory`, the records are kept only in memory.
+ * Creates the manager of the Docker engine's images. `directory` holds the records of which images this node pulled,
+ * and with which credentials; all other images belong to the engine's owner. Without `directory`, the records are kept
+ * only in memory.
  */
 export function createDockerImages(
   engine: DockerEngine,
@@ -164,7 +165,8 @@ async function removeUnused(
     const found = images.find(({ Id, RepoTags }) => Id === image || RepoTags?.some(isNamed));
     if (found !== undefined && hasImageReceipt(receipts, found.Id)) continue;
     pulled.forget(image);
-    // An image that is recorded by id but has a name is removed through the record of that name.
+    // Skip an image that is recorded by id but also has a name; it is removed when the pull record of that name is
+    // processed.
     if (isId(image) && found?.RepoTags?.some((name) => !name.startsWith('<none>'))) continue;
     try {
       // The image is removed without force: the engine refuses if a container uses it.
@@ -172,7 +174,7 @@ async function removeUnused(
       return image;
     } catch (error) {
       if (engineErrorStatus(error) === 404) continue;
-      // The image still exists, so it is queued again behind the others.
+      // The image could not be removed, so it moves to the end of the removal queue.
       pulled.add(image);
       if (engineErrorStatus(error) !== 409) throw engineFault(engine, error, `remove image ${image}`);
     }

@@ -32,7 +32,7 @@ export interface BuiltInImages {
   demo(): Promise<EnsuredImage>;
 }
 
-/** `look` finds an image in the engine. */
+/** Creates the builder of the pause and demo images. `look` finds an image in the engine. */
 export function createBuiltInImages(
   engine: DockerEngine,
   log: Log,
@@ -99,7 +99,7 @@ export function createBuiltInImages(
   };
 }
 
-/** Removes unused demo images of other versions. Recent ones are kept, since they may be about to be used. */
+/** Removes unused demo images of other versions. Recent images are kept, since they may be about to be used. */
 async function removeOldDemos(engine: DockerEngine, log: Log): Promise<void> {
   const { calls } = engine;
   const images = await callEngine(engine, 'images', calls.listImages({ filters: { label: ['kontiki.demo'] } }));

@@ -99,7 +99,7 @@ async function membersOf({ engine }: DockerDriverState, sandboxId: string, all: 
   return callEngine(engine, 'list', engine.calls.listContainers({ all, filters }));
 }
 
-/** Opens the host ports of a sandbox, including one that an earlier process of this node created. */
+/** Opens the host ports of a sandbox, even if an earlier process of this node created the sandbox. */
 export async function openHostPorts(
   host: DockerDriverState,
   state: SandboxState,
@@ -123,7 +123,7 @@ export async function stopSandbox(host: DockerDriverState, id: string): Promise<
 
 async function removeLone(host: DockerDriverState, id: string): Promise<void> {
   const lone = await host.lonePods.find(id);
-  // This is set before the containers are listed, so that a container that is being created removes itself.
+  // Mark the Pod as stopped before its containers are listed, so that a container that is being created removes itself.
   if (lone) lone.isStopped = true;
   for (const member of await membersOf(host, id, true)) await removeDockerContainer(host, member.Id);
   if (lone) await host.lonePods.remove(lone);
@@ -145,7 +145,9 @@ export async function removeSandbox(host: DockerDriverState, id: string): Promis
   if (podUid !== '') rmSync(sandboxFilesDirectory(host, podUid, attempt), { recursive: true, force: true });
 }
 
-/** Lists the sandboxes. Also opens the host ports of ready sandboxes and closes those of removed ones. */
+/**
+ * Lists the sandboxes. Also opens the host ports of ready sandboxes, and closes the host ports of removed sandboxes.
+ */
 export async function listSandboxes(host: DockerDriverState): Promise<SandboxState[]> {
   const all = await listOwnContainers(host, 'sandbox');
   const infos = await mapInspectsConcurrently(all, (listed) =>

@@ -73,8 +73,8 @@ export interface SoloPods {
 export const isSoloPodSandbox = (sandboxId: string): boolean => sandboxId.startsWith(PREFIX);
 
 /**
- * `files` is the directory with one subdirectory per sandbox. `containers` lists all of this node's containers in the
- * engine.
+ * Creates the registry of single-container Pods. `files` is the directory with one subdirectory per sandbox.
+ * `containers` lists all of this node's containers in the engine.
  */
 export function createSoloPods(files: string, containers: () => Promise<ListedSoloPodContainer[]>, log: Log): SoloPods {
   let loading: Promise<Map<string, SoloPod>> | undefined;
@@ -238,7 +238,7 @@ function letGo(lone: SoloPod): void {
 
 /**
  * Returns the container whose network a new container must join (`mate`). If there is none, the new container creates
- * the network, and the next one waits until `settled` is called. Faults: RUNTIME_UNAVAILABLE.
+ * the network, and any further container waits until `settled` is called. Faults: RUNTIME_UNAVAILABLE.
  */
 export async function joinOrClaimPodNetwork(lone: SoloPod): Promise<{ mate?: SoloPodContainer; settled: () => void }> {
   const late = (): Error =>

@@ -20,8 +20,8 @@ export function buildSoloContainerRequest(
   options: {
     pod: SandboxSpec;
     /**
-     * The container whose namespaces the new one joins. If absent, the new container has its own namespaces or the
-     * host's.
+     * The container whose namespaces the new container joins. If absent, the new container has its own namespaces or
+     * uses the host's.
      */
     mate?: { id: string; sharesMemory: boolean } | undefined;
     /** The host path of the start gate and the command that it will exec. Only for a container with its own network. */
@@ -34,7 +34,8 @@ export function buildSoloContainerRequest(
   const hasNetwork = joined === undefined && !pod.hostNetwork;
   return {
     ...body,
-    // A container that joins another has the other's hostname, and one in the host's network has the host's.
+    // Set a hostname only for a container with its own network. A container that joins another container inherits its
+    // hostname, and a host-network container has the host's.
     ...(hasNetwork ? { Hostname: pod.hostname.slice(0, 64), NetworkDisabled: true } : {}),
     ...(gate ? { Entrypoint: [START_GATE_PATH], Cmd: gate.command } : {}),
     Labels: { ...body.Labels, ...(mate ? {} : { [ENGINE_LABEL.isFirst]: 'true' }) },

@@ -80,7 +80,7 @@ export async function createSoloContainer(
       path === undefined
         ? []
         : resolveContainerCommand(spec, await host.images.commandOf(spec.engineImage ?? spec.image));
-    // Without a command no gate is used, so that the engine reports the error.
+    // Without a command the start gate is not used, so that the engine reports the error.
     const gate = path === undefined || command.length === 0 ? undefined : { path, command };
     const joined = mate && { id: mate.id, sharesMemory: mate.isFirst && !(await hasOwnMemory(host, mate.id)) };
     const wanted = buildSoloContainerRequest(body, { pod: lone.spec, mate: joined, gate });
@@ -94,8 +94,8 @@ export async function createSoloContainer(
 }
 
 /**
- * Whether a container has a volume at /dev/shm. The engine lets no container join the shared memory of such a
- * container, or of one that has itself joined another.
+ * Returns true if a container has a volume at /dev/shm. The engine lets no container join the shared memory of such a
+ * container, or of a container that has itself joined another.
  */
 async function hasOwnMemory(host: DockerDriverState, id: string): Promise<boolean> {
   const { Mounts } = await inspectContainerCached(host, id);

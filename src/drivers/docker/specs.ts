@@ -114,7 +114,10 @@ const usersOf = ({ userNamespace }: { userNamespace?: boolean }, remaps = false)
 const CPU_PERIOD_US = 100_000;
 /** The smallest CPU quota that the kernel accepts. */
 const CPU_QUOTA_US_MIN = 1000;
-/** The kernel's minimum CPU weight. A container that requests no CPU gets only what others leave. */
+/**
+ * The kernel's minimum CPU weight. A container that requests no CPU gets only the CPU time that other containers leave
+ * unused.
+ */
 const CPU_SHARES_MIN = 2;
 /** The smallest memory limit that the engine accepts. */
 export const DOCKER_MEMORY_BYTES_MIN = 6 * 1024 * 1024;

@@ -33,8 +33,8 @@ const CODE = Buffer.from(
 );
 
 /**
- * The process names before the gate runs and while it waits. `FAILED` matches the name that the gate takes if the exec
- * fails.
+ * Matches the container's process name before the start gate runs and while it waits. `FAILED` matches the name that
+ * the gate takes if the exec fails.
  */
 const WAITING = /^(kontiki-start|runc:.*)$/;
 const FAILED = /^start failed (\d\d)$/;
@@ -45,7 +45,7 @@ const LOOK_MS = 1;
  */
 const LOOKS_MAX = 5000;
 
-/** Writes the gate, and returns its path on this machine; undefined if it cannot run here. */
+/** Writes the start gate program to disk, and returns its path on this machine; undefined if it cannot run here. */
 export async function installStartGate(directory: string): Promise<string | undefined> {
   if (process.platform !== 'linux' || process.arch !== 'x64') return undefined;
   const path = join(directory, 'start-gate');
@@ -74,8 +74,8 @@ const nameOf = (pid: number): string => {
 };
 
 /**
- * Lets a container pass the gate once its network is connected. Resolves when the program runs or has run, with an
- * error message if it could not be started.
+ * Lets the start gate exec a container's program once the container's network is connected. Resolves when the program
+ * runs or has run, with an error message if it could not be started.
  */
 export async function passStartGate(pid: number, program: string): Promise<string | undefined> {
   for (let looks = 0; looks < LOOKS_MAX; looks += 1) {

@@ -44,7 +44,8 @@ export interface EgressRoute {
    */
   isInCluster?: boolean | undefined;
   /**
-   * A proxy that the user has configured for this destination, replacing the machine's. 'none' means no proxy at all.
+   * A proxy that the user has configured for this destination, replacing the machine's proxy. 'none' means no proxy at
+   * all.
    */
   proxy?: ProxyEndpoint | 'none' | undefined;
   /** The destination's IP address, if its host name is that of a Service. */

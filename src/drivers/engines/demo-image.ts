@@ -15,7 +15,10 @@ import type { TarEntry } from './tar.ts';
 
 const SERVER = fileURLToPath(new URL('./demo-server.js', import.meta.url));
 const COMMAND_TIMEOUT_MS = 5000;
-/** The tools that are copied if the host has no static busybox: enough to look around and to call a Service. */
+/**
+ * The tools that are copied into the image if the host has no static busybox: enough to inspect a container and to call
+ * a Service.
+ */
 const TOOLS = ['sh', 'cat', 'ls', 'sleep', 'echo', 'env', 'date', 'hostname', 'ps', 'rm', 'wget', 'curl'];
 
 /**
@@ -28,8 +31,8 @@ export function demoImageVersion(): string {
 }
 
 /**
- * The name of an image in the engine. The demo image gets a version tag, so that different Kontiki versions side by
- * side each keep their own.
+ * The name of an image in the container engine. The demo image gets a version tag, so that different Kontiki versions
+ * on one machine each have their own demo image.
  */
 export function engineImageReference(image: string): string {
   return isDemoImage(image) ? `${DEMO_IMAGE}:${demoImageVersion()}` : image;

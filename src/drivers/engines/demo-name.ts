@@ -1,4 +1,4 @@
-/** The image that the tour uses, which nodes build themselves. */
+/** The name of the demo image that the guided tour uses. Each node builds it locally. */
 
 export const DEMO_IMAGE = 'kontiki/demo';
 

@@ -8,7 +8,10 @@ import { readFileSync } from 'node:fs';
 import type { TarEntry } from './tar.ts';
 
 const TIMEOUT_MS = 5000;
-/** The new name of the built-in wget. It sorts like `wget`, which the shell relies on, and users will not type it. */
+/**
+ * The new name of busybox's built-in wget. It sorts in the same position as `wget`, which the shell relies on, and no
+ * user will type it.
+ */
 const HIDDEN = 'wge~';
 
 /**

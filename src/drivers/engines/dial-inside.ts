@@ -1,7 +1,7 @@
 /**
  * Opens TCP connections inside a Pod's network namespace, which Node cannot enter. There is one helper process per
- * namespace, not per connection. It connects inside the namespace and passes the socket back, so no data flows through
- * it. It exits soon after its last use.
+ * namespace, not per connection. The helper connects inside the namespace and passes the socket back, so no data flows
+ * through the helper. It exits soon after its last use.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { statSync } from 'node:fs';
@@ -60,7 +60,7 @@ class Helper {
       this.#said = (this.#said + chunk.toString('utf8')).slice(0, SAID_CHARACTERS_MAX);
     });
     this.#child.on('message', (message: ChildMessage, socket: Socket | undefined) => {
-      // The caller may have given up while the socket was being passed here.
+      // The caller may have stopped waiting while the helper process was passing the socket back.
       const answer = this.#waiting.get(message.id);
       if (answer === undefined) socket?.destroy();
       else answer(socket ?? message.why ?? 'the connection could not be handed over');
@@ -84,7 +84,8 @@ class Helper {
         if (typeof outcome === 'string')
           reject(new Fault('RUNTIME_DIAL', `dial tcp port ${port} in the Pod: ${outcome}`, 'later'));
         else {
-          // A passed socket loses this setting, and without it closing one direction would close both.
+          // A socket passed between processes loses `allowHalfOpen`, without which closing one direction would close
+          // both.
           outcome.allowHalfOpen = true;
           resolve(connectionFromSocket(outcome));
         }

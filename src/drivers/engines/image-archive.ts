@@ -93,7 +93,7 @@ async function passFiles(
   const links = new Map<string, string>();
   const entries = extract();
   const counted = { entries: 0, bytes: 0, documentBytes: 0 };
-  // An error of the source ends the loop below.
+  // An error in the source stream ends the loop below.
   pipeline(Readable.from(decompressed(archive), { objectMode: false }), entries).catch(() => undefined);
   try {
     for await (const entry of entries) {
@@ -153,7 +153,7 @@ async function* decompressed(archive: AsyncIterable<Uint8Array>): AsyncGenerator
   }
   const magic = head.toString('hex', 0, 4);
   const decoder = magic.startsWith('1f8b') ? createGunzip() : magic === '28b52ffd' ? createZstdDecompress() : undefined;
-  // An error reaches the reader of the decoder.
+  // A pipeline error is ignored here, because the code that reads from the decoder receives it.
   yield* decoder ? connect(Readable.from(whole()), decoder, () => undefined) : whole();
 }
 

@@ -9,8 +9,8 @@ const FILE = 'image-receipts.json';
 const isReceipt = matchesShape({ loadedAt: isText(64), digest: isText(256), imageId: isText(256) });
 
 /**
- * `directory` is the node's `runtime` folder; without it the receipts are kept only in memory. A lost receipt only
- * costs another check.
+ * Creates the store that records which images were installed from the cluster. `directory` is the node's `runtime`
+ * folder; without it the records are kept only in memory. A lost record only costs another check.
  */
 export function createImageReceipts(directory: string | undefined): ImageReceipts {
   const stored =
@@ -29,8 +29,8 @@ export function createImageReceipts(directory: string | undefined): ImageReceipt
 }
 
 /**
- * Returns true if the image was installed from the cluster. It must stay however full the disk is, because no registry
- * could supply it again.
+ * Returns true if the image was installed from the cluster. Such an image must never be garbage-collected, because no
+ * registry could supply it again.
  */
 export const hasImageReceipt = ({ all }: ImageReceipts, imageId: string): boolean =>
   all.values().some((receipt) => receipt.imageId === imageId);

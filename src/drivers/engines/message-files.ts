@@ -12,7 +12,7 @@ export function createTerminationMessageFile(path: string): void {
   chmodSync(path, 0o666);
 }
 
-/** Reads a termination message. Of a file that is too long, only the end is returned. */
+/** Reads a container's termination message. If the file is too long, only its end is returned. */
 export function readTerminationMessageFile(path: string): string {
   let file: number | undefined;
   try {

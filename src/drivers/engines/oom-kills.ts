@@ -16,7 +16,7 @@ const VICTIMS_MAX = 4096;
  */
 const VICTIM = /^[0-7],[^;]*;oom-kill:.*?,task_memcg=[^,]*?([0-9a-f]{64})/;
 
-/** `newRecords` yields the records of the kernel's log that it has not yielded before. */
+/** Creates the OOM kill detector. `newRecords` yields the kernel log records that it has not yielded before. */
 export function createOomKillDetector(
   newRecords: () => Iterable<string>,
 ): (state: RuntimeContainerState) => RuntimeContainerState {

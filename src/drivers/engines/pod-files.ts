@@ -18,7 +18,7 @@ export function buildHostsFile(
   spec: Pick<SandboxSpec, 'hostname' | 'hostNetwork' | 'fqdn' | 'hostAliases' | 'podIp' | 'secondIp'>,
   { ip, host }: { ip: string | undefined; host: string },
 ): string {
-  // An engine that assigns addresses itself assigns no second one.
+  // A Pod gets no second IP address if the container engine assigns the addresses itself.
   const ips = [ip ?? [], ip === spec.podIp ? (spec.secondIp ?? []) : []].flat();
   const aliases = (spec.hostAliases ?? []).map((alias) => `${alias.ip}\t${alias.hostnames.join('\t')}`);
   return [
@@ -79,7 +79,7 @@ export function parseResolvConf(text: string): ResolverSettings {
     [...text.matchAll(new RegExp(`^\\s*${keyword}\\s+(.+)$`, 'gm'))].map(([, rest = '']) => rest.trim().split(/\s+/));
   return {
     nameservers: valuesOf('nameserver').map(([server = '']) => server),
-    // Only the last `search` line counts.
+    // Only the last `search` line of resolv.conf takes effect.
     searches: valuesOf('search').at(-1) ?? [],
     options: valuesOf('options').flat(),
   };

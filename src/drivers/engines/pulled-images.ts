@@ -20,7 +20,10 @@ export function createPulledImages(file?: string): PulledImages {
   /** The wall-clock time of each image's last use in ms, keyed by reference. */
   const usedAtMs = new Map<string, number>(Object.entries(readKept(file)));
 
-  /** The spelling under which the image is recorded: Pods and archives may write one name in several ways. */
+  /**
+   * Returns the spelling of an image name under which the image is recorded, since Pods and archives may write one name
+   * in several ways.
+   */
   const recorded = (image: string): string =>
     usedAtMs.has(image) ? image : (usedAtMs.keys().find((one) => fullImageName(one) === fullImageName(image)) ?? image);
 
@@ -31,8 +34,8 @@ export function createPulledImages(file?: string): PulledImages {
       writeFileSync(`${file}.new`, JSON.stringify(Object.fromEntries(usedAtMs)));
       renameSync(`${file}.new`, file);
     } catch {
-      // Images are removed exactly when the disk is full, so a failed write is tolerated. The next write includes this
-      // change.
+      // A failed write is tolerated, because images are removed precisely when the disk is full. The next write
+      // includes this change.
     }
   }
 
@@ -43,7 +46,8 @@ export function createPulledImages(file?: string): PulledImages {
     },
     has: (image) => usedAtMs.has(recorded(image)),
     use(image) {
-      // A use is not written to disk each time, so after a restart an older time may apply.
+      // The time of an image's last use is not written to disk on every use, so after a restart it may be older than
+      // the real one.
       const name = recorded(image);
       if (usedAtMs.has(name)) usedAtMs.set(name, Date.now());
     },

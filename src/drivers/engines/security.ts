@@ -108,11 +108,11 @@ export const ENGINE_LABEL = {
   userNamespace: 'kontiki.user-namespace',
   message: 'kontiki.message',
   messageOrLogs: 'kontiki.message-or-logs',
-  /** Marks a container that owns its namespaces and has not joined another container. */
+  /** The label that marks a container which owns its namespaces, instead of joining those of another container. */
   isFirst: 'kontiki.is-first',
 } as const;
 
-/** Labels that the driver sets on every object, and that callers get back if they set them, too. */
+/** The labels that the driver sets on every object but does not hide, because callers may set them too. */
 const SHARED = new Set<string>([ENGINE_LABEL.node]);
 const OWN = new Set<string>(Object.values(ENGINE_LABEL));
 

@@ -12,7 +12,7 @@ import { findProgram } from '../system/commands.ts';
 import { libraryPathInImage, sharedLibrariesOf } from './demo-image.ts';
 import type { TarEntry } from './tar.ts';
 
-/** Any bash will do, so the tag changes only with the layout of the image. */
+/** The self-test image's name. Any version of bash works, so the tag changes only when the image's layout does. */
 const IMAGE = 'kontiki/self-test:1';
 const BASH = '/bin/bash';
 /** Before version 2.34, glibc loads its resolver from these files. */

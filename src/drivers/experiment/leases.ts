@@ -53,7 +53,7 @@ export class FaultLeases {
     try {
       appendFileSync(join(this.#data, TRIGGERED_FAULTS_FILE), `${id}\n`);
     } catch {
-      // The experiment is being removed, and needs no report.
+      // The write fails while the experiment is being removed, when the report is no longer needed.
     }
   }
 
@@ -62,14 +62,14 @@ export class FaultLeases {
     try {
       text = readFileSync(join(this.#data, FAULT_LEASES_FILE), 'utf8');
     } catch {
-      // Without the file there are no faults.
+      // A missing lease file means that no faults are injected.
     }
     if (text !== this.#text) {
       this.#text = text;
       this.#leases = leasesIn(text);
     }
     const pause = this.find('pause');
-    // Like SIGSTOP, but the process wakes up by itself.
+    // A `pause` fault blocks the process like SIGSTOP, except that the process resumes by itself.
     if (pause !== undefined)
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Math.max(1, pause.untilMs - Date.now()));
   }

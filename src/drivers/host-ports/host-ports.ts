@@ -21,8 +21,8 @@ import { forwardUdp, machineIpv4Addresses } from './udp.ts';
 
 const CONNECTIONS_MAX = 4096;
 /**
- * The time after startup by which the ports of all Pods are open. Other rules that an earlier process left can then be
- * removed.
+ * The time after startup by which the host ports of all Pods are open. After it, leftover rules from the node's
+ * previous process can be removed.
  */
 const SETTLED_MS = 2000;
 /**
@@ -35,7 +35,7 @@ export interface HostPorts {
   /** Opens a sandbox's host ports, and returns a message for each that could not be opened. Idempotent. */
   open(sandboxId: string, target: { ip: string; ports: HostPort[] }): Promise<string[]>;
   close(sandboxId: string): void;
-  /** Closes the ports of all other sandboxes. */
+  /** Closes the host ports of all sandboxes that are not in `sandboxIds`. */
   keepOnly(sandboxIds: ReadonlySet<string>): void;
 }
 
@@ -44,7 +44,9 @@ interface Held {
   opened: HostPortListener;
 }
 
-/** `rules` are the kernel rules of the data plane that connects these Pods, if it has any. */
+/**
+ * Creates the host port proxy. `rules` are the kernel rules of the data plane that connects these Pods, if it has any.
+ */
 export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
   const held = new Map<string, Map<string, Held>>();
   let isListed = false;

@@ -13,7 +13,7 @@ export interface HostPortAddresses {
   shared: () => string[];
 }
 
-/** A host port, or the part of it that is open at some of its addresses. */
+/** The binding of a host port, either on all of its addresses or on a subset of them. */
 export interface HostPortBinding {
   port: HostPort;
   /** The addresses to listen on; if absent, `port.hostIp` is used. */

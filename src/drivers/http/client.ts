@@ -184,7 +184,8 @@ function contextOf({ authorityPem, systemAuthorities, certificatePem, privateKey
   const own = certificatePem === undefined ? {} : { cert: certificatePem, key: privateKeyPem };
   const isVerified = authorityPem !== undefined || systemAuthorities === true;
   const made = createSecureContext({ ...(isVerified ? tlsTrustOptions({ authorityPem }) : {}), ...own });
-  // OpenSSL's parsed certificates take about four times their PEM.
+  // The cache entry's size is estimated: OpenSSL's parsed certificates use about four times as much memory as their PEM
+  // text.
   contexts.set(name, made, 4 * name.length);
   return made;
 }

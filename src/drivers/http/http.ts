@@ -166,7 +166,7 @@ async function serve(options: HttpServeOptions, times: HttpIdleTimeouts): Promis
     noDelay: true,
     keepAlive: true,
     keepAliveInitialDelay: TCP_KEEPALIVE_MS,
-    // The socket is paused so that the helper that takes the connection can read it from the first byte.
+    // The socket is paused so that the helper process that receives the connection can read it from the first byte.
     pauseOnConnect: helpers !== undefined,
   };
   const welcome = (socket: Socket): void => {

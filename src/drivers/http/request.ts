@@ -150,8 +150,8 @@ export function requestFromHttp1(request: IncomingMessage): HttpRequest {
 }
 
 /**
- * The header that names the client of a request forwarded by one of this server's helpers. It is ignored from any other
- * sender.
+ * The header that names the original client of a request forwarded by one of this server's helper processes. It is
+ * ignored from any other sender.
  */
 const PASSED_FOR = 'kontiki-passed-for';
 /** The connections that come from this server's helper processes. */

@@ -96,7 +96,8 @@ abstract class Response<Raw extends ServerResponse | ServerHttp2Stream> implemen
     if (this.closed) return true;
     this.hasBody = true;
     const { chunk, release } = concatIntoPooledBuffer(pieces);
-    // After an error the buffer may still be in use, so it is left to the garbage collector and not released.
+    // After a write error the buffer may still be in use, so it is left to the garbage collector instead of being
+    // returned to the pool.
     const sent = (error?: Error | null): void => {
       if (!error) release();
     };

@@ -191,7 +191,7 @@ async function refuse(upgrade: HttpUpgrade, answer: IncomingMessage): Promise<vo
       if (bytes > REFUSAL_BYTES_MAX) break;
     }
   } catch {
-    // The part of the body that has arrived is enough.
+    // Only the part of the body that has already arrived is used, so the Content-Length header is dropped.
   }
   const { 'content-length': _counted, ...headers } = answeredHeaders(answer) as Record<string, string>;
   upgrade.refuse(answer.statusCode ?? 502, headers, Buffer.concat(parts));

@@ -24,7 +24,8 @@ export function createHttpUpgrade(
     request: requestFromHttp1(request),
     acceptWebSocket(protocol) {
       return new Promise((resolve) => {
-        // ws selects the first protocol in the request's header, so only the chosen one is left there.
+        // The `ws` library selects the first protocol in the request's header, so all protocols but the chosen one are
+        // removed from it.
         if (protocol === undefined) delete request.headers['sec-websocket-protocol'];
         else request.headers['sec-websocket-protocol'] = protocol;
         // If the client has disconnected or its handshake is malformed, ws closes the socket and never calls back.

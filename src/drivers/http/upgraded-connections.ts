@@ -70,7 +70,8 @@ export function wrapWebSocket(socket: WebSocket): HttpWebSocket {
     resume: () => socket.resume(),
     close(code, reason) {
       enqueue(0, () => socket.close(code, reason));
-      // A client that does not read the rest would hold the connection forever.
+      // The socket is destroyed after a grace period, because a client that never reads the remaining data would keep
+      // it open forever.
       const timer = setTimeout(() => socket.terminate(), CLOSE_GRACE_MS);
       socket.once('close', () => clearTimeout(timer));
     },
@@ -99,7 +100,7 @@ export function rawStreamFromSocket(socket: Socket): RawStream {
     resume: () => void socket.resume(),
     end: () => {
       socket.end();
-      // The other side gets a limited time to read what is left.
+      // The remote end gets a limited time to read the remaining data before the socket is destroyed.
       const timer = setTimeout(() => socket.destroy(), RAW_END_GRACE_MS);
       socket.once('close', () => clearTimeout(timer));
     },

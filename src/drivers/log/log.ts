@@ -45,7 +45,7 @@ interface Event {
 }
 
 function jsonLine({ time, level, subsystem, message, fields }: Event): string {
-  // The line's own keys come last: a field named `level` must not change the level.
+  // The standard keys are written last, so that a caller's field named `level` cannot overwrite the log level.
   return `${JSON.stringify({ ...fields, time: time.toISOString(), level, subsystem, message })}\n`;
 }
 

@@ -21,7 +21,7 @@ export function createPluginFolder(directory: string): PluginFolder {
   const noteAt = (name: string): string => at(join(NOTES, `${encodeURIComponent(name)}.json`));
   const removeEmpty = async (path: string): Promise<void> => {
     await rmdir(at(path)).catch((error: NodeJS.ErrnoException) => {
-      // The folder has content or is a mount point, so it stays.
+      // A folder that has content or is a mount point is not removed.
       if (!['ENOENT', 'ENOTEMPTY', 'EBUSY', 'ENOTDIR'].includes(error.code ?? '')) throw error;
     });
   };

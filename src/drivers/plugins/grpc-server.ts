@@ -52,9 +52,9 @@ const PRIORITY_BYTES = 5;
 /** The index of `:authority` in the static table of HPACK. */
 const AUTHORITY_INDEX = 1;
 /**
- * The replacement value, which is as short as possible. The sender counts its own, longer value against the size of the
- * shared HPACK table, and so evicts entries sooner than the receiver. It therefore never refers to an entry that the
- * receiver has evicted.
+ * The value that replaces `:authority`, which is as short as possible. The sender counts its own, longer value against
+ * the size of the shared HPACK table, and so evicts entries sooner than the receiver. It therefore never refers to an
+ * entry that the receiver has evicted.
  */
 const REPLACEMENT = Buffer.from([1, 0x6b]);
 /** The default maximum HTTP/2 frame size. Node's server does not offer a larger one. */

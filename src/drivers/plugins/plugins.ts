@@ -159,12 +159,15 @@ function isEmpty(folder: string): boolean {
   try {
     return !existsSync(folder) || readdirSync(folder).length === 0;
   } catch {
-    // The next read reports the error.
+    // The error is ignored here, because the next read of the folder reports it.
     return false;
   }
 }
 
-/** The sockets by path, each with an identity that distinguishes it from its successor. */
+/**
+ * Lists the sockets in a folder by path, each with an identity that distinguishes it from a later socket at the same
+ * path.
+ */
 async function socketsIn(folder: string): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   if (isEmpty(folder)) return found;
@@ -175,7 +178,7 @@ async function socketsIn(folder: string): Promise<Map<string, string>> {
   for (const entry of entries.slice(0, SOCKETS_MAX)) {
     if (!entry.isSocket() || entry.name.startsWith('.')) continue;
     const path = join(folder, entry.name);
-    const stats = await stat(path).catch(() => undefined); // The socket vanished in this moment.
+    const stats = await stat(path).catch(() => undefined); // The socket may have been deleted since the folder was listed.
     if (stats !== undefined) found.set(path, `${stats.ino} ${stats.ctimeMs}`);
   }
   return found;

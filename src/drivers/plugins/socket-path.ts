@@ -13,7 +13,7 @@ export async function shortenSocketPath(path: string): Promise<string> {
   const folder = dirname(path);
   const handle = folders.get(folder) ?? open(folder);
   folders.set(folder, handle);
-  handle.catch(() => folders.delete(folder)); // The folder may exist at the next attempt.
+  handle.catch(() => folders.delete(folder)); // A failure is not cached, because the folder may exist at the next attempt.
   return `/proc/self/fd/${(await handle).fd}/${basename(path)}`;
 }
 const folders = new Map<string, ReturnType<typeof open>>();

@@ -1,4 +1,4 @@
-/** Unmounts what drivers have mounted below a folder, once both the drivers and their Pods are gone. */
+/** Unmounts what storage drivers have mounted below a folder, once both the drivers and their Pods are gone. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';

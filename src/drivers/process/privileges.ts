@@ -1,6 +1,6 @@
 /**
- * Limits the privileges of a container's processes with setpriv(1). A security setting that a host process cannot be
- * given or cannot be held to is rejected.
+ * Limits the privileges of a container's processes with setpriv(1). A security setting that cannot be applied to or
+ * enforced on a host process is rejected.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';

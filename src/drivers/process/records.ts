@@ -53,7 +53,7 @@ export function createProcessRuntimeRecords(files: RuntimeFiles): ProcessRuntime
     containers: () => listDirectorySorted(files.containers).flatMap((id) => containerFile(id) ?? []),
     state,
     kill(id) {
-      // If its spec is missing, the shim kills the container as soon as it has written its state.
+      // Removing the spec file makes the shim kill the container as soon as the shim has written its state file.
       if (!state(id)) rmSync(files.container(id, 'spec.json'), { force: true });
       const begun = state(id);
       if (begun) signalContainerProcesses(begun, 'SIGKILL');

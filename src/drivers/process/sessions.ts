@@ -42,7 +42,7 @@ function resizeTerminal(scriptPid: number, size: { columns: number; rows: number
     if (terminal === undefined) return;
     spawn(stty, ['-F', terminal, 'cols', String(size.columns), 'rows', String(size.rows)], { stdio: 'ignore' }).on(
       'error',
-      () => undefined, // The terminal keeps its size.
+      () => undefined, // If resizing fails, the terminal keeps its old size.
     );
   } catch {
     // The program has exited or not started yet, so there is no terminal.
@@ -72,7 +72,7 @@ export function startHostProcessExec(options: {
     cwd: options.cwd,
     stdio: ['pipe', 'pipe', 'pipe'],
   });
-  child.stdin.on('error', () => undefined); // The program does not read its input.
+  child.stdin.on('error', () => undefined); // A write error on stdin is ignored: it means that the program does not read its input.
   // With a terminal, stdin stays open, because script(1) closes the terminal when its input ends.
   if (!options.stdin && !tty) child.stdin.end();
   const exited = new Promise<{ exitCode: number }>((resolve, reject) => {
@@ -139,7 +139,7 @@ export async function attachToHostProcess(at: {
     head.writeUInt32BE(payload.length, 1);
     return writeWithBackpressure(socket, Buffer.concat([head, payload]));
   };
-  const quietly = (written: Promise<void>): void => void written.catch(() => undefined); // A failed write is ignored, because the end of the socket reports it.
+  const quietly = (written: Promise<void>): void => void written.catch(() => undefined); // A failed write is ignored, because the socket then closes, which reports the failure.
   return {
     output: {
       pump: async (handle) => await readFrames(socket, handle),

@@ -210,7 +210,7 @@ function kill(pid, signal) {
 function end(exit) {
   writeWhole('exit.json', { finishedAtMs: Date.now(), ...exit });
   if (attached.size === 0) process.exit(0);
-  // Attached clients get the last output if they read it soon.
+  // The shim waits briefly before exiting, so that attached clients can read the last output.
   setTimeout(() => process.exit(0), FLUSH_MS);
   for (const socket of attached) {
     socket.on('close', () => attached.size === 0 && process.exit(0));
@@ -258,7 +258,7 @@ child.on('spawn', () => {
   // The container was removed before its PID was recorded, so nothing else will kill it.
   if (!isWanted()) kill(-Number(child.pid), 'SIGKILL');
 });
-child.stdin?.on('error', () => undefined); // The program does not read its input.
+child.stdin?.on('error', () => undefined); // A write error on stdin is ignored: it means that the program does not read its input.
 if (spec.stdin || spec.tty) {
   pass(child.stdout, 1);
   pass(child.stderr, 2);

@@ -11,7 +11,7 @@ interface Ffi {
 
 /** Loads node:ffi. Throws if this Node build lacks it. */
 export function loadFfi(): Ffi {
-  // Suppresses the warning that the module is experimental, since readers of a node's log cannot do anything about it.
+  // Suppresses Node's warning that node:ffi is experimental, since readers of a node's log cannot do anything about it.
   const { emitWarning } = process as { emitWarning: (this: void, ...args: unknown[]) => void };
   process.emitWarning = () => undefined;
   try {

@@ -17,8 +17,8 @@ export function writeJsonFileAtomic(path: string, value: unknown): void {
 }
 
 /**
- * Rethrows an error that is caused by running out of file descriptors. It says nothing about a container, and must not
- * be taken to mean that the container has exited.
+ * Rethrows an error caused by running out of file descriptors, so that it is not mistaken for a sign that a container
+ * has exited.
  */
 export function rethrowIfOutOfDescriptors(error: unknown): void {
   const { code } = error as NodeJS.ErrnoException;

@@ -11,7 +11,7 @@ export async function writeWithBackpressure(target: Writable, chunk: Uint8Array)
   try {
     await Promise.race([once(target, 'drain', options), once(target, 'close', options)]);
   } catch {
-    // The pipe broke; its owner learns that from the end of the output.
+    // A broken pipe is ignored here, because the caller notices it when the output ends.
   } finally {
     waiting.abort();
   }

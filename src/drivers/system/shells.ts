@@ -44,7 +44,7 @@ function scriptOf(command: string, given: ShellCommandInput, mark: string): stri
     `${command} 3>&- ${from.join('\n')}`,
     'p=$!; echo $p >&3',
     'wait $p; c=$?',
-    // A signal may have interrupted `wait` while the program is still running.
+    // The script waits in a loop, because a signal may interrupt `wait` while the program is still running.
     'while kill -0 $p 2>/dev/null; do wait $p; c=$?; done',
     `printf '${mark}%s;' $c`,
     `printf '${mark};' >&2`,
@@ -132,8 +132,8 @@ function startShell(): Shell {
               return;
             }
             const code = end.exec(one.stdout.slice(-64))?.[1];
-            // All three pipes must be complete. A pid that was read later would be mistaken for that of the next
-            // program.
+            // The command is finished only when stdout, stderr and the pid have all been read. A pid that was read
+            // later would be mistaken for that of the next program.
             if (code === undefined || !end.test(one.stderr.slice(-64)) || one.pid === '') return;
             finish();
             const text = (from: string): string => Buffer.from(from.replace(end, ''), 'latin1').toString();

@@ -7,8 +7,8 @@ import { closeSync, openSync, readdirSync, readSync } from 'node:fs';
 /** The length of a tick in /proc (USER_HZ). */
 const CPU_TICK_MS = 10;
 /**
- * Only every n-th sample searches the other threads for children, because few programs start children from any but
- * their main thread.
+ * Child processes of non-main threads are looked for only once in this many samples, because few programs start
+ * children from those threads.
  */
 const SAMPLES_PER_SEARCH = 10;
 
@@ -17,7 +17,7 @@ export class UnloadedClock {
   readonly #stepMs: number;
   /** The CPU time of each process at the last sample, keyed by pid. */
   #cpuMs = new Map<number, number>();
-  /** The children of each process's other threads at the last search, keyed by pid. */
+  /** The child processes of each process's non-main threads as last found, keyed by pid. */
   #children = new Map<number, number[]>();
   #samples = 0;
   #readAtMs = performance.now();

@@ -8,7 +8,10 @@ import { openHostPath } from './host-path.ts';
 import { openSubPath } from './sub-path.ts';
 import type { VolumeFiles } from './volumes.ts';
 
-/** `locate` maps a path on the engine's machine to the path at which this process finds it. */
+/**
+ * Builds the Volumes methods that all engines share. `locate` maps a path on the engine's machine to the path at which
+ * this process finds it.
+ */
 export function commonVolumeCalls(
   files: VolumeFiles,
   locate = (path: string): string => path,

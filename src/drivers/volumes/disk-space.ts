@@ -29,6 +29,6 @@ export async function measureDiskSpace(hostPath: string): Promise<DiskSpace> {
     };
   } finally {
     clearTimeout(timer);
-    asked.catch(() => undefined); // The error is reported through the race, or arrives too late to matter.
+    asked.catch(() => undefined); // The rejection is ignored here: either the race against the timeout reports it, or it arrives too late to matter.
   }
 }

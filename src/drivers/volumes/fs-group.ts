@@ -20,8 +20,8 @@ export async function applyFsGroupToTree(path: string, gid: number, { unlessRoot
       if (entry.isFile()) await chmod(inner, ((await stat(inner)).mode & 0o7777) | FILE_BITS);
     }
   }
-  // The top directory is changed last, because it marks the work as complete. The trailing dot follows it if it is a
-  // link.
+  // The top directory is changed last, because its group marks the work as complete. The trailing `/.` makes `lchown`
+  // follow the path if it is a symbolic link.
   await lchown(`${path}/.`, -1, gid);
   await chmod(path, (root.mode & 0o7777) | DIRECTORY_BITS);
 }

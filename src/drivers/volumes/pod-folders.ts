@@ -1,9 +1,12 @@
-/** The folder that each Pod has on its node, with or without volumes, and the record that the kubelet keeps in it. */
+/**
+ * The folder that each Pod has on its node, with or without volumes, and the per-Pod state file that the kubelet keeps
+ * in it.
+ */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, writeFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** The file name of the kubelet's record. No volume can have this name. */
+/** The name of the kubelet's per-Pod state file. No volume can have this name. */
 const NOTE = '.note';
 
 export interface PodFolders {
@@ -17,8 +20,8 @@ export interface PodFolders {
 const hashOf = (podUid: string): string => podUid.replaceAll('-', '');
 
 /**
- * `directory` holds the volumes of Pods. `pods` is the folder that Pods see at /var/lib/kubelet/pods, if the node has
- * one.
+ * Creates the manager of the per-Pod folders. `directory` holds the volumes of Pods. `pods` is the folder that Pods see
+ * at /var/lib/kubelet/pods, if the node has one.
  */
 export function createPodFolders(directory: string, pods: string | undefined): PodFolders {
   return {
@@ -38,7 +41,7 @@ export function createPodFolders(directory: string, pods: string | undefined): P
     async readNotes() {
       const notes = new Map<string, string>();
       for (const podUid of await readdir(directory).catch(() => [])) {
-        const text = await readFile(join(directory, podUid, NOTE), 'utf8').catch(() => undefined); // Most Pods have no record.
+        const text = await readFile(join(directory, podUid, NOTE), 'utf8').catch(() => undefined); // Most Pods have no state file.
         if (text !== undefined) notes.set(podUid, text);
       }
       return notes;

@@ -74,8 +74,8 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
     removeEmpty(own);
   }
 
-  // A node that died between creating a container and starting it has left these mounts. Removing its directory by hand
-  // would delete the files behind them.
+  // Leftover mounts are cleaned up: a node that crashed between creating and starting a container leaves them, and
+  // removing its directory by hand would then delete the mounted files.
   if (canBind && existsSync(directory))
     for (const podUid of readdirSync(directory))
       clear(podUid).catch((error: unknown) =>
@@ -122,7 +122,7 @@ function removeEmpty(path: string): void {
       remove(path);
       return;
     } catch {
-      // The entry is a file, in use, or gone.
+      // Removal fails, harmlessly, if the path is a file, is in use, or no longer exists.
     }
   }
 }

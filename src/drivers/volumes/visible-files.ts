@@ -1,8 +1,8 @@
 /**
- * Maintains the visible names in a volume whose files the node writes. They are links through `..data`, so they all
- * change at once with it. If another volume of the Pod is mounted inside, its mount point is a real directory or file
- * instead: a link would put the mount into one version of the files, which is removed at the next update, and the mount
- * with it.
+ * Maintains the file names that containers see in a volume whose files the node writes. They are symbolic links through
+ * `..data`, so they all change atomically. If another volume of the Pod is mounted inside, its mount point is a real
+ * directory or file instead: a link would put the mount into one version directory, and the next update would remove
+ * both.
  */
 import {
   chmodSync,

@@ -52,7 +52,10 @@ export const volumeFoldersOf = (dataDirectory: string, podUid: string): string[]
   join(dataDirectory, 'kubelet/pods', podUid, EMPTY_DIRS),
 ];
 
-/** The prefix of a claim's volume folder, which is named in place of a Pod's uid and outlives Pods. */
+/**
+ * The prefix of a PersistentVolumeClaim's volume folder. The folder's name takes the place of a Pod UID, and the folder
+ * outlives Pods.
+ */
 const OF_CLAIM = 'pvc-';
 
 /**
@@ -142,7 +145,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
     },
     bytes: (volume) => bytesBelow(at(volume)),
     remove(podUid) {
-      // The folder with the links is removed last, because the others are found through it.
+      // The folder with the symbolic links is removed last, because the Pod's other folders are found through it.
       for (const folder of foldersOf(podUid).toReversed()) rmSync(folder, { recursive: true, force: true });
       podFolders.remove(podUid);
     },
