@@ -35,7 +35,7 @@ const REOPEN_MS = 500;
  */
 const isLate = (path: string): boolean => path.endsWith('/synced');
 
-/** The links of one run of the member. */
+/** The network links to other clusters, for one run of this cluster's federation member. */
 export interface MemberLinks {
   peers: Peers;
   /** The private key of the certificate that the other clusters have pinned. */
@@ -52,8 +52,8 @@ export interface ClusterMemberOptions {
   /** This cluster's membership, from its own store; undefined if it is in no federation. */
   membership: () => FederationMembership | undefined;
   /**
-   * Opens the links to the other clusters. `term` is the term of this cluster's leader; if a member has two processes,
-   * the one with the newer term wins.
+   * Opens the links to the other clusters. `term` is the term of this cluster's leader; if two processes run the same
+   * federation member, the process with the newer term wins.
    */
   connect: (membership: FederationMembership, term: number) => Promise<MemberLinks>;
   /** Called when a member starts. The returned function is called when it stops. */
@@ -99,7 +99,9 @@ export class ClusterMember {
     return this.#work;
   }
 
-  /** Transfers the federation's leadership to another cluster, if this one leads and another can. */
+  /**
+   * Transfers the federation's leadership to another cluster, if this cluster is the leader and another is eligible.
+   */
   async handOver(): Promise<void> {
     await this.#running?.member.replica.handOver();
   }

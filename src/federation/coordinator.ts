@@ -111,7 +111,7 @@ export class FederationCoordinator {
     return { ...(await this.#credentialsOf(self)), authorityPem: other.certificatePem };
   }
 
-  /** Accepts a link if this node runs the cluster's member. */
+  /** Accepts a link from another cluster if this node runs the cluster's federation member. */
   take(link: TransportLink, kind: LinkKind, serverName: string): boolean {
     const name = parseLinkName(serverName);
     if (this.#links === undefined || name === undefined) return false;
@@ -441,7 +441,7 @@ export class FederationCoordinator {
         const { federation } = member;
         if (federation.leadingTerm() !== undefined) return await here(member);
         const leader = federation.members().find(({ isLeader }) => isLeader);
-        // A witness that leads transfers its leadership at once, so it counts as no leader.
+        // A witness is not treated as the leader, because it transfers any leadership it wins at once.
         if (leader === undefined || leader.isSelf || leader.isWitness) {
           const message =
             'no cluster leads the federation now: a majority of its clusters must be up and see each other';

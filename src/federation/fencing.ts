@@ -22,8 +22,8 @@ const WAITING_MAX = 256;
 export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: Log): Peers {
   let waiting = 0;
   /**
-   * The newest read round that was confirmed to each member. A heartbeat response needs confirmation only for a newer
-   * round.
+   * The newest linearizable-read heartbeat round confirmed to each member. A heartbeat response needs confirmation only
+   * for a newer round.
    */
   const confirmed = new Map<string, { term: number; context: number }>();
 

@@ -32,7 +32,7 @@ export const ownerClusterGroupName = (
 /** The group that is authorized for objects in a namespace that does not exist yet. */
 export const newNamespacesGroupName = (federationName: string): string =>
   `${federationGroupName(federationName)}:new-namespaces`;
-/** The group of remote users from all clusters, which applies to every request of theirs. */
+/** The RBAC group of remote users from all clusters, which applies to every request that they make. */
 export const anyRemoteUserGroupName = (federationName: string): string =>
   `${federationGroupName(federationName)}:any-visitor`;
 /** The group of remote users from all clusters, which applies only to requests that their own cluster allows. */

@@ -33,7 +33,10 @@ const DUTY_WAITS: ExpiringProblemKind = {
 };
 
 const POLL_MS = 1000;
-/** Capacity changes with every Pod; a change below this fraction is not written. */
+/**
+ * The minimum relative change in a cluster's capacity that is published. Capacity changes with every Pod, so smaller
+ * changes are not written.
+ */
 const CAPACITY_CHANGE_MIN = 1 / 20;
 
 /** The fields of the member record that a cluster reports about itself. */
@@ -63,7 +66,8 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     if (known?.member !== membership.member) {
       if (view.get(SHARED_REMOVED_PREFIX + membership.member) !== undefined)
         onRemoved('the federation has removed this cluster');
-      // Only the founder has to create its own record; the other members got theirs on admission.
+      // Only the founding cluster has to create its own member record; the other clusters' records were written on
+      // admission.
       if (membership.isFounder !== true || records.size > 0) return;
     }
     const now = await facts();

@@ -34,7 +34,10 @@ export interface FederationMemberOptions {
   peers: Peers;
   membership: FederationMembership;
   times: FederationTimes;
-  /** Checks that this is still the member's only process. Absent if only one process can open its disk. */
+  /**
+   * Checks that this is still the only process that runs the federation member. Absent if only one process can open the
+   * member's disk.
+   */
   isHeld?: () => Promise<boolean>;
   /** The certificates and addresses of the other members, as this member's links use them. */
   others?: () => PeerClusters;
@@ -50,7 +53,10 @@ export interface FederationMember {
   readonly federation: Federation;
   readonly replica: Replica;
   start(): void;
-  /** Stops the member. With `transfer`, leadership first moves to another cluster, if this one leads. */
+  /**
+   * Stops the federation member. With `transfer`, leadership first moves to another cluster, if this cluster is the
+   * leader.
+   */
   stop(options: { transfer: boolean }): Promise<void>;
 }
 
@@ -116,8 +122,8 @@ function federationOf(
   { membership, isHeld, others, privateKeyPem }: FederationMemberOptions,
 ): Federation {
   const { members } = replica;
-  // Records that name another cluster's member are ignored, because they would give the named cluster's links and
-  // certificate to a different cluster.
+  // A member record whose Raft member id belongs to another cluster is ignored, because it would assign that cluster's
+  // links and certificate to the wrong cluster.
   const records = (): Map<ClusterName, MemberRecord> =>
     new Map([...memberRecords(replica.reads.local())].filter(([name, { member }]) => clusterOf(`${member}`) === name));
   const asked = new Map<string, Parameters<Federation['onAsk']>[1]>();

@@ -27,15 +27,15 @@ export interface FederatedClusterView extends ClusterLocation {
   isSelf: boolean;
   /** True if the cluster leads the federation, as far as this cluster knows. */
   isLeader: boolean;
-  /** Whether the cluster votes; a new cluster does once it has caught up. */
+  /** Whether the cluster is a Raft voter in the federation. A new cluster becomes one once it has caught up. */
   isVoter: boolean;
   /** True for a witness, which only votes and runs nothing. */
   isWitness: boolean;
   /** The cluster's capacity; absent until it has reported it. */
   capacity?: ClusterCapacity;
   /**
-   * The time in ms since the last message from that cluster: 0 for this cluster itself, and Infinity if none has
-   * arrived since this member was opened.
+   * The time in ms since the last message from the cluster: 0 for the local cluster, and Infinity if no message has
+   * arrived since the local federation member started.
    */
   lastHeardMs: number;
   /** How many entries of the shared log the cluster lacks. Known only on the federation's leader. */
@@ -67,7 +67,7 @@ export interface FederationSelfRecord extends FederationMembership {
   place: ClusterLocation;
   /** The HOST:PORT at which other clusters reach this one, if the operator overrides the nodes' addresses. */
   addresses?: string[];
-  /** The reason given by the other clusters when they reported that they removed this one. */
+  /** The reason that the other clusters gave for removing this cluster from the federation. */
   removed?: string;
 }
 
@@ -76,7 +76,7 @@ export interface PeerCluster {
   cluster: ClusterName;
   certificatePem: string;
   addresses: string[];
-  /** True if the cluster was removed from the federation. It may still connect in order to learn that. */
+  /** True if the cluster was removed from the federation. It may still connect, to be notified of its removal. */
   isRemoved?: boolean;
 }
 

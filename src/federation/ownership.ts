@@ -40,9 +40,9 @@ interface ObjectOwner {
 }
 
 /**
- * The fields of an object's record that other clusters may change: their edits, and the ids of the edits that the
- * record includes (`heard`). In a Secret's record these are encrypted with the content (`sealed`), so the leader cannot
- * check them separately.
+ * The fields of an object's shared record that non-owner clusters may change: `edits`, and `heard` (the ids of the
+ * edits that the record includes). In a Secret's record both are encrypted with the content (`sealed`), so the leader
+ * cannot check them separately.
  */
 const EDITABLE_FIELDS = new Set(['edits', 'heard', 'sealed', 'revision']);
 

@@ -7,7 +7,7 @@ export interface FederationTimes {
   federationHeartbeatMs: number;
   /** The shortest election timeout; the longest is twice that. It is longer than an election inside a cluster. */
   federationElectionMs: number;
-  /** A cluster that is unreachable for this long loses its replicas to the others. */
+  /** The time after which an unreachable cluster's replicas are moved to other clusters. */
   clusterGraceMs: number;
 }
 
@@ -31,8 +31,8 @@ export function federationReplicaSettings({
     tickMs: 50,
     heartbeatMs: federationHeartbeatMs,
     electionMs: federationElectionMs,
-    // The wait for possibly lost entries can be short: a sync of this disk is one proposal, so a torn write was never
-    // acknowledged.
+    // How long to wait for log entries that may have been lost. It can be short: a sync of this disk is one atomic
+    // proposal, so a torn write was never acknowledged.
     doubtMs: 1000,
     leaderWaitMs: 4 * federationElectionMs,
     retainBytes: 1024 * 1024,

@@ -19,8 +19,8 @@ export type FederationStatus =
       /** The member clusters. `lastHeardMs` is null instead of Infinity. */
       members: (Omit<FederatedClusterView, 'lastHeardMs'> & { lastHeardMs: number | null; isUp: boolean })[];
       /**
-       * The time since a majority of the clusters last confirmed the shared state; null if none has since this node
-       * became its cluster's leader.
+       * The time since a majority of the clusters last confirmed the shared state; null if that has not happened since
+       * this node became its cluster's leader.
        */
       stateAgeMs: number | null;
       /** How many more clusters may fail without losing the quorum; negative if it is lost. */

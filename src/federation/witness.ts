@@ -68,7 +68,7 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     membership,
     release,
     onRemoved: removed,
-    // The wall clock serves as the term, so that a later start wins over an earlier process.
+    // A witness uses the wall-clock time as its link term, so that a restarted witness supersedes its earlier process.
     term: Math.round(clock.wallMs()),
     credentials: await issueLinkCredentials(crypto, kept.key, kept),
     others: () => kept.others,

@@ -181,7 +181,10 @@ export interface ClusterDiskOptions {
 }
 
 export interface ClusterDisk extends Disk {
-  /** Whether this process still owned the disk at some time after the call. Faults: those of a linearizable read. */
+  /**
+   * Returns true if this process still owned the disk at some moment after the call began. Faults: those of a
+   * linearizable read.
+   */
   isHeld(): Promise<boolean>;
 }
 

@@ -69,7 +69,7 @@ export async function connectClusters(options: ConnectOptions): Promise<ClusterL
     if (reason.includes(REMOVED))
       onRemoved(`${others()[member]?.cluster ?? member} says that this cluster was removed`);
   });
-  // Both sides dial, since one may be behind NAT.
+  // Both clusters dial each other, since either may be behind NAT.
   wire.reachOut(true);
   for (const [member, { isRemoved }] of Object.entries(others()))
     if (isRemoved !== true) wire.setAddress(member, placeholderMemberAddress(member));

@@ -6,8 +6,8 @@ import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 
 /**
- * The buffer limit if the other end does not read. It is safe because Raft retransmits, and streams have their own flow
- * control.
+ * The limit on bytes buffered for a peer that does not read. The limit is safe because Raft retransmits, and streams
+ * have their own flow control.
  */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const DRAIN_ABOVE_BYTES = 1024 * 1024;

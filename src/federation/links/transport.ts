@@ -13,7 +13,10 @@ import { formatLinkName, type LinkName } from './names.ts';
 
 /** The handshake timeout for a remote cluster. */
 const CONNECT_MS = 5000;
-/** Of two clusters, the one with the lower name dials. The other dials too if there is no link after this delay. */
+/**
+ * The delay after which the cluster with the higher name dials too, if there is still no link. Normally only the
+ * cluster with the lower name dials.
+ */
 const YIELD_MS = 1000;
 /** The timeout for a cluster that was asked to dial back. */
 const DIAL_BACK_MS = 15_000;
@@ -25,7 +28,7 @@ interface WideTransportOptions {
   federationId: string;
   credentials: LinkCredentials;
   other: (member: string) => PeerCluster | undefined;
-  /** Asks this member to dial back, over a link that it has opened. */
+  /** Asks `member` to dial back, sending the request over a link that `member` has opened. */
   askBack: (member: string, back: number) => Promise<void>;
 }
 
@@ -52,7 +55,7 @@ export class InterClusterTransport implements Transport {
       this.#awaited.clear();
       return Promise.resolve();
     };
-    // Renewing does nothing, because each run of the member has new certificates.
+    // Certificate renewal does nothing, because the federation member gets new certificates at each start.
     return Promise.resolve({ port: 0, renew: () => undefined, close });
   }
 
@@ -81,7 +84,7 @@ export class InterClusterTransport implements Transport {
     awaited.resolve(named);
   }
 
-  /** Dials a cluster that needs a stream to this one but cannot dial it. */
+  /** Dials back a cluster that needs a stream to this cluster but cannot reach it. */
   async dialBack(member: string, back: number): Promise<void> {
     this.#accept?.(await this.#dial(member, { kind: 'bulk', back }), 'bulk');
   }

@@ -3,7 +3,10 @@ import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { PlacementCluster } from './member.ts';
 import type { ClusterAffinity, FieldRequirement } from './policy.ts';
 
-/** All given terms must match, and an excluded cluster never does. An empty affinity matches every cluster. */
+/**
+ * Returns true if the cluster matches all terms of the affinity and is not excluded. An empty affinity matches every
+ * cluster.
+ */
 export function matchesCluster(affinity: ClusterAffinity | undefined, member: PlacementCluster): boolean {
   if (affinity === undefined) return true;
   const { exclude, clusterNames, labelSelector, fieldSelector } = affinity;

@@ -26,7 +26,10 @@ export interface ClusterSelectionRequest {
   placement: PolicyPlacement;
   /** `apiVersion/kind` of the object. */
   type: string;
-  /** The number of replicas to divide. Undefined for objects without replicas, and if each cluster gets all of them. */
+  /**
+   * The number of replicas to divide among clusters. Undefined for objects without replicas, and when each cluster runs
+   * the full replica count.
+   */
   divided: number | undefined;
   /** The clusters from which the object was evicted. */
   left: ReadonlySet<string>;
@@ -102,8 +105,8 @@ const tooFew = (field: string, wanted: number, found: number): string =>
   `spreadConstraints ask for at least ${wanted} ${field}s, and ${found} can be used`;
 
 /**
- * Takes the first `max` clusters. If they cannot hold all replicas, the last ones are replaced by those with the most
- * capacity.
+ * Selects the first `max` clusters. If they cannot hold all replicas, the last selected clusters are replaced by the
+ * clusters with the most capacity.
  */
 function withCapacity(ordered: CandidateCluster[], max: number, replicas: number | undefined): CandidateCluster[] {
   const chosen = ordered.slice(0, max);

@@ -42,8 +42,8 @@ export function divideByWeight(replicas: number, clusters: WeightedCluster[], ui
 }
 
 /**
- * The method never gives less than the exact quota minus half the number of clusters. That much is assigned at once, so that
- * a million replicas do not take a million steps.
+ * The replicas that each cluster is certain to get: the Webster method never assigns less than the exact quota minus
+ * half the number of clusters. These are assigned at once, so that a million replicas do not need a million steps.
  */
 function certainParts(replicas: number, clusters: WeightedCluster[]): Claim[] {
   const weights = clusters.reduce((sum, { weight }) => sum + weight, 0);

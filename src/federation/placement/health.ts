@@ -49,7 +49,10 @@ const RULES: Record<string, Rule> = {
   PodDisruptionBudget: ({ status }) => (status?.currentHealthy ?? 0) >= (status?.desiredHealthy ?? 0),
 };
 
-/** Kinds without a rule are `Unknown`, which never causes a failover. */
+/**
+ * Determines the health of a propagated object's copy. Kinds without a health rule are `Unknown`, which never causes a
+ * failover.
+ */
 export function propagatedCopyHealth(object: KubeObject): PropagatedCopyHealth {
   const rule = RULES[object.kind ?? ''];
   if (rule === undefined) return 'Unknown';

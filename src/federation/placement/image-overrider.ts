@@ -15,7 +15,10 @@ interface ImageParts {
   Tag: string;
 }
 
-/** Applies an override to an image name. `add` appends the value to the part, or creates the part if it is absent. */
+/**
+ * Applies an override to an image name. `add` appends the value to the selected component (registry, repository or
+ * tag), or creates the component if it is absent.
+ */
 export function applyImageOverride(image: string, { component, operator, value = '' }: ImageOverrider): string {
   const parts = partsOf(image);
   if (component === 'Tag') parts.Tag = changedTag(parts.Tag, operator, value);

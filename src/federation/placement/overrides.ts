@@ -20,9 +20,9 @@ export interface OverridePolicy extends KubeObject {
 }
 
 /**
- * An object's copy for one cluster; the object itself is not changed. All matching policies apply: cluster-wide ones first,
- * and the least specific first, so that the most specific one in the object's namespace wins. Faults: FEDERATION_OVERRIDE
- * names the policy and the field.
+ * Builds an object's copy for one cluster, without changing the object. All matching override policies apply:
+ * cluster-wide policies first, and less specific before more specific, so the most specific policy in the object's
+ * namespace wins. Faults: FEDERATION_OVERRIDE, naming the policy and the field.
  */
 export function applyOverridePolicies<T extends KubeObject>(
   object: T,

@@ -20,7 +20,8 @@ export interface PlacementWorkload {
   /** The object's `apiVersion/kind`. */
   type: string;
   /**
-   * The number of replicas. Undefined for kinds without replicas, of which each chosen cluster gets the whole object.
+   * The number of replicas. Undefined for kinds without replicas, where each chosen cluster gets a full copy of the
+   * object.
    */
   replicas: number | undefined;
   /** The resource requests of one replica. */
@@ -89,8 +90,8 @@ function placeIn(
 const success = (shares: ReplicasByCluster): ClusterPlacementResult => ({ reason: 'Success', shares });
 
 /**
- * The replica scheduling of a placement. If it is omitted, each cluster gets all replicas. If it is given without a
- * type, they are divided, which is Karmada's default.
+ * The replica scheduling of a placement. If `replicaScheduling` is omitted, each cluster gets all replicas. If it has
+ * no type, the replicas are divided, which is Karmada's default.
  */
 const schedulingOf = (placement: PolicyPlacement): ReplicaScheduling => placement.replicaScheduling ?? DUPLICATED;
 const isDivided = (one: ReplicaScheduling): boolean => one.replicaSchedulingType !== 'Duplicated';
@@ -174,7 +175,7 @@ interface Dividing {
 
 /**
  * Scales down in proportion to each cluster's current replicas. With `Aggregated`, the clusters with the most replicas
- * keep theirs, so that fewer clusters remain.
+ * are scaled down last, so that fewer clusters remain.
  */
 function scaledDown(replicas: number, kept: ReplicasByCluster, { uid, isAggregated }: Dividing): ReplicasByCluster {
   const having = [...kept].map(([name, weight]) => ({ name, weight }));
@@ -189,7 +190,10 @@ function scaledDown(replicas: number, kept: ReplicasByCluster, { uid, isAggregat
   );
 }
 
-/** Running replicas stay, and only the increase is divided, by free capacity. Earlier tiers are filled first. */
+/**
+ * Scales up: running replicas stay where they are, and only the increase is divided by free capacity. Earlier overflow
+ * tiers are filled first.
+ */
 function scaledUp(
   more: number,
   free: CandidateCluster[],

@@ -21,8 +21,8 @@ function tolerates(
 }
 
 /**
- * Whether a cluster has the NoExecute taint for being unreachable. What runs there is then unknown, so the other
- * clusters take over without waiting for it.
+ * Whether a cluster has the NoExecute taint for being unreachable. Its workloads are then in an unknown state, so the
+ * other clusters take over without waiting for it.
  */
 export const hasUnreachableTaint = (taints: readonly ClusterTaint[]): boolean =>
   taints.some(({ key, effect }) => key === CLUSTER_UNREACHABLE_TAINT && effect === 'NoExecute');

@@ -9,8 +9,8 @@ import { createSocket, type RemoteInfo, type Socket as Datagrams } from 'node:dg
 import type { Socket } from 'node:net';
 
 /**
- * The maximum number of clients per outlet, or per connection from another cluster. A new client replaces the one that
- * has been idle longest.
+ * The maximum number of UDP clients per relay port, or per connection from another cluster. A new client replaces the
+ * client that has been idle longest.
  */
 const FLOWS_MAX = 4096;
 /** The idle timeout of a flow, equal to the kernel's conntrack timeout for UDP flows that got a reply. */
@@ -57,7 +57,7 @@ export interface DatagramOutletOptions {
   clusters: () => readonly string[];
 }
 
-/** The client side: a UDP port of this node. */
+/** The client side of the UDP relay: a port of this node that leads to an imported Service. */
 export class DatagramOutlet {
   readonly #options: DatagramOutletOptions;
   readonly #socket: Datagrams = createSocket('udp4');
@@ -123,7 +123,7 @@ export class DatagramOutlet {
     return client;
   }
 
-  /** The tunnel with the fewest clients, or a new one if a cluster has none. */
+  /** Picks the tunnel with the fewest clients, or opens a new tunnel if an exporting cluster has none. */
   #tunnel(): Tunnel {
     if (this.#tunnels.length < Math.max(1, this.#options.clusters().length)) {
       const tunnel: Tunnel = { way: undefined, waiting: [], flows: new Set(), heardMs: performance.now() };
@@ -164,7 +164,7 @@ export class DatagramOutlet {
     for (const frame of tunnel.waiting.splice(0)) write(socket, frame);
   }
 
-  /** Drops a tunnel. Its clients get another one with their next datagram. */
+  /** Drops a tunnel. Each of its clients is assigned another tunnel with its next datagram. */
   #forget(tunnel: Tunnel): void {
     const at = this.#tunnels.indexOf(tunnel);
     if (at !== -1) this.#tunnels.splice(at, 1);
@@ -192,7 +192,10 @@ export class DatagramOutlet {
   }
 }
 
-/** The Service side: each client of the connection gets a socket until it is idle or the connection closes. */
+/**
+ * Serves the Service side of the UDP relay. Each client on the connection gets its own socket, which is kept until the
+ * client is idle or the connection closes.
+ */
 export function serveRelayedDatagrams(socket: Socket, service: { host: string; port: number }): void {
   const flows = new Map<number, { own: Datagrams; usedMs: number }>();
   const end = (flow: number): void => {
@@ -228,7 +231,7 @@ export function serveRelayedDatagrams(socket: Socket, service: { host: string; p
   });
 }
 
-/** A Map keeps its order, so the first entry is the one that was used least recently. */
+/** Moves an entry to the end of a Map, so that the Map's first entry is always the least recently used. */
 function moveToEnd<K, V>(map: Map<K, V>, key: K, value: V): void {
   map.delete(key);
   map.set(key, value);

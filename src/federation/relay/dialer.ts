@@ -13,7 +13,7 @@ const CONNECT_MS = 5_000;
  * The delay before the next relay is tried in parallel: two round trips between continents, plus some processing time.
  */
 const SLOW_MS = 1_000;
-/** An address that did not respond is tried last for this long. */
+/** For this long, a relay address that did not respond is tried after all other addresses. */
 const AVOID_MS = 30_000;
 const CONTEXTS_MAX = 200;
 /** The TCP keep-alive delay: a machine that lost power does not close its connections. */
@@ -120,7 +120,8 @@ export class RelayDialer {
       minVersion: 'TLSv1.3',
       ...(isContinued ? { ecdhCurve: 'X25519' } : {}),
     });
-    // OpenSSL's parsed certificates take about four times their PEM.
+    // The cache entry's size is estimated: OpenSSL's parsed certificates use about four times as much memory as their
+    // PEM text.
     this.#contexts.set(name, context, 4 * (name.length + certificatePem.length));
     return context;
   }

@@ -24,7 +24,7 @@ import { DatagramOutlet, serveRelayedDatagrams } from './datagrams.ts';
 import { RelayDialer } from './dialer.ts';
 import { readRelayHeader, RELAY_REPLY_ACCEPTED, RELAY_REPLY_REFUSED } from './head.ts';
 
-/** The maximum number of connections, from all outlets and other clusters together. */
+/** The maximum total number of connections, from local Pods and from other clusters. */
 const CONNECTIONS_MAX = 10_000;
 const CONNECT_MS = 5_000;
 /** The TCP keep-alive delay: a machine that lost power does not close its connections. */
@@ -204,8 +204,8 @@ export class FederationRelay {
       if (this.#outlets.has(port)) continue;
       const server = createTcpServer({ allowHalfOpen: true }, (socket) => void this.#send(socket, port));
       this.#outlets.set(port, server);
-      // Another node on this machine may hold the port; its relay has the same table. This one takes over when that node
-      // stops.
+      // Another node on this machine may hold the port, and its relay has the same routing table. This relay takes over
+      // the port when that node stops.
       void listening(server, port, this.#listen!.podSide).then((isBound) => {
         if (!isBound) setTimeout(() => this.#openAgain(port, server), LISTEN_AGAIN_MS).unref();
       });

@@ -99,7 +99,7 @@ export interface MergedExport extends Omit<ExportRecord, 'createdAt' | 'ready' |
   since: string;
   /** The clusters that export the Service, sorted by name. */
   clusters: ClusterName[];
-  /** For each port, keyed by `PROTOCOL/NUMBER`, the clusters that have the port and ready endpoints. */
+  /** The clusters that serve each port with ready endpoints, keyed by `PROTOCOL/NUMBER`. */
   behind: Map<string, ClusterName[]>;
   /** The condition reasons for conflicts between the exports. */
   conflicts: string[];
@@ -131,8 +131,8 @@ export const importedPortKey = ({ protocol, port }: Pick<ImportedPort, 'protocol
   `${protocol}/${port}`;
 
 /**
- * The union of the exports' ports. If two have the same name, or the same protocol and number, that of the oldest
- * export wins.
+ * The union of the exports' ports. If two ports have the same name, or the same protocol and number, the oldest
+ * export's port wins.
  */
 function mergedPorts(lists: ImportedPort[][]): ImportedPort[] {
   const found: ImportedPort[] = [];

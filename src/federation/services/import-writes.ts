@@ -86,7 +86,10 @@ export class ServiceImportWriter {
     }
   }
 
-  /** Deletes everything derived from a name whose last export is gone. Returns true if there was nothing to do. */
+  /**
+   * Deletes all objects derived from a Service name that no cluster exports any more. Returns true if there was nothing
+   * to delete.
+   */
   async removeImports({ wanted, services, slicesOf }: Leftovers, term: number): Promise<boolean> {
     let isAllGone = true;
     const resource = this.#local.resourceOf(SERVICE_IMPORT_TYPE);

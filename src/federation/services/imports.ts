@@ -39,7 +39,7 @@ export interface ServiceImportInput {
   /** This cluster's own Service and its EndpointSlices, if it exports one under this name. */
   own: { service: Service; slices: readonly EndpointSlice[] } | undefined;
   relays: readonly RelayEndpoint[];
-  /** Whether another Service already uses this outlet port. */
+  /** Whether another imported Service already uses this relay port (outlet). */
   isTaken: (port: number) => boolean;
   /** For a headless Service: the endpoints in other clusters, with their local addresses. */
   far?: readonly (RemoteEndpoint & { ip: string })[];
@@ -72,7 +72,8 @@ export function planServiceImport(input: ServiceImportInput): ServiceImportPlan 
 }
 
 /**
- * Assigns outlet ports. A Service port keeps its outlet for as long as it exists, since Pods may have open connections.
+ * Assigns each Service port an outlet, the port on which the nodes' relays listen for it. The assignment never changes
+ * while the Service port exists, since Pods may have open connections.
  */
 function outletNumbers({ merged, derived, isTaken }: ServiceImportInput): Record<string, number> {
   const before = outletPortsOfService(derived);

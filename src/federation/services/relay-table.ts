@@ -43,7 +43,7 @@ export type MessageToRelay =
       type: 'listen';
       host: string;
       port: number;
-      /** The address on which the outlets listen. */
+      /** The address on which the relay listens for connections from Pods. */
       podSide: string;
       /** The single address at which Pods reach this node over UDP; replies must come from it. */
       datagramSide: string;
@@ -51,7 +51,10 @@ export type MessageToRelay =
       privateKeyPem: string;
     }
   | { type: 'table'; table: RelayTable }
-  /** The cluster no longer needs a relay. Without this message, a relay keeps running when its node exits. */
+  /**
+   * The message that stops a relay because the cluster no longer needs it. Without this message, a relay keeps running
+   * when its node exits.
+   */
   | { type: 'end' };
 
 export type MessageFromRelay =

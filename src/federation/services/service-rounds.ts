@@ -90,7 +90,7 @@ class ServiceRounds {
   readonly #errors: ObjectErrors;
   readonly #acceptance: CopyAuthorizer;
   readonly #recorder: EventRecorder;
-  /** Whether this cluster's acceptance roles have been created. */
+  /** Whether the RBAC roles that decide what this cluster accepts from other clusters have been created. */
   #isReady = false;
   /** The exports that this cluster does not accept, remembered so that each is reported only once. */
   readonly #unaccepted = new BoundedCache<string, true>({ bytesMax: 4 * MIB });
@@ -100,9 +100,9 @@ class ServiceRounds {
   #hasImports: boolean | undefined;
   /** The outlets, which are the node ports that lead to other clusters, each with the Service that uses it. */
   readonly #outlets = new Map<number, ServiceKey>();
-  /** The endpoints of headless Services in other clusters, computed for the current round. */
+  /** The endpoints of headless Services in other clusters, computed for the current reconciliation round. */
   readonly #remoteEndpoints = new Map<ServiceKey, RemoteEndpoint[]>();
-  /** The EndpointSlices of the current round, keyed by Service. */
+  /** The EndpointSlices read in the current reconciliation round, keyed by Service. */
   #slices = new Map<ServiceKey, EndpointSlice[]>();
 
   constructor(options: SharedServicesOptions, federation: Federation) {
@@ -195,8 +195,8 @@ class ServiceRounds {
   }
 
   /**
-   * Returns the namespaces in which a given cluster runs this cluster's objects. Such a namespace is considered the
-   * same as the local one of that name.
+   * Returns a lookup of the namespaces in which another cluster runs this cluster's objects. Such a namespace is
+   * treated as identical to the local namespace of the same name.
    */
   #namespacesOfOurs(view: StoreView): (cluster: ClusterName) => ReadonlySet<string> {
     const known = new Map<ClusterName, Set<string>>();
@@ -247,7 +247,10 @@ class ServiceRounds {
     );
   }
 
-  /** Restricts each port to its reachable clusters. Unreachable clusters are tried only if no other has the port. */
+  /**
+   * Restricts each port of a merged export to the reachable clusters. Unreachable clusters are kept only if no
+   * reachable cluster has the port.
+   */
   #reachable(merged: MergedExport): MergedExport {
     const heard = this.#heard();
     const behind = [...merged.behind].map(([port, clusters]): [string, ClusterName[]] => {
@@ -423,8 +426,8 @@ class ServiceRounds {
   }
 
   /**
-   * Tracks the assigned outlets in memory, because those that this process has just assigned are not in its informer
-   * cache yet.
+   * Tracks the assigned relay ports (outlets) in memory, because this process's latest assignments are not in its
+   * informer cache yet.
    */
   #recordOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedExport>): void {
     for (const [port, key] of this.#outlets) if (!merged.has(key)) this.#outlets.delete(port);

@@ -54,8 +54,8 @@ import {
 
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
 /**
- * The types that authorization depends on. Bindings grant permissions, and the objects themselves show which are copies
- * and which belong to this cluster.
+ * The resource types that authorization depends on: the RBAC bindings, which grant permissions, and the objects whose
+ * metadata shows whether they are copies or belong to this cluster.
  */
 export const ACCEPTANCE_WATCHED_TYPES: readonly TypeName[] = [
   'rbac.authorization.k8s.io/v1/RoleBinding',
@@ -121,7 +121,7 @@ export class CopyAuthorizer {
   readonly #objects = new StableValue<KubeObject[]>(sameItems);
   #rights: { of: KubeObject[]; rights: Rights } | undefined;
   readonly #authorized = new KeyedMemo<Promise<CopyRejection | undefined>>();
-  /** The clusters that have not responded in this round. */
+  /** The clusters that have not responded in this reconciliation round. */
   readonly #silent = new Set<ClusterName>();
   /** Cached authorization results, until this cluster's roles change. */
   readonly #decisions = new Map<string, Promise<boolean>>();
@@ -144,7 +144,10 @@ export class CopyAuthorizer {
     return why;
   }
 
-  /** Whether the acceptance roles exist. Nothing can be decided until the first leader has created them. */
+  /**
+   * Whether the RBAC roles for accepting other clusters' objects exist. Nothing can be authorized until the first
+   * leader has created them.
+   */
   isReady(): boolean {
     const marker = federationGroupName(this.#federation.name);
     return this.#local
@@ -168,7 +171,10 @@ export class CopyAuthorizer {
     return (await this.#missing([need], sender)) === undefined;
   }
 
-  /** Drops cached results at the end of a round, keeping those of objects that are still propagated. */
+  /**
+   * Prunes the cached authorization results at the end of a reconciliation round, keeping only the results for objects
+   * that are still propagated.
+   */
   keep(keys: { has(key: string): boolean }): void {
     this.#authorized.keep(keys);
     this.#silent.clear();
@@ -201,7 +207,8 @@ export class CopyAuthorizer {
     );
     if ((await this.#missing(needs, anybody)) === undefined) {
       if (record.edits === undefined) return undefined;
-      // Any cluster may have made these edits, including one whose namespace of this name is unrelated.
+      // The edits are authorized as if any cluster had made them, including a cluster whose namespace of this name is
+      // unrelated.
       return (await this.#missing(newlyNamed(base, copy), this.#anybody(isNew))) === undefined ? undefined : late;
     }
     const own = { ...anybody, user: clusterUserName(home, this.#federation.certificateOf?.(home)) };
@@ -229,9 +236,9 @@ export class CopyAuthorizer {
 
   /**
    * Checks whether other clusters may make this edit to an object that this cluster owns, and returns the reason if
-   * not. They may change anything that they could have sent themselves. For other objects, the edit must not extend the
-   * object's access. Propagating an object shares only that object, not the others in its namespace; without this rule,
-   * a cluster with a copy could edit a Deployment to mount an unrelated Secret of the owner cluster.
+   * not. They may change freely any object that they could have sent here themselves. For other objects, the edit must
+   * not extend the object's access. Propagating an object shares only that object, not the rest of its namespace;
+   * without this rule, a cluster with a copy could edit a Deployment to mount an unrelated Secret of the owner cluster.
    */
   async refusedEdit(before: KubeObject, after: KubeObject, isEditable: boolean): Promise<string | undefined> {
     const kind = this.#kindOf(before);
@@ -295,7 +302,7 @@ export class CopyAuthorizer {
       hasRights({ namespace, name }) {
         const key = `${namespace}/${name}`;
         if (!bound.has(key) && !bound.has(`${namespace}/`) && !bound.has('/')) return false;
-        // A ServiceAccount that came from the same owner cluster does not count, because an administrator who grants
+        // A ServiceAccount that was copied from the same owner cluster is exempt, because an administrator who grants
         // permissions to it does so deliberately.
         return accounts.get(key)?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== home;
       },
@@ -329,7 +336,7 @@ export class CopyAuthorizer {
   }
 
   async #isFrom(home: ClusterName, record: ObjectRecord): Promise<boolean> {
-    // An unreachable owner cluster is skipped, so that it does not delay the round once for each of its objects.
+    // An unreachable owner cluster is skipped, so that the reconciliation round does not wait for it once per object.
     if (this.#silent.has(home)) return false;
     try {
       const answer = await this.#federation.ask(home, OWNER_CONFIRM_PATH, buildOwnerConfirmation(record), {
@@ -339,7 +346,7 @@ export class CopyAuthorizer {
     } catch (error) {
       if (isApiError(error)) throw error;
       this.#silent.add(home);
-      return false; // The owner cluster is asked again in the next round.
+      return false; // The confirmation request to the owner cluster is retried in the next reconciliation round.
     }
   }
 }
@@ -432,6 +439,6 @@ export function formatAcceptCommand({
   ].join(' ');
 }
 
-/** Answers a `OwnerConfirmationRequest` request: whether it matches this cluster's own record. */
+/** Handles an `OwnerConfirmationRequest`: returns true if it matches this cluster's own record of the object. */
 export const matchesOwnerConfirmation = (mine: ObjectRecord | undefined, asked: unknown): boolean =>
   mine !== undefined && deepEqual(JSON.parse(JSON.stringify(buildOwnerConfirmation(mine))), asked);

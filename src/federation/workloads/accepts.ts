@@ -1,6 +1,6 @@
 /**
- * Implements `kontiki federation accept` and `revokeFederationAccess`, which write the roles and bindings that grant or revoke the
- * permissions of other clusters. Writing them by hand has the same effect.
+ * Implements `kontiki federation accept` and `kontiki federation refuse`, which write the roles and bindings that grant
+ * or revoke the permissions of other clusters. Writing them by hand has the same effect.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
@@ -78,7 +78,8 @@ function parse({ client }: LocalWriter, body: unknown, federation: Federation): 
     .map(({ name }) => name);
   if (asked.from !== undefined && !names.includes(asked.from))
     throw bad(`the federation has no other cluster '${asked.from}'; it has ${names.join(', ') || 'none'}`);
-  // The resource name is normalized, because users may revoke by one name what they granted by another.
+  // The resource name is normalized, because a user may grant a resource under one of its names and revoke it under
+  // another.
   const kind = asked.what === undefined ? undefined : kindOf(client.kinds(), asked.what);
   if (kind !== undefined) asked.what = kind.group === '' ? kind.resource : `${kind.resource}.${kind.group}`;
   return asked;

@@ -24,8 +24,8 @@ const HELPERS_MAX = 4;
 
 export interface ObjectAudience {
   /**
-   * The clusters that the object's policies admit, and those that still have an earlier copy. The owner cluster is not
-   * included.
+   * The clusters that the object's policies allow, plus the clusters that still have an earlier copy. The owner cluster
+   * is not included.
    */
   sites: ClusterName[];
   /** The key holders; present only for a Secret. */
@@ -36,8 +36,8 @@ export interface SecretKeyHolders {
   /** The clusters that can read the Secret, starting with the owner cluster. */
   readers: ClusterAuthorId[];
   /**
-   * The clusters that may have to take over while the owner cluster is down, each with its helpers. Such a cluster can
-   * read the Secret once one of its helpers sees it placed there.
+   * The standby clusters, which may have to take over while the owner cluster is down, each with its helper clusters. A
+   * standby cluster can read the Secret once one of its helpers sees that the Secret is placed in it.
    */
   standby: Record<ClusterAuthorId, ClusterAuthorId[]>;
   /**
@@ -58,8 +58,8 @@ export interface KnownMembers {
 type Records = Pick<ReadonlyMap<PropagatedObjectKey, ObjectRecord>, 'get'>;
 
 /**
- * Whether the policy of an object, or that of a workload of the same owner cluster that depends on it, lets it run in
- * this cluster.
+ * Whether an object may run in this cluster, according to its own policy or to the policy of a workload that depends on
+ * it and has the same owner cluster.
  */
 export function policyAdmitsCluster(
   record: ObjectRecord,
@@ -86,7 +86,7 @@ function policyAdmits({ placement = {} }: PropagationSpec, member: PlacementClus
 
 export interface AudienceInput {
   record: ObjectRecord;
-  /** All records that the owner cluster propagates. */
+  /** The shared records of all objects that the owner cluster propagates. */
   records: Records;
   /** The member clusters, excluding witnesses. */
   members: readonly PlacementCluster[];
@@ -94,7 +94,7 @@ export interface AudienceInput {
   placement: PlacementRecord | undefined;
   /** Whether a cluster reports that it has a copy. */
   hasCopy: (cluster: ClusterName) => boolean;
-  /** The audience that the owner cluster last signed. */
+  /** The set of allowed clusters (the audience) that the owner cluster last signed. */
   before: ObjectAudience | undefined;
   known: KnownMembers;
 }
@@ -103,8 +103,8 @@ export function computeObjectAudience(input: AudienceInput): ObjectAudience {
   const { record, records, members, before, hasCopy, known } = input;
   const others = members.filter(({ name }) => name !== record.home);
   const admitted = others.filter((one) => policyAdmitsCluster(record, one, known.isStranger(one.name), records));
-  // A cluster that the policy no longer selects stays in the audience while it has a copy, so that its edits still
-  // count.
+  // A cluster that the policy no longer selects stays in the object's audience while it has a copy, so that its edits
+  // are still accepted.
   const isLeaving = ({ name }: PlacementCluster): boolean =>
     hasCopy(name) && !known.isStranger(name) && before?.sites.includes(name) === true;
   const sites = others.filter((one) => admitted.includes(one) || isLeaving(one)).map(({ name }) => name);
@@ -128,8 +128,8 @@ function keyHoldersOf(
       (placement !== undefined && isPlacedInCluster(placement, name)) ||
       (hasCopy(name) && before?.keys?.readers.includes(author) === true);
     const helpers = others.map((one) => one.name).filter((one) => one !== name && !known.isEarlier(one));
-    // This cluster gets the key directly, because with the owner cluster down the rest would still have a majority, but
-    // no helper to release the key.
+    // A cluster without helpers gets the Secret's key directly: with the owner cluster down, the other clusters would
+    // still have a majority, but none could release the key.
     const isUnaided = helpers.length === 0 && (hasWitness || others.length > 1);
     if (runsIt || isUnaided || known.isEarlier(name)) readers.push(name);
     else standby[author] = authorsOf(helpers).slice(0, HELPERS_MAX);

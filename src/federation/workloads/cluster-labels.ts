@@ -55,7 +55,8 @@ export function reconcileClusterLabels(
   const shown = { labels: all, noted: all };
   if (object === undefined) return { shown };
   const now = object.metadata?.labels ?? {};
-  // An earlier release wrote no annotation. In that case, labels that it did not write count as users' labels.
+  // Earlier releases wrote no annotation. Without it, any label that the release would not have written is treated as
+  // set by a user.
   const known = notedIn(object) ?? Object.fromEntries(Object.entries(now).filter(([key]) => own[key] !== undefined));
   if (deepEqual(now, known)) return { shown };
   const next: ClusterLabelChanges = { ...changes };

@@ -105,8 +105,8 @@ export interface ClusterObjectsInput {
 }
 
 /**
- * Writes the Cluster objects that `kubectl get clusters` shows. It writes only what has changed since the last call
- * with the same `shown`. Returns false if an object could not be written yet.
+ * Writes the Cluster objects that `kubectl get clusters` shows, skipping any that are unchanged since the last call
+ * with the same `shown` cache. Returns false if an object could not be written yet.
  */
 export async function syncClusterObjects(
   writer: LocalWriter,
@@ -234,8 +234,9 @@ interface Binding extends KubeObject {
 }
 
 /**
- * Removes the federation's labels and annotations after the cluster has left. Everything keeps running as ordinary objects:
- * local objects as their spec says, and copies with their share. Imported Services are deleted. Idempotent.
+ * Removes the federation's labels and annotations after the cluster has left it. Propagated objects keep running as
+ * ordinary objects: originals as their spec says, and copies with their share of the replicas. Imported Services are
+ * deleted. Idempotent.
  */
 export async function cleanUpAfterLeaving(writer: LocalWriter): Promise<void> {
   await releaseCopies(writer);

@@ -41,8 +41,8 @@ export function buildCopyForCluster(
   member: PlacementCluster,
 ): KubeObject {
   const form = withoutTtl(formFor(record, placement, member));
-  // The sender may run another release or be compromised, so this cluster sets the federation's metadata and the owners
-  // itself.
+  // This cluster sets the copy's federation metadata and owner references itself, because the sending cluster may run
+  // another release or be compromised.
   const { metadata = {} } = toPropagatedForm(form);
   const { labels, annotations, ...place } = metadata;
   const isKept = record.policy?.spec.preserveResourcesOnDeletion === true;
@@ -95,7 +95,7 @@ export const isPlacedInCluster = (placement: PlacementRecord, cluster: ClusterNa
   placement.lost?.[cluster] !== undefined ||
   keptIn(placement, cluster) !== undefined;
 
-/** The share of a failed copy that is kept running for a while. */
+/** The replica share of a copy that has failed in this cluster but is temporarily kept running. */
 function keptIn({ failed }: PlacementRecord, cluster: ClusterName): ClusterShare | undefined {
   const failure = failed?.[cluster];
   return failure?.isKept === true ? { replicas: failure.replicas } : undefined;

@@ -157,8 +157,8 @@ function planCopy(
     const last = object === undefined || takesOver ? undefined : recordedCopyEdits(object).at(-1);
     if (object !== undefined && !takesOver) {
       const edit = reportOf(record, { key, copy, object }, input);
-      // A difference without a recorded change was left by a leader that died during a write. No user asked for it, so
-      // it is reverted.
+      // A difference without a recorded user change is reverted, because it can only have been left by a leader that
+      // crashed during a write.
       const isInForm = (): boolean =>
         last === undefined &&
         object.metadata?.annotations?.[COPY_FORM_ANNOTATION] === form &&
@@ -193,8 +193,9 @@ const GRANTS_PERMISSIONS = new Set([
 ]);
 
 /**
- * Plans for an object that this cluster does not accept. An existing copy is deleted only if it grants permissions.
- * Other copies stay unchanged, whether they are from an earlier release or from before the grant was revoked.
+ * Plans the handling of an object that this cluster does not accept. An existing copy is deleted only if it grants
+ * permissions. Any other copy stays unchanged, whether it dates from an earlier release or from before the grant was
+ * revoked.
  */
 function unaccepted(
   key: PropagatedObjectKey,
@@ -238,7 +239,10 @@ interface Form {
 
 const forms = new WeakMap<ObjectRecord, Form>();
 
-/** The desired copy and its digest, computed once per record instead of in each round. */
+/**
+ * Returns the desired copy and its digest, cached per shared record so that they are not recomputed in each
+ * reconciliation round.
+ */
 function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest }: CopyPlanInput): Form {
   const place = JSON.stringify([self.name, self.labels, self.region, self.provider, self.zones]);
   const known = forms.get(record);
@@ -394,7 +398,8 @@ function lastEdit(
   const object = objects.get(key);
   if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home || record.sealed !== undefined) return undefined;
   if (recordedCopyEdits(object).length === 0) return undefined;
-  // The copy is compared with its current number of replicas, so that losing its share does not count as an edit.
+  // The copy is compared using its current replica count, so that losing its share of the replicas is not mistaken for
+  // a user's edit.
   const shares = { ...placement.shares, [self.name]: { replicas: desiredWorkloadReplicas(object) ?? 0 } };
   const copy = buildCopyForCluster(record, { ...placement, shares }, self);
   return reportOf(record, { key, copy, object }, input);

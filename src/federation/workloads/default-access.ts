@@ -52,8 +52,8 @@ const FORMER_BINDING = 'kontiki:federation';
 export const FEDERATION_WORKLOADS_ROLE = 'kontiki:federation:workloads';
 export const REMOTE_USERS_ROLE = 'kontiki:federation:visitors';
 /**
- * The kinds of ordinary workloads, which grant no permissions. The `edit` role has more: through tokens it grants the
- * permissions of ServiceAccounts.
+ * The kinds that make up ordinary workloads and grant no permissions. Kubernetes' `edit` role covers more: through
+ * tokens it grants the permissions of ServiceAccounts.
  */
 const CONTAINED = {
   '': [
@@ -105,7 +105,7 @@ export const FEDERATION_ROLES: readonly KubeObject[] = [
     rule('', ['events', 'pods/log', 'pods/status'], READ),
     rule('', ['pods/attach', 'pods/exec', 'pods/portforward'], ['create', 'get']),
   ]),
-  // Authors of policies need the names of the clusters.
+  // This role lets users read Cluster objects, because authors of policies need the cluster names.
   roleOf(CLUSTER_NAMES, [rule('cluster.karmada.io', ['clusters'], READ)]),
   roleOf(IMPORTS, [rule('multicluster.x-k8s.io', ['serviceimports'])]),
   // Users who may write workloads in a namespace may also write its policies.
@@ -178,7 +178,7 @@ export async function shareNamespace(
   }
 }
 
-/** Stops sharing the namespace. Existing objects stay. */
+/** Stops sharing a namespace with the federation. Existing objects are kept. */
 export async function unshareNamespace(
   { client, term }: LocalWriter,
   namespace: string,
@@ -232,7 +232,8 @@ export async function setUpDefaultAccess(
     if (!applied || home === undefined || home === self || namespace === '-' || type.endsWith(RBAC)) continue;
     used.set(namespace, (used.get(namespace) ?? new Set()).add(home));
   }
-  // `default` may already be open, because an earlier leader may have stopped between the two bindings.
+  // The `default` namespace may already be shared with all clusters, if an earlier leader stopped between writing the
+  // two bindings.
   if ((await isUnused(writer, 'default')) || (await isOpenToAll(writer, 'default', name)))
     await shareNamespace(writer, 'default', federation);
   const { items } = await client.list(NAMESPACES);
@@ -279,7 +280,10 @@ export async function setNewNamespacesAllowed(
   await client.patch(FEDERATION_CLUSTER_BINDINGS, name, patch, { term, fieldManager: FEDERATION_MANAGER });
 }
 
-/** The objects that exist in every namespace, or in `default` of every cluster, and so do not count as use. */
+/**
+ * The names of objects that Kubernetes creates by itself in every namespace or in `default`. They do not make a
+ * namespace count as used.
+ */
 const GIVEN = new Set(['kube-root-ca.crt', 'kubernetes']);
 
 const HOLDING = [SERVICES, SECRETS, CONFIG_MAPS, VOLUME_CLAIMS];

@@ -27,14 +27,14 @@ import { toPropagatedForm } from './sent-form.ts';
 /** The author and id of an edit. Edits from earlier releases have no stamp. */
 export interface EditStamp {
   author: ClusterAuthorId;
-  /** The id of the last recorded change that is part of the edit. */
+  /** The id of the last recorded user change that this edit includes. */
   id: string;
   signature?: string;
 }
 
 /**
- * The key prefix of a stamp. A stamp is a member of the merge patch whose value is null. It removes a field that no
- * object has, so clusters of earlier releases apply the edit as before and keep the stamp.
+ * The key prefix of an edit's stamp, which names its author and id. The stamp is a null-valued key in the merge patch.
+ * It removes a field that no object has, so clusters of earlier releases apply the edit as before and keep the stamp.
  */
 const STAMP = '$edit ';
 
@@ -71,8 +71,8 @@ export function unreportedCopyChanges(
 }
 
 /**
- * Adds a cluster's report to a record. Without `edit`, the recorded changes had no effect; their id is still written,
- * since the record that was read may be out of date.
+ * Adds a cluster's edit report to an object's shared record. If `edit` is absent, the changes to the copy had no
+ * effect; their id is still written, since the record that was read may be out of date.
  */
 export function withReportedEdit(
   record: ObjectRecord,
@@ -86,9 +86,9 @@ export function withReportedEdit(
 }
 
 /**
- * The number of leading edits that are always kept. The owner cluster may have applied an edit that a later one
- * replaces, and needs both to merge their lists. Replaced edits are dropped only beyond this number, when the owner
- * cluster is unreachable for longer.
+ * The number of oldest pending edits that are always kept. The owner cluster may already have applied an edit that a
+ * later edit replaces, and needs both to merge list fields. Replaced edits are dropped only beyond this number, which
+ * happens when the owner cluster stays unreachable.
  */
 const EDITS_KEPT = 16;
 
@@ -110,8 +110,8 @@ function isReplaced(earlier: unknown, later: unknown): boolean {
 }
 
 /**
- * The record with its pending edits applied to the object. These are the edits that the owner cluster has not published
- * yet.
+ * Returns an object's shared record with its pending edits applied, which are the edits that the owner cluster has not
+ * published yet.
  */
 export function withPendingEditsApplied(record: ObjectRecord): ObjectRecord {
   if (record.edits === undefined) return record;
@@ -120,7 +120,10 @@ export function withPendingEditsApplied(record: ObjectRecord): ObjectRecord {
 
 const typeNameFor = ({ apiVersion = '', kind = '' }: KubeObject): string => typeNameOf(apiVersion, kind) ?? '';
 
-/** The changes recorded on a copy, as one merge patch for the effective object; undefined if it already has them. */
+/**
+ * Combines the user changes recorded on a copy into one merge patch for the effective object; undefined if the object
+ * already contains them.
+ */
 export function editOfChanges(object: KubeObject, changes: PropagatedCopyEdit[]): object | undefined {
   const type = typeNameFor(object);
   const changed = changes.reduce<unknown>((value, { patch = {} }) => applyStrategicMerge(value, patch, type), object);
@@ -181,8 +184,8 @@ function withoutLists(patch: unknown): unknown {
 }
 
 /**
- * The patch that applies an edit in the owner cluster, containing both the change and its receipt. Undefined if there
- * is nothing to write.
+ * The patch that applies an edit in the owner cluster and, in the same write, marks the edit as applied. Undefined if
+ * there is nothing to write.
  */
 export function editPatchWithReceipt(one: UnappliedEdit, atHome: KubeObject): object | undefined {
   const change: KubeObject | undefined = editPatchForOwner(one, atHome);

@@ -10,8 +10,8 @@ import type { PropagatedObjectKey } from './records.ts';
 import { toPropagatedForm } from './sent-form.ts';
 
 /**
- * The changes that users made to a copy since it was written in this form, as a merge patch; undefined if there are
- * none.
+ * The changes that users made to a copy since it was written with the desired content `form`, as a merge patch;
+ * undefined if there are none.
  */
 export function userEditOfCopy(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE_COPY_KINDS.has(kind.kind)) return undefined;
@@ -26,7 +26,7 @@ export function userEditOfCopy(kind: ApiKind, form: KubeObject, stored: KubeObje
  */
 export const LOCAL_ADDITIONS_ANNOTATION = 'kontiki/added';
 
-/** The desired form together with what this cluster adds to it. */
+/** Returns a copy's desired content plus the fields that this cluster adds to it, for example through webhooks. */
 export function withLocalAdditions(form: KubeObject, stored: KubeObject): KubeObject {
   const text = stored.metadata?.annotations?.[LOCAL_ADDITIONS_ANNOTATION];
   if (text === undefined) return form;
@@ -83,7 +83,7 @@ export type CopyStep =
 
 /** A change that a copy has to report to the other clusters. */
 export interface CopyEdit {
-  /** A merge patch for the effective object; undefined if that already has the changes. */
+  /** A merge patch for the effective object; undefined if the object already contains the changes. */
   change: object | undefined;
   /** The id of the last change that is recorded on the copy. */
   id: string;

@@ -79,7 +79,7 @@ export interface RecordVerification {
 interface Reading extends RecordVerification {
   stored: StoredRecord;
   record: ObjectRecord;
-  /** The record including its rejected edits, which the owner cluster may still be able to verify. */
+  /** The shared record including its rejected edits, which the owner cluster may still be able to verify. */
   whole: ObjectRecord;
   key?: SecretEncryptionKey;
 }
@@ -94,7 +94,7 @@ export class RecordEnvelope {
   readonly #exchange: SecretKeyExchange;
   /** Records with a verified author, still encrypted and with all edits. */
   readonly #verified = new WeakMap<StoredRecord, ObjectRecord>();
-  /** Cached results that can no longer change. */
+  /** The cached verification results that can no longer change. */
   readonly #final = new WeakMap<StoredRecord, Reading>();
   readonly #readings = new WeakMap<ObjectRecord, Reading>();
 
@@ -131,7 +131,10 @@ export class RecordEnvelope {
     return this.#signatures.authorOf(this.#federation.self) ?? '';
   }
 
-  /** Updates certificates and keys before each round. Returns true if another cluster has released a key. */
+  /**
+   * Updates certificates and keys before each reconciliation round. Returns true if another cluster has released a
+   * Secret's key.
+   */
   async prepare(
     view: StoreView,
     writer: LocalWriter,
@@ -144,7 +147,10 @@ export class RecordEnvelope {
     return await this.#exchange.fetchEarlier(writer);
   }
 
-  /** Completes this cluster's upgrade, and returns true, if none of its records is unsigned. The records must be current. */
+  /**
+   * Marks this cluster's upgrade to signed records as complete, and returns true, if all of its shared records are
+   * signed. The given records must be up to date.
+   */
   async finishUpgrade({ records }: VerifiedRecords, writer: LocalWriter): Promise<boolean> {
     if (this.signs !== false) return false;
     const { self } = this.#federation;
@@ -166,7 +172,7 @@ export class RecordEnvelope {
     const due = [...state.records].filter(([, stored]) => !this.#final.has(stored));
     for (let at = 0; at < due.length; at += BATCH_RECORDS) {
       const lot = due.slice(at, at + BATCH_RECORDS).map(async ([key, stored]) => {
-        // Errors are caught per record, because other clusters can write anything.
+        // Errors are caught per shared record, because other clusters can write arbitrary content.
         found.set(key, await this.#read(key, stored, state).catch((error: unknown) => errorMessageOf(error)));
       });
       await Promise.all(lot);
@@ -249,7 +255,7 @@ export class RecordEnvelope {
   }
 
   /**
-   * Decrypts a Secret's record. Returns undefined if the key does not fit, or if the content is not what the owner
+   * Decrypts a Secret's shared record. Returns undefined if the key is wrong, or if the content is not what the owner
    * cluster signed; the owner cluster then writes the record again.
    */
   #decrypt(objectKey: PropagatedObjectKey, stored: StoredRecord, key: SecretEncryptionKey): ObjectRecord | undefined {

@@ -25,7 +25,7 @@ interface FailoverInput {
 
 const rulesOf = ({ policy }: ObjectRecord): ApplicationFailover | undefined => policy?.spec.failover?.application;
 
-/** A digest of everything that decides whether the object can run, which excludes the number of replicas. */
+/** A digest of all fields that determine whether the object can run. The replica count is excluded. */
 function formOf({ object }: ObjectRecord): string {
   const { replicas: _count, ...spec } = (object as KubeObject & { spec?: { replicas?: number } }).spec ?? {};
   return toHex(sha256(new TextEncoder().encode(JSON.stringify(spec)))).slice(0, DIGEST_DIGITS);
@@ -82,8 +82,8 @@ export function applyPurgeMode(
 }
 
 /**
- * Whether the replacement must wait. With `purgeMode: Directly`, nothing starts elsewhere until the old copy is
- * deleted.
+ * Whether the replacement for a failed copy must wait. With `purgeMode: Directly`, it does not start until the old copy
+ * is deleted.
  */
 export function mustWaitForPurge(failures: FailuresByCluster, { record, reported }: FailoverInput): boolean {
   const mode = rulesOf(record)?.purgeMode;
@@ -91,7 +91,7 @@ export function mustWaitForPurge(failures: FailuresByCluster, { record, reported
   return Object.keys(failures).some((name) => reported.has(name));
 }
 
-/** The labels for the copies that take over, with values from the status of the failed copy. */
+/** The labels to put on the replacement copies after a failover, with values from the status of the failed copy. */
 export function preservedLabels(
   failures: FailuresByCluster,
   { record, reported }: FailoverInput,

@@ -42,7 +42,7 @@ export class ObjectPublisher {
   /** The clusters that may read each selected Secret. */
   #readers: ReadonlyMap<PropagatedObjectKey, readonly string[]> = new Map();
 
-  /** The keys of former copies that are not propagated, joined into one string. */
+  /** The keys of the objects that used to be copies and are not propagated, joined into one string. */
   #former = { keys: '', sinceMs: 0, isReported: false };
 
   constructor(context: RoundContext) {
@@ -58,7 +58,8 @@ export class ObjectPublisher {
     if (signs === undefined) throw new Fault('FEDERATION_NOT_RUNNING', 'this cluster has a new leader', 'later');
     const { object } = (asked ?? {}) as { object?: KubeObject };
     const key = object === undefined ? '' : keyOfObject(object);
-    // A Secret is confirmed only to its readers, because other clusters could use the response to guess passwords.
+    // A Secret's content is confirmed only to clusters that may read it, because other clusters could use the response
+    // to guess passwords.
     const mayKnow = object?.kind !== 'Secret' || this.#readers.get(key)?.includes(known.authorOf(from) ?? '') === true;
     return { isMine: mayKnow && matchesOwnerConfirmation(this.#selected.get(key), asked), signs };
   }
@@ -68,7 +69,10 @@ export class ObjectPublisher {
     return this.#selected;
   }
 
-  /** Publishes this cluster's objects. Returns those that must not run until they are placed. */
+  /**
+   * Publishes this cluster's objects to the federation. Returns the objects that must not run until they have a
+   * placement.
+   */
   async publish(
     shared: SharedRoundState,
     writer: LocalWriter,
@@ -120,7 +124,7 @@ export class ObjectPublisher {
     const slices = createRoundSlices(this.#context);
     const hasWitness = federation.members().some(({ isWitness }) => isWitness);
     const readers = new Map<PropagatedObjectKey, readonly string[]>();
-    /** A record from an earlier release has no audience, and counts as open to all clusters. */
+    /** A shared record from an earlier release lists no allowed clusters, and is treated as open to all. */
     const everybody = { sites: shared.members.map(({ name }) => name) };
     for (const [key, record] of plan.selected) {
       if (slices.isOver(1)) await slices.next();
@@ -142,7 +146,7 @@ export class ObjectPublisher {
       if (origin?.isUndecided === true || !(behind !== undefined || plan.put.has(key) || isStale)) continue;
       await errors.apart('record', key, async () => {
         const next = behind === undefined ? record : await this.#applyEdits(writer, behind);
-        // The object has just changed; the next round handles it.
+        // The object has just changed, so it is left to the next reconciliation round.
         if (next === undefined) return this.#context.again();
         writes.put(SHARED_OBJECTS_PREFIX + key, await envelope.close(key, next, audience));
         for (const why of origin?.rejected ?? []) this.#warnRefused(this.#context.local.objects().get(key), why);
@@ -218,7 +222,10 @@ export class ObjectPublisher {
     }
   }
 
-  /** Reports the former copies in one Event, after their owner cluster has had time to publish them. */
+  /**
+   * Records one warning Event about the objects that used to be copies, after their owner cluster has had time to
+   * publish them again.
+   */
   #warnFormer(former: PublicationPlan['former']): void {
     const { options, local, federation } = this.#context;
     const keys = [...former.keys()].toSorted().join(', ');

@@ -24,7 +24,7 @@ export class OwnerStatusWriter {
   readonly #context: RoundContext;
   /** The last written text of each binding, so that it is written only when it changes. */
   readonly #bindings = new Map<PropagatedObjectKey, string>();
-  /** The inputs of the last write; nothing is compared again while they are unchanged. */
+  /** The inputs of each object's last status write. While they are unchanged, the status is not compared again. */
   readonly #done = new Map<PropagatedObjectKey, readonly unknown[]>();
 
   /** The warnings from other clusters that have already been reported. */

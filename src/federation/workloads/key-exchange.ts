@@ -27,7 +27,8 @@ const ASK_AGAIN_MS = 1_000;
 const SILENT_MS = 5_000;
 
 /**
- * The response to a key request: either `key`, the whole key in base64, or `help`, a helper's pad (sealed-secrets.ts).
+ * The response to a request for a Secret's key: either `key`, the complete key in base64, or `help`, a helper cluster's
+ * pad for unmasking it (sealed-secrets.ts).
  */
 interface Answer {
   key?: unknown;
@@ -46,12 +47,14 @@ export interface KeyExchangeDependencies {
 
 export class SecretKeyExchange {
   readonly #parts: KeyExchangeDependencies;
-  /** The keys that were released to this cluster as a standby. */
+  /** The Secret keys that other clusters have released to this cluster, as a standby for failover. */
   readonly #released = new Map<PropagatedObjectKey, SecretEncryptionKey>();
   /** The time of the last request for each key, keyed by key id. */
   readonly #askedMs = new Map<string, number>();
   readonly #silentMs = new Map<ClusterName, number>();
-  /** The ids of missing keys from earlier releases that records need, each with its owner cluster. */
+  /**
+   * The ids of the legacy encryption keys that shared records need but this cluster lacks, each with its owner cluster.
+   */
   readonly #missing = new Map<string, ClusterName>();
 
   constructor(parts: KeyExchangeDependencies) {
@@ -74,7 +77,7 @@ export class SecretKeyExchange {
     if (!(await isSigned(objectKey, stored))) return {};
     const { readers, standby } = stored.access;
     const takesOver = Object.hasOwn(standby, asker) && placement !== undefined && isPlacedInCluster(placement, from);
-    // Readers are served too, because a reader has to ask for the key while a node of an earlier release leads it.
+    // A cluster listed as a reader may request the key too, because it has to while its leader runs an earlier release.
     if (!takesOver && !Object.hasOwn(readers, asker)) return {};
     const key = this.#ownKey(objectKey, stored);
     if (key !== undefined) return { key: key.bytes.toBase64() };
@@ -91,12 +94,15 @@ export class SecretKeyExchange {
     return this.#parts.secrets.keyOfReader(home, sealed!.key, access!.readers[this.#self()]);
   }
 
-  /** Whether the owner cluster gives this cluster neither the key nor a way to get it. */
+  /** Whether the owner cluster gives this cluster neither the Secret's key nor a way to request it. */
   isWithheld({ access }: StoredRecord): boolean {
     return access !== undefined && [access.readers, access.standby].every((of) => !Object.hasOwn(of, this.#self()));
   }
 
-  /** The key of an encrypted record with a verified origin. `fits` checks whether a key from another cluster decrypts it. */
+  /**
+   * Returns the key of an encrypted shared record whose origin is verified. `fits` checks whether a key received from
+   * another cluster decrypts the record.
+   */
   async keyFor(
     objectKey: PropagatedObjectKey,
     stored: StoredRecord,
@@ -125,7 +131,7 @@ export class SecretKeyExchange {
     return undefined;
   }
 
-  /** Requests the missing keys of earlier releases, from their owner clusters first. Returns true if it got one. */
+  /** Requests the missing legacy keys, from their owner clusters first. Returns true if any key was received. */
   async fetchEarlier(writer: LocalWriter): Promise<boolean> {
     const { federation, earlier } = this.#parts;
     const wanted = [...this.#missing].filter(([id]) => this.#isDue(id));

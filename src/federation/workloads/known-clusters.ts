@@ -57,7 +57,7 @@ export class KnownClusters {
   /** The stored entries plus what has been learned since they were stored. */
   #entries: Entries = {};
   #earlier = new Set<ClusterName>();
-  /** The results of `mayBeUnsigned` in the current round. */
+  /** The cached results of `mayBeUnsigned` for the current reconciliation round. */
   readonly #answers = new Map<ClusterName, Promise<boolean>>();
   readonly #silentMs = new Map<ClusterName, number>();
 
@@ -67,7 +67,9 @@ export class KnownClusters {
     this.#signatures = signatures;
   }
 
-  /** Updates what is known about the other clusters. Called before each round. */
+  /**
+   * Updates the certificates and signing status stored for the other clusters. Called before each reconciliation round.
+   */
   async learn(view: StoreView, writer: LocalWriter): Promise<void> {
     this.#answers.clear();
     const names = this.#federation.members().flatMap(({ name, isWitness }) => (isWitness ? [] : [name]));
@@ -127,12 +129,12 @@ export class KnownClusters {
     return author !== undefined && this.#entries[`signs.${cluster}`] === author;
   }
 
-  /** Whether a cluster runs an earlier release, and has never run a later one. */
+  /** Whether a cluster runs an earlier release that does not sign records, and has never run a release that does. */
   isEarlier(cluster: ClusterName): boolean {
     return this.#earlier.has(cluster);
   }
 
-  /** Whether an unsigned record may be from this other cluster. */
+  /** Whether an unsigned shared record in the given cluster's name may be accepted. */
   mayBeUnsigned(cluster: ClusterName): Promise<boolean> {
     let answer = this.#answers.get(cluster);
     if (answer === undefined) this.#answers.set(cluster, (answer = this.#ask(cluster)));
@@ -147,7 +149,7 @@ export class KnownClusters {
       if ((answer as { signs?: unknown }).signs !== true) return true;
       this.#noteSigner(cluster);
     } catch {
-      // An unreachable cluster is judged by what is already known, because its workloads must fail over even if it runs
+      // For an unreachable cluster the stored information is used, because its workloads must fail over even if it runs
       // an earlier release.
       this.#silentMs.set(cluster, this.#clock.monotonicMs());
     }
@@ -160,7 +162,10 @@ export class KnownClusters {
   }
 }
 
-/** Records the administrator's confirmation that this author is the cluster that had its name before. */
+/**
+ * Records the administrator's confirmation that a cluster with a new certificate is the same cluster that had the name
+ * before.
+ */
 export async function trustRejoinedCluster(
   { client, term }: LocalWriter,
   cluster: ClusterName,

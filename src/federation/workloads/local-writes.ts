@@ -22,7 +22,7 @@ import {
 } from './edits.ts';
 import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
-/** How often the write of a copy is tried while others keep changing its status or annotations. */
+/** The maximum number of attempts to write a copy while other writers keep changing its status or annotations. */
 const TRIES_MAX = 8;
 
 /**
@@ -91,7 +91,7 @@ export async function performCopyStep(
       await change({ annotations: { [LOCAL_SHARE_ANNOTATION]: here, ...own } });
     }
   } catch (error) {
-    // After a conflict, the next round sees the copy's current state.
+    // A delete that conflicts is left to the next reconciliation round, which sees the copy's current state.
     const isLater = step.type === 'delete' && isApiError(error, 'Conflict');
     if (step.type === 'apply' || !(isLater || isApiError(error, 'NotFound'))) throw error;
   }
@@ -165,9 +165,9 @@ async function found(
 }
 
 /**
- * Removes the fields that a server-side apply leaves because others own them: those of an older object with this name,
- * or a user's change that has since been reverted. What the cluster then adds again is recorded, so that the next
- * leader does not mistake it for an edit to propagate.
+ * Removes the fields that a server-side apply leaves in place because other managers own them, such as fields of an
+ * older object with this name or of a reverted user change. Fields that the cluster then adds again are recorded, so
+ * that the next leader does not mistake them for an edit to propagate.
  */
 export async function removeExcessFields(
   { client, term }: LocalWriter,

@@ -13,9 +13,12 @@ export const CLUSTER_PROVIDER_LABEL = 'provider';
 
 export interface ClusterLivenessTimes {
   nowMs: number;
-  /** The time since which this cluster leads the federation. No cluster counts as unreachable for longer than that. */
+  /**
+   * The time at which this cluster became the federation's leader. A cluster's unreachable time is never counted from
+   * before then.
+   */
   leadingSinceMs: number;
-  /** A cluster that is unreachable for this long loses its replicas. */
+  /** The time after which an unreachable cluster's replicas are moved to other clusters. */
   graceMs: number;
 }
 

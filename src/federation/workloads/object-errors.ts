@@ -1,4 +1,7 @@
-/** Per-object errors in a leader's rounds: an error does not block other objects, is retried, and is logged once. */
+/**
+ * Handles per-object errors in the federation's reconciliation rounds: an error is logged once, is retried, and does
+ * not block other objects.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -29,7 +32,7 @@ export class ObjectErrors {
     this.#now = new Map();
   }
 
-  /** Stops the round in progress from doing any further work. */
+  /** Stops the reconciliation round in progress from doing any further work. */
   stop(): void {
     this.#isOver = true;
   }

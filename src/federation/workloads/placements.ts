@@ -80,7 +80,8 @@ export class PlacementPlanner {
       const needed = new Set(users.flatMap((placement) => Object.keys(placement?.shares ?? {})));
       return planPlacement({ record, members, previous, needed, reported, nowMs });
     });
-    // A placement that must leave a cluster moves after a timeout, without any other change, so it cannot be cached.
+    // A placement that is waiting to leave a cluster cannot be cached, because it changes when a timeout expires, even
+    // if no input does.
     const isPending =
       members.some(({ taints }) => taints.some(({ effect }) => effect === 'NoExecute')) ||
       (record.policy?.spec.failover?.application !== undefined &&
@@ -135,8 +136,8 @@ export function planPlacement(input: PlacementPlanInput): PlacementRecord | unde
 }
 
 /**
- * The clusters that reject a divided object. An undivided object is simply missing in such a cluster, since no other
- * cluster can make up for it.
+ * The clusters that reject an object whose replicas are divided. For other objects rejections are ignored, since no
+ * other cluster can make up for the missing copy.
  */
 const refusing = ({ record, reported }: PlacementPlanInput): ClusterName[] =>
   [...reported]
@@ -166,7 +167,7 @@ function withoutFailed(input: PlacementPlanInput, lost: ReadonlySet<ClusterName>
   const away = Object.keys(known);
   if (away.length === 0) return { placed: placedBy(input, lost), failed: {}, preserved: kept };
   const placed = placedBy(input, new Set([...lost, ...away]));
-  // If no other cluster can run the object, one where it failed is better than none.
+  // If no other cluster can run the object, the clusters in which it failed are used again.
   if (placed.reason !== 'Success') return { placed: placedBy(input, lost), failed: {}, preserved: kept };
   return begun({ placed, failed: known, preserved: kept }, input);
 }
@@ -232,8 +233,8 @@ function leftClusters(members: PlacementCluster[], spec: PropagationSpec | undef
 }
 
 /**
- * The current placement as the planner should see it. A lost cluster that is reachable again still has its replicas, so
- * they return to it and their replacements are removed.
+ * The current placement as input for the planner. A cluster that was unreachable and has returned still runs its
+ * replicas, so they are assigned to it again and their replacements are removed.
  */
 function standing(previous: PlacementRecord | undefined, lost: ReadonlySet<ClusterName>): ReplicasByCluster {
   const returned = Object.entries(previous?.lost ?? {}).filter(([name]) => !lost.has(name));
@@ -263,7 +264,8 @@ function keepReplicasUntilReplaced(
   const previous = input.previous ?? atHome(record);
   const total = desiredWorkloadReplicas(record.object);
   if (total === undefined || previous?.uid !== record.uid) return new Map(wanted);
-  // The owner cluster reports on its share only once it has one, so until then the record's `began` count is used.
+  // The owner cluster reports status only once it has a share of the replicas, so until then the shared record's
+  // initial count `began` is used.
   const began = (name: ClusterName): number => (name === record.home ? (record.began ?? 0) : 0);
   const answering = (name: ClusterName): number => reported.get(name)?.available ?? began(name);
   if (!hasDividedReplicas(record)) {

@@ -17,7 +17,10 @@ interface Published {
   policies: PropagationPolicy[];
   overrides: OverridePolicy[];
   records: Map<PropagatedObjectKey, ObjectRecord>;
-  /** The records whose author could not be verified. Those in this cluster's name are replaced or removed. */
+  /**
+   * The shared records whose author could not be verified. Any that name this cluster as their owner are replaced or
+   * removed.
+   */
   unproven: ReadonlyMap<PropagatedObjectKey, { home: ClusterName }>;
   /** All clusters of the federation. */
   members?: ReadonlySet<ClusterName>;
@@ -26,7 +29,7 @@ interface Published {
 export interface ObjectWithPendingEdits {
   object: KubeObject;
   edits: UnappliedEdit[];
-  /** The object's record without these edits. */
+  /** The object's shared record without its pending edits. */
   without: ObjectRecord;
 }
 
@@ -41,7 +44,7 @@ export interface PublicationPlan {
   selected: Map<PropagatedObjectKey, ObjectRecord>;
   /**
    * The selected objects that were copies before this cluster was restored or rejoined, each with its owner cluster.
-   * The owner cluster no longer has them, so they were deleted and must not be propagated again.
+   * They have since been deleted in the owner cluster, and must not be propagated again.
    */
   former: Map<PropagatedObjectKey, ClusterName>;
   /** The objects whose policy waits for an override that does not exist yet. */
@@ -105,8 +108,8 @@ const isPresent = ({ metadata }: KubeObject): boolean =>
 const formerHomeOf = ({ metadata }: KubeObject): ClusterName => metadata?.annotations?.[FORMER_HOME_ANNOTATION] ?? '';
 
 /**
- * Whether an object is a former copy from another member. If its owner cluster has left the federation, it belongs to
- * this cluster instead.
+ * Whether an object used to be a copy from a cluster that is still a member. If that owner cluster has left the
+ * federation, the object belongs to this cluster instead.
  */
 const isFormerCopy = (object: KubeObject, { self, members }: Published): boolean =>
   formerHomeOf(object) !== self && members?.has(formerHomeOf(object)) === true;
@@ -192,8 +195,8 @@ function overrideOf({ metadata = {}, spec }: OverridePolicy): OverridePolicy {
 }
 
 /**
- * Adds the dependencies of an object, which follow its placement. A dependency that a policy selects directly keeps
- * that policy, and follows the object too.
+ * Adds an object's dependencies, which are placed wherever the object is. A dependency that a policy selects directly
+ * is placed by that policy as well.
  */
 function addNeeds(
   key: PropagatedObjectKey,

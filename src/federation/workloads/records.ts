@@ -33,26 +33,35 @@ export interface ObjectRecord {
   object: KubeObject;
   uid: string;
   generation: number;
-  /** The policy that selects the object. If absent, the object only follows the objects that depend on it. */
+  /**
+   * The policy that selects the object. If absent, the object is only placed wherever the objects that depend on it
+   * are.
+   */
   policy?: { uid: string; name: string; namespace?: string; spec: PropagationSpec };
   /** The changes made to copies in other clusters, as merge patches, kept until the original has them (edit-log.ts). */
   edits?: object[];
-  /** For each cluster, the id of its copy's last change that this record contains (`src/api/policy-selection.ts`). */
+  /**
+   * For each cluster, the id of the last change to its copy that this shared record contains
+   * (`src/api/policy-selection.ts`).
+   */
   heard?: Record<ClusterName, string>;
-  /** The edits that the original rejected, kept until it changes. Clusters of earlier releases read this field. */
+  /**
+   * The edits that could not be applied to the original object, kept until that object changes. Clusters of earlier
+   * releases read this field.
+   */
   refused?: object[];
   /** The owner cluster's override policies that apply to the object. */
   overrides: OverridePolicy[];
   /**
-   * The replicas that were available in the owner cluster when a policy first selected the object. They stay until
-   * others are available.
+   * The number of replicas that were available in the owner cluster when a policy first selected the object. They keep
+   * running until their replacements are available.
    */
   began?: number;
   /** The confidential part of a Secret, encrypted (sealed-secrets.ts). `object` then has only its name. */
   sealed?: { key: string; text: string };
   /** Set if the owner cluster gives this cluster no key for `sealed`. Never stored. */
   isWithheld?: true;
-  /** The objects that depend on this one, and whose placements it follows. */
+  /** The objects that depend on this object. It is placed wherever they are. */
   neededBy?: PropagatedObjectKey[];
 }
 
@@ -114,7 +123,7 @@ export interface ApplicationFailure {
   /** When the failure was detected, in RFC 3339. */
   at: string;
   replicas: number;
-  /** A digest of the spec that failed. A changed spec gets another chance in that cluster. */
+  /** A digest of the spec that failed. If the spec changes, the object may be placed in that cluster again. */
   form: string;
   /** True while the old copy still runs. */
   isKept: boolean;
@@ -154,7 +163,7 @@ export function keyOfObject({ apiVersion = '', kind = '', metadata = {} }: KubeO
   return `${kind}.${group}/${metadata.namespace ?? '-'}/${metadata.name}`;
 }
 
-/** A cache of decoded records. Each round reads all records, and few of them have changed since the last one. */
+/** A cache of decoded shared records. Each reconciliation round reads all records, and few change between rounds. */
 const decoded = new WeakMap<Uint8Array, object>();
 
 /**
@@ -184,7 +193,7 @@ export const placementRecords = (view: StoreView): Map<PropagatedObjectKey, Plac
 export const shareRecords = (view: StoreView, cluster: ClusterName): Map<PropagatedObjectKey, ShareRecord> =>
   readCachedRecords(view, `${SHARED_SHARES_PREFIX}${cluster}/`);
 
-/** Memoizes results by object key. A round recomputes one only if an input has changed. */
+/** Memoizes results by object key. A result is recomputed only if one of its inputs has changed. */
 export class KeyedMemo<T> {
   readonly #cache = new Map<string, { inputs: readonly unknown[]; result: T }>();
 
@@ -205,7 +214,7 @@ export class KeyedMemo<T> {
     this.#cache.delete(key);
   }
 
-  /** Drops all keys except these. */
+  /** Drops the cached results of all keys that are not in `keys`. */
   keep(keys: { has(key: string): boolean }): void {
     for (const key of this.#cache.keys()) if (!keys.has(key)) this.#cache.delete(key);
   }

@@ -19,7 +19,8 @@ interface PodSpec {
 }
 
 /**
- * The desired replicas of an object. Undefined for kinds without replicas, of which each cluster gets the whole object.
+ * The desired replica count of an object. Undefined for kinds without replicas, where each cluster gets a full copy of
+ * the object.
  */
 export function desiredWorkloadReplicas(object: KubeObject): number | undefined {
   const { kind, spec = {} } = object as Workload;
@@ -60,7 +61,7 @@ export function hasDividedReplicas({ policy }: ObjectRecord): boolean {
 export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: ClusterName, has: number): number {
   const share = placement.shares[cluster]?.replicas ?? 0;
   const wanted = desiredWorkloadReplicas(record.object);
-  // Jobs are excluded, because each copy has its own completions, which would change too.
+  // Jobs are excluded, because keeping extra replicas would also change each copy's `completions`.
   if (wanted === undefined || record.object.kind === 'Job' || placement.reason !== 'Success') return share;
   const placed = hasDividedReplicas(record)
     ? Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0)

@@ -6,9 +6,12 @@ import type { Log } from '#src/base/ports/log.ts';
 
 /** How often changes are checked for; changes in between are batched. */
 const ROUND_MS = 250;
-/** The interval between rounds while nothing changes. They are needed because timeouts can require action. */
+/**
+ * The interval between reconciliation rounds while nothing changes. These rounds are needed because an expired timeout
+ * can require action.
+ */
 const IDLE_ROUND_MS = 5_000;
-/** A failed round is repeated after this time, even without a change. */
+/** The delay before a failed reconciliation round is retried, even if nothing has changed. */
 const RETRY_ROUND_MS = 1_000;
 
 export interface RoundSchedulerOptions {
@@ -17,7 +20,7 @@ export interface RoundSchedulerOptions {
   /** Returns a number that changes whenever the shared state does. */
   revision: () => number;
   round: () => Promise<void>;
-  /** A description of the work that is delayed while rounds fail, for the log. */
+  /** A description, for the log, of the work that is delayed while reconciliation fails. */
   what: string;
 }
 
@@ -49,7 +52,7 @@ export class RoundScheduler {
     this.#loop.start();
   }
 
-  /** Requests a round, because there is new work or a round could not finish. */
+  /** Requests a reconciliation round, because there is new work or the last round could not finish. */
   readonly changed = (): void => {
     this.#isChanged = true;
   };

@@ -37,7 +37,7 @@ export interface WorkloadsOptions extends CacheSetup {
   crypto: Crypto;
   /** The CRDs that a cluster gets when it joins a federation. */
   definitions: () => Promise<KubeObject[]>;
-  /** A cluster that is unreachable for this long loses its replicas to the others. */
+  /** The time after which an unreachable cluster's replicas are moved to other clusters. */
   graceMs: () => number;
 }
 
@@ -50,7 +50,7 @@ export interface RoundContext {
   acceptance: CopyAuthorizer;
   /** Records an Event on the object. */
   note(object: KubeObject | undefined, type: 'Normal' | 'Warning', reason: string, message: string): void;
-  /** Requests another round soon, because there is more to do. */
+  /** Requests another reconciliation round soon, because there is more to do. */
   again: () => void;
 }
 
@@ -59,7 +59,7 @@ export const createRoundSlices = ({ options }: RoundContext): TimeSlicer =>
 
 export interface SharedRoundState extends VerifiedRecords {
   view: StoreView;
-  /** The records with their pending edits applied, which their owner clusters have not applied yet. */
+  /** The shared records, including the effect of pending edits that their owner clusters have not applied yet. */
   current: Map<PropagatedObjectKey, ObjectRecord>;
   placements: Map<PropagatedObjectKey, PlacementRecord>;
   members: PlacementCluster[];

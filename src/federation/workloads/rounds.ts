@@ -69,7 +69,7 @@ import { CopyWarningCollector } from './warnings.ts';
 
 /** The kinds that are propagated as dependencies of a workload. */
 const NEEDED_TYPES = ['v1/ConfigMap', 'v1/Secret', 'v1/PersistentVolumeClaim', 'v1/ServiceAccount'];
-/** How long a round waits for a quorum before it does the work that needs none. */
+/** How long a reconciliation round waits for a quorum before it continues with the work that needs no quorum. */
 const FIRST_READ_MS = 2_000;
 const UNREADABLE: ExpiringProblemKind = {
   part: 'federation',
@@ -92,7 +92,7 @@ export class PropagationRounds {
   readonly #written = new Map<PropagatedObjectKey, string>();
   readonly #copyPlans = new KeyedMemo<CopyPlanResult>();
   readonly #copies = new KeyedMemo<KubeObject | undefined>();
-  /** The shares that are known to equal their published record, each with that record. */
+  /** The share statuses that are known to equal their published record, each mapped to that record. */
   readonly #reported = new WeakMap<ShareRecord, ShareRecord>();
   readonly #warnings: CopyWarningCollector;
   /** The Cluster objects as they were last written. */
@@ -167,8 +167,8 @@ export class PropagationRounds {
     const writes = new SharedWrites(this.#federation, view);
     if (await this.#context.envelope.prepare(view, writer, writes)) this.#pace.changed();
     const shared = await this.#read(view);
-    // The caches must catch up first. The records reflect what this cluster had stored when they were written, and
-    // publishing older cached objects would undo that.
+    // The informer caches must catch up first. They may be older than the records that this cluster has already
+    // published, and publishing from them would revert those records.
     if (!this.#local.use(this.#types(shared)) || !(await this.#local.catchUp())) {
       this.#pace.changed();
       return;
@@ -197,7 +197,7 @@ export class PropagationRounds {
   async #becomeCurrent(): Promise<boolean> {
     const { reader } = this.#federation;
     if (this.#isCurrent || reader.ageMs() === undefined) return this.#isCurrent;
-    // Without a majority, the next round tries again.
+    // If no majority of the clusters responds, the next reconciliation round tries again.
     const view = await reader.confirm({ type: 'linearizable' }, { deadlineMs: FIRST_READ_MS }).catch(() => undefined);
     this.#isCurrent = view !== undefined;
     return this.#isCurrent;
@@ -213,14 +213,14 @@ export class PropagationRounds {
       }
       this.#hasKinds = true;
     }
-    // An administrator who removed the new-namespaces binding wants no new namespaces. It is recreated as closed, so
-    // that the next leader does not mistake its absence for the first setup.
+    // If an administrator deleted the binding that lets other clusters create namespaces, it is recreated so that it
+    // allows none. Otherwise the next leader would mistake its absence for the first setup.
     if (this.#local.has(ACCEPTANCE_WATCHED_TYPES[1]!) && !this.#acceptance.isReady()) await this.#keepClosed(writer);
   }
 
   /**
-   * Recreates the new-namespaces binding as closed. It checks the API first, because the informer may not have seen a
-   * recent write yet.
+   * Recreates the new-namespaces binding so that it allows no new namespaces. It checks the API first, because the
+   * informer may not have seen a recent write yet.
    */
   async #keepClosed(writer: LocalWriter): Promise<void> {
     try {
@@ -251,7 +251,8 @@ export class PropagationRounds {
       if (wanted?.length === 0) writes.remove(CLUSTER_TAINTS_PREFIX + name);
       else if (wanted !== undefined) writes.put(CLUSTER_TAINTS_PREFIX + name, { taints: wanted });
     }
-    // The entries of a removed cluster are deleted, because they would apply to the next cluster with its name.
+    // The taint and label records of a removed cluster are deleted, because they would apply to the next cluster with
+    // its name.
     if (this.#leading !== undefined && views.some(({ isSelf }) => isSelf))
       for (const [prefix, names] of [
         [CLUSTER_TAINTS_PREFIX, shared] as const,
@@ -269,9 +270,7 @@ export class PropagationRounds {
     return await this.#reader.read(view, hearing);
   }
 
-  /**
-   * The types to watch: those that policies select, those that are propagated, and those of which there may be a copy.
-   */
+  /** The resource types to watch: the types that policies select, that are propagated, or that may have a copy here. */
   #types({ records, reported }: SharedRoundState): Set<TypeName> {
     const isSharing = records.size > 0;
     const types = new Set([...POLICY_TYPES, KARMADA_CLUSTER_TYPE]);
@@ -341,7 +340,8 @@ export class PropagationRounds {
       if (deepEqual(share, known)) this.#reported.set(share, known!);
       else writes.put(`${SHARED_SHARES_PREFIX}${self}/${key}`, share);
     }
-    // A share record is removed only once its copy is gone, because until then its type must be watched.
+    // A cluster's status record for a copy is removed only after the copy is gone, because the copy's type must be
+    // watched until then.
     for (const key of before.keys()) {
       const placement = shared.placements.get(key);
       const object = objects.get(key);
@@ -373,7 +373,8 @@ export class PropagationRounds {
   }
 
   /**
-   * Warns about a lost change: a cluster that may no longer read a Secret cannot report what was changed in its copy.
+   * Warns that a change to a Secret's copy is lost, because this cluster may no longer read the Secret and so cannot
+   * report the change.
    */
   #warnUnreported(step: CopyStep, record: ObjectRecord | undefined): void {
     if (step.type !== 'delete' || record?.isWithheld !== true) return;

@@ -90,11 +90,12 @@ export class SecretRecordCipher {
     return { ...open, overrides: hidesOverrides ? [] : overrides, object: secretIdentityOnly(object), sealed };
   }
 
-  /** Decrypts a record. Throws if the key does not fit or the ciphertext is damaged. */
+  /** Decrypts a Secret's shared record. Throws if the key is wrong or the ciphertext is damaged. */
   open(objectKey: PropagatedObjectKey, record: ObjectRecord, key: SecretEncryptionKey): ObjectRecord {
     const { sealed, edits: _edits, refused: _refused, ...open } = record;
     const bytes = this.#crypto.openNow(key.bytes, Uint8Array.fromBase64(sealed!.text), contextOf(objectKey));
-    // Only these fields are taken from the plaintext, because every reader can write this part.
+    // Only these fields are copied from the plaintext, because every cluster that can read the Secret can also write
+    // the encrypted part.
     const { object, edits, refused, overrides } = JSON.parse(new TextDecoder().decode(bytes)) as Confidential;
     return { ...open, object, ...(edits && { edits }), ...(refused && { refused }), ...(overrides && { overrides }) };
   }
@@ -108,13 +109,13 @@ export class SecretRecordCipher {
     return this.#crypto.sha256(new TextEncoder().encode(text)).toBase64();
   }
 
-  /** Unmasks a reader's key; undefined if this cluster is not a reader. */
+  /** Unmasks the Secret's key for this cluster; undefined if this cluster is not listed as a reader. */
   keyOfReader(home: ClusterName, id: string, entry: unknown): SecretEncryptionKey | undefined {
     const bytes = xor(decodeKeyBytes(entry), this.#signatures.padWith(home, ['reader', id]));
     return bytes && { id, bytes };
   }
 
-  /** The pad that this cluster, as a helper, gives to a standby cluster. */
+  /** The pad that this cluster, as a helper, gives to a standby cluster so that it can unmask a Secret's key. */
   helpFor(home: ClusterName, id: string, standby: ClusterAuthorId): string | undefined {
     return this.#signatures.padWith(home, ['helper', id, standby])?.toBase64();
   }

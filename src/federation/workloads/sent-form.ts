@@ -13,8 +13,8 @@ import {
 } from '#src/api/well-known.ts';
 
 /**
- * The annotation on a former copy whose own cluster or owner cluster has left the federation. If the two share a
- * federation again, the object becomes a copy again.
+ * The annotation on an object that was a copy until this cluster or its owner cluster left the federation. If both
+ * clusters are in one federation again, the object becomes a copy again.
  */
 export const FORMER_HOME_ANNOTATION = 'kontiki/former-home';
 

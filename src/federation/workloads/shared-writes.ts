@@ -1,6 +1,6 @@
 /**
- * Collects a round's writes to the shared state, and sends them in a few batches. A record with a conflict is left to
- * the next round.
+ * Collects a reconciliation round's writes to the shared state, and sends them in a few batches. A write that conflicts
+ * is left to the next round.
  */
 import { isFault } from '#src/base/fault.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
@@ -21,8 +21,8 @@ export class SharedWrites {
   #hasConflict = false;
 
   /**
-   * The instance must be created before the records that the changes are computed from are read. The view is live, so
-   * its revision is captured here.
+   * Captures the current revision of the live view. Create the instance before reading the records from which the
+   * changes are computed.
    */
   constructor(federation: Federation, view: StoreView) {
     this.#federation = federation;

@@ -43,8 +43,8 @@ const times = (copies: CopyStatus[], field: string): string[] =>
 function ofJob(copies: CopyStatus[]): Status {
   const failed = copies.find((one) => isTrue(one, 'Failed'));
   const isComplete = copies.length > 0 && copies.every((one) => isTrue(one, 'Complete'));
-  // The final condition is copied together with the one that announces it, because Kubernetes never has a Job with only
-  // the former.
+  // A Job's final condition is copied together with the interim condition that precedes it, because in Kubernetes a Job
+  // never has the final condition alone.
   const endOf = (copy: CopyStatus | undefined, ...types: string[]): Condition[] =>
     copy === undefined ? [] : conditionsOf(copy).filter(({ type }) => types.includes(type));
   const complete = endOf(isComplete ? copies[0] : undefined, 'SuccessCriteriaMet', 'Complete');

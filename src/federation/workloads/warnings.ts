@@ -12,7 +12,7 @@ import type { PropagatedObjectKey, ShareWarning } from './records.ts';
 
 /** How often the Events of an unhealthy copy are read. */
 const CHECK_MS = 10_000;
-/** The maximum number of copies that are checked in one round; the others wait for the next. */
+/** The maximum number of copies that are checked in one reconciliation round; the rest wait for the next round. */
 const CHECKS_MAX = 10;
 /** The number of most recent warnings that are kept per copy. */
 const WARNINGS_MAX = 3;
