@@ -65,7 +65,8 @@ export function runWithCodeCache<Exports extends object>(file: string): CachedSc
         await write(codeFile, Buffer.concat([code, checksumOf(code)]));
         chmodSync(codeFile, 0o644);
       } catch {
-        // The folder is read-only or the disk is full, so the next start compiles again.
+        // A write error is ignored: the folder is read-only or the disk is full, and the next start just compiles
+        // again.
       }
     },
   };

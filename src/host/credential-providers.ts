@@ -29,7 +29,9 @@ interface Provider {
   /** If set, the program gets a token of the Pod's ServiceAccount, and its response is valid for that account only. */
   tokenAttributes?: {
     serviceAccountTokenAudience: string;
-    /** What responses are cached by. With `Token`, another token of the same account may get a different response. */
+    /**
+     * The cache key for responses. With `Token`, another token of the same ServiceAccount may get a different response.
+     */
     cacheType?: 'ServiceAccount' | 'Token';
     requireServiceAccount?: boolean;
     requiredServiceAccountAnnotationKeys?: string[] | null;
@@ -163,7 +165,7 @@ async function run(
     child.once('error', (error) => reject(failed(error.message)));
     child.once('close', resolve);
   });
-  child.stdin.on('error', () => undefined); // A program does not have to read the request.
+  child.stdin.on('error', () => undefined); // A write error on stdin is ignored, because a provider program does not have to read the request.
   const account = asking && {
     serviceAccountToken: asking.serviceAccountToken,
     serviceAccountAnnotations: asking.serviceAccountAnnotations,

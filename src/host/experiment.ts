@@ -38,8 +38,8 @@ export interface ExperimentOverrides {
 }
 
 /**
- * The experiment's additions for a node; undefined unless the node belongs to an experiment. Faults: CONFIG_INVALID,
- * LAB_RULES.
+ * Loads the rules, settings and fault injection that an experiment adds to a node; undefined unless the node belongs to
+ * an experiment. Faults: CONFIG_INVALID, LAB_RULES.
  */
 export async function experimentFor(data: string, log: Log): Promise<ExperimentOverrides | undefined> {
   const given = process.env[EXPERIMENT_ENV_VARIABLE];

@@ -13,7 +13,9 @@ interface MeasuredDisk {
   room: DiskCapacity;
 }
 
-/** `images` is the directory of the engine's images, if it is known. */
+/**
+ * Measures the machine's free resources. `images` is the directory of the container engine's images, if it is known.
+ */
 export async function measureHostFreeResources(data: string, images?: string): Promise<HostFreeResources> {
   const [own, other] = await Promise.all([
     diskAt(data),
@@ -22,7 +24,7 @@ export async function measureHostFreeResources(data: string, images?: string): P
   ]);
   const pids = pidsOf();
   return {
-    // This includes memory that the kernel could reclaim.
+    // The available memory includes what the kernel could reclaim.
     memoryAvailableBytes: freemem(),
     disk: own.room,
     ...(other && !isSameDisk(own, other) ? { imageDisk: other.room } : {}),

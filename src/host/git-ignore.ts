@@ -11,7 +11,7 @@ export function gitIgnoreDirectory(directory: string): void {
   try {
     if (!textOf(file)) appendFileSync(file, EVERYTHING, { flush: true });
   } catch {
-    // A full or read-only disk is reported by the writes that the node needs.
+    // A write error is ignored here, because the node's essential writes will report a full or read-only disk.
   }
 }
 
@@ -28,7 +28,8 @@ export function gitExcludeFile(path: string): void {
       if (folder === dirname(folder)) return;
     }
   } catch {
-    // The repository belongs to another user. The key file itself is still written, and only its owner can read it.
+    // The exclusion fails if the repository belongs to another user. The key file is still written, and only its owner
+    // can read it.
   }
 }
 
@@ -37,7 +38,7 @@ export function gitExcludeStdoutFile(): void {
   try {
     if (fstatSync(1).isFile()) gitExcludeFile(readlinkSync('/proc/self/fd/1'));
   } catch {
-    // Other systems do not report the file name.
+    // Systems other than Linux do not report which file stdout is redirected to.
   }
 }
 

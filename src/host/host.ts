@@ -29,7 +29,7 @@ import { startIdleGc } from './idle-gc.ts';
 import { announceSuccessor } from './waiting-proxy.ts';
 import { createHostDrivers, logWriterOptions, type NodeProcessOptions } from './world.ts';
 
-/** A leader that has run for this long has executed all its code at least once. */
+/** The uptime after which a leader is assumed to have executed all of its code at least once. */
 const SETTLED_SECONDS = 8;
 
 /** Whether the machine's load is low, so that nothing waits long for a CPU. */

@@ -1,7 +1,7 @@
 /**
- * Runs an agent's telemetry inside the agent's own process, because a separate process would add half as much memory
- * again. In return, its long work is done in slices. A bug in it stops only telemetry, which then restarts like a
- * crashed process.
+ * Runs an agent's telemetry inside the agent's own process, because a separate process would use 50% more memory. To
+ * keep the agent responsive, long work is split into time slices. A bug in telemetry stops only telemetry, which then
+ * restarts like a crashed process.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdirSync } from 'node:fs';
@@ -18,7 +18,7 @@ export interface InProcessTelemetry {
   hasFailed: (error: unknown) => boolean;
 }
 
-/** `directory` is the node's data directory. */
+/** Creates the telemetry that runs inside an agent's process. `directory` is the node's data directory. */
 export function createInProcessTelemetry(directory: string): InProcessTelemetry {
   /** The async context of all work that telemetry has started. It holds the function that stops telemetry. */
   const owner = new AsyncLocalStorage<(why: string) => void>();
@@ -40,7 +40,7 @@ export function createInProcessTelemetry(directory: string): InProcessTelemetry 
           clock: createClock(),
           directory: own,
           ended: () => undefined,
-          // The node's handling of a message runs outside that context, because it is not telemetry's work.
+          // The node handles the message outside telemetry's async context, because that is not telemetry's work.
           send: (message) => setImmediate(() => owner.exit(() => !isOver && on.message(message))),
         });
         const take = (message: object): void =>

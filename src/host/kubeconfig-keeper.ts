@@ -1,6 +1,6 @@
 /**
  * Keeps an up-to-date kubeconfig for all nodes in each node's data directory while the node runs. If a machine is lost,
- * every other one has what an operator needs.
+ * an operator can still reach the cluster from any other machine.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -36,7 +36,7 @@ export function keepKubeconfig(options: {
     const isDue = performance.now() - renewedMs >= RENEWAL_CHECK_MS;
     if (isDue && replica.leader !== undefined && !existsSync(join(data, 'birth.json'))) {
       await renew();
-      // If the file does not exist yet, it is written below and checked in the next round.
+      // If the kubeconfig does not exist yet, it is written below and its certificate is checked in the next iteration.
       if (existsSync(file)) renewedMs = performance.now();
     }
     const wanted = JSON.stringify(apis);

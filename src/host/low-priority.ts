@@ -1,20 +1,20 @@
 /**
- * Lowers the priority of this process for the first moments of its shutdown, because on a machine with several nodes
- * the new leader matters more. On a busy machine the priority is left alone: a lower one would keep this process from
- * running at all, even to raise it again, until the command that requested the stop kills it.
+ * Lowers the priority of this process at the start of its shutdown, so that a new leader on the same machine gets the
+ * CPU. On a busy machine the priority is left alone: at a lower priority this process might not run at all, not even to
+ * restore its priority, until the stopping command kills it.
  */
 import { appendFileSync, readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism, getPriority, setPriority } from 'node:os';
 
 /**
- * This niceness gives a third of the CPU time that other processes get. A user who may not raise the priority again
- * keeps it until the process exits.
+ * The niceness during shutdown, which gives a third of the CPU time that other processes get. If the user may not raise
+ * priorities, it stays in effect until the process exits.
  */
 const NICE = 5;
 const GIVEN_MS = 1000;
 /**
- * The autogroup's priority is lowered too. With autogroup scheduling a thread's priority counts only within its
- * session, so this process would still delay other nodes.
+ * The file that sets the autogroup's priority, which is lowered too. With autogroup scheduling a thread's priority
+ * applies only within its session, so this process would otherwise still delay other nodes.
  */
 const SESSION = '/proc/self/autogroup';
 
@@ -47,7 +47,10 @@ function standBack(): void {
   }, GIVEN_MS).unref();
 }
 
-/** Sets the niceness of all threads. Each has its own priority, and the last one to exit frees all memory. */
+/**
+ * Sets the niceness of all threads, because each thread has its own priority and the last thread to exit frees the
+ * process's memory.
+ */
 function setThreads(nice: number): void {
   for (const thread of readdirSync('/proc/self/task')) {
     try {
@@ -58,7 +61,9 @@ function setThreads(nice: number): void {
   }
 }
 
-/** Whether the process has its own session. Otherwise it shares that of a terminal, whose priority must not change. */
+/**
+ * Whether the process has its own session. Otherwise it shares a terminal's session, whose priority must not change.
+ */
 function hasOwnSession(): boolean {
   const stat = readFileSync('/proc/self/stat', 'utf8');
   // The process name may contain any character; the other fields begin after the last parenthesis.

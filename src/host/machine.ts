@@ -99,7 +99,10 @@ export async function resolveNodeHostIp({ api, peer }: NodeConfig): Promise<stri
   }
 }
 
-/** The addresses at which Pods in the engine's own network reach this machine: on the engine's first bridge, and from outside. */
+/**
+ * This machine's addresses for Pods in the container engine's own network: its address on the engine's first bridge,
+ * and its external address.
+ */
 export function ipsForEngine(): Pick<HostInfo, 'engineIp' | 'outsideIp'> {
   const { docker0 = [], ...others } = networkInterfaces();
   const first = (all: readonly NetworkInterfaceInfo[]): string | undefined =>

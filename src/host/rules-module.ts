@@ -30,7 +30,7 @@ let readings = 0;
  */
 export async function loadFreshModuleExport(path: string | undefined): Promise<unknown> {
   if (path === undefined) return undefined;
-  // Node loads a module again when its URL differs.
+  // A query string is added to the URL, because Node reloads a module only when its URL differs.
   const mark = readings === 0 ? '' : `?reading=${readings}`;
   readings += 1;
   const [, file = path, name = 'default'] = /^(.*\.[mc]?[jt]s)(?:#(\w+))?$/.exec(path) ?? [];

@@ -89,8 +89,8 @@ function stopOnSignals(
 ): void {
   let isStopping = false;
   const stop = async (signal: string): Promise<void> => {
-    // A second signal is ignored. npm forwards the signal that the terminal has already sent, which would stop this
-    // node before another one leads.
+    // A second stop signal is ignored. npm forwards the signal that the terminal has already sent, and acting on it
+    // would stop this node before a new leader is elected.
     if (isStopping) return;
     isStopping = true;
     const beganMs = performance.now();

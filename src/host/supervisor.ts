@@ -56,8 +56,8 @@ function procFile(pid: number, name: string): string {
 }
 
 /**
- * The unit whose main process this is. A node started by a shell inside another service has none, because that service
- * must not be stopped.
+ * Finds the systemd unit whose main process is `pid`. A node started by a shell inside another service has no unit,
+ * because that service must not be stopped.
  */
 export async function findSystemdUnit(pid: number): Promise<SystemdUnit | undefined> {
   const unit = parseUnitFromCgroups(procFile(pid, 'cgroup'));

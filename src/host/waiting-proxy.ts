@@ -1,7 +1,8 @@
 /**
- * The Ingress proxy, or the stand-in of an agent, outlives its node, and waits for the next one to take its ports. Only a node of this
- * release or a later one does that. An earlier release would find the ports in use and move to others. So such a node announces itself in
- * a file, and the proxy ends when any other process has the data directory.
+ * Stops a waiting Ingress proxy when no compatible node will take over its ports. The proxy, or an agent's stand-in
+ * relay, outlives its node and waits for the next node process. Only this release and later ones take the ports over;
+ * an earlier release would find them in use and choose other ports. So a compatible node announces itself in a file,
+ * and the proxy exits when any other process locks the data directory.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -13,14 +14,22 @@ import { processStartTime, signalUnlessGone } from '#src/drivers/system/process-
 import { pathExistsOrThrow, writeClusterFile } from './cluster-files.ts';
 
 const SUCCESSOR_FILE = 'successor';
-/** How often the proxy checks the lock. A node needs longer than this from taking its lock to opening its ports. */
+/**
+ * How often the proxy checks the data directory's lock. A node needs longer than this between acquiring the lock and
+ * opening its ports.
+ */
 const LOOK_MS = 100;
-/** The node's Pods are about to be removed, so requests that are under way get only this long. An idle proxy exits at once. */
+/**
+ * How long in-flight requests may continue when the proxy is stopped. It is short because the node's Pods are about to
+ * be removed. An idle proxy exits at once.
+ */
 const EXIT_MS = 10_000;
 const KILLED_MS = 10_000;
 const EXIT_POLL_MS = 10;
 
-/** To be called before the node locks its data directory. */
+/**
+ * Announces that this node will take over a waiting proxy's ports. Call it before the node locks its data directory.
+ */
 export async function announceSuccessor(data: string): Promise<void> {
   if (!pathExistsOrThrow(join(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET))) return;
   // If the file cannot be written, the proxy exits and the ports are reopened.
@@ -28,8 +37,8 @@ export async function announceSuccessor(data: string): Promise<void> {
 }
 
 /**
- * Stops a waiting proxy. Resolves when it has exited, or at once if there is none. Until then it may write its access
- * log into the directory.
+ * Stops an Ingress proxy that is waiting for a new node process. Resolves when the proxy has exited, or at once if
+ * there is none. Until then the proxy may write its access log into the data directory.
  */
 export async function dismissProxy(data: string): Promise<void> {
   const pid = await dismissSocketOffer(resolve(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET));
@@ -40,7 +49,7 @@ export async function dismissProxy(data: string): Promise<void> {
     while (processStartTime(pid) === started && performance.now() < endMs) await sleep(EXIT_POLL_MS);
     return processStartTime(pid) !== started;
   };
-  // It has taken the dismissal for a handover, and would keep idle connections open.
+  // The proxy is sent SIGTERM, because it treats the dismissal as a handover and would keep idle connections open.
   signalUnlessGone(pid, 'SIGTERM');
   if (await exitsWithin(EXIT_MS)) return;
   signalUnlessGone(pid, 'SIGKILL');

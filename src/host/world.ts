@@ -61,7 +61,7 @@ export interface NodeProcessOptions {
   logFile: string;
   /** Called when the node has started, and so no longer needs its join token. */
   joined?: (log: Log) => Promise<void>;
-  /** Saves the code cache; present when the program runs from its bundled files. */
+  /** Saves V8's code cache; present when the program runs from its bundled files. */
   keepCode?: SaveCodeCache | undefined;
 }
 
@@ -71,8 +71,8 @@ export async function createHostDrivers(
   log: Log,
 ): Promise<Pick<NodeOptions, 'ports' | 'host' | 'replica' | 'rules'>> {
   const { data, config } = options;
-  // This is checked before the node asks to join, because a node that cannot start would become a member that never
-  // responds.
+  // The machine's capacity is checked before the node asks to join, because a node that cannot start would become a
+  // member that never responds.
   requireCapacityForPods(config, machineResources());
   const clock = createClock();
   const choice = await createDataplane({ log });

@@ -20,8 +20,8 @@ const MB = 1_000_000;
 /** The space that a small cluster needs for its log, its reserve and a snapshot. */
 const NEEDED_BYTES = 100 * MB;
 /**
- * The cap on the eviction threshold. The node evicts Pods (src/kubelet/eviction/evictor.ts) when less than a tenth of
- * the disk is free, or at most 1 GiB.
+ * The cap on the disk eviction threshold. The node evicts Pods (src/kubelet/eviction/evictor.ts) when free space falls
+ * below a tenth of the disk or 1 GiB, whichever is smaller.
  */
 const SHORT_BYTES_MAX = 1024 ** 3;
 
@@ -49,7 +49,8 @@ export function diskSyncFinding(timesMs: readonly number[], electionMs: number):
   const sorted = timesMs.toSorted((a, b) => a - b);
   const [median = 0, slowest = 0] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
   const measured = `a synced write takes ${median.toFixed(1)} ms, the slowest of ${timesMs.length} took ${slowest.toFixed(1)} ms; the election timeout is ${electionMs} ms`;
-  // One slow write may be a coincidence, and the cluster adapts to that by itself.
+  // A single slow sync is tolerated up to a point, because it may be a coincidence and the cluster adapts to it by
+  // itself.
   const isSlow = median * SYNCS_IN_ELECTION * 2 > electionMs || slowest > electionMs;
   if (!isSlow) return { check: 'disk-sync', level: 'ok', measured };
   const wantedMs = roundUp(slowest * SYNCS_IN_ELECTION);

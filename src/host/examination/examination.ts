@@ -18,7 +18,7 @@ import { mtuFinding, podNetworkFinding, reachabilityFinding } from './network.ts
 const PART_MS = 5000;
 /** The maximum number of other members that a node tests its connection to. */
 const NEIGHBOURS_MAX = 8;
-/** A repeated request within this time gets the same result. */
+/** How long the result of the machine checks is cached for repeated requests. */
 const FRESH_MS = 5000;
 
 export interface ExaminationTarget {
@@ -59,7 +59,7 @@ export async function examineMachine(
   return found.flatMap((finding) => finding ?? []);
 }
 
-/** Creates the examiner for a running node. Concurrent requests share one examination. */
+/** Creates the function that runs the `kontiki doctor` checks on a running node. Concurrent requests share one run. */
 export function createExaminer(
   of: ExaminationTarget,
 ): (neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]> {

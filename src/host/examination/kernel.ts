@@ -100,8 +100,8 @@ export function cgroupFinding(controllers: string | undefined, old: string): Dia
 }
 
 /**
- * Checks support for replicated volumes. `missing` is what they need and this machine lacks. Without root many features
- * are unavailable, so that gives no warning.
+ * Checks support for replicated volumes. `missing` names the prerequisite that this machine lacks. A node without root
+ * gets no warning, since many features are unavailable to it anyway.
  */
 export function volumesFinding(missing: string | undefined, isRoot: boolean): DiagnosticFinding {
   const check = 'replicated-volumes';

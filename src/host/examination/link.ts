@@ -8,8 +8,8 @@ const INTERVAL_S = 0.025;
 /** The number of lost packets that is tolerated, since one may be lost by chance. */
 const LOST_MAX = 1;
 /**
- * The longest acceptable round trip. The election timeout of 300 ms allows for ten round trips of 30 ms; beyond this
- * limit it is stretched a lot.
+ * The longest acceptable round-trip time. The election timeout of 300 ms allows for ten round trips of 30 ms; beyond
+ * this limit the timeout has to be much longer.
  */
 const ROUND_TRIP_MS_MAX = 100;
 
@@ -23,8 +23,8 @@ export async function linkFinding({ name, peer, link = {} }: ExaminedPeer): Prom
   const isHere = Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === host));
   if (isHere) return undefined;
   const known = linkFindingFromStatistics(name, link);
-  // A warning from the nodes' own statistics wins, because with occasional loss all packets of a one-second test may
-  // get through.
+  // A warning from the nodes' own link statistics takes precedence over the ping test, because occasional loss may not
+  // show in a one-second test.
   if (ping === undefined || known.level === 'warning') return known;
   const args = ['-q', '-n', '-c', String(PACKETS), '-i', String(INTERVAL_S), '-W', '1', host];
   const said = await runSystemCommand(ping, args).catch(() => undefined);
