@@ -18,8 +18,8 @@ import { isStaticPod } from './static-pods.ts';
 import type { PodWorkers } from './workers.ts';
 
 /**
- * The fraction of the grace period for which the engine may be down, as during a restart. It ends before the controller
- * evicts Pods.
+ * The fraction of the grace period for which the container engine may be down, as during a restart, before Pods are
+ * abandoned. This time ends before the node controller evicts Pods.
  */
 const ENGINE_SHARE = 0.5;
 const LOOK_MS = 500;
@@ -47,8 +47,8 @@ export function createPodAbandonment(parts: {
   let isStopped = false;
 
   /**
-   * Whether all of a Pod's storage can be fenced. Other storage cannot, and a second Pod could write to it at the same
-   * time as this one.
+   * Whether all of a Pod's volumes can be fenced. With a volume that cannot, a replacement Pod could write to it at the
+   * same time as this Pod.
    */
   function canBeFenced(pod: Pod): boolean {
     const mounts = csi?.mounts().filter(({ podUid }) => podUid === uidOf(pod)) ?? [];

@@ -29,7 +29,9 @@ export function createPodIpAllocator(podCidr: string): PodIpAllocator {
   assert(size >= 4, `the Pod range ${podCidr} is too small`);
   const byPod = new Map<string, number>();
   const taken = new Set<number>();
-  /** Addresses are assigned round-robin, so that a new Pod seldom gets one that others still remember. */
+  /**
+   * Addresses are assigned round-robin, so that a new Pod seldom gets an address that other hosts still have cached.
+   */
   let cursor = 2;
   return {
     take(podUid) {

@@ -1,6 +1,7 @@
 /**
- * Decides which Pods a node admits, wherever they come from. A Pod with `nodeName` bypassed the scheduler, and a node's
- * labels may have changed since scheduling. The order, reasons and messages are those of Kubernetes' kubelet 1.36.
+ * Decides which Pods a node admits. All Pods are checked, because a Pod with `nodeName` bypassed the scheduler, and a
+ * node's labels may have changed since scheduling. The order, reasons and messages are those of Kubernetes' kubelet
+ * 1.36.
  */
 import { hostPortsOf, isHostPortTaken } from '#src/api/host-ports.ts';
 import { matchesNodeSelection, toleratesAllTaints } from '#src/api/node-fit.ts';

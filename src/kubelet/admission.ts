@@ -18,14 +18,16 @@ import { isCritical } from './preemption.ts';
 const NODES = { group: '', version: 'v1', resource: 'nodes' };
 
 /**
- * The back-off for rejected Pods. A ReplicaSet replaces a failed Pod at once. If its template names a node that it does
- * not fit, that would repeat as fast as both can write, so each further Pod of one controller is failed later than the
- * one before.
+ * The back-off before a rejected Pod is marked Failed. A ReplicaSet replaces a failed Pod at once, so a template that
+ * names an unsuitable node would cause a tight loop. Each further Pod of the same controller therefore waits longer.
  */
 const HOLD_MS = 1000;
 const HOLD_MS_MAX = 300_000;
 
-/** `admitted` returns the Pods that the node has admitted and that have not terminated. */
+/**
+ * Creates the kubelet's Pod admission. `admitted` returns the Pods that the node has admitted and that have not
+ * terminated.
+ */
 export function createPodAdmission(options: {
   client: Client;
   clock: Clock;

@@ -10,11 +10,14 @@ export interface KubeletConfig {
   clusterId: string;
   nodeName: string;
   podCidr: string;
-  /** True if another node serves the API; absent if this one does. */
+  /** True for an agent node, which relies on another node to serve the API; absent for a server node. */
   isAgent?: boolean;
   /** The cluster's IPv6 range, from which each Pod gets a second address; absent for IPv4 only. */
   secondPods?: string | undefined;
-  /** The Services that are assumed until the cluster's have been listed, because static Pods do not wait for that. */
+  /**
+   * The Services that the kubelet assumes to exist until it has listed the real ones, because static Pods start without
+   * waiting for that list.
+   */
   presumedServices?: readonly Service[];
   /** The address of the node, for status.hostIP. */
   hostIp: string;
@@ -41,7 +44,7 @@ export interface KubeletConfig {
   annotations?: (() => Promise<Record<string, string>>) | undefined;
   /** Returns the reason why an agent may not connect to this port of a Pod; undefined if it may. */
   refusalOfDial?: ((place: { namespace: string; pod: string; port: number }) => string | undefined) | undefined;
-  /** Returns true if Pods can reach the nodes' own DNS server; if absent, they can. */
+  /** Returns true if Pods can reach the nodes' own DNS server. If this callback is absent, that is assumed. */
   answersNames?: (() => boolean) | undefined;
   /** Returns the Pods' DNS server, if it is not at the address of kube-dns. */
   nameServer?: (() => string | undefined | Promise<string | undefined>) | undefined;

@@ -68,8 +68,8 @@ export function createDeviceDrivers(options: {
   const { plugins, client, log, nodeName, devicePlugins } = options;
   const drivers = new Map<string, PluginInfo>();
   /**
-   * Calls for one claim run in sequence. The last departing Pod must not unprepare it under an arriving one, and of two
-   * Pods that leave together exactly one must count as the last.
+   * Calls for one ResourceClaim run in sequence. Otherwise the last Pod to leave could unprepare the claim while a new
+   * Pod prepares it, or two Pods that leave together could both fail to be treated as the last.
    */
   const inSequence = createKeyedSerializer();
 
@@ -115,7 +115,7 @@ export function createDeviceDrivers(options: {
     gone(plugin) {
       const { name, endpoint } = plugin;
       if (plugin.type === 'DevicePlugin') devicePlugins?.gone(plugin);
-      // A successor may have registered in the meantime, as in a rolling update.
+      // A new instance of the driver may have registered in the meantime, as in a rolling update.
       if (drivers.get(name)?.endpoint === endpoint) drivers.delete(name);
     },
     async prepare(pod) {
@@ -129,7 +129,8 @@ export function createDeviceDrivers(options: {
         for (const driver of names) {
           const note = { podUid: pod.metadata.uid ?? '', driver, claim };
           const own = await inSequence(claim.uid, async () => {
-            // The claim is recorded only if a driver is present that can undo it.
+            // The claim is recorded as prepared only if its driver is registered, since only the driver can unprepare
+            // it.
             await pluginOf(driver).plugins.folder.save(idOf(note), note);
             return await call(driver, 'NodePrepareResources', claim);
           });

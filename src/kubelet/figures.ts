@@ -8,7 +8,7 @@ import { collectKubeletGauges, type KubeletGaugeSources } from './metrics/node-t
 import type { MeasuredNode } from './stats/measurements.ts';
 import { collectStats, type StatsOptions } from './stats/stats.ts';
 
-/** The number of series whose names the caller already knows. */
+/** The number of metric series whose names the caller already has. */
 export interface KnownSeriesCounts {
   own: number;
   probes: number;

@@ -24,14 +24,14 @@ import {
 import { coalesceCalls } from './shared-call.ts';
 
 /**
- * The interval between checks. A load notifies the connected nodes at once, so this only matters for nodes that it
- * missed.
+ * The interval between checks of the loaded images. `kontiki image load` notifies connected nodes at once, so polling
+ * only matters for nodes that missed the notification.
  */
 const CHECK_MS = 30_000;
 const RETRY_MS = 2_000;
 /**
- * How long a container waits for the list. It then starts with the last list that was read, since there may be no
- * quorum.
+ * How long a container's start waits for the list of loaded images. There may be no quorum, so after this time the last
+ * list that was read is used.
  */
 const READ_WAIT_MS = 2_000;
 
@@ -43,7 +43,7 @@ export interface ImageInstaller {
    * name.
    */
   find(wanted: { image: string; namespace: string }, isFresh?: boolean): Promise<LoadedImage | undefined>;
-  /** Rereads the list. Faults: ApiError. */
+  /** Rereads the cluster's list of loaded images. Faults: ApiError. */
   refresh(): Promise<readonly LoadedImage[]>;
   /** Installs an image, and returns true if it had to be fetched. Faults: RUNTIME_IMAGE_PULL. */
   install(image: LoadedImage): Promise<boolean>;
@@ -68,7 +68,10 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
   let list: readonly LoadedImage[] = [];
   let isCurrent = false;
   const fetching = new Map<string, Promise<void>>();
-  /** A mutex that serializes changes of names and receipts, so that a slow fetch cannot undo a later load. */
+  /**
+   * A mutex that serializes changes to image names and installation records, so that a slow fetch cannot undo a later
+   * load.
+   */
   let lastTurn: Promise<void> = Promise.resolve();
 
   /** Acquires the mutex, and resolves with the function that releases it. */
@@ -80,13 +83,13 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     return resolve;
   }
 
-  /** Counts this node's writes of the list. A read that began before a write is outdated. */
+  /** Counts this node's writes to the list of loaded images. A read that began before a write is outdated. */
   let writes = 0;
   const refresh = coalesceCalls(async () => {
     const writesBefore = writes;
     try {
       const read = await readLoadedImages(client).catch((error: unknown) => {
-        // A server of an earlier release does not let an agent read the list, and keeps none.
+        // A server of an earlier release has no list of loaded images, and forbids an agent to read it.
         if (isApiError(error, 'Forbidden')) return list;
         throw error;
       });
@@ -181,8 +184,8 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
 
   async function installAll(): Promise<void> {
     await refresh();
-    // Images that are no longer in the list lose their receipts, and are then removed like pulled ones when the disk
-    // fills.
+    // The installation records of images that left the list are dropped, so these images are garbage-collected like
+    // pulled images when the disk fills.
     const names = new Set(list.map(loadedImageEngineName));
     for (const name of [...receipts.all.keys()]) if (!names.has(name)) receipts.set(name, undefined);
     if (list.length === 0) return;
@@ -236,10 +239,10 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
           })),
         );
         added = chosen.flat();
-        // The update is checked first, so that no name changes without a quorum or without space in the list.
+        // The list update is validated first, so that no image name changes if there is no quorum or the list is full.
         withLoadedImages(await refresh(), added);
-        // The receipts are invalidated, so that the next check restores the earlier image if the list cannot be written
-        // after all.
+        // The installation records are invalidated, so that the next check restores the earlier image if writing the
+        // list fails.
         for (const name of added.map(loadedImageEngineName)) {
           const receipt = receipts.all.get(name);
           if (receipt !== undefined) receipts.set(name, { ...receipt, loadedAt: '' });

@@ -18,7 +18,7 @@ export interface ImageTransferRequest {
   image: string;
   /** The digest of a loaded image, which every node may get. */
   digest?: string;
-  /** For any other image, the id that the name must have on the sending node. */
+  /** The id that the image must have on the sending node; used for images that are not in the list of loaded images. */
   id?: string;
   /**
    * The credential holder whose Pods get the image, or 'all' for any Pod. If absent, the administrator has named the

@@ -44,8 +44,8 @@ export interface NodeImages {
 }
 
 /**
- * The outcome of an image operation on one node. `later` means that the node is not connected, and catches up when it
- * returns.
+ * The outcome of an image operation on one node. `later` means that the node is disconnected, and catches up when it
+ * reconnects.
  */
 export interface ImageDelivery {
   node: string;
@@ -54,7 +54,7 @@ export interface ImageDelivery {
 }
 
 export interface ImageLoadOptions {
-  /** The only namespace whose Pods get the images; absent means all namespaces. */
+  /** The only namespace whose Pods may use the images; absent means all namespaces. */
   namespace?: string | undefined;
   /** A name that replaces the names in an archive with a single image. */
   name?: string | undefined;

@@ -131,8 +131,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
 }
 
 /**
- * Each component is created once, in the order of the constructor. A component that is only called later may be created
- * after its caller.
+ * The kubelet's implementation. The constructor creates each component once, in order; a component may be created after
+ * its caller if it is only called later.
  */
 class NodeKubelet implements Kubelet {
   readonly #options: KubeletOptions & { cache: NodeCache };

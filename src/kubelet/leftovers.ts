@@ -17,7 +17,10 @@ const LEFTOVERS: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-/** Matches the name of a Pod's volume folder. The other folders are the volumes of claims, which outlive Pods. */
+/**
+ * Matches the name of a Pod's volume folder. Folders with other names are the volumes of PersistentVolumeClaims, which
+ * outlive Pods.
+ */
 const POD_UID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 type Stranger = Pick<SandboxState, 'id' | 'podUid'>;
@@ -110,8 +113,8 @@ export class OrphanedPodCleaner {
 function podsInUse(seen: RuntimeView, own: readonly Pod[], explained: ReadonlySet<string>): Set<string> {
   // Volumes and devices that a container still uses are removed after the container.
   const inUse = new Set([...explained, ...seen.sandboxes.map(({ podUid }) => podUid)]);
-  // A terminated Pod releases its resources itself, but that may have failed while other Pods wait for them, so it is
-  // swept too.
+  // Terminated Pods are cleaned up too. They release their own resources, but that may have failed while other Pods are
+  // waiting for those resources.
   const running = new Set(seen.sandboxes.flatMap(({ podUid, state }) => (state === 'ready' ? podUid : [])));
   for (const pod of own) {
     const { uid = '' } = pod.metadata;

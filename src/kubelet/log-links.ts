@@ -7,7 +7,7 @@ export interface LogLinks {
   /** Links a container's log as soon as it has started, since its first lines often matter most. */
   started(container: RuntimeContainerState): void;
   looked(seen: Pick<RuntimeView, 'takenAtMs' | 'containers'>): void;
-  /** Removes all links, when the containers of this node are permanently removed. */
+  /** Removes all log links. Called when the containers of this node are permanently removed. */
   clear(): void;
 }
 
@@ -25,7 +25,7 @@ export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefine
     },
     looked({ takenAtMs, containers }) {
       const ids = new Set(containers.map(({ id }) => id));
-      // A container that started after the list was taken is missing from it, and is kept.
+      // A container that started after the runtime was listed is missing from the list, so its log link is kept.
       for (const [id, { sinceMs }] of known) if (!ids.has(id) && sinceMs < takenAtMs) known.delete(id);
       containers.forEach(note);
       show();

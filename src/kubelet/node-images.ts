@@ -5,8 +5,8 @@ import type { Runtime } from '#src/base/ports/runtime.ts';
 import { fullName } from './images.ts';
 
 /**
- * Kubernetes' nodeStatusMaxImages, and twice its limit on names, since each name appears in two forms. The limits
- * matter because every copy of the Node contains the whole list.
+ * The limits on `status.images`: Kubernetes' nodeStatusMaxImages, and twice Kubernetes' limit on names, since each name
+ * appears in two forms. They matter because every copy of the Node contains the whole list.
  */
 const IMAGES_MAX = 50;
 const NAMES_MAX = 10;

@@ -108,7 +108,7 @@ export function nextLeaseRenewalDelayMs(
 ): number {
   if (isOneOfMany !== true) return leaseRenewMs;
   const leftMs = leaseRenewMs - (wallMs % leaseRenewMs);
-  // A common moment that is less than a quarter of the interval away is skipped.
+  // A shared renewal time that is less than a quarter of the interval away is skipped.
   return leftMs < leaseRenewMs / 4 ? leftMs + leaseRenewMs : leftMs;
 }
 

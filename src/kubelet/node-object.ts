@@ -56,14 +56,14 @@ export interface NodeObjectUpdater {
   start(): void;
   /** Returns true if the Node object in the API is Ready. */
   isReady(): boolean;
-  /** Writes the status now, since a part of it has changed. */
+  /** Writes the Node's status now, because part of it has changed. */
   requestUpdate(): void;
   /**
    * Resolves when the API has a status that was computed after this call. Never resolves if the keeper stops before
    * that.
    */
   update(): Promise<void>;
-  /** See `LeaseLoop.extend`. */
+  /** Renews the node's Lease with the full grace period before this process stops (see `LeaseLoop.extend`). */
   extendLease(): Promise<void>;
   stop(): void;
 }
@@ -210,7 +210,7 @@ async function findFacts(options: NodeObjectUpdaterOptions, engine: EngineFacts)
   return {
     health: {
       limits: [...limits, ...(await config.limits())],
-      // The problems are listed after the limits, because checking the limits may find new problems.
+      // The node's problems are listed after its limitations, because checking the limitations may find new problems.
       problems: log.problems.list(),
       pressures,
       notReady,

@@ -126,7 +126,7 @@ function resourcesOf(
     memory: `${Math.floor(config.memoryBytes / 1024)}Ki`,
     pods: String(config.podsMax),
   };
-  // The evictor keeps the rest of the disk free.
+  // Only this part of the disk is offered to Pods, because eviction keeps the rest free.
   const usable = String(Math.floor(diskBytes - diskEvictionThresholdBytes(diskBytes)));
   const { cpuMillis, memoryBytes } = allocatableOf(config);
   const offered = { cpu: quantityOfCpu(cpuMillis), memory: `${Math.floor(memoryBytes / 1024)}Ki` };
@@ -146,7 +146,7 @@ const readyOf = (status: NodeStatus | undefined): string | undefined =>
 export const isNodeReady = ({ status }: Node): boolean => readyOf(status) === 'True';
 
 /**
- * A text of the Node's fields whose change must be written at once. Timestamps and other programs' conditions are
+ * A fingerprint of the Node fields whose change must be written at once. Timestamps and other programs' conditions are
  * omitted.
  */
 export function nodeChangeFingerprint({ metadata, status }: Node, before: Node | undefined): string {

@@ -47,8 +47,8 @@ export interface KubeletDependencies {
   runtime: Runtime;
   volumes: Volumes;
   /**
-   * The records that an earlier process of this node has saved, keyed by Pod uid. Each Pod's worker takes its own
-   * (pod/stop-record.ts).
+   * The per-Pod stop records that an earlier process of this node has saved, keyed by Pod uid. Each Pod's worker picks
+   * up its own record (pod/stop-record.ts).
    */
   podNotes: Map<string, string>;
   prober: Prober;
@@ -73,7 +73,7 @@ export interface KubeletDependencies {
   references(namespace: string, options?: { isLocal: boolean }): PodReferences;
   /** Runs a sandbox start with limited concurrency, since starts cost CPU time. */
   limitStarts<T>(start: () => Promise<T>): Promise<T>;
-  /** The image exchange with the other nodes. */
+  /** The component that exchanges images with the other nodes. */
   images: ImageExchange;
   workers: NodePodWorkers;
   /** Lists the sandboxes and containers that the runtime has for this node, as of now or a moment later. */
@@ -84,12 +84,12 @@ export interface KubeletDependencies {
 
 export interface AdmissionCandidate {
   readonly pod: Pod;
-  /** True once the Pod is admitted, so that its requests and ports count as taken. */
+  /** True once the Pod is admitted, so that its resource requests and host ports are reserved. */
   isAdmitted: boolean;
 }
 
 export interface PodAdmissionDecision extends PodAdmissionRejection {
-  /** True if the rejection is backed off: the Pod does not fail yet, and admission is retried. */
+  /** True if the rejection is delayed by a back-off: the Pod is not marked Failed yet, and admission is retried. */
   isHeld: boolean;
 }
 

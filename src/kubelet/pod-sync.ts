@@ -63,7 +63,7 @@ export class PodSync {
   #isGoingDown = false;
   /** True once this process has seen a linearizable list of the node's Pods. */
   #isProven = false;
-  /** True once the addresses of the sandboxes that kept running have been taken over. */
+  /** True once the IP addresses of the sandboxes that kept running across a restart have been reserved. */
   #hasAddresses = false;
   readonly #addressesKnown = Promise.withResolvers<void>();
   readonly #loop: PeriodicLoop;
@@ -97,7 +97,10 @@ export class PodSync {
     return this.#stopped;
   }
 
-  /** Resolves once the addresses of running sandboxes are reserved, so that a free address is really free. */
+  /**
+   * Resolves once the IP addresses of running sandboxes are reserved, so that none of them can be assigned to a new
+   * Pod.
+   */
   get addressesKnown(): Promise<void> {
     return this.#addressesKnown.promise;
   }
@@ -149,7 +152,7 @@ export class PodSync {
     this.#unsubscribe?.();
   }
 
-  /** Called when a Pod's worker has finished, which a successor Pod may be waiting for. */
+  /** Called when a Pod's worker has finished, since a replacement Pod may be waiting for it. */
   gone(worker: PodWorker): void {
     if (isStaticPod(worker.pod) || this.#waiting.size > 0) this.look();
   }
@@ -217,7 +220,7 @@ export class PodSync {
       const worker = workers.get(uid);
       const part = runtimeViewOfPod(seen, uid);
       if (worker) kubelet.metrics.pod('sync', () => worker.observe(part));
-      // A Pod that is already running is adopted, even if a predecessor is still running.
+      // A Pod that already has a sandbox is adopted, even if a deleted Pod that it replaces is still running.
       else if (part.sandboxes.length > 0 || !this.#hasPredecessor(pod, others))
         this.#adopt(isStaticPod(pod) ? { ...pod, ...statusOf(staticPods.mirrorOf(pod)) } : pod, part);
     }

@@ -44,7 +44,7 @@ export function predecessorWaitReason(pod: Pod, { left, strangers }: LingeringPo
     if (state === 'exited' || state === 'created') continue;
     const space = labels['io.kubernetes.pod.namespace'];
     const stranger = labels['io.kubernetes.pod.name'];
-    // The claims of this container's Pod are no longer known, so any claim may be in use.
+    // The PersistentVolumeClaims of this container's deleted Pod are no longer known, so any claim may be in use.
     if ((space === namespace && stranger === name) || claims.size > 0)
       return `container ${id.slice(0, 12)} of Pod ${space}/${stranger}, which was deleted while the node was away, still runs`;
   }

@@ -43,7 +43,7 @@ export function podsToPreempt(pod: Pod, node: Node, others: readonly Pod[]): Pod
       missing = without(missing, needsOf(best));
     }
   }
-  // Unnecessary choices are dropped, since a later choice may free enough without an earlier one.
+  // Unneeded victims are dropped, since a Pod that was chosen later may free enough resources by itself.
   const ending = new Set(chosen);
   for (const one of chosen) {
     ending.delete(one);

@@ -63,7 +63,7 @@ export async function ensurePodImage(kubelet: KubeletDependencies, wish: PodImag
   try {
     if (mayUseLogin) {
       const { logins, missing } = await readPullSecretCredentials(wish.pod, image, wish.references);
-      // The reason and the message are those of Kubernetes.
+      // The warning's reason and message match those of Kubernetes.
       const warning = `Unable to retrieve some image pull secrets (${missing.join(', ')}); attempting to pull the image may not succeed.`;
       if (missing.length > 0) event('Warning', 'FailedToRetrieveImagePullSecret', warning);
       credentials.push(...logins);
@@ -95,10 +95,9 @@ async function useLoaded({ images, runtime }: KubeletDependencies, loaded: Loade
 }
 
 /**
- * Finds the image elsewhere after a pull has failed, or throws that error. A response from the registry is final,
- * because it may have denied this Pod access. While the registry is unreachable, the current meaning of a tag is
- * unknown. So the policy Always, which asks for exactly that, is satisfied only by a digest, a loaded image, or the
- * image that the container ran before.
+ * Finds the image elsewhere after a pull has failed, or rethrows the pull error. If the registry responded, its error
+ * is final, because it may have denied this Pod access. If it is unreachable, a tag cannot be resolved, so the policy
+ * Always is satisfied only by a digest, a loaded image, or the image that the container ran before.
  */
 async function withoutRegistry(
   kubelet: KubeletDependencies,
@@ -112,7 +111,7 @@ async function withoutRegistry(
   const loaded = await findLoaded(kubelet, wish, true);
   if (loaded !== undefined && (isAway || policy !== 'Always')) return await useLoaded(kubelet, loaded);
   const present = (name: string): Promise<EnsuredImage | undefined> =>
-    runtime.ensureImage(name, 'Never', credentials).catch(() => undefined); // If this fails too, the error of the pull is reported.
+    runtime.ensureImage(name, 'Never', credentials).catch(() => undefined); // If this fallback fails too, the original pull error is reported.
   const isPinned = image.includes('@');
   if (policy === 'Always') {
     const here = await present(image);

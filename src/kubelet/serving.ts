@@ -114,8 +114,8 @@ const NODE_PATHS = [
 ];
 
 /**
- * Serves the kubelet's HTTP pages over the links between nodes, for its own HTTP server and for `nodes/NAME/proxy/…` of
- * the API. Those two authorize the request (apiserver/kubelet/kubelet-server.ts).
+ * Serves the kubelet's HTTP pages over the links between nodes, for the kubelet's own HTTP server and for the API's
+ * `nodes/NAME/proxy/…`. Both callers authorize the request themselves (apiserver/kubelet/kubelet-server.ts).
  */
 export function serveNodePaths(options: {
   peers: Peers;
@@ -309,8 +309,8 @@ export function serveContainerStreams(options: {
     const session = header.attach
       ? await runtime.attach(current.id, terminal)
       : await runtime.exec(current.id, { ...terminal, command: header.command });
-    // As in Kubernetes, a command such as a migration survives the loss of its client. A command with a terminal is
-    // hung up.
+    // As in Kubernetes, a command such as a migration keeps running when its client disconnects. A command with a
+    // terminal is ended instead.
     stream.onClose(() => (session.detach && !header.tty ? session.detach() : session.cancel()));
     void readInput(stream, session);
     void pump(stream, () => runSession(stream, session, header.attach));

@@ -102,7 +102,8 @@ class Shutdown {
     const graceMsMax = Math.min(graceMs, leftMs());
     await this.#until(graceMsMax + KILLED_MS, () => {
       const running = group.filter(({ isOver }) => !isOver);
-      // A Pod cannot be terminated between two sandboxes, so this is repeated.
+      // The termination is retried, because it has no effect on a Pod that is between losing one sandbox and getting
+      // the next.
       for (const { pod, ending } of running)
         ending.endEarly(ENDING, Math.min(Number(pod.spec?.terminationGracePeriodSeconds ?? 30), graceMsMax / 1000));
       return running.length === 0;

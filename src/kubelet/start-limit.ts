@@ -1,5 +1,5 @@
 /**
- * Limits how many sandboxes and containers start at once, since each start costs CPU time. A start that hangs gives up
+ * Limits how many sandboxes and containers start at once, since each start costs CPU time. A start that hangs releases
  * its slot.
  */
 import type { Clock } from '#src/base/ports/clock.ts';

@@ -32,7 +32,7 @@ export interface StatusWriter {
 interface Waiting {
   newest: Pod;
   isRestart: boolean;
-  /** The last unwritten restart status that precedes `newest`. */
+  /** The last unwritten status that reports a container restart. It is written before `newest`. */
   restart: Pod | undefined;
 }
 

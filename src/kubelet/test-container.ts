@@ -145,7 +145,7 @@ export function createTestContainer(parts: {
     isHidden: (podUid) => podUid === hiddenUid,
     async stop() {
       isStopped = true;
-      await Promise.allSettled([running]); // The caller of `run` gets the error.
+      await Promise.allSettled([running]); // The error is ignored here, because the caller of `run` receives it.
     },
   };
 }
@@ -156,6 +156,6 @@ async function removeAll(removals: readonly (() => Promise<void>)[]): Promise<bo
     for (const remove of removals.toReversed()) await remove();
     return true;
   } catch {
-    return false; // The kubelet's sweep tries again, and reports a lasting failure.
+    return false; // If the removal fails, the kubelet's periodic cleanup retries it, and reports a persistent failure.
   }
 }

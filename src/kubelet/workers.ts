@@ -16,7 +16,7 @@ const GRACE_SECONDS = 30;
 export class PodWorkers extends Map<string, PodWorker> {
   readonly #onGone: ((worker: PodWorker) => void)[] = [];
 
-  /** `handle` is called for each worker whose Pod has left this node. */
+  /** Registers a handler that is called for each worker whose Pod has left this node. */
   onGone(handle: (worker: PodWorker) => void): void {
     this.#onGone.push(handle);
   }

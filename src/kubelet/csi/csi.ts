@@ -1,6 +1,6 @@
 /**
- * CSI on this node. Drivers register here and volumes are mounted for Pods. If no program in the cluster acts as a
- * driver's controller, the leader has the controller calls made through this node.
+ * The kubelet's CSI support: it registers drivers and mounts volumes for Pods. If no program in the cluster acts as a
+ * driver's controller, the leader makes the controller calls through this node.
  * Read next: drivers.ts, volumes.ts, actors/controllers/csi/ for the leader's side.
  */
 import { Fault } from '#src/base/fault.ts';

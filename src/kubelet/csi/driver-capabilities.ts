@@ -103,7 +103,10 @@ function callerOf(plugins: Plugins, plugin: PluginInfo): CsiNodeDriverClient['ca
   };
 }
 
-/** Rejects invalid driver information, because the API would reject it, and with it all other drivers of the node. */
+/**
+ * Rejects invalid information from a CSI driver. The API would otherwise reject the whole CSINode, including the node's
+ * other drivers.
+ */
 function refuseNonsense(shown: CSINodeDriver, topology: Record<string, string>): void {
   const causes = new ValidationCauses();
   validateCsiNode(causes, { metadata: {}, spec: { drivers: [shown] } });

@@ -31,7 +31,7 @@ export function createCsiDriverRegistry(options: {
   const { plugins, client, clock, log, nodeName } = options;
   const drivers = new Map<string, RegisteredCsiDriver>();
   let isStopped = false;
-  /** False while drivers that this process has not seen yet may still register. */
+  /** True once the list of drivers is complete; false while drivers from before a restart may still register. */
   let isComplete = false;
 
   /** The loop that writes the registered drivers to the API objects, and retries until that succeeds. */
@@ -73,7 +73,7 @@ export function createCsiDriverRegistry(options: {
       showing.soon();
     },
     gone({ name, endpoint }) {
-      // A successor may have registered in the meantime.
+      // A new instance of the driver may have registered in the meantime.
       if (drivers.get(name)?.plugin.endpoint !== endpoint) return;
       drivers.delete(name);
       showing.soon();

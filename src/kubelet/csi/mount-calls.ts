@@ -46,11 +46,14 @@ export interface CsiMountRecord {
   staging: string;
   /** True once the driver has confirmed the mount. */
   isMounted: boolean;
-  /** The file system that was mounted there when a container last started; absent if the driver mounts nothing. */
+  /**
+   * The identity of the file system that was mounted at the target when a container last started; absent if the driver
+   * mounts nothing.
+   */
   fileSystem?: string | undefined;
 }
 
-/** One mount with what is needed to call its driver. */
+/** A CSI mount's record, together with what is needed to call its driver. */
 export interface CsiMountContext {
   note: CsiMountRecord;
   driver: CsiNodeDriverClient;

@@ -60,7 +60,7 @@ export interface CsiVolumes {
   sweep(podUids: ReadonlySet<string>): void;
   /** Maps a host path that a Pod names to the corresponding path of this node. */
   ownPath(path: string): string;
-  /** The volumes in use, for the node's status, which must not be detached; undefined if not known yet. */
+  /** The volumes that are in use and must not be detached, for the node's status; undefined if not known yet. */
   inUse(): string[] | undefined;
 }
 
@@ -84,7 +84,8 @@ export function createCsiVolumes(options: {
   const { drivers, folder, log, nodeName, changed } = options;
   const notes = new Map<string, CsiMountRecord>();
   /**
-   * Operations on one volume run in sequence, so that the last departing Pod does not unstage it under an arriving one.
+   * Operations on one volume run in sequence, so that the last Pod to leave does not unstage the volume while a new Pod
+   * is mounting it.
    */
   const sequences = createKeyedSerializer();
   /** The volumes staged by this process. What an earlier process staged may have been lost in a reboot. */
@@ -127,7 +128,7 @@ export function createCsiVolumes(options: {
     const driver = drivers.driver(volume.driver);
     const note = buildCsiMountRecord(volume, driver, nodeName);
     const isTaken = [...notes.values()].some((one) => keyOf(one) === keyOf(note) && one.podUid !== note.podUid);
-    // The volume also counts as in use while it is being mounted for the other Pod, or is still mounted after that Pod
+    // A single-Pod volume is also in use while it is being mounted for another Pod, or is still mounted after that Pod
     // has terminated.
     if (isSinglePodCapability(volume.capability) && isTaken) {
       const why = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
@@ -151,7 +152,7 @@ export function createCsiVolumes(options: {
   };
 
   const unmount = async (note: CsiMountRecord): Promise<void> => {
-    // Another call has removed the record in the meantime.
+    // Another call has removed the mount record in the meantime.
     if (notes.get(idOf(note)) !== note) return;
     const at = { note, driver: drivers.driver(note.driver), folder };
     await unpublishCsiVolume(at);

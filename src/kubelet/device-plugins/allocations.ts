@@ -177,8 +177,8 @@ function grantedOf(given: readonly Allocated[], folder: PluginFolder): GrantedDe
 }
 
 /**
- * The available devices, in the order in which they are taken: those of an earlier container of the Pod come before
- * those that other Pods could use.
+ * The available devices in allocation order: devices of an earlier container of the same Pod come before devices that
+ * other Pods could use.
  */
 function freeFor(
   podUid: string,
@@ -194,7 +194,7 @@ function freeFor(
 
 /** Chooses the devices of a container: those that its plug-in prefers, or else the first free ones. */
 async function chooseDevices(from: {
-  /** Devices of an earlier container of the Pod, which are taken first. */
+  /** The devices of an earlier container of the same Pod, which are allocated first. */
   reused: readonly string[];
   free: readonly string[];
   /** The number of devices to choose; at least as many are free. */

@@ -70,8 +70,8 @@ export function createDevicePlugins(options: {
   const closing: (() => void)[] = [];
 
   /**
-   * Restores the names of earlier resources. The node's status still lists them, and they can be reported as zero only
-   * if their names are known.
+   * Restores the names of the device plug-in resources from before a restart. The node's status still lists them, and
+   * they can be reported as zero only if their names are known.
    */
   const recover = async (): Promise<void> => {
     let notes: object[] = [];

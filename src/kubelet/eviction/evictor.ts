@@ -53,7 +53,7 @@ interface ConditionText {
   message: string;
 }
 
-/** The condition is the same for both disks. */
+/** The DiskPressure condition, which is the same for the data disk and the image disk. */
 const DISK: ConditionText = {
   type: 'DiskPressure',
   reason: 'KubeletHasDiskPressure',

@@ -1,6 +1,6 @@
 /**
- * The nodes of one machine come under pressure together. They agree on a single Pod of the machine to evict, whereas
- * each on its own would evict one of its Pods.
+ * Coordinates evictions between nodes that share a machine, and so come under pressure together. They agree on a single
+ * Pod to evict, instead of each node evicting one of its own.
  */
 import { fanOut } from '#src/base/fan-out.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -15,15 +15,15 @@ const ANSWER_MS = 2000;
  */
 const YIELDS_MAX = 2;
 /**
- * The number of checks after which a node stops waiting for one that keeps reporting an eviction, since any agent can
- * claim to be on this machine.
+ * The number of checks after which a node stops waiting for another node that keeps reporting an eviction. The limit is
+ * needed because any agent can claim to be on this machine.
  */
 const WAITS_MAX = 6;
 const isNumber = (value: unknown): boolean => typeof value === 'number';
 const isRank = matchesShape({ isOver: isFlag, priority: isNumber, excess: isNumber });
 const isBid = matchesShape({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
 
-/** A node's response about a shortage that it also sees. */
+/** A node's response to another node on the same machine about a resource shortage that affects both. */
 export interface EvictionBid {
   /** The rank of the Pod that the node would evict first; null if it may evict none. */
   rank: EvictionRank | null;
@@ -36,7 +36,10 @@ interface EvictionCoordinator {
   isTurnOf(rank: EvictionRank, shortage: PressureResource): Promise<boolean>;
 }
 
-/** `bootId` identifies the machine, or is '' if unknown. `bid` returns undefined if this node is not under pressure. */
+/**
+ * Creates the coordinator of evictions between the nodes of one machine. `bootId` identifies the machine, or is '' if
+ * unknown. `bid` returns undefined if this node is not under pressure.
+ */
 export function createEvictionCoordinator(options: {
   peers: Peers;
   bootId: string;

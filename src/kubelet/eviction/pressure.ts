@@ -29,8 +29,8 @@ export const diskEvictionThresholdBytes = (bytes: number): number => Math.min(by
 const IMAGE_DISK_USED = { high: 0.85, low: 0.8 };
 
 /**
- * Returns true if unused images should be removed. Only the image disk counts, since removing them frees nothing on
- * another.
+ * Returns true if unused images should be removed. Only the image disk is considered, since removing images frees no
+ * space on other disks.
  */
 export function needsImageCleanup(
   { disk, imageDisk = disk }: HostFreeResources,

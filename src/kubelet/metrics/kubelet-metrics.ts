@@ -30,7 +30,7 @@ export interface KubeletMetrics {
   operation<T>(type: string, work: () => Promise<T>): Promise<T>;
   /** Measures one listing of everything in the container engine. */
   relist<T>(work: () => Promise<T>): Promise<T>;
-  /** Measures work of a Pod's worker; returns when the work does. */
+  /** Measures the duration of a Pod worker's operation, and returns the operation's result. */
   pod<T>(type: 'create' | 'update' | 'sync', work: () => T): T;
   volume<T>(plugin: string, operation: string, work: () => Promise<T>): Promise<T>;
   podStarted(seconds: { sinceSeen: number; sinceCreated: number }): void;

@@ -16,7 +16,10 @@ export interface PodDeadlineWatch {
   stop(): void;
 }
 
-/** `expire` returns whether the Pod could be terminated now, or has already ended by itself. */
+/**
+ * Watches a Pod's activeDeadlineSeconds and calls `expire` when it passes. `expire` returns true if the Pod could be
+ * terminated or has already ended by itself.
+ */
 export function watchPodDeadline(clock: Clock, pod: () => Pod, expire: () => boolean): PodDeadlineWatch {
   let timer: Timer | undefined;
   let dueMs: number | undefined;

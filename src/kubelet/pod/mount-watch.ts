@@ -89,12 +89,13 @@ export class MountWatch {
       tracked.probeGraceSeconds = Math.min(grace, GRACE_SECONDS_MAX);
       tracked.ready = false;
     } else tracked.timer?.cancel();
-    // CHANGED forces a restart. UNHEALTHY follows the restart policy, under which a clean exit would count as success.
+    // The CHANGED event forces a restart. UNHEALTHY would follow the restart policy, under which a clean exit counts as
+    // success.
     const isAtOnce = isRestarted && !(isAgain && context.restartPolicy === 'Always');
     this.#pod.send(tracked, isAtOnce ? { type: 'CHANGED', message } : { type: 'UNHEALTHY', cause: 'volume', message });
   }
 
-  /** A message about the first volume that is not the file system that the container started with. */
+  /** Returns an error message for the first volume whose file system has changed since the container started. */
   #failedVolume(tracked: TrackedContainer): string | undefined {
     for (const [name, before] of this.#startedOn.get(tracked) ?? []) {
       const path = this.#sandbox.volumes.get(name);

@@ -32,9 +32,9 @@ const hasStartedOnce = ({ current, previous }: ContainerFacts): boolean =>
   previous !== undefined || (current !== undefined && current.state !== 'created');
 
 /**
- * A Pod has a final phase exactly when its state machine runs nothing any more. It must not be earlier, because
- * schedulers treat a finished Pod's resources as free while its sidecar may still be working. It must not be later,
- * because a Job waits for the final phase of a deleted Pod, even one whose containers never started.
+ * Computes a Pod's phase, which is final (Succeeded or Failed) exactly when its state machine runs nothing any more.
+ * Any earlier, and schedulers would treat its resources as free while a sidecar is still working. Any later, and a Job
+ * would keep waiting for a deleted Pod, even one whose containers never started.
  */
 export function computePodPhase({ pod, machine, containers, initialized, ending }: PodFacts): string {
   // Succeeded and Failed are final, whichever component wrote them.

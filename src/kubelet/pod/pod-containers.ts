@@ -20,7 +20,7 @@ import type { PodSandbox } from './pod-sandbox.ts';
 import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-worker-context.ts';
 import { startContainerProbes } from './probes.ts';
 
-/** The timeout of a postStart hook, after which its container is given up. Kubernetes has no such limit, and hangs. */
+/** The timeout of a postStart hook, after which its container is stopped. Kubernetes has no such limit, and hangs. */
 const POST_START_MS_MAX = 600_000;
 const GRACE_SECONDS_DEFAULT = 30;
 /** The minimum grace period. As in Kubernetes, a container gets its stop signal even if its Pod has no grace period. */
@@ -64,8 +64,8 @@ export class PodContainers {
   /** Updates the containers from a runtime listing, after a runtime event or a periodic resync. */
   observe(seen: RuntimeView): void {
     for (const tracked of this.#pod.containers) {
-      // The engine may have created a container although its response was lost. That container would block the next try
-      // of the same attempt.
+      // The engine may have created a container although its response was lost. That container would block a retry with
+      // the same attempt number.
       if (tracked.state.value === 'failing')
         tracked.leftover ??= seen.containers.find(
           ({ name, state }) => name === tracked.spec.name && state === 'created',
@@ -97,12 +97,12 @@ export class PodContainers {
     });
   }
 
-  /** Continues stopping the containers that were waiting for another one to exit. */
+  /** Resumes stopping the containers that were waiting for another container to exit. */
   proceed(): void {
     for (const { stop } of this.#pod.containers) stop?.proceed();
   }
 
-  /** Shortens the grace period, when the Pod was deleted again with a shorter one. */
+  /** Shortens the grace period, when the Pod is deleted again with a shorter grace period. */
   shorten(graceSeconds: number): void {
     for (const { stop } of this.#pod.containers) stop?.shorten(graceSeconds * 1000);
   }
@@ -179,7 +179,7 @@ export class PodContainers {
         tracked.state.context.reason.startsWith('ErrImage') || tracked.state.context.reason === 'ImagePullBackOff',
       dismissed,
       event: (type, reason, message) => this.#pod.reports.event(type, reason, message, tracked),
-      // If no attempt has exited since, as in a new sandbox, the previous one is still the last.
+      // The previous attempt is superseded only if a newer attempt has exited, which is not the case in a new sandbox.
       superseded: tracked.current?.state === 'exited' ? tracked.previous : undefined,
       replaced: tracked.current,
       leftover: tracked.leftover,
@@ -202,7 +202,7 @@ export class PodContainers {
     this.#take(tracked, hasEnded ? { ...result.state, state: 'running' } : result.state);
     tracked.applied = allocated;
     this.#pod.send(tracked, { type: 'STARTED', atMs: result.state.startedAtMs ?? this.#kubelet.clock.wallMs() });
-    // The machine's state is read again, because a stop may have been requested during the start.
+    // The container's state machine is read again, because a stop may have been requested during the start.
     if (hasEnded) this.exited(tracked, result.state);
     else if (tracked.state.value === 'stopping') this.#stop(tracked, '');
     else if (tracked.state.value === 'running') this.#pod.tasks.run(() => this.#begin(tracked, result.state));

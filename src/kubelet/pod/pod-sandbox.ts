@@ -44,8 +44,8 @@ const RETIRE_RETRY_MS = 10_000;
 const CONNECT_RETRY_MS = 1000;
 const CONNECT_MS_MAX = 600_000;
 /**
- * The delay before a finished Pod's network is removed, because its last packets may still be in flight. Kubernetes
- * takes about as long for other reasons.
+ * The delay before a finished Pod's network is removed, because its last packets may still be in flight. Kubernetes has
+ * a similar delay, for other reasons.
  */
 const LAST_SENT_MS = 500;
 
@@ -65,7 +65,10 @@ export class PodSandbox {
   #devices: PodDevices = NO_DEVICES;
   readonly #tokens: PodTokens;
 
-  /** `seen` holds everything that the runtime has of this Pod. */
+  /**
+   * Creates the manager of one Pod's sandbox. `seen` holds the Pod's sandboxes and containers as the runtime lists
+   * them.
+   */
   constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, seen: RuntimeView) {
     this.#kubelet = kubelet;
     this.#pod = pod;
@@ -96,7 +99,7 @@ export class PodSandbox {
     return this.isReady && sinceMs >= RETIRE_RETRY_MS && sinceMs < Infinity;
   }
 
-  /** When the sandbox was created, in monotonic ms. Listings that began earlier say nothing about it. */
+  /** When the sandbox was created, in monotonic ms. Runtime listings that began earlier may not include it. */
   get madeAtMs(): number {
     return this.#madeAtMs;
   }
@@ -266,7 +269,7 @@ export class PodSandbox {
         node: config.nodeName,
         error: errorMessageOf(error),
       });
-      if (this.#state) await runtime.removeSandbox(this.#state.id).catch(() => undefined); // The next sweep for orphans retries the removal.
+      if (this.#state) await runtime.removeSandbox(this.#state.id).catch(() => undefined); // If the removal fails, the next cleanup of orphaned sandboxes retries it.
       this.#state = undefined;
       return false;
     }
@@ -308,8 +311,8 @@ export class PodSandbox {
       this.#pod.tasks.run(async () => {
         if (this.#pod.closed || !this.isReady || clock.monotonicMs() > endMs) return;
         try {
-          // The path is looked up again, because another container may have started in the meantime, and the previous
-          // one's pid may have been reused.
+          // The network namespace path is looked up again, because another container may have started meanwhile and the
+          // old container's pid may have been reused.
           const { sandboxes } = await this.#kubelet.runtimeView();
           const netnsPath = sandboxes.find(({ id }) => id === this.#state?.id)?.netnsPath;
           if (netnsPath !== undefined) await this.connect(netnsPath);
@@ -333,7 +336,8 @@ export class PodSandbox {
   }
 
   /**
-   * Forgets the sandbox. The returned function stops what is left of the lost sandbox, and removes the one before it.
+   * Drops the reference to a lost sandbox. The returned function stops what is left of that sandbox, and removes the
+   * older lost sandbox.
    */
   forget(): () => Promise<void> {
     const { runtime, dataplane, log } = this.#kubelet;
@@ -343,18 +347,18 @@ export class PodSandbox {
     this.#state = undefined;
     this.#earlier = [{ id: lost.id, isOver: false }];
     return async () => {
-      await dataplane.detachPod(this.#pod.uid).catch(() => undefined); // The link was already removed with its namespace.
+      await dataplane.detachPod(this.#pod.uid).catch(() => undefined); // An error is ignored, because the Pod's network link may already have been removed with its namespace.
       for (const { id } of old)
         await runtime
           .removeSandbox(id)
           .catch((error: unknown) => log.warn('a lost sandbox stays', { sandbox: id, error: errorMessageOf(error) }));
-      await this.#endEarlier().catch(() => undefined); // The next try reports the error before it creates another sandbox.
+      await this.#endEarlier().catch(() => undefined); // An error is ignored here; the next attempt to create a sandbox reports it.
     };
   }
 
   /**
-   * Stops earlier sandboxes and everything that still runs in them, because together with a new one the Pod would run
-   * twice.
+   * Stops the Pod's earlier sandboxes and their containers, so that the Pod does not run twice once a new sandbox
+   * starts.
    */
   async #endEarlier(): Promise<void> {
     for (const one of this.#earlier) {

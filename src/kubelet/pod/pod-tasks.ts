@@ -1,6 +1,6 @@
 /**
- * Tracks the asynchronous work for one Pod. A clean-up waits for what is still being created, because it would
- * otherwise leave that behind.
+ * Tracks the asynchronous work for one Pod. Cleanup waits for sandboxes and containers that are still being created,
+ * because it would otherwise leak them.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -24,12 +24,15 @@ export class PodTasks {
     this.#podName = podName;
   }
 
-  /** Starts an asynchronous intent. An error that it throws is a bug, and is reported prominently. */
+  /**
+   * Starts asynchronous work that a state machine has requested. An error that it throws is a bug, and is reported
+   * prominently.
+   */
   run(work: () => Promise<void>): void {
     void this.#end(work);
   }
 
-  /** Like `run`, for work that creates sandboxes and containers, which `made` waits for. */
+  /** Like `run`, but for work that creates sandboxes or containers, so that `made` can wait for it. */
   make(work: () => Promise<void>): void {
     const making = this.#end(work);
     this.#making.add(making);

@@ -26,7 +26,7 @@ export interface PodWorkerContext {
   dispatch(event: PodEvent): void;
   /** Sends an event to a container's state machine. */
   send(tracked: TrackedContainer, event: ContainerEvent): void;
-  /** Re-evaluates the other containers, which may be waiting for what has just happened. */
+  /** Re-evaluates the Pod's other containers, which may have been waiting for this container's state change. */
   progress(): void;
   /** Reports the Pod's status, which may have changed. */
   report(): void;
@@ -70,7 +70,10 @@ export class EarlyPodTermination {
     return this.#reason;
   }
 
-  /** Terminates the Pod. Returns false if that is not possible now, between two sandboxes; the caller retries later. */
+  /**
+   * Terminates the Pod early. Returns false if the Pod is currently between losing one sandbox and getting the next;
+   * the caller then retries later.
+   */
   expire(ending: PodTerminationReason, graceSeconds?: number): boolean {
     if (ENDED.includes(this.#pod.phase)) return true;
     if (this.#pod.phase === 'lost') return false;
@@ -87,7 +90,9 @@ export class EarlyPodTermination {
     return isEnding;
   }
 
-  /** Terminates the Pod for a reason of the node. It then counts as failed, whatever its containers' exit codes are. */
+  /**
+   * Terminates the Pod on the node's own initiative. The Pod is then Failed, whatever its containers' exit codes are.
+   */
   endEarly(ending: PodTerminationReason, graceSeconds: number): void {
     if (this.#reason === undefined && this.expire(ending, graceSeconds)) this.#containers.shorten(graceSeconds);
   }

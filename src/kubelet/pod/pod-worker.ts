@@ -123,7 +123,8 @@ export class PodWorker implements PodWorkerContext {
     this.#journal.note('derive', '', this.#state.value);
     for (const tracked of this.containers) this.#parts.resume(tracked);
     this.#startEphemeral();
-    // If the Pod was deleted or lost in the meantime, that transition has already issued its intents.
+    // If the Pod was deleted or lost its sandbox in the meantime, that transition has already triggered its own
+    // actions.
     if (this.#state === derived) for (const intent of podEntryIntents(derived)) this.#perform(intent);
     const graceSeconds = this.stops.pod?.graceSeconds;
     if (graceSeconds !== undefined) this.#parts.shorten(graceSeconds);
@@ -326,8 +327,8 @@ export class PodWorker implements PodWorkerContext {
   }
 
   /**
-   * Handles an event, which may trigger others at once. The status is computed only after all of them, because that
-   * costs more than a step.
+   * Handles an event and any events that it triggers at once. The Pod's status is computed only after all of them,
+   * because that costs more than a state machine step.
    */
   #handle(act: () => void): void {
     this.#handling += 1;

@@ -152,7 +152,7 @@ export function startContainerProbes(options: Options): ContainerProbes {
           if (failures >= (probe.failureThreshold ?? 3) && fail(kind, failure.message)) return;
         }
       }
-      // The period runs from the start of one probe to the start of the next.
+      // A probe's period is measured from the start of one probe to the start of the next.
       const waitMs = Math.min(periodMs, earlyRetriesMs.shift() ?? Infinity);
       schedule(Math.max(0, fromMs + waitMs - clock.monotonicMs()));
     }

@@ -13,7 +13,7 @@ import type { PodWorkerContext } from './pod-worker-context.ts';
 import type { ResizeView } from './status.ts';
 import { isMainContainer, type TrackedContainer } from './tracked.ts';
 
-/** Amounts are compared, not their spellings. */
+/** The API type under which resources are compared, so that equal quantities match however they are written. */
 const RESOURCES = 'io.k8s.api.core.v1.ResourceRequirements';
 
 const counts = (tracked: TrackedContainer): boolean => isMainContainer(tracked) || tracked.isSidecar;
@@ -95,7 +95,7 @@ export class PodResize {
         if (tracked.current?.id === current.id) tracked.applied = allocated;
         this.#pod.reports.event('Normal', 'ResizeCompleted', `Resized container ${spec.name}`, tracked);
       } catch (error) {
-        // The next check retries, since the memory that is to be taken away may be in use only for the moment.
+        // The next check retries the resize, since the memory that it would take away may be in use only briefly.
         this.#errors.set(spec.name, errorMessageOf(error));
       } finally {
         this.#applying.delete(current.id);

@@ -12,12 +12,14 @@ type Note = (type: 'Normal' | 'Warning', reason: string, message: string) => voi
 
 interface RunOptions extends ContainerSpecSources {
   sandboxId: string;
-  /** True if the previous try also failed while pulling the image. */
+  /** True if the previous start attempt also failed while pulling the image. */
   wasPulling: boolean;
   /** Resolves when the container is no longer needed, so that its image is not waited for. */
   dismissed: Promise<undefined>;
   event: Note;
-  /** An attempt that is no longer needed. The most recent attempt is kept for `logs --previous`. */
+  /**
+   * An old exited container that is no longer needed. Only the most recent one is kept, for `kubectl logs --previous`.
+   */
   superseded: RuntimeContainerState | undefined;
   replaced: RuntimeContainerState | undefined;
   /** The id of a container from an earlier failed try, which may be running by now. */
@@ -134,8 +136,8 @@ export async function pullAndStartContainer(
 }
 
 /**
- * The exited state of a container whose command could not be started. Retrying the same command would change nothing,
- * so the engine's record counts as the end of this attempt.
+ * Returns the exited state of a container whose command could not be started. Retrying the same command would change
+ * nothing, so this state is treated as the container's exit.
  */
 async function endedAtStart(
   kubelet: KubeletDependencies,

@@ -145,7 +145,7 @@ export function buildContainerStatus(view: ContainerView, scheme: string, hasIni
     lastState,
     ready:
       view.isInit && !view.isSidecar ? current?.state === 'exited' && current.exitCode === 0 : running && view.ready,
-    // The count rises only with the new container; until then the status is that of the old one.
+    // `restartCount` increases only when the new container exists; until then the status describes the old container.
     restartCount: current?.attempt ?? view.attempt,
     image: current?.image ?? spec.image ?? '',
     imageID: current?.imageId ?? '',
@@ -175,7 +175,7 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
   const pendingInit = view.containers
     .filter((c) => c.isInit && !(c.isSidecar ? c.started : c.current?.state === 'exited' && c.current.exitCode === 0))
     .map((c) => c.spec.name);
-  // Sidecars count for readiness (KEP-753).
+  // Sidecars are included in the Pod's readiness (KEP-753).
   const unready = [...view.containers.filter((c) => c.isSidecar), ...main]
     .filter((c) => !(c.current?.state === 'running' && c.ready))
     .map((c) => c.spec.name);

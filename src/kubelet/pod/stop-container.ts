@@ -147,8 +147,8 @@ export class ContainerStopper {
   }
 
   /**
-   * Sends the stop signal, retrying until the engine accepts it. If the container were killed without it, it would lose
-   * unwritten data.
+   * Sends the stop signal, retrying until the engine accepts it. A container that was killed without this signal would
+   * lose unwritten data.
    */
   async #sendStopSignal(): Promise<void> {
     const wasUnaware = this.#isUnaware;

@@ -78,8 +78,8 @@ export class StopRecord {
 }
 
 /**
- * Parses the saved record. One that a power cut has damaged is ignored, and so is a cause that only a later release
- * knows.
+ * Parses the saved stop record. A file that a power cut has damaged is ignored, and so is a stop cause that only a
+ * later release defines.
  */
 function parseStops(text: string | undefined): Stops {
   try {

@@ -41,11 +41,11 @@ export interface TrackedContainer {
   isPastHook: boolean;
   /** The timer for the container's next attempt. */
   timer: Timer | undefined;
-  /** The stop of the container, while it is in progress. */
+  /** The operation that is stopping the container, while it is in progress. */
   stop: ContainerStopper | undefined;
   /** Cancels the start of the container. Set while the container is being created. */
   dismiss: (() => void) | undefined;
-  /** The grace period of the probe that has just reached its failure threshold, which replaces the Pod's. */
+  /** The grace period of the probe that has just reached its failure threshold. It overrides the Pod's grace period. */
   probeGraceSeconds: number | undefined;
   /** When `current` was read from the runtime, in monotonic ms. */
   knownAtMs: number;
@@ -109,14 +109,14 @@ export function trackContainer(spec: Container, role: ContainerRole, from: Conta
   const isForgotten = found !== undefined || (isInit && mayRunAgain && (isSidecar || !isPassed(spec, from)));
   const remembered = isForgotten ? undefined : rememberedOf(stored, from.sandboxId);
   const stop = isForGood ? undefined : from.stops.of(spec.name, (found ?? remembered)?.id);
-  // Without its sandbox a container starts over, unless it had to run only once. An engine may have lost everything.
+  // A container whose sandbox is gone starts over, unless it runs only once. The engine may have lost all of its state.
   const isKept =
     remembered !== undefined &&
     ((from.sandboxId !== undefined && stored?.state?.terminated !== undefined) ||
       !mayRunAgain ||
       !mayRestart({ restartPolicy, rules, stopCause: stop?.cause }, remembered.exitCode ?? 0));
   const current = found ?? (isKept ? remembered : undefined);
-  // The resources that were last granted. A spec that has changed since is evaluated again.
+  // The resources that the node last granted to the container. If the spec has changed since, it is evaluated again.
   const granted = current?.state === 'running' ? stored?.resources : undefined;
   // The reported readiness survives a restart of the node, so that a Service keeps its endpoint until a probe fails.
   const reported = isTheSameRun(stored, current) ? stored : undefined;
@@ -285,7 +285,7 @@ export function isContainerInactive(tracked: TrackedContainer): boolean {
   return tracked.state.value === 'done' || tracked.state.value === 'waiting';
 }
 
-/** Returns true for a main container. The Pod ends when all of those have ended. */
+/** Returns true for a main container. The Pod ends when all main containers have ended. */
 export function isMainContainer(tracked: TrackedContainer): boolean {
   return !tracked.isInit && !tracked.isEphemeral;
 }

@@ -25,9 +25,9 @@ function configured({ spec }: Pod): ResolverSettings | undefined {
 }
 
 /**
- * The DNS settings of a Pod; undefined if it uses the host's resolvers. In a cluster without a DNS server those also
- * serve ClusterFirst, the default policy. `address` is the address of the nodes' own DNS server, if it differs from
- * that of its Service.
+ * The DNS settings of a Pod; undefined if it uses the host's resolvers, which is also the case for ClusterFirst in a
+ * cluster without a DNS server. `address` is the address of the nodes' own DNS server, if it differs from its Service's
+ * address.
  */
 export function resolvePodDns(
   pod: Pod,

@@ -34,7 +34,7 @@ export function resolveContainer(container: Container): ResolvedContainer {
     terminationMessagePath: normalizeContainerPath(container.terminationMessagePath || MESSAGE_PATH),
   };
   if (volumeMounts) {
-    // Of two mounts at the same path only the later is kept, because it would hide the other.
+    // If two mounts have the same path, only the later mount is kept, because it would hide the earlier mount.
     const byPath = new Map(volumeMounts.map((mount) => [normalizeContainerPath(mount.mountPath), mount]));
     resolved.volumeMounts = [...byPath].map(([mountPath, mount]) => ({ ...mount, mountPath }));
   }

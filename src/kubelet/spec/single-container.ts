@@ -7,8 +7,9 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { normalizeContainerPath } from './resolve.ts';
 
 /**
- * The capabilities that require a sandbox container. A container that may change its network expects its changes to
- * survive a restart, and one that may mount could modify the node's own start gate.
+ * The capabilities that require a sandbox container. A container that may change its network expects those changes to
+ * survive a restart, and a container that may mount could modify the node's start gate, which delays it until the
+ * network is ready.
  */
 const TOO_MIGHTY = /^(CAP_)?(NET_ADMIN|SYS_ADMIN|ALL)$/i;
 

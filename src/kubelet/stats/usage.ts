@@ -10,11 +10,11 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ContainerUsage, Runtime, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 
-/** The resources that the machine, or this program's share of it, has used. */
+/** The resource usage of the machine, or of this program's share of it. */
 export interface NodeOwnUsage {
   cpuMicros: number;
   memoryBytes: number;
-  /** True if these numbers include the usage of containers. */
+  /** True if the measured usage includes that of containers. */
   isWhole: boolean;
 }
 

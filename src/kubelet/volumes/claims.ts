@@ -114,7 +114,8 @@ export async function openClaimVolume(
       ...(fsGroup === undefined ? {} : { fsGroup }),
       mustExist: isMarked(volume),
     });
-    // This is not awaited, so that Pods can start without a quorum. `reconcileMountedClaim` retries on failure.
+    // Marking the volume as used is not awaited, so that Pods can start without a quorum. `reconcileMountedClaim`
+    // retries on failure.
     void markUsed(volume, place.client);
     return made.hostPath;
   } catch (error) {

@@ -35,7 +35,9 @@ interface Kept {
 }
 
 export interface PodTokens {
-  /** @throws ApiError if no valid token is cached and none can be obtained. */
+  /**
+   * Returns a ServiceAccount token for the Pod. @throws ApiError if no valid token is cached and none can be obtained.
+   */
   tokenFor(pod: Pod, source: ServiceAccountTokenProjection): Promise<string>;
 }
 
