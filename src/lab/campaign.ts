@@ -1,7 +1,7 @@
 /**
- * Hands out the runs of an experiment: first the safety runs with random faults, then each seed with every variant, so
+ * Schedules the runs of an experiment: first the safety runs with random faults, then each seed with every variant, so
  * that paired results are complete early. A variant that has failed gets no more runs. Workers request the next run;
- * this file does not manage processes. Only the runs that a single worker would have executed are counted, so results
+ * this file does not manage processes. Results include only the runs that a single worker would have executed, so they
  * do not depend on the number or speed of workers.
  */
 import { Fault } from '#src/base/fault.ts';
@@ -14,7 +14,10 @@ import {
   summarizeMeasure,
 } from './results.ts';
 
-/** The least number of pairs for an early stop: with fewer, a narrow interval can be chance. */
+/**
+ * The minimum number of paired runs before an experiment may stop early. With fewer, a narrow confidence interval can
+ * be due to chance.
+ */
 const PAIRS_MIN = 20;
 /** The default number of safety runs for a variant with its own rules or planted bugs. */
 const HUNTS = 4;
@@ -25,12 +28,12 @@ export class Campaign {
   readonly outcomes: Outcome[] = [];
   readonly total: number;
   /**
-   * The campaign stops early when every difference is known to within this fraction of the first variant's mean; 0
-   * disables early stopping.
+   * The target precision: the experiment stops early when every difference between variants is known to within this
+   * fraction of the first variant's mean. 0 disables early stopping.
    */
   readonly precision: number;
   readonly #runs: Generator<Run, void, void>;
-  /** The runs that were handed out but are not counted yet, in order. */
+  /** The runs that were given to workers but are not yet included in the results, in order. */
   readonly #open: { run: Run; outcome?: Outcome }[] = [];
   /** Verdicts from all runs that have ended. A variant that has failed gets no more runs. */
   readonly #verdicts = new Verdicts();
@@ -57,7 +60,7 @@ export class Campaign {
     throw new Fault('LAB_NO_RUNS', message, 'never');
   }
 
-  /** Stops handing out runs. Runs that have already finished are counted. */
+  /** Stops giving runs to workers. Runs that have already finished stay in the results. */
   stop(): void {
     this.#isOver = true;
   }
@@ -87,7 +90,7 @@ export class Campaign {
     this.#count();
   }
 
-  /** Returns the counted outcomes, in the order of the runs. */
+  /** Returns the outcomes that are included in the results, in run order. */
   sorted(): Outcome[] {
     return [...this.#counted];
   }
@@ -156,7 +159,8 @@ function* runsOf(experiment: Experiment): Generator<Run, void, void> {
 }
 
 /**
- * Returns the world and the variant of a run. The variant's own `world` is removed, so that the run holds it only once.
+ * Returns a run's simulated conditions (`world`) and its variant. The variant's own `world` is removed, so that the run
+ * holds it only once.
  */
 export function worldAndVariantOf(experiment: Experiment, variant: LabVariant): Pick<Run, 'world' | 'variant'> {
   const { world: _own, ...rest } = variant;

@@ -13,7 +13,7 @@ export interface TimedFault {
   victims: string[];
   lastsMs: number;
   amount: number;
-  /** A number in [0, 1) for choices that depend on the kind. */
+  /** A random number in [0, 1), for choices that are specific to the kind of fault. */
   part: number;
 }
 
@@ -83,7 +83,7 @@ function momentsOf({ atMs = 0, everyMs }: FaultPlan, durationMs: number): number
   return Array.from({ length: Math.max(0, Math.floor((durationMs - atMs) / everyMs)) }, (_, i) => atMs + i * everyMs);
 }
 
-/** Returns the names of a world's sites, or of its members if it has no sites. */
+/** Returns the names of an experiment's sites, or of its members if it has no sites. */
 export const memberOrSiteNames = ({ members, sites }: Pick<ExperimentWorld, 'members' | 'sites'>): string[] =>
   sites?.map(({ name }) => name) ?? Array.from({ length: members }, (_, i) => `n${i + 1}`);
 

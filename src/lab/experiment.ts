@@ -6,15 +6,15 @@ import type { InjectedFaultKind } from './faults.ts';
 /** The conditions that are the same for every variant of a seed. Times are virtual milliseconds since the load began. */
 export interface ExperimentWorld {
   /**
-   * The simulated system: only consensus, log and store; whole nodes with their Pods; a federation of clusters; or only
-   * the scheduler with a workload.
+   * The simulated system: only the consensus, log and store; complete nodes with their Pods; a federation of clusters;
+   * or only the scheduler with a workload.
    */
   tier: (typeof EXPERIMENT_TIERS)[number];
   /** The clusters of the 'federation' tier, each in its own site. */
   sites?: readonly SiteSpec[];
   /**
-   * The Deployment that runs on whole nodes. `cpu` is each Pod's request in millicores, `quota` the maximum number of
-   * Pods in its namespace, and `rollouts` the number of times that its template is changed.
+   * The Deployment that runs in an experiment with complete nodes. `cpu` is each Pod's request in millicores, `quota`
+   * the maximum number of Pods in its namespace, and `rollouts` the number of times that its template is changed.
    */
   pods: { replicas: number; cpu: number; quota?: number; rollouts?: number };
   /** The workload of the 'scheduler' tier. */
@@ -42,7 +42,7 @@ export interface NetworkSpec {
   jitterMs: number;
   loss: number;
   delay?: DelayDistribution;
-  /** Links that differ from the others. */
+  /** The links whose delay or loss differs from the default. */
   links?: readonly LinkSpec[];
 }
 
@@ -144,19 +144,25 @@ export interface LabVariant {
   rules: string | undefined;
   /** A custom protocol that replaces Kontiki's replicas; undefined uses Kontiki's replicas. */
   core?: ConsensusCoreChoice | undefined;
-  /** For whole nodes: the path of a module with a scheduling policy (actors/scheduler/policy.ts); undefined: the built-in rules. */
+  /**
+   * In experiments with complete nodes, the path of a module with a scheduling policy (actors/scheduler/policy.ts);
+   * undefined means the built-in rules.
+   */
   policy?: string | undefined;
-  /** For whole nodes: the path of a module with guards, actions or delays of controllers (actors/lifecycles.ts). */
+  /**
+   * In experiments with complete nodes, the path of a module with guards, actions or delays for controllers
+   * (actors/lifecycles.ts).
+   */
   lifecycle?: string | undefined;
   /** The planted bugs (docs/developers/raft-traps.md). */
   mutations: string[];
   /** The variant's value for each field of `vary`. */
   factors: Record<string, string>;
-  /** The variant's own world, if `vary` names fields of the world; absent means the experiment's world. */
+  /** The variant's own simulated conditions, if `vary` changes any; absent means the experiment's conditions. */
   world?: ExperimentWorld;
 }
 
-/** Returns the world in which a variant runs. */
+/** Returns the simulated conditions (the world) under which a variant runs. */
 export const worldOfVariant = (
   { world }: Pick<Experiment, 'world'>,
   variant: LabVariant | undefined,
@@ -169,7 +175,10 @@ export interface ExperimentExpectation {
   variant: string | undefined;
   below?: number;
   above?: number;
-  /** The other variant of a comparison in pairs. The difference must be so clear that its interval excludes zero. */
+  /**
+   * The variant whose value this variant's value must be less than, in a seed-by-seed comparison. The confidence
+   * interval of the difference must exclude zero.
+   */
   lessThan?: string;
   moreThan?: string;
 }
@@ -205,7 +214,7 @@ export interface Experiment {
   expectations: ExperimentExpectation[];
 }
 
-/** One variant with one seed. */
+/** One run of an experiment: one variant with one seed. */
 export interface Run {
   world: ExperimentWorld;
   variant: LabVariant;
@@ -215,8 +224,9 @@ export interface Run {
 }
 
 /**
- * How a run ended. Only `measured` runs count. `unsafe`: the run violated a safety property. `stuck`: there was no
- * progress although all faults had ended. `not-started`: the nodes never ran, which says nothing about the variant.
+ * How a run ended. Only `measured` runs enter the statistics. `unsafe`: the run violated a safety property. `stuck`:
+ * there was no progress although all faults had ended. `not-started`: the nodes never ran, which says nothing about the
+ * variant.
  */
 export type RunEnding = 'measured' | 'unsafe' | 'stuck' | 'leaderless' | 'broken-rule' | 'hung' | 'not-started';
 
@@ -226,7 +236,7 @@ export interface Outcome {
   isHunt?: true;
   seed: number;
   ending: RunEnding;
-  /** The reasons why the run does not count, if it does not. */
+  /** The reasons why the run is excluded from the statistics; empty if it is included. */
   why: string[];
   /** The measured values, keyed by the name of the measure. */
   values: Record<string, number>;

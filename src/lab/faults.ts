@@ -84,7 +84,7 @@ export const FAULT_DESCRIPTIONS = {
 } as const;
 export type InjectedFaultKind = keyof typeof FAULT_DESCRIPTIONS;
 
-/** Maps the fault names in cases recorded by earlier releases to the current names. */
+/** Maps the fault names in runs saved by earlier releases to the current names. */
 const FORMER_NAMES: Readonly<Record<string, InjectedFaultKind>> = {
   'cut-pair': 'cut',
   'wall-jump': 'clock-jump',

@@ -18,7 +18,7 @@ export class YamlSource {
   readonly #lines: LineCounter;
   readonly #mistakes: string[] = [];
 
-  /** Faults: LAB_FILE if the text is not valid YAML or is too long. */
+  /** Parses the YAML text. Faults: LAB_FILE if it is not valid YAML or is too long. */
   constructor(path: string, text: string) {
     this.path = path;
     this.text = text;

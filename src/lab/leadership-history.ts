@@ -59,8 +59,8 @@ export function deriveLeadershipHistory({
     if (last?.member !== next.member) leaders.push([next.member, next.atMs]);
     if (last === undefined || next.atMs <= fromMs) continue;
     const isWithin = (atMs: number): boolean => atMs > last.atMs && atMs <= next.atMs;
-    // Use the last acknowledged write: a hung disk stops a leader only long after the fault, because its followers keep
-    // writing.
+    // The time of the last acknowledged write is used, because a hung disk stops a leader only long after the fault
+    // began, while its followers keep writing.
     const acked = acks.findLast(isWithin);
     const hit = faults.findLast(({ atMs, members }) => isWithin(atMs) && members.includes(last.member))?.atMs;
     const doubted = sorted.find(({ atMs, role }) => isWithin(atMs) && role !== 'leader')?.atMs;

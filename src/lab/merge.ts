@@ -6,7 +6,9 @@ import { Fault } from '#src/base/fault.ts';
 import type { LabVariant } from './experiment.ts';
 import type { ExperimentResults } from './results.ts';
 
-/** Faults: LAB_RESULTS when the worlds differ. */
+/**
+ * Merges the results of several executions of an experiment. Faults: LAB_RESULTS if their simulated conditions differ.
+ */
 export function mergeResults(given: readonly { name: string; results: ExperimentResults }[]): ExperimentResults {
   const all = given.map(({ name, results }, i) => ({ name: ownName(name, i, given), results }));
   const [first] = all;

@@ -33,7 +33,10 @@ const SEEDS_MAX = 1_000_000;
 const VARIANTS_MAX = 400;
 const TODAY = 'today';
 
-/** The fields that describe the world. Each can be varied, and so can their subfields, such as `network.delay`. */
+/**
+ * The fields that describe an experiment's simulated conditions. Each can be varied, and so can their subfields, such
+ * as `network.delay`.
+ */
 const WORLD_FIELDS = [
   'members',
   'leader',
@@ -48,7 +51,7 @@ const WORLD_FIELDS = [
   'duration',
 ] as const;
 type WorldFields = Record<(typeof WORLD_FIELDS)[number], YamlField>;
-/** The world fields that have subfields. */
+/** The fields of an experiment's conditions that have subfields. */
 const PARTED = ['pods', 'workload', 'network', 'disk', 'load'];
 
 /** Parses an experiment's file. Faults: LAB_FILE, listing every error with its line. */
@@ -306,7 +309,8 @@ function faultOf(field: YamlField, own: readonly string[], tier: ExperimentWorld
   if (kind === 'cut' && victims.length !== 2)
     whom.fail(`is ${whom.told}; it must name two, as [${members.slice(0, 2).join(', ')}]`);
   const everyMs = fault.every.isGiven ? fault.every.duration(1000, { minMs: 1, maxMs: DURATION_MS_MAX }) : undefined;
-  // A fault as long as its period would leave no choice for its time.
+  // The default duration of a periodic fault is shortened, because a fault as long as its period would leave no room to
+  // randomize its start.
   const lastsMs = everyMs !== undefined && everyMs <= LASTS_MS ? everyMs / 2 : LASTS_MS;
   const lossy = kind === 'lossy-link' || drawn.includes('lossy-link');
   return {
@@ -382,7 +386,7 @@ function expectationOf(field: YamlField, variants: readonly LabVariant[]): Exper
 
 // ── what is tried ───────────────────────────────────────────────────────────────────────────────
 
-/** A variant together with the world fields that it overrides. */
+/** A variant together with the simulated conditions that it overrides. */
 type Draft = LabVariant & { varied: (readonly [path: string, value: YamlField])[] };
 
 /** The variants: listed one by one, or every combination of the values in `vary`. Settings at the top apply to all of them. */

@@ -16,7 +16,7 @@ export interface ExperimentResults {
   /** The version of the program. */
   version: string;
   tookMs: number;
-  /** The smallest failing case of each unsafe variant. */
+  /** The smallest failing run of each variant that violated a safety property. */
   cases: Record<string, ShrunkCase>;
   /** The number of runs that were planned, when the experiment was ended early. */
   planned?: number;
@@ -40,7 +40,7 @@ export interface ExperimentProvenance {
 
 export interface ShrunkCase {
   message: string;
-  /** The events of the case, in order. */
+  /** The events of the failing run, in order. */
   story: string[];
   /** The failing run itself, which can be replayed. */
   run: unknown;
@@ -147,7 +147,10 @@ export function pairedDifference(
   return confidenceInterval95(differences);
 }
 
-/** With fewer equal values than this, chance explains them with a probability above 5 % (a sign test). */
+/**
+ * The minimum number of equal values that is meaningful. With fewer, chance explains them with a probability above 5 %
+ * (a sign test).
+ */
 const EQUAL_MIN = 6;
 
 /** Returns true if the interval is meaningful: one run, or a few equal ones, do not show how much others would differ. */
@@ -207,7 +210,7 @@ export function formatMeasurement(value: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? '–' : value > 0 ? '∞' : '-∞';
   const size = Math.abs(value);
   if (Number.isInteger(value)) return String(value);
-  // Two decimals of 0.0012 would show 0.
+  // Small values keep two significant digits, because 0.0012 would print as 0 with two decimals.
   if (size < 0.1) return value.toPrecision(2);
   return value.toFixed(size >= 100 ? 0 : size >= 10 ? 1 : 2);
 }

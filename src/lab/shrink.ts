@@ -10,7 +10,7 @@ import type { ShrunkCase } from './results.ts';
 
 const RUNS_MAX = 60;
 
-/** Returns the smallest failing case, or undefined if the failure cannot be reproduced. */
+/** Returns the smallest run that still fails, or undefined if the failure cannot be reproduced. */
 export async function shrinkRun(
   run: Run,
   play: (run: Run) => Promise<Outcome>,
@@ -44,7 +44,7 @@ export async function shrinkRun(
 
 const kindOf = ({ why }: Outcome): string => why[0]?.split(':')[0] ?? '';
 
-/** Writes each planned fault as an entry of its own, so that single ones can be left out. */
+/** Expands the planned faults into one entry each, so that the shrinker can remove them individually. */
 function spelledOut({ world, seed }: Run): ExperimentWorld {
   const faults = drawTimedFaults(world, seed).map(({ kind, victims, atMs, lastsMs, amount }) => ({
     kinds: [kind],

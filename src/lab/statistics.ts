@@ -47,7 +47,7 @@ export function confidenceInterval95(values: readonly number[]): ConfidenceInter
 
 /**
  * Returns the 95 % confidence interval of the mean of values that come in groups, such as the values of one run. Its
- * width depends on the differences between groups, so a hundred values from one run count no more than one run (the
+ * width depends on the differences between groups, so a hundred values from one run weigh no more than one run (the
  * variance of a ratio, by linearization).
  */
 export function groupedConfidenceInterval95(groups: readonly (readonly number[])[]): ConfidenceInterval {

@@ -212,8 +212,8 @@ export const meetsExpectations = (results: ExperimentResults): boolean =>
   results.experiment.variants.every(({ name }) => disqualifyingOutcome(results, name) === undefined);
 
 /**
- * Formats a CSV with one row per run. A measure with several values appears as mean, median, maximum and count. Rows of
- * runs that do not count have no values, so that column means are correct.
+ * Formats a CSV with one row per run. A measure with several values appears as mean, median, maximum and count. Runs
+ * that are excluded from the statistics have empty rows, so that column means are correct.
  */
 export function formatRunsCsv({ experiment, outcomes: all }: ExperimentResults): string {
   const outcomes = all.filter(({ isHunt }) => isHunt !== true);

@@ -21,7 +21,7 @@ export interface LabCapabilities {
   mutations: readonly string[];
   /** Returns true for the name of a program with a hidden planted bug; absent if there are none. */
   isProgram?: (name: string) => boolean;
-  /** The faults of the tier of nodes. */
+  /** The faults that can be injected in experiments with complete nodes. */
   nodeFaults: readonly InjectedFaultKind[];
   /** The faults of sites; absent if there are none. */
   siteFaults?: readonly InjectedFaultKind[];
@@ -31,7 +31,7 @@ export interface LabCapabilities {
   read?: (path: string) => string;
 }
 
-/** The tiers to which each field belongs. A field that is not listed belongs to all tiers. */
+/** The experiment tiers to which each field of an experiment's file belongs. An unlisted field belongs to all tiers. */
 const FIELDS = {
   members: ['consensus', 'nodes'],
   leader: ['consensus'],

@@ -27,8 +27,8 @@ import type { ControllerFinding, ControllerVerdict } from './verdict.ts';
 export type { ControllerFinding, ControllerVerdict } from './verdict.ts';
 
 /**
- * A random choice, such as a Pod's node, can happen to be the same in a few runs. So when runs are cheap, the first
- * difference is checked against this many fault-free runs.
+ * The number of fault-free runs against which the first difference is checked before it is reported, when runs are
+ * cheap. A random choice, such as a Pod's node, can happen to be the same in only a few runs.
  */
 const REFERENCES_BEFORE_A_FINDING = 12;
 /**
@@ -50,7 +50,7 @@ export interface ControllerTrial extends TimingSetup {
   choose?: (planned: PlannedControllerFault[]) => PlannedControllerFault[];
   /** If set, the most promising injection points run first, and no run starts after this function returns true. */
   isTimeUp?: () => boolean;
-  /** The signal with which the target aborts its runs. The verdict then contains the findings so far. */
+  /** The signal with which the experiment's target aborts its runs. The verdict then contains the bugs found so far. */
   signal?: AbortSignal;
   onRun?: (progress: { done: number; planned: number }) => void;
   onFinding?: (finding: ControllerFinding, steps: readonly string[]) => Promise<void>;
@@ -104,8 +104,8 @@ class Examination {
   async #playAll(): Promise<void> {
     const { target, variant, references, runsMax, isTimeUp, onRun, choose = (all) => all } = this.#trial;
     const patient = await this.#measurePauses();
-    // The states of the long-wait run reveal reference runs that end a step too early. Its writes are not used as
-    // injection points, because other runs do not wait for periodic writes.
+    // The run with extended waits is used only to detect reference runs that end a step too early. Its writes are not
+    // used as injection points, because the other runs do not wait for periodic writes.
     const first = await this.#playReferences(references, target.isDeterministic ? undefined : patient);
     if (first === undefined) return;
     const places = { traces: first.traces.slice(0, references), names: first.names };
@@ -130,8 +130,8 @@ class Examination {
       this.#timing.notePause(trace.longestPauseMs);
       return trace;
     } catch (error) {
-      // Either something changes periodically, or the scenario relies on short steps. If the scenario is simply wrong,
-      // the next run reports it.
+      // The run with extended waits may fail because something changes periodically, or because the scenario relies on
+      // short steps. If the scenario is simply wrong, the next run reports it.
       if (isFault(error, 'LAB_STORY')) return undefined;
       throw error;
     }
@@ -181,8 +181,8 @@ class Examination {
   }
 
   /**
-   * With real processes, a difference counts only if one of two further runs also shows a difference. `waits` are the
-   * wait times of the run that found it.
+   * Confirms a difference found on real processes: it is reported only if one of two further runs also differs. `waits`
+   * are the wait times of the run that found it.
    */
   async #confirm(
     { fault, differences }: ControllerFinding,

@@ -25,7 +25,7 @@ export class ResourceDiscovery {
   readonly #found = new Map<string, DiscoveredResource>();
   readonly #remedy: string;
 
-  /** `remedy` is the advice appended to the error message for an unknown kind. */
+  /** Creates the resolver of kind names. `remedy` is the advice appended to the error message for an unknown kind. */
   constructor({ remedy = "check the name, or put its definition first in 'setup'" } = {}) {
     this.#remedy = remedy;
   }

@@ -1,6 +1,6 @@
 /**
- * Decides which differences are not findings: those that follow from the fault itself, and those that the experiment
- * ignores.
+ * Filters out the differences from the fault-free runs that do not indicate a bug: direct effects of the injected
+ * fault, and differences that the experiment ignores.
  */
 import type { IgnoredDifference } from './experiment.ts';
 import type { DifferenceFilter } from './run.ts';

@@ -29,7 +29,7 @@ export interface ControllerExperiment {
   references: number;
   /** A step is over when no object has changed for this long. */
   quietMs?: number;
-  /** A difference counts when no object has changed for this long. */
+  /** A difference from the fault-free runs is reported once no object has changed for this long. */
   patienceMs?: number;
   ignore: IgnoredDifference[];
   /** The path of a module whose exported functions are invariants. */
@@ -37,8 +37,7 @@ export interface ControllerExperiment {
   /** The maximum number of injection points. An experiment with more is rejected. */
   runsMax: number;
   /**
-   * The experiment can still pass with this many injection points that were not reached or whose difference was not
-   * confirmed.
+   * The number of injection points that may remain unreached or unconfirmed without making the experiment inconclusive.
    */
   unjudgedMax: number;
 }
@@ -47,7 +46,10 @@ export interface ControllerVariant {
   name: string;
   controller: ControllerSpec;
   faults: ControllerFaultKind[];
-  /** The kinds of fault that are expected to produce a finding. If the list is empty, no finding is allowed. */
+  /**
+   * The kinds of fault that are expected to reveal a bug in the controller. If the list is empty, no fault may reveal
+   * one.
+   */
   expect: ControllerFaultKind[];
 }
 

@@ -75,7 +75,7 @@ function faultsIn(
 
 /**
  * Finds the step of a fault's injection point in its fault-free run. Returns undefined if the point is missing, as can
- * happen when an old finding is replayed.
+ * happen when a failure saved earlier is replayed.
  */
 export function locateInjectionPoint(
   fault: PlannedControllerFault,
@@ -100,8 +100,8 @@ function numbered(texts: readonly string[]): InjectionPoint[] {
 
 /**
  * Chooses the step after which the controller restarts with stale state. Stale state makes the controller repeat its
- * write, which does the most harm after another object has reused the name. If no object does, the restart follows the
- * last step.
+ * write, which does the most harm after another object has reused the name. If no object reuses it, the restart follows
+ * the last step.
  */
 function restartStepOf(write: RecordedWrite, { steps }: ControllerRunTrace): number {
   const createdBy = (step: number): number =>
@@ -125,7 +125,7 @@ function missedStates({ events }: ControllerRunTrace, names: RandomNamePatterns)
     const ofStep = byStep.get(event.step)!;
     const isBrief = event.type === 'DELETED' || ofStep.findLast((other) => isSame(event, other)) !== event;
     const next = byStep.get(event.step + 1)?.[0];
-    // The next step could not create the object again while it waits for a finalizer of the controller.
+    // The next step cannot recreate the object while its deletion waits for the controller to remove a finalizer.
     const needsController = event.type !== 'DELETED' && next?.type === 'ADDED';
     const isOverwritten = ofStep[0] === event && isSame(event, next) && !needsController;
     const forms = [...(isBrief ? [false] : []), ...(isOverwritten ? [true] : [])];

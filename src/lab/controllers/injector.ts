@@ -138,7 +138,7 @@ export class ControllerFaultInjector {
         return await this.#write(running, request);
       },
       listAt: (resource) => {
-        // A real process that still fills its caches has not finished, although it writes nothing.
+        // A real controller process that is still filling its caches is treated as active, although it writes nothing.
         if (!this.#setup.isDeterministic && !listed.has(resource)) this.#setup.cluster.touch();
         listed.add(resource);
         const stale = this.#stale;

@@ -12,7 +12,7 @@ export class RandomNamePatterns {
   readonly #steady: ReadonlySet<string>;
   readonly #patterns = new Set<string>();
 
-  /** `runs` holds the last snapshot of each fault-free run. */
+  /** Learns the random name parts from `runs`, which holds the last snapshot of each fault-free run. */
   constructor(runs: readonly ObservedSnapshot[]) {
     const words = runs.map(({ objects, deleted }) =>
       [...objects, ...deleted].flatMap((object) => namesIn(object).join(' ').match(WORD) ?? []),
@@ -27,7 +27,7 @@ export class RandomNamePatterns {
     if (!text.includes('-')) return text;
     return text.replace(WORD, (word) => {
       const pattern = this.#patternOf(word);
-      // A lone star would match every word.
+      // The pattern `*` alone is not used, because it would match every word.
       return pattern !== '*' && this.#patterns.has(pattern) ? pattern : word;
     });
   }

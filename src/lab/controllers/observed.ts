@@ -23,7 +23,7 @@ export class ObservedCluster implements WatchedCluster<ObservedObject> {
   readonly send: StageApiClient['send'];
   /** The newest revision that was seen. */
   revision = 0;
-  /** The time of the last change. A write that changes only timestamps does not count. */
+  /** The time of the last change to an object. Writes that change only timestamps are ignored. */
   changedAtMs: number;
   lastChanged: ObservedObject | undefined;
   /** The longest interval without a change that was followed by a change, within `measuringPauses`. */

@@ -2,9 +2,9 @@
 import { locateInjectionPoint, type PlannedControllerFault, type InjectionPointSource } from './faults.ts';
 
 /**
- * Bugs tend to hide between two writes of one step, and around writes that create or delete. A second injection point
- * of the same category, such as a crash after another `create pods`, mostly repeats the first, so each category gets
- * one run before any gets two.
+ * Orders the planned faults by how likely they are to reveal a bug. Bugs tend to hide between two writes of one step,
+ * and around creates and deletes. A second injection point of the same category, such as a crash after another `create
+ * pods`, mostly repeats the first, so each category gets one run before any gets two.
  */
 export function rankPlannedFaults(
   planned: readonly PlannedControllerFault[],

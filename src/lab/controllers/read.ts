@@ -43,7 +43,8 @@ export interface ExperimentFileContext {
 }
 
 /**
- * Returns true if the file is a controller experiment or a saved finding. Other experiments have none of these fields.
+ * Returns true if the file is a controller experiment, or a failure saved by one. Other experiments have none of these
+ * fields.
  */
 export function isControllerExperiment(text: string): boolean {
   const { contents } = parseDocument(text, { logLevel: 'silent' });
@@ -80,7 +81,7 @@ export function readControllerExperiment(
     story,
     pods,
     nodes: top.nodes.number(1, { min: 0, max: 100, whole: true }),
-    // At least two runs are needed to show what varies between runs.
+    // At least two fault-free runs are needed to show what varies between runs.
     references: top.references.number(3, { min: 2, max: 100, whole: true }),
     runsMax: top.runsMax.number(2000, { min: 1, max: 1_000_000, whole: true }),
     unjudgedMax: top.unjudgedMax.number(0, { min: 0, max: 1_000_000, whole: true }),
@@ -253,8 +254,8 @@ function mapOf(field: YamlField): object {
 }
 
 /**
- * Returns a field's source text, so that it can be parsed by kubectl's YAML rules. These differ from the experiment's:
- * `0400` is octal.
+ * Returns a field's source text, so that it can be parsed by kubectl's YAML rules, which differ from those of an
+ * experiment's file: for kubectl, `0400` is octal.
  */
 function yamlOf({ node, source }: YamlField): string {
   const [from = 0, to] = (isNode(node) && node.range) || [];

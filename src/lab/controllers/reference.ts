@@ -42,7 +42,7 @@ export class ReferenceRuns {
   /** For each step, the state of each run. */
   readonly #steps: NormalizedClusterState[][];
 
-  /** All traces must have the same steps. */
+  /** Builds the reference from the traces of the fault-free runs, which must all have the same steps. */
   constructor(traces: readonly ControllerRunTrace[]) {
     this.traces = traces;
     this.names = new RandomNamePatterns(traces.flatMap(({ steps }) => steps.at(-1)?.snapshot ?? []));
@@ -111,9 +111,9 @@ const keysOf = (states: readonly NormalizedClusterState[]): Set<string> =>
   new Set(states.flatMap((state) => [...state.keys()]));
 
 /**
- * Finds real disagreements between runs. A password or port that differs in every run is not one. But a phase that is
- * `Ready` twice and `Pending` once points to a race or to a step that ended early, and so does an object that exists in
- * only some runs.
+ * Finds real disagreements between the fault-free runs. A password or port that differs in every run is expected. But a
+ * phase that is `Ready` twice and `Pending` once points to a race or to a step that ended early, and so does an object
+ * that exists in only some runs.
  */
 function* disagreementsOf(
   entries: readonly NormalizedEntry[],

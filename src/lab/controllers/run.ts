@@ -37,7 +37,7 @@ export interface ControllerScenarioContext {
  */
 export type ClusterInvariant = (cluster: { objects: readonly ObservedObject[]; isSettled: boolean }) => unknown;
 
-/** Returns the reason why a difference is not a finding, or undefined if it is one. */
+/** Returns the reason why a difference from the fault-free runs is ignored, or undefined if it indicates a bug. */
 export type DifferenceFilter = (difference: RunDifference, fault: PlannedControllerFault) => string | undefined;
 
 export interface ControllerRunSetup extends RunWaitTimes {
@@ -162,8 +162,8 @@ export class ControllerRun {
   }
 
   /**
-   * The quiet period that ends a step. It can be short before the fault, because the reference shows when a step is
-   * complete. After the fault, a controller that pauses may still do harm.
+   * The quiet period that ends a step. It can be short before the fault, because the fault-free runs show when a step
+   * is complete. After the fault it is longer, because a controller that pauses may still do harm.
    */
   get #quietMs(): number {
     const { faulted, quietMs, briefQuietMs } = this.#setup;

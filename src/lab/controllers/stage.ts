@@ -8,11 +8,11 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerVariant } from './experiment.ts';
 
 export interface ControllerLabTarget {
-  /** True if the same seed gives the same run. Otherwise a finding counts only if a second run shows it too. */
+  /** True if the same seed gives the same run. Otherwise a failure is reported only if a second run reproduces it. */
   readonly isDeterministic: boolean;
   /** The wait times used when the experiment sets no `quiet` or `patience`. */
   readonly defaults: { quietMs: number; patienceMs: number };
-  /** How many runs may be under way at once; absent: one. */
+  /** The maximum number of concurrent runs; 1 by default. */
   readonly lanes?: number;
   /**
    * Calls `play` with a cluster that holds no state from earlier runs, and afterwards stops all instances and watches.

@@ -11,7 +11,7 @@ import {
   inconclusiveReasonsOf,
 } from './verdict.ts';
 
-/** The number of differences to print. The finding's file has all of them in full. */
+/** The number of differences to print. The file saved for the failure has all of them in full. */
 const DIFFERENCES_SHOWN = 5;
 const VALUE_CHARACTERS_MAX = 120;
 const COUNTED: Record<string, string> = { count: 'existing', created: 'created', deleted: 'deleted' };
@@ -193,7 +193,7 @@ export function summarizeVerdict(variant: ControllerVariant, verdict: Controller
   return unjudged.length === 0 ? 'no finding' : `no finding; ${places(unjudged)} not judged, as 'unjudgedMax' allows`;
 }
 
-/** Lists the differences that the verdicts did not count against the controller. */
+/** Lists the differences from the fault-free runs that the verdicts ignored. */
 export function formatIgnoredDifferences(verdicts: readonly ControllerVerdict[]): string[] {
   const listed = (items: readonly string[]): string => {
     const all = [...new Set(items)];

@@ -5,11 +5,14 @@
  */
 import type { ControllerLabTarget } from './stage.ts';
 
-/** A run without faults has nothing to compare with, so on real processes it allows at least this pause between two writes. */
+/**
+ * The minimum pause between two writes that a fault-free run on real processes tolerates, since it has no reference run
+ * to compare with.
+ */
 const PAUSE_MS_MIN = 2000;
 /** The virtual time after which a simulated controller is assumed to have reacted. */
 const SIMULATED_CALM_MS = 1000;
-/** Another run may be slower than the measured one by this factor. */
+/** The safety factor on measured wait times, since another run may be slower than the measured run. */
 const MARGIN = 1.5;
 /** The longest pause that the first run notices. Ten seconds is a common delay of a requeue. */
 const PATIENT_QUIET_MS = { real: 12_000, simulated: 45_000 };
@@ -22,9 +25,12 @@ export interface RunWaitTimes {
   quietMs: number;
   /** The shorter `quietMs` that applies before the fault, while the cluster matches the reference. */
   briefQuietMs: number;
-  /** Before the fault, a real process that is behind the reference gets this long for its next write. */
+  /**
+   * How long a real controller process may take for its next write, before the fault, when it lags behind the
+   * fault-free runs.
+   */
   pauseMs: number;
-  /** A difference counts when nothing has changed for this long. */
+  /** A difference from the fault-free runs is reported once nothing has changed for this long. */
   patienceMs: number;
   /** A fault lasts until nothing has changed for this long. */
   calmMs: number;
@@ -74,7 +80,8 @@ export class WaitTimeEstimator {
   get forFault(): RunWaitTimes {
     const { target, ...given } = this.#setup;
     const { defaults, isDeterministic } = target;
-    // The long-wait run has shown that the cluster can stay quiet for `#patientQuietMs`, but not for longer.
+    // The measured wait is capped, because the run with extended waits only showed that the cluster can stay quiet for
+    // `#patientQuietMs`.
     const measuredMs = Math.min(withMargin(this.#pauseMs), this.#patientQuietMs);
     const quietMs = given.quietMs ?? Math.max(defaults.quietMs, measuredMs);
     return {

@@ -1,4 +1,4 @@
-/** What an experiment on a controller has observed, and what follows from it: passed, failed, or not judged. */
+/** The observations of a controller experiment, and the resulting verdict: passed, failed or inconclusive. */
 import type { ControllerVariant } from './experiment.ts';
 import type { PlannedControllerFault } from './faults.ts';
 import type { ReferenceDisagreement } from './reference.ts';
@@ -31,16 +31,16 @@ export interface ControllerVerdict {
   notPlayed: PlannedControllerFault[];
   isInterrupted: boolean;
   findings: ControllerFinding[];
-  /** The findings that appeared in only one of three runs. */
+  /** The failures that appeared in only one of three runs. */
   unconfirmed: ControllerFinding[];
   /** The fields that vary between the fault-free runs, as `Kind/name path`. */
   leftOut: string[];
-  /** The differences between the fault-free runs that could hide a finding. */
+  /** The differences among the fault-free runs, which could hide a bug. */
   disagreements: ReferenceDisagreement[];
   excused: (ControllerRunTrace['excused'][number] & { fault: PlannedControllerFault })[];
 }
 
-/** A reason why a result without findings is inconclusive. */
+/** A reason why an experiment that found no bug is inconclusive. */
 export type InconclusiveReason =
   | 'interrupted'
   | 'nothing-played'
@@ -71,8 +71,8 @@ export function inconclusiveReasonsOf(verdict: ControllerVerdict, unjudgedMax: n
 }
 
 /**
- * Decides whether a variant passed. A finding always counts, but the absence of findings counts only if the verdict is
- * conclusive.
+ * Decides whether a variant passed. A detected bug is always decisive, but a result without one passes only if the
+ * verdict is conclusive.
  */
 export function decideControllerOutcome(
   { expect }: Pick<ControllerVariant, 'expect'>,

@@ -61,8 +61,8 @@ export interface NodeClock extends Clock {
   /** Makes the process stall for `ms` in the middle of an event-loop turn, after `looks` more reads of the clock. */
   stallAfter(looks: number, ms: number): void;
   /**
-   * For checkers: returns the monotonic time, ignoring any stall in the current turn. This read is not charged and
-   * triggers no stall.
+   * Returns the monotonic time for invariant checkers, ignoring any stall in the current event-loop turn. This read
+   * costs no virtual time and triggers no stall.
    */
   turnMs(): number;
   /**
@@ -78,7 +78,7 @@ export interface NodeClock extends Clock {
    */
   charge(costMs: (() => number) | undefined): void;
   busyMs(): number;
-  /** Time resumes where it stopped; timers that became due meanwhile fire now. */
+  /** Unfreezes the clock. Time resumes where it stopped, and timers that became due meanwhile fire now. */
   thaw(): void;
   /** Runs work of a disk or another part of the machine after `delayMs` of world time. */
   outside(delayMs: number, fire: () => void): void;
@@ -195,7 +195,7 @@ class VirtualWorld implements SimWorld {
 
 class VirtualClock implements NodeClock {
   readonly #world: VirtualWorld;
-  /** Monotonic time was `#baseMs` when the world's was `#sinceMs`; since then it runs at `#rate`. */
+  /** The world time at which this clock's monotonic time was `#baseMs`. Since then the clock has run at `#rate`. */
   #sinceMs: number;
   #baseMs = 0;
   #rate: number;
@@ -214,9 +214,9 @@ class VirtualClock implements NodeClock {
   /** The events that became due during background work; undefined when there is no such work. */
   #behind: Event[] | undefined;
   #costMs: (() => number) | undefined;
-  /** The world's time at which the work that was charged so far ends. */
+  /** The world time at which the node's simulated CPU work so far ends. */
   #workEndsMs = 0;
-  /** The events that wait for the charged work to end. */
+  /** The events that wait for the node's simulated CPU work to end. */
   readonly #backlog: Event[] = [];
   #busyMs = 0;
   /** Set while the clock is frozen: timers that became due meanwhile. */
@@ -283,8 +283,8 @@ class VirtualClock implements NodeClock {
   }
 
   after(delayMs: number, fire: () => void): Timer {
-    // The remaining wait may round to zero, and a timer that is set again for that wait would then never reach its due
-    // time.
+    // A minimum wait applies, because a remaining wait could round to zero, and a timer that is set again for it would
+    // never reach its due time.
     const waitMs = delayMs > 0 ? Math.max(timerMsMin, delayMs / this.#rate) : 0;
     const event = this.#world.at(this.#aheadMs + waitMs, fire, this);
     event.isTimer = true;

@@ -68,9 +68,9 @@ export interface SimClusterOptions {
   ground?: SimInfrastructure;
   /** The first three bytes of the nodes' addresses; default: 10.0.0. */
   subnet?: string;
-  /** The kinds that a cluster gets with a federation; default: none. */
+  /** The resource kinds that a cluster gets when it joins a federation; none by default. */
   federationKinds?: readonly KubeObject[];
-  /** Settles every promise that can settle (test/support/virtual.ts). */
+  /** Runs pending promise callbacks until none is left (test/support/virtual.ts). */
   settle: () => Promise<void>;
   mutations?: readonly ReplicaMutation[];
   replica?: Partial<ReplicaSettings>;
@@ -174,7 +174,9 @@ class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
   #admin: AdminFile | undefined;
   #events = 0;
   #stepMs = 0;
-  /** False between events, so that calls from checkers and tests are not charged to a node. */
+  /**
+   * True while a simulated event runs. Calls from checkers and tests between events then cost a node no virtual time.
+   */
   #isInEvent = false;
 
   constructor(options: SimClusterOptions) {

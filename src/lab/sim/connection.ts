@@ -20,7 +20,8 @@ const bytesPerMs = 125_000;
 const kernelBytes = 256 * 1024;
 
 /**
- * Opens a connection and returns its end at `from`. `stalled` collects the pipes whose items wait for a cut to heal.
+ * Opens a simulated connection and returns the socket of host `from`. `stalled` collects the pipes whose data waits for
+ * a partition to heal.
  */
 function connectHosts(
   fabric: NetworkFabric,
@@ -146,8 +147,8 @@ class Pipe {
     if (forMs === undefined) return;
     const { world } = this.#fabric;
     this.#timeout ??= world.after(forMs, () => {
-      // A host that restarted after a power cut does not know this connection. Otherwise the sender's timeout closes
-      // it.
+      // The connection is dropped, because a host that restarted after a power cut no longer has it. Otherwise the
+      // sender's timeout closes it.
       this.drop();
       this.#reset();
     });
@@ -271,7 +272,10 @@ export type FabricAcceptResult = { answer: unknown } | { refused: Fault };
 export interface FabricListener {
   readonly place: FabricHost;
   readonly port: number;
-  /** Checks a caller by its hello. An answer opens the connection, a refusal closes it. */
+  /**
+   * Accepts or rejects a caller based on its hello message. Returning an answer opens the connection; returning a
+   * refusal closes it.
+   */
   accept: (end: FabricSocket, hello: unknown) => FabricAcceptResult | { later: Promise<FabricAcceptResult> };
   close(): void;
 }

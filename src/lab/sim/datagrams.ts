@@ -33,7 +33,7 @@ export interface SimDatagrams extends Datagrams {
   crash(): void;
 }
 
-/** `address` is the sender's address. */
+/** Creates a simulated machine's Datagrams port. `address` is the source address of its datagrams. */
 export function createSimDatagrams(
   net: SimDatagramNet,
   { clock, address }: { clock: Clock; address: string },

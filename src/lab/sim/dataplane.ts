@@ -19,7 +19,7 @@ export interface SimDataplaneHost {
   announced: readonly string[];
   /** The reason why Pod connections fail on this host; undefined if they work. */
   failure?: string | undefined;
-  /** While set, this operation fails with this code. */
+  /** While set, the data plane operation named here fails with the given fault code. */
   refusal?: (typeof DATAPLANE_FAILURES)[number] | undefined;
 }
 

@@ -13,7 +13,7 @@ import type { SimWorld } from './clock.ts';
 import type { SimViolation } from './history.ts';
 import type { Prng } from './random.ts';
 
-/** Runs promises for worlds that are synchronous between two events. */
+/** The host functions that settle promises, for simulated worlds that are synchronous between two events. */
 export interface SimHost {
   /** Settles every promise that can settle now. */
   settle(): void;
@@ -35,7 +35,7 @@ const OVER = new Error('the run is over');
 export abstract class SimRunner<Turn extends boolean | Promise<boolean> = boolean> {
   abstract readonly world: SimWorld;
   readonly violations: SimViolation[] = [];
-  /** True if the timers of `until` are not cancelled, because recorded cases count them among their events. */
+  /** If true, the timers of `until` are not cancelled, because saved simulator runs count them among their events. */
   protected readonly keepsTimers: boolean = false;
   /** The number of events that have run at the current instant. */
   #turnsNow = 0;
@@ -305,16 +305,16 @@ export function drawWeightedKind<Kind extends string>(
 }
 
 export interface ShrinkStrategy<Case, Fault> {
-  /** Runs a smaller case. Returns the case as it actually ran if it fails in the same way. */
+  /** Replays a reduced run. Returns the run as it actually happened, if it fails in the same way. */
   fails: (smaller: Case) => Promise<Case | undefined>;
   faultsOf: (of: Case) => readonly Fault[];
   withFaults: (of: Case, faults: Fault[]) => Case;
-  /** Each function simplifies one aspect of a case, or returns undefined if that aspect is already simple. */
+  /** Each function simplifies one aspect of a failing run, or returns undefined if that aspect is already simple. */
   simpler: readonly ((of: Case) => Case | undefined)[];
 }
 
 /**
- * Finds the smallest case that still fails in the same way. It removes faults by delta debugging (Zeller and
+ * Finds the smallest simulator run that still fails in the same way. It removes faults by delta debugging (Zeller and
  * Hildebrandt 2002), first in halves and finally one by one, then simplifies everything else, and repeats until nothing
  * helps. Returns undefined if the original failure cannot be reproduced.
  */

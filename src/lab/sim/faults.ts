@@ -159,7 +159,8 @@ export class ClusterFaultInjector {
     if (kind === undefined || victim === undefined) return undefined;
     const drawn = { atMs, kind, lastsMs: 100 + this.#prng.below(lastsMs) };
     const others = this.#cluster.nodes.filter((node) => node !== victim);
-    // This is drawn for every kind, even where it is unused, so that existing seeds give the same runs.
+    // A second node is drawn for every kind of fault, even where it is unused, so that existing seeds give the same
+    // runs.
     const other = others[this.#prng.below(Math.max(1, others.length))];
     const more = kind === 'cut' && other !== undefined ? [other.name] : kind === 'cut-client' ? this.#clients() : [];
     return { ...drawn, nodes: [victim.name, ...more], amount: this.#amount(kind, victim) };
@@ -284,7 +285,7 @@ function connectionFaults(
   const prng = cluster.prng.fork('connection-faults');
   const kinds = kindsOfAll.filter(() => prng.chance(kindChance));
   return new FaultScheduler(world, {
-    // Some seeds have none of these kinds.
+    // Some seeds enable no connection faults at all.
     waitMs: () => (kinds.length === 0 ? Infinity : 1 + prng.below(everyMs[profile])),
     draw(atMs) {
       const up = nodes.filter(({ process }) => process?.stage === 'running');

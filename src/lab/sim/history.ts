@@ -192,7 +192,8 @@ function checkReads({ writes, reads }: ClientHistory): SimViolation[] {
   ];
   const byKey = Map.groupBy(known, (fact) => fact.key);
   for (const [key, facts] of byKey) {
-    // Running maximum by completion time, so that each read is one binary search.
+    // The operations are sorted by completion time with a running maximum, so that checking each read takes one binary
+    // search.
     const sorted = facts.toSorted((a, b) => a.at - b.at);
     let max = 0;
     byKey.set(

@@ -201,7 +201,7 @@ class HttpAt implements SimHttpClient {
           },
           onEnd: (fault) => {
             ended = { fault };
-            reject(fault ?? broken(options.url, 'no answer')); // This has no effect once the response headers have arrived.
+            reject(fault ?? broken(options.url, 'no answer')); // This rejection has no effect once the response headers have arrived.
             wake();
           },
         },

@@ -24,10 +24,10 @@ export type LinearizabilityResult<I> =
   | { linearizable: true }
   /** `after` is the longest valid order found; `stuck` is the operation whose result fits nowhere after it. */
   | { linearizable: false; stuck: HistoryOperation<I>; after: HistoryOperation<I>[] }
-  /** The search was given up, and the result is unknown. */
+  /** The linearizability search hit its step limit, so the result is unknown. */
   | { linearizable: undefined };
 
-/** The step limit of the search, so that it also ends for intractable histories. */
+/** The step limit of the linearizability search, so that it also ends for intractable histories. */
 const stepsMax = 2_000_000;
 
 /** The beginning or end of an operation, in a list from which the search removes entries and restores them. */
@@ -35,7 +35,7 @@ interface Entry<I> {
   operation: HistoryOperation<I>;
   /** The index of the operation. */
   id: number;
-  /** For a beginning: the end of the operation, if it has one. */
+  /** On an operation's invocation entry, the matching completion entry, if there is one. */
   end: Entry<I> | undefined;
   isEnd: boolean;
   previous: Entry<I> | undefined;
@@ -102,7 +102,7 @@ function listOf<I>(operations: readonly HistoryOperation<I>[]): Entry<I> {
   return head;
 }
 
-/** Returns true if the search meets this set of operations with this state for the first time. */
+/** Returns true if the linearizability search has not yet visited this set of operations with this state. */
 function isNew(tried: Set<string>, done: Uint32Array, id: number, state: string): boolean {
   flip(done, id);
   const key = `${done.join()}|${state}`;

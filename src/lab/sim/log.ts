@@ -20,7 +20,7 @@ export interface SimLog extends Log {
 /** The maximum number of lines retained. The oldest are dropped first, so that a long run does not exhaust memory. */
 const linesMax = 10_000;
 
-/** `onLine` is called for every line at once, for checks. */
+/** Creates an in-memory log. `onLine` is called immediately for every line, so that checks can inspect it. */
 export function createSimLog(
   clock: Pick<Clock, 'monotonicMs'> & Partial<Pick<Clock, 'wallMs'>>,
   onLine?: (line: SimLogLine) => void,

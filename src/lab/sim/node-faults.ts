@@ -3,7 +3,9 @@ import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { SimCluster } from './cluster.ts';
 import type { SimNode } from './node.ts';
 
-/** Returns a function that ends the fault; undefined for other kinds of faults. */
+/**
+ * Begins a process or link fault on a node, and returns a function that ends it; undefined for other kinds of fault.
+ */
 export function beginNodeFault(cluster: SimCluster, kind: InjectedFaultKind, node: SimNode): (() => void) | undefined {
   const { name, process } = node;
   const others = cluster.nodes.filter((one) => one !== node).map((one) => one.name);

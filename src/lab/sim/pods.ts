@@ -17,7 +17,10 @@ const mergePatch = 'application/merge-patch+json';
 const scaleEveryMs = 800;
 const replicasMax = 6;
 const retryMs = 100;
-/** It outlasts the time between two changes, so that Pods are also deleted before their program has started. */
+/**
+ * An init container that runs longer than the time between two scaling changes, so that some Pods are deleted before
+ * their main container has started.
+ */
 const initContainer = { name: 'prepare', image: 'kontiki/prepare' };
 const initMs = 1.5 * scaleEveryMs;
 

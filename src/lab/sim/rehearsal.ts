@@ -320,7 +320,8 @@ async function followPods(of: {
     result.workloads = [...new Set([...state.ready.keys(), ...found.keys()])].toSorted().map((name) => {
       const now = found.get(name) ?? [];
       const before = state.ready.get(name) ?? 0;
-      // There may have been more machines than the rehearsal has.
+      // A DaemonSet's expected Pod count is capped, because the real cluster may have had more nodes than the
+      // rehearsal.
       const wanted = name.startsWith('DaemonSet ') ? Math.min(before, NODES) : before;
       const nodes = [...new Set(now.map(({ spec }) => spec?.nodeName ?? ''))].toSorted();
       return { name, before: wanted, now: now.length, nodes };

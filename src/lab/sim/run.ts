@@ -55,7 +55,9 @@ const faultsMaxMs = 300_000;
 const recoveryMs = 30_000;
 /** Late nodes ask to join within this time. */
 const lateMaxMs = 3000;
-/** Longer than the longest back-off of a container that was killed again and again (Kubernetes: 300 s). */
+/**
+ * The time allowed for Pods to recover. It exceeds the longest restart back-off of a container (300 s in Kubernetes).
+ */
 const podsRecoveryMs = 330_000;
 /**
  * The most bytes that may be buffered on one connection. A peer link is closed when more than 64 MiB is buffered, and

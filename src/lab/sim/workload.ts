@@ -34,7 +34,7 @@ export interface ClusterWorkload {
   isIdle(): boolean;
   /** Makes a final write, retried until it is acknowledged, which gives every watch a last event to reach. */
   mark(): void;
-  /** Returns true if every watcher has reached the mark's revision. */
+  /** Returns true if every watcher has reached the revision of the final write made by `mark`. */
   isMarked(): boolean;
   close(): void;
   /** Describes which clients wait for what, for a failure's message. */
@@ -62,7 +62,7 @@ class Clients implements ClusterWorkload {
     this.#options = options;
   }
 
-  /** Read after every event, so it must be cheap. */
+  /** The number of acknowledged writes. It is read after every event, so it must be cheap. */
   get acknowledged(): number {
     return this.#acknowledged;
   }

@@ -37,7 +37,7 @@ export interface GpuPod extends PolicyPod {
   readonly gpus: GpuRequest;
 }
 
-/** A policy for workloads can also say which GPU of the node a Pod shares. */
+/** A scheduling policy for workload experiments, which can also choose the GPU that a Pod shares on its node. */
 export interface WorkloadPolicy extends SchedulingPolicy {
   /** Called before the first Pod. */
   begin?: (workload: {
@@ -48,7 +48,7 @@ export interface WorkloadPolicy extends SchedulingPolicy {
   gpu?: (pod: GpuPod, node: GpuNode) => number;
 }
 
-/** The number of Pod shapes that the search caches. A workload has a few hundred. */
+/** The number of distinct Pod shapes that the scheduler's node search caches. A workload has a few hundred. */
 const KINDS_MAX = 1000;
 const MODEL_LABEL = 'gpu-model';
 

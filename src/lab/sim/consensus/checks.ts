@@ -36,7 +36,7 @@ export class RaftGroupChecks {
   readonly #seen = new Map<NodeId, Seen>();
   /** The leader of each term that had one. */
   readonly leaders = new Map<number, NodeId>();
-  /** The hash of the state at each applied index, from the node that applied it first. */
+  /** The state hash at each applied index, as computed by the first node that applied that index. */
   readonly #hashes = new Map<number, { hash: number; by: NodeId }>();
   /** The term of each committed entry. */
   readonly #committed = new Map<number, number>();
@@ -61,7 +61,7 @@ export class RaftGroupChecks {
     return this.#commitMax;
   }
 
-  /** `elected` is called for the first leader of each term. */
+  /** Creates the invariant checker of a Raft group. `elected` is called for the first leader of each term. */
   constructor(group: RaftGroupState, elected: (leader: Raft) => void) {
     this.#group = group;
     this.#elected = elected;
@@ -172,9 +172,9 @@ export class RaftGroupChecks {
   }
 
   /**
-   * Returns true if the node is excused for missing an entry that it acknowledged. There are two cases: the node knows
-   * of damage up to that entry, or its disk lost the last write and the node is in doubt up to that entry. Neither
-   * excuses a lost term or vote.
+   * Returns true if a node is allowed to lack an entry that it acknowledged. That is so if the node has detected disk
+   * damage up to that entry, or if its disk lost the last write and the node has marked entries up to there as possibly
+   * lost. A lost term or vote is never allowed.
    */
   #knowsOfLoss({ id, impaired, lostTo, doubt }: Raft, { index, term }: Promised): boolean {
     if (impaired && index <= lostTo.index) return true;
@@ -188,8 +188,8 @@ export class RaftGroupChecks {
   }
 
   /**
-   * Forgets the promises of a node whose disk has lost them undetectably, while a majority of other nodes still holds
-   * them all (fake-syncs.ts).
+   * Clears the recorded acknowledgements and votes of a node whose disk has lost them undetectably, while a majority of
+   * other nodes still holds them all (fake-syncs.ts).
    */
   forgive(id: NodeId): void {
     this.#promised.delete(id);
@@ -342,5 +342,5 @@ function fingerprint(bytes: Uint8Array): number {
   return (a >>> 0) * 2 ** 21 + (b & 0x1fffff);
 }
 
-/** The number of promises that are remembered for each node. */
+/** The number of acknowledgements that are remembered for each node. */
 const promisedMax = 200;

@@ -59,7 +59,7 @@ export class RaftGroupClient {
     world.after(restMs + 1 + this.prng.below(thinkMs * 2), next);
   }
 
-  /** Proposes a transaction. `answer` is called once, at the latest when the client gives up. */
+  /** Proposes a transaction. `answer` is called once, at the latest when the client times out. */
   propose(transaction: Transaction, answer: (answer: GroupRequestResult<TransactionResult>) => void): void {
     const { counts } = this.world;
     this.#ask(

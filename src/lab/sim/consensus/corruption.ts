@@ -31,7 +31,7 @@ export class CorruptionFaults {
   readonly #delayedUntilMs = new Map<NodeId, number>();
   #writes = 0;
 
-  /** `isRunning` returns true while new faults may still begin. */
+  /** Creates the injector of corruption faults. `isRunning` returns true while new faults may still begin. */
   constructor(group: SimGroup, ways: GroupNetworkFaults, isRunning: () => boolean) {
     this.#group = group;
     this.#ways = ways;
@@ -59,10 +59,11 @@ export class CorruptionFaults {
     const sinceMs = group.world.nowMs();
     group.world.after(quietMs, () => {
       heal();
-      // No new fault may begin while all others are being ended.
+      // No new fault may begin once the run has started healing all faults.
       if (!this.#isRunning()) return;
-      // The node may have crashed meanwhile, leaving a batch whose sync is not recorded. Or it may still be reading its
-      // disk after earlier damage, which only its marker files show, and those must not be corrupted too.
+      // The disk is not corrupted if the node has crashed meanwhile, which may leave a batch whose sync is not
+      // recorded. Nor is it while the node is still reading its disk after earlier damage, which only its marker files
+      // record.
       if (life === undefined || node?.process?.replica === undefined || node.incarnations !== life) return;
       group.crash(victim, (amount >> 5) % 2 === 0 ? 'power' : 'process');
       const wasDelayed = (this.#delayedUntilMs.get(victim) ?? 0) > sinceMs;
@@ -101,7 +102,7 @@ export class CorruptionFaults {
     });
   }
 
-  /** Writes a value, so that there is something new to compare. */
+  /** Writes a value, so that the replicas' state comparison has something new to compare. */
   write(): void {
     const replica = this.#group.leader()?.process.replica;
     this.#writes += 1;

@@ -18,7 +18,7 @@ export class FakeSyncFaults {
     this.#group = group;
   }
 
-  /** Returns a function that ends the fault. */
+  /** Makes the victim's disk acknowledge syncs without performing them. Returns a function that ends the fault. */
   begin(victim: NodeId): () => void {
     const { lying, nodes } = this.#group;
     const process = nodes.get(victim)?.process;
@@ -55,7 +55,7 @@ export class FakeSyncFaults {
     group.world.after(restartMs, () => group.start(victim));
   }
 
-  /** Returns true if a majority of voters, excluding this node, has everything that this node has promised. */
+  /** Returns true if a majority of voters, excluding this node, holds this node's whole log, term and vote. */
   #isCovered({ id, process, raft }: GroupNode): boolean {
     if (process?.replica === undefined || raft === undefined) return false;
     const group = this.#group;

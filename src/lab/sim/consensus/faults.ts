@@ -33,14 +33,17 @@ export class GroupFaultInjector {
   /** The nodes whose faults have been healed while the faults of the other nodes continue. */
   healed: readonly NodeId[] | undefined;
 
-  /** If `script` is given, its faults are injected at their recorded times and none are drawn. */
+  /**
+   * Creates the fault injector of a Raft group. If `script` is given, its faults are injected at their recorded times
+   * and none are drawn at random.
+   */
   constructor(group: SimGroup, script?: readonly FaultRecord[]) {
     this.#group = group;
     const drawn = new GroupFaultGenerator(group);
     this.#faults = new FaultScheduler(group.world, {
       waitMs: () => drawn.waitMs(),
       draw: (atMs) => drawn.draw(atMs),
-      // A shrunk script may name nodes that never joined.
+      // A fault list that the shrinker has reduced may name nodes that never joined.
       isPossible: ({ kind, nodes }) => kind === 'join' || nodes.every((id) => group.nodes.has(id)),
       begin: (fault) => this.#begin(fault),
     });
@@ -70,7 +73,10 @@ export class GroupFaultInjector {
     this.#faults.stop('staying');
   }
 
-  /** Ends all faults of these nodes and of the links between them, or only of the links to `hub`. Other faults stay. */
+  /**
+   * Ends all faults of the nodes in `core` and of the links between them, or only of their links to `hub`. All other
+   * faults continue.
+   */
   healCore(core: readonly NodeId[], hub?: NodeId): void {
     this.stop();
     this.healed = core;
@@ -82,8 +88,8 @@ export class GroupFaultInjector {
     for (const from of core)
       for (const to of core) while (isMended(from, to) && network.isCut(from, to)) network.heal(from, to);
     for (const id of core) this.#mend(id);
-    // A leader outside the healed core whose clock is frozen never notices that its disk is failing, and the core would
-    // follow it forever.
+    // Disk faults are ended outside the healed quorum too: a leader there whose clock is frozen never notices that its
+    // disk is failing, and the quorum would follow it forever.
     for (const { process } of this.#group.running()) if (isDiskUnwritable(process)) process.clock.thaw();
   }
 
@@ -223,7 +229,7 @@ const promoteDeadlineMs = 3000;
 /** How long a removed node keeps running before it is shut down permanently. */
 const removedLivesMs = 2000;
 
-/** Changes of members, leader and addresses while other faults happen. */
+/** Changes the members, leader and addresses of the Raft group while other faults happen. */
 class MemberFaults {
   readonly #group: SimGroup;
 
@@ -240,7 +246,7 @@ class MemberFaults {
     const { world } = group;
     const replica = group.leader()?.process.replica;
     const requestChange = (begin: () => Promise<unknown>): void => {
-      // The request was rejected or got no response. An operator would check the members again.
+      // A rejected or unanswered request is ignored; an operator would just check the members again.
       begin().catch(() => undefined);
     };
     if (kind === 'join' && !group.nodes.has(victim)) {
@@ -343,7 +349,7 @@ class LostWrites {
   }
 }
 
-/** Updates the fault names in a recorded case to the current names. */
+/** Updates the fault names in a saved simulator run to the current names. */
 export function withCurrentFaultNames<T extends { faults?: FaultRecord[]; knobs: { weights: object } }>(found: T): T {
   const { faults, knobs } = found;
   const weights = Object.fromEntries(

@@ -35,7 +35,7 @@ import { SimPeerNetwork } from './network.ts';
 /** The delay before a process that exited by itself is restarted, as a supervisor would restart it. */
 const restartMs = 300;
 const linesShown = 12;
-/** The number of events between two tests of a power cut. */
+/** The number of simulated events between two power-cut checks. */
 const stepsToCut = 2048;
 const suspectsMax = 3;
 const snapshotsToCut = 4;
@@ -59,7 +59,7 @@ export interface SimGroupOptions {
    * checked.
    */
   core?: CoreMaker | undefined;
-  /** False leaves out the tests of power cuts, which take most of a run's time. */
+  /** If false, the power-cut checks are skipped. They take most of a run's time. */
   powerCuts?: boolean;
   /** The world that several groups share; by default a group has one of its own. */
   world?: SimWorld;
@@ -81,7 +81,7 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
   readonly #mark = (name: string): void => void this.marks.set(name, (this.marks.get(name) ?? 0) + 1);
   /** The number of processes that were killed or lost their power. */
   crashes = 0;
-  /** The number of saved and installed snapshots, and of logs with a torn end. */
+  /** The counts of snapshots saved, snapshots installed, and logs found with a torn end. */
   readonly told = { saved: 0, installed: 0, torn: 0 };
   /** The nodes whose disk currently acknowledges syncs without performing them. */
   readonly lying = new Set<NodeId>();
@@ -325,8 +325,8 @@ export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
     const node = this.nodes.get(id);
     const process = node?.process;
     if (!node || !process) return;
-    // A disk that fakes its syncs loses power only when no promise depends on it alone (fake-syncs.ts), so kill only
-    // the process here.
+    // A node whose disk fakes its syncs may lose power only when other nodes hold all its data (fake-syncs.ts), so only
+    // its process is killed here.
     if (this.lying.has(id)) kind = 'process';
     this.trace.text(`crash ${id} ${kind}`);
     process.dead = true;
@@ -443,7 +443,10 @@ interface PowerCutOptions {
 /** The event limit for opening the copied disk. A log that needs more events to open is considered hung. */
 const openingStepsMax = 20_000;
 
-/** `cut` is the number of the test in this run, and gives each test its own random stream. */
+/**
+ * Checks what a power cut would leave on a node's disk. `cut` is the number of this check in the run, and gives each
+ * check its own random stream.
+ */
 function tryPowerCut(group: RaftGroupState, node: RunningGroupNode, cut: number, options: PowerCutOptions): void {
   const { id } = node;
   const { knobs } = group;

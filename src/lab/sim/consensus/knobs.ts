@@ -30,8 +30,8 @@ export interface ConsensusKnobs {
    */
   rotten: NodeId | undefined;
   /**
-   * The only node whose disk may acknowledge syncs without performing them, so that a majority without it has
-   * everything that it promised. If it is set, the voters do not change.
+   * The only node whose disk may acknowledge syncs without performing them, so that the other nodes still form a
+   * majority with all its acknowledged data. If it is set, the voters do not change.
    */
   liar: NodeId | undefined;
   /**
@@ -126,7 +126,7 @@ const hostileOnly: readonly InjectedFaultKind[] = [
   'flapping',
   'old-program',
 ];
-/** Newer kinds of faults, which have probabilities of their own. */
+/** The kinds of fault that were added later, whose probabilities are drawn separately. */
 const drawnApart: readonly InjectedFaultKind[] = [
   'rot-memory',
   'misdirected',
@@ -139,8 +139,8 @@ const drawnApart: readonly InjectedFaultKind[] = [
   'stop',
 ];
 /**
- * How long a node with a torn last write waits for a missing voter. It is far below the time within which a healed core
- * must make progress.
+ * How long a node with a torn last write waits for a missing voter. It is far below the time within which a healed
+ * quorum must make progress.
  */
 const shortDoubtMs = 2000;
 const longDoubtMs = 3_600_000;
@@ -160,7 +160,7 @@ interface Streams {
   load: Prng;
 }
 
-/** Which parts of the world are broken in this run. */
+/** The components that are faulty in this simulator run. */
 interface Flaws {
   profile: FaultProfile;
   /** True if one node's disk gets corrupted. */
@@ -200,8 +200,8 @@ export function drawConsensusKnobs({ seed, profile, nodes, safetyMs }: Consensus
   const found = drawFlaws(streams, { seed, profile, voters }, weights);
   const { rots, forgets, lies, errs, losesWrites } = found;
   const workMs = profile !== 'calm' && load.chance(0.08) ? worksMs[load.below(worksMs.length)] : undefined;
-  // On overloaded nodes a snapshot takes a second. More than this small limit would be written meanwhile, so a member
-  // would never catch up.
+  // The small lag limit is not used with overloaded nodes, where a snapshot takes a second. More than the limit would
+  // be written meanwhile, so a member would never catch up.
   const laggingBytes = load.chance(0.15) && workMs === undefined ? smallLaggingBytes : undefined;
   const sessionIdleMs = load.chance(0.15) ? shortIdleMs : undefined;
   // Leases rely on running clocks, so they make no promise for a process whose clock is frozen.
@@ -264,7 +264,8 @@ function drawFlaws(
     weights['lying-sync'] = 6;
   }
   if (rots && disks.chance(0.5)) weights['misdirected'] = 4;
-  // With two voters nothing shows which of two different states is right until the value is written again.
+  // With only two voters, there is no way to tell which of two different states is right until the value is written
+  // again.
   const errs = isHostile && voters === 2 && states.chance(0.8);
   if (errs) {
     without('remove', 'remove-while-down', 'set-voters', 'set-version', 'old-program');

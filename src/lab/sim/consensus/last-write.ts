@@ -36,7 +36,7 @@ function lastBatch(file: SimInode): Batch | undefined {
   let last: Batch | undefined;
   let epoch = 0;
   for (let at = simSectorBytes; at + simSectorBytes <= bytes.length;) {
-    // Reads the batches from the front, because the length of each follows from its records.
+    // The batches are read from the start of the log, because each batch's length is known only from its records.
     let record = at;
     const first = { type: bytes[at + 4], kind: bytes[at + recordHeadBytes + 16], term: numberAt(at + recordHeadBytes) };
     const its = numberAt(at + 8);

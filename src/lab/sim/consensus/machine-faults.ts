@@ -24,7 +24,7 @@ export class MachineFaults {
     this.#lies = new FakeSyncFaults(group);
   }
 
-  /** Returns a function that ends the fault; undefined for other kinds of faults. */
+  /** Begins a fault inside one machine, and returns a function that ends it; undefined for other kinds of fault. */
   begin(kind: InjectedFaultKind, victim: NodeId, amount: number): (() => void) | undefined {
     const group = this.#group;
     const process = group.nodes.get(victim)?.process;

@@ -16,7 +16,7 @@ export class GroupNetworkFaults {
     this.#group = group;
   }
 
-  /** Returns a function that ends the fault; undefined for other kinds of faults. */
+  /** Begins a network fault, and returns a function that ends it; undefined for other kinds of fault. */
   begin({ kind, nodes, amount, lastsMs }: FaultRecord): (() => void) | undefined {
     const { network, nodes: all } = this.#group;
     const [victim = '', ...others] = nodes;

@@ -33,8 +33,8 @@ export interface PeerNetworkQuality {
   lateRequestChance?: number;
   /**
    * The probability that a link breaks while a request is in flight. If it is set, any link that closes fails its
-   * pending requests with WIRE_LOST, as the real wire does. If it is absent, they time out, as in cases saved by
-   * earlier releases.
+   * pending requests with WIRE_LOST, as the real wire does. If it is absent, they time out, as in simulator runs saved
+   * by earlier releases.
    */
   breakChance?: number;
   /** The probability that the wire rejects a request or a stream because too many are in flight. */
@@ -98,7 +98,7 @@ interface NetworkNode {
 
 export class SimPeerNetwork {
   quality = calmPeerNetworkQuality;
-  /** Replaces the delays and losses of `quality`. */
+  /** Link conditions that, if set, replace the delays and losses of `quality`. */
   conditions: PeerLinkConditions | undefined;
   /** Called for each sent message, with its arrival or loss. */
   witness: ((passage: TimedPeerMessage) => void) | undefined;
@@ -145,12 +145,12 @@ export class SimPeerNetwork {
     const place = this.place(id);
     const peers = new PlainPeers(this, place, clock);
     place.peers = peers;
-    // The restarted machine does not know the old links.
+    // The restarted machine has lost its old links.
     for (const other of this.#places.values()) if (other !== place) this.#notify(other, id, 'the connection broke');
     return peers;
   }
 
-  /** Removes the process of this node. After `power` its peers are not notified. */
+  /** Removes a node's process from the network. After a power cut (`power`), its peers are not notified. */
   leave(id: NodeId, kind: 'power' | 'process'): void {
     const place = this.place(id);
     const { peers } = place;
@@ -453,7 +453,7 @@ class PlainPeers implements Peers {
           );
         if (duplicateChance > 0 && network.prng.chance(duplicateChance))
           comeAgain(network.delayMs(from, there), () => handler);
-        // Another process may run on the node by then.
+        // By the time the late duplicate arrives, the node may be running a new process.
         if (lateRequestChance > 0 && network.latecomers.chance(lateRequestChance))
           comeAgain(network.latecomers.below(lateRequestMs), (peers) => peers.#requests.get(method));
       };

@@ -160,7 +160,7 @@ export class RaftGuaranteeChecks {
     };
   }
 
-  /** Checks that a damaged member considers entries committed only when an append confirms them. */
+  /** Checks that a member with a damaged disk considers entries committed only when an append confirms them. */
   #watchRepair(raft: Raft): void {
     const receive = raft.receive.bind(raft);
     raft.receive = (from: NodeId, message: RaftMessage) => {
@@ -174,8 +174,8 @@ export class RaftGuaranteeChecks {
   }
 
   /**
-   * Checks that a member that may vote for an equally long log does so (Raft §5.2, §5.4.1), and that with leases no member votes
-   * too early.
+   * Checks that a member grants its vote to an equally long log when it is free to (Raft §5.2, §5.4.1), and that with
+   * read leases no member votes too early.
    */
   #watchVotes(raft: Raft, clock: NodeClock): void {
     const { readMode, electionTimeoutTicks } = raft.config;
@@ -194,7 +194,7 @@ export class RaftGuaranteeChecks {
       const fits = message.type === 'vote' && log.isUpToDate(message.lastLogIndex, message.lastLogTerm);
       receive(from, message);
       // A lease begins before its heartbeat arrives, so a stall while the heartbeat is handled does not extend it. The
-      // `monotonicMs` call must stay, because saved cases stall at that clock read.
+      // `monotonicMs` call must stay, because saved simulator runs stall at that clock read.
       if ((message.type === 'append' || message.type === 'heartbeat') && message.term === raft.currentTerm)
         heardMs = Math.min(clock.monotonicMs(), clock.turnMs());
       if (message.type !== 'vote' || message.preVote) return;

@@ -30,8 +30,8 @@ export function findRaftRuleViolations(raft: Raft, before: PreviousRaftState | u
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, and its log ends at ${log.lastIndex}`);
   else if (configurationIndex >= log.firstIndex && log.entryAt(configurationIndex)?.type !== 'configuration')
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, which is none`);
-  // A candidate whose entries were replaced by a voter's begins a new term (docs/developers/raft-traps.md). The message
-  // that carries those entries may also announce a new term, in which the member campaigns immediately.
+  // A candidate whose entries were replaced by those of a voter begins a new term (docs/developers/raft-traps.md). The
+  // message that carries the entries may also announce a new term, in which the member campaigns immediately.
   const asks = role === 'preCandidate' && before?.role !== 'preCandidate' && log.lastTerm === before?.lastTerm;
   if (asks && currentTerm > before.term && currentTerm > toldTerm)
     found.push(`${id} raised its term from ${before.term} to ${currentTerm} only to ask whether it could win`);
@@ -158,7 +158,8 @@ export class VoteRuleChecks {
     const candidate = raftMessage.type === 'vote' && !raftMessage.preVote ? this.#raftOf(from) : undefined;
     if (raftMessage.type === 'vote' && candidate?.role === 'candidate' && candidate.currentTerm === raftMessage.term) {
       const { persistedIndex } = candidate.log;
-      // While the request waited for the disk, `missing` may have replaced its last entry. `persistedIndex` is about the new log.
+      // While the vote request waited for the disk, a `missing` message may have replaced the log's last entry.
+      // `persistedIndex` then refers to the new log.
       const { lastLogIndex, lastLogTerm } = raftMessage;
       if (persistedIndex < lastLogIndex && candidate.log.matches(lastLogIndex, lastLogTerm))
         return `${from} asks for votes in term ${raftMessage.term} with entries up to ${raftMessage.lastLogIndex}, and its disk has ${persistedIndex}`;
@@ -180,8 +181,8 @@ export class VoteRuleChecks {
     // On a slow network the sender may be in a newer term by now, with a different log than at the time of the
     // transfer.
     if (leader.currentTerm !== raftMessage.term) return undefined;
-    // The transfer was aborted before its message left, for example after a pause. Later entries were appended by a
-    // leader that is staying.
+    // The leadership transfer was aborted before its message was sent, for example after a pause. The leader then
+    // stayed in charge and appended the later entries.
     if (leader.role === 'leader' && leader.transferee === undefined) return undefined;
     const { lastIndex } = leader.log;
     // A damaged member does not campaign, and the leader cannot know of the damage before that member reports it.

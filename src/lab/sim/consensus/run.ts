@@ -20,7 +20,7 @@ import { mustRejoinGroup, SimGroup } from './group.ts';
 import { type ConsensusKnobs, drawConsensusKnobs } from './knobs.ts';
 import { createGroupWorkload, type GroupWorkload } from './workload.ts';
 
-/** The record of a run, which can be replayed completely or in part. */
+/** The description of a simulator run, from which it can be replayed completely or in part. */
 export interface ConsensusCase {
   seed: number;
   profile: FaultProfile;
@@ -29,8 +29,8 @@ export interface ConsensusCase {
   /** The faults to replay. If undefined, they are drawn from the seed during the run. */
   faults?: FaultRecord[];
   /**
-   * A custom protocol, as named on the command line and in experiments; undefined uses Kontiki's replicas. The caller
-   * loads it.
+   * A custom consensus protocol, as named on the command line and in experiments; undefined uses Kontiki's replicas.
+   * The caller loads it.
    */
   core?: ConsensusCoreChoice;
   /** The path of the module with the members' rules; undefined: the rules of this release. The caller loads the module. */
@@ -79,9 +79,9 @@ export interface ConsensusResult {
   faultsByKind: Partial<Record<InjectedFaultKind, number>>;
   marks: Record<string, number>;
   violations: SimViolation[];
-  /** A hash that is equal for two runs of one case. */
+  /** A hash of all events, which is the same each time a saved run is replayed. */
   traceHash: string;
-  /** The run as it happened, faults included. */
+  /** The run as it happened, including its faults, in a form that can be replayed. */
   played: ConsensusCase;
   /** Details for a run with violations. */
   details: string;
@@ -168,7 +168,7 @@ export async function runConsensus(
   };
 }
 
-/** Creates the group for a case. Custom code gets its time and its random numbers from the run. */
+/** Creates the Raft group for a simulator run. Custom code gets its time and its random numbers from the run. */
 export function createGroupForCase(
   { seed, knobs, mutations }: Pick<ConsensusCase, 'seed' | 'knobs' | 'mutations'>,
   host: SimHost,
@@ -195,7 +195,9 @@ async function describeRun(group: SimGroup, faults: GroupFaultInjector, workload
   await healAndCheckGroup(group, faults, workload);
 }
 
-/** The first phase of a scenario: waits until a leader is elected, then starts the clients and the faults. */
+/**
+ * The first phase of a consensus simulation: waits until a leader is elected, then starts the clients and the faults.
+ */
 export async function startGroupScenario(
   group: SimGroup,
   faults: GroupFaultInjector,
@@ -209,7 +211,10 @@ export async function startGroupScenario(
   faults.start();
 }
 
-/** The last phase of a scenario: ends the faults, first in a core of the group, and checks the client histories. */
+/**
+ * The last phase of a consensus simulation: ends the faults, first in a quorum of the group, and checks the client
+ * histories.
+ */
 export async function healAndCheckGroup(
   group: SimGroup,
   faults: GroupFaultInjector,
@@ -218,7 +223,7 @@ export async function healAndCheckGroup(
   faults.stop();
   group.boundEvents(true);
 
-  // Faults outside the core continue.
+  // Only a quorum of members, the `core`, is healed at first. Faults of the other members continue.
   const core = drawCore(group);
   if (core.length > 0) {
     faults.healCore(core, drawHub(group, core));
@@ -252,8 +257,8 @@ export async function healAndCheckGroup(
   // No client renews its leases any more.
   await group.demand('leases of clients that are gone have not run out', recoveryMs, () => noLeases(group));
   if (group.knobs.forgetful !== undefined) {
-    // The full states are compared about once a second while there are new writes, and a member with a different state
-    // gets it replaced.
+    // Small writes continue, because the full states are compared only while there are new writes, about once a second.
+    // A member whose state differs gets it replaced.
     faults.trickle();
     await group.pass(comparedMs);
     await group.demand('a state that differs was not refilled', recoveryMs, () =>
@@ -292,9 +297,10 @@ function drawCore(group: SimGroup): NodeId[] {
 }
 
 /**
- * With the rule `completes`, in half of the runs the core's members are linked only to one of them, the hub. A majority
- * that is connected through one member must make progress too, even if that member has missed entries. The hub must not
- * lack more entries than the others still have in their logs, because then only a leader could help it.
+ * Picks the hub, the only member to which the other healed members stay linked. This applies to half of the runs with
+ * the Raft rule `completes`. A majority that is connected through one member must make progress too, even if that
+ * member has missed entries. The hub must not lack more entries than the others still have in their logs, because then
+ * only a leader could help it.
  */
 function drawHub(group: SimGroup, core: readonly NodeId[]): NodeId | undefined {
   const { knobs } = group;
@@ -312,7 +318,10 @@ function drawHub(group: SimGroup, core: readonly NodeId[]): NodeId | undefined {
   return hubs.sort((a, b) => a.log.lastIndex - b.log.lastIndex)[0]?.id;
 }
 
-/** Returns a predicate that is true once the core has committed a new entry. The leader may be outside the core. */
+/**
+ * Returns a predicate that is true once the healed quorum (`core`) has committed a new entry. The leader may be outside
+ * that quorum.
+ */
 function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
   const wanted = group.checks.committed + 1;
   return () => {
@@ -321,8 +330,8 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
     const { raft } = leader.process.replica;
     const { voters } = raft.configuration;
     const { network } = group;
-    // A link from a leader outside the core may be cut forever, while the other members have no reason to abandon that
-    // leader. Also, disk damage may be discovered only now.
+    // Not every healed member must catch up: its link from a leader outside the healed quorum may stay cut, while the
+    // other members have no reason to replace that leader. Disk damage may also be discovered only now.
     const reached = core.filter(
       (id) =>
         voters.includes(id) &&
@@ -330,8 +339,8 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
         !network.isCut(id, leader.id) &&
         !mustRejoinGroup(group.nodes.get(id)?.fatals ?? []),
     );
-    // A leader whose state is corrupt cannot send a snapshot, and only a member outside the core could replace that
-    // state.
+    // A leader whose state is corrupt cannot send a snapshot, and only a member outside the healed quorum could replace
+    // that state.
     const lacksSnapshot = (id: NodeId): boolean =>
       (group.nodes.get(id)?.raft?.log.lastIndex ?? Infinity) < raft.log.firstIndex - 1;
     const isCorrupt =
@@ -339,7 +348,7 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
       alarmsOf(group, leader.id).some((alarm) => alarm.startsWith('STATE_DIVERGED'));
     if (isCorrupt && !hasQuorum(raft.configuration, (id) => reached.includes(id) && !lacksSnapshot(id))) return true;
     if (raft.commitIndex < wanted) return false;
-    // A leader outside the core whose clock is frozen still commits, but never resends a lost message.
+    // A leader outside the healed quorum whose clock is frozen still commits, but never resends a lost message.
     if (!core.includes(leader.id) && leader.process.clock.isFrozen) return true;
     return reached.every((id) => (group.nodes.get(id)?.process?.replica?.raft.commitIndex ?? 0) >= wanted);
   };
@@ -374,7 +383,7 @@ function alarmsOf(group: SimGroup, id: NodeId): string[] {
   return group.nodes.get(id)?.process?.replica?.members.status().alarms ?? [];
 }
 
-/** Checks that states from snapshots and from replayed logs are equal to the last byte. */
+/** Checks that states restored from snapshots and from replayed logs are byte-for-byte equal. */
 function compareDeeply(group: SimGroup): void {
   let first: { id: NodeId; hash: string } | undefined;
   for (const id of members(group)) {

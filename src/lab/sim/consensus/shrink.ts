@@ -1,6 +1,6 @@
 /**
- * Shrinks a failing case to the smallest case that still fails in the same way: fewer faults, clients, nodes and
- * network failures.
+ * Shrinks a failing simulator run to the smallest run that still fails in the same way: fewer faults, clients, nodes
+ * and network failures.
  */
 import { type FaultRecord, shrinkFailingCase } from '../engine.ts';
 import type { SimViolation } from '../history.ts';
@@ -23,7 +23,7 @@ export interface ShrunkConsensusCase {
   runs: number;
 }
 
-/** Returns the smallest failing case, or undefined if the recorded failure cannot be reproduced. */
+/** Returns the smallest run that still fails, or undefined if the recorded failure cannot be reproduced. */
 export async function shrinkConsensusCase({
   failed,
   run,
@@ -52,7 +52,7 @@ export async function shrinkConsensusCase({
           clients: clients.registers + clients.lists + clients.bank + clients.watchers + clients.locks,
           voters,
         });
-      // This run's faults exclude those that could not begin.
+      // The replayed run is returned, because its fault list omits the faults that could not begin.
       return again;
     },
     faultsOf: ({ faults = [] }) => faults,
@@ -101,6 +101,6 @@ export const consensusKnobSimplifiers: ((
     knobs.clocks.driftPpm > 0 || knobs.clocks.wallOffsetMs > 0
       ? { ...knobs, clocks: { wallOffsetMs: 0, driftPpm: 0 } }
       : undefined,
-  // Knobs for drawn faults have no effect on a list of faults.
+  // The weights for random faults are removed, because they have no effect when a fault list is replayed.
   (knobs) => (Object.keys(knobs.weights).length > 0 ? { ...knobs, weights: {} } : undefined),
 ];

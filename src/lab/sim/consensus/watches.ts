@@ -74,7 +74,7 @@ export class GroupWatchClient {
     let seen = this.throughRevision;
     const checkLiveness = (): void => {
       if (attempt !== this.#attempt) return;
-      // A client is not notified either that its node was removed and gets no new entries.
+      // A client is not notified when its node is removed from the group and stops getting new entries.
       const idle = seen === this.throughRevision && group.world.nowMs() - sinceMs > idleMs;
       seen = this.throughRevision;
       if (process.dead || idle) {
@@ -292,7 +292,7 @@ export class CommittedEventHistory {
   }
 
   #isInside(end: number): boolean {
-    // A transaction has at most `writesMax` writes.
+    // The search for the transaction's first revision is bounded, because a transaction has at most `writesMax` writes.
     for (let first = end; first > end - writesMax && first > 0; first -= 1)
       if ((this.#whole.get(first) ?? 0) > end) return true;
     return false;

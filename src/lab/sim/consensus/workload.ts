@@ -394,7 +394,7 @@ class Workload implements GroupWorkload {
   }
 }
 
-/** Without faults a node answers or gives up within this time. */
+/** The time within which a fault-free node either responds or times out. */
 const answerWithinMs = 6000;
 
 function listOf(text: string | undefined): string[] {

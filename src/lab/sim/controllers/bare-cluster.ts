@@ -47,7 +47,7 @@ export class BareCluster implements StageApiClient {
   readonly #clock: Clock;
   readonly #handle: (request: HttpRequest, response: HttpResponse) => void;
 
-  /** `entries`: the log of another cluster, which this one continues. */
+  /** Creates the cluster. If `entries` is given, the cluster continues from that log of another cluster. */
   constructor(ports: BareClusterPorts, entries?: readonly CommittedLogEntry[]) {
     const { clock, log } = ports;
     this.log = new CommittedLog(entries);

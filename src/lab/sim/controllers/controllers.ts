@@ -1,6 +1,6 @@
 /**
- * The simulator as the target of controller experiments: a bare cluster in virtual time, in which the controller under
- * test runs behind a gate and the other built-in controllers run without faults.
+ * The simulator as the target of controller experiments: a store and API server in virtual time. The requests of the
+ * controller under test pass through the fault injector, and the other built-in controllers run without faults.
  * Owns: the world of each run, and the controller instances in it.
  * Read next: src/lab/controllers/stage.ts (the interface), gated-client.ts, programs.ts, bare-cluster.ts.
  */
@@ -23,7 +23,9 @@ import { createGatedClient, sendUnbatchedWrite } from './gated-client.ts';
 import { BUILT_INS, type BuiltInOptions, builtIns, type Process, type Program } from './programs.ts';
 
 const HOUR_MS = 3_600_000;
-/** A write takes from 1 ms to this long, so that the order of writes differs between seeds. */
+/**
+ * The longest simulated delay of a write. Delays vary from 1 ms up, so that the order of writes differs between seeds.
+ */
 const TRAVEL_MS_MAX = 4;
 /** The time that an instance gets to fill its caches. */
 const START_MS = 50;

@@ -1,6 +1,6 @@
 /**
- * A `Client` whose requests and watch events pass through an experiment's gate. It is the simulator's equivalent of the
- * proxy used for real processes.
+ * A `Client` whose requests and watch events pass through an experiment's fault injector. It is the simulator's
+ * equivalent of the proxy used for real processes.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';

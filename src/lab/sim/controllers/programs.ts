@@ -22,9 +22,9 @@ export interface Process {
   clock: Clock;
   log: Log;
   random: Random;
-  /** `by` names the controller in findings. */
+  /** Creates an API client for a user. `by` names the controller in failure reports. */
   clientOf: (user: string, by?: string) => Client;
-  /** The gate for writes that do not go through a client; absent if the program is not under test. */
+  /** The fault-injection gate for writes that do not go through a client; absent if the program is not under test. */
   gate?: ControllerRequestGate;
   /** Makes this instance the leader, and returns its term. */
   lead: () => number;
@@ -75,7 +75,8 @@ export function ownController(start: ControllerModule, env: Readonly<Record<stri
     const client = clientOf('controller');
     const informer = <T extends KubeObject>(resource: ResourceRef, onChange?: ChangeHandler<T>): Informer<T> => {
       const started = createInformer<T>({ ...ports, client, resource });
-      // An informer only logs what a handler throws. Here it is an unhandled error, which the verdict shows.
+      // The handler is wrapped so that its exceptions become unhandled errors, which the verdict shows. An informer
+      // would only log them.
       if (onChange !== undefined) started.onChange((...change) => void (async () => onChange(...change))());
       started.start();
       return started;

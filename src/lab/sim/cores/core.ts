@@ -13,7 +13,7 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
  * undefined.
  */
 export interface Core {
-  /** Called at `wakeMs` or later. */
+  /** Advances the protocol's timers. Called at `wakeMs` or later. */
   tick(nowMs: number): void;
   /** Delivers a message from another member. Messages may be late, lost or out of order. */
   receive(from: NodeId, message: unknown): void;
@@ -42,7 +42,7 @@ export interface Work {
   write?: unknown;
   /** Messages to send once this write and all earlier writes are on disk. */
   send?: Letter[];
-  /** Messages to send immediately, because they promise nothing about durability. */
+  /** Messages to send immediately, because they do not depend on any write being durable. */
   sendNow?: Letter[];
   /** Newly decided commands, in order. A restarted process begins again with the very first command. */
   decided?: Uint8Array[];

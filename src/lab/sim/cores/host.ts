@@ -69,7 +69,7 @@ type Reading = PendingRequest<StoreView> & { id: number; slot: number | undefine
 export async function createCoreHost(options: CoreHostOptions): Promise<Replica> {
   const journal = await Journal.open(options);
   const host = new CoreHost(options, journal);
-  // Clients, faults and checks use only the parts of a replica that the host implements.
+  // The cast is safe, because clients, faults and checks use only the parts of a replica that the host implements.
   return host as unknown as Replica;
 }
 
@@ -96,7 +96,7 @@ class CoreHost {
   readonly #session: string;
   readonly #proposals = new Map<number, Proposal>();
   readonly #readings = new Map<number, Reading>();
-  /** The reads that this core confirms for other members, each with the requester and its id. */
+  /** The reads that this consensus core confirms for other members, each with the requesting member and its read id. */
   readonly #guests = new Map<number, { from: NodeId; id: number }>();
   #sequence = 0;
   #lastRead = 0;
@@ -284,7 +284,8 @@ class CoreHost {
     }
     for (const [id, reading] of [...this.#readings]) {
       if (reading.slot !== undefined || !isDue(reading)) continue;
-      // Each attempt gets its own id, because a response to the previous attempt says nothing about this one.
+      // Each attempt to read gets its own id, because a response to an earlier attempt does not confirm the new
+      // attempt.
       this.#readings.delete(id);
       this.#lastRead += 1;
       reading.id = this.#lastRead;
@@ -385,8 +386,8 @@ class Journal {
     const size = await journal.#file.size();
     const bytes = await journal.#file.read(0, size);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    // Records after a lost record belong to an earlier process, and have lower numbers than the record that overwrote
-    // the lost one.
+    // Any records that follow a lost record were written by an earlier process, and have lower numbers than the record
+    // that overwrote the lost record.
     for (let at = 0, last = 0; at + RECORD_BYTES <= bytes.length; at += RECORD_BYTES) {
       const number = view.getUint32(at);
       if (number <= last || number > records.length || view.getUint32(at + 4) !== ~number >>> 0) break;

@@ -98,8 +98,8 @@ class KontikiCore implements Core {
   }
 
   /**
-   * Returns the confirmed reads that can be answered. Each read waits until the entry at its read index has been handed
-   * over.
+   * Returns the confirmed reads that can be answered. Each read waits until the entry at its read index has been passed
+   * on as decided.
    */
   #confirmed(reads: RaftReady['reads'], handedIndex = 0): number[] {
     this.#reads.push(...reads);

@@ -87,7 +87,7 @@ export class SimFederation extends SynchronousSimRunner implements RaftGroupStat
   }
 
   suspect(): void {
-    // What a cluster retains after a power cut is checked in the cluster's own group.
+    // No power-cut check is needed here, because each cluster's own Raft group checks what survives a power cut.
   }
 
   /** All violations, also those inside clusters. */
@@ -203,7 +203,10 @@ class WideLinks {
   /** The processes of each cluster's member, the newest first. */
   readonly #processes = new Map<string, Process[]>();
 
-  /** `seen` receives the messages of all processes, labelled with the names of their clusters. */
+  /**
+   * Creates the links between simulated clusters. `seen` receives the messages of all processes, labelled with the
+   * names of their clusters.
+   */
   constructor(network: SimPeerNetwork, seen: Pick<SimPeerNetwork, 'observe' | 'arriving'>) {
     this.network = network;
     const named = (delivery: PeerMessageDelivery): PeerMessageDelivery => ({
@@ -211,8 +214,8 @@ class WideLinks {
       from: clusterOf(delivery.from),
       to: clusterOf(delivery.to),
     });
-    // The checks track only the newest process of a member. What an older process has received affects only its
-    // pre-votes, which promise nothing.
+    // The checks track only the newest process of a federation member. Messages to an older process affect only its
+    // pre-votes, which are not binding.
     network.observe = (delivery) => {
       if (!isPreVote(delivery) || this.#isNewest(delivery.from)) seen.observe?.(named(delivery));
     };

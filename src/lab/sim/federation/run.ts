@@ -31,7 +31,7 @@ export interface FederationRunResult {
   violations: SimViolation[];
   acknowledged: number;
   reads: number;
-  /** How often a cluster has opened its member. */
+  /** How many times a cluster has started its federation member. */
   opened: number;
   /** The number of federation terms that had a leader. */
   leaders: number;
@@ -118,7 +118,7 @@ class Clients {
     this.#rounds.stop();
   }
 
-  /** Acknowledged records that a cluster does not have. */
+  /** Returns the acknowledged records that are missing from some cluster. */
   missing(): string[] {
     return NAMES.flatMap((name) => {
       const view = this.#sim.federationOf(name)?.reader.local();
@@ -129,8 +129,8 @@ class Clients {
   }
 
   /**
-   * Sends a request through any process that believes it runs a member. A deposed member may reject it, but must not
-   * return wrong data.
+   * Sends a request through any process that believes it runs a federation member. A deposed member may reject it, but
+   * must not return wrong data.
    */
   #act(): void {
     const federations = [...this.#sim.federations()];

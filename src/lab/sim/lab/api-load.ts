@@ -15,7 +15,7 @@ import {
 
 const path = '/api/v1/namespaces/default/configmaps';
 const retryMs = 50;
-/** The time after which a client gives up on a request. */
+/** The time after which a client stops retrying a request. */
 const giveUpMs = 10_000;
 
 /** Access to the nodes, and the clock. */

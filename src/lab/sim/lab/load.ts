@@ -12,10 +12,13 @@ import { decodeTextValue, encodeTextValue } from '../consensus/clients.ts';
 import type { GroupProcess } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
 
-/** A gap without responses is recorded if it is longer than `LONG_MS` plus `LONG_TRIPS` one-way delays and syncs. */
+/**
+ * The base threshold for recording a period without responses. The full threshold adds `LONG_TRIPS` one-way delays and
+ * syncs.
+ */
 const LONG_MS = 50;
 const LONG_TRIPS = 10;
-/** The time after which a client gives up on a request. */
+/** The time after which a client stops retrying a request. */
 const giveUpMs = 10_000;
 const retryMs = 20;
 const noticeMs = 25;
@@ -146,7 +149,7 @@ export class GroupLoadGenerator {
       });
   }
 
-  /** Tries one member after another until one responds or the client gives up. */
+  /** Sends a request to one member after another until one responds or the client times out. */
   #ask<T>(
     first: number,
     {
@@ -202,7 +205,10 @@ export class GroupLoadGenerator {
 /** The fault codes that guarantee that nothing was proposed. */
 const REFUSALS = ['REPLICA_NO_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_NOT_READY', 'REPLICA_VERSION'];
 
-/** The settings of a replica, of whole nodes or of a federation (`tier`) that an experiment can change; in ms unless the name says otherwise. */
+/**
+ * The settings of a replica, of complete nodes or of a federation (`tier`) that an experiment can change; in ms unless
+ * the name says otherwise.
+ */
 export const LAB_SETTINGS = {
   tickMs: { min: 0.1, max: 1000 },
   heartbeatMs: { min: 0.5, max: 60_000 },
@@ -224,14 +230,14 @@ export const LAB_SETTINGS = {
 /** The maximum number of violations to show. */
 const WHY_MAX = 3;
 
-/** Has the form of `Violation` in src/lab/sim/history.ts. */
+/** A list of violations, each with the same shape as in src/lab/sim/history.ts. */
 type Found = readonly { kind: string; message: string }[];
 
 /** Returns how a run with these violations ended; undefined if there are none. */
 export function endingForViolations(violations: Found): RunEnding | undefined {
   const [first] = violations;
   if (first === undefined) return undefined;
-  // All other violations may follow from the broken rule.
+  // A broken user-defined rule takes precedence, because all other violations may follow from it.
   if (violations.some(({ kind }) => kind === 'rule')) return 'broken-rule';
   return first.kind === 'liveness' ? 'stuck' : 'unsafe';
 }

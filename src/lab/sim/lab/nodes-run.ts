@@ -33,7 +33,7 @@ const policyFile = 'policy.ts';
 const whyMax = 3;
 /** The time after the end of the run within which all nodes must reach the same state. */
 const levelMs = 60_000;
-/** The faults that the tier of nodes can cause. */
+/** The faults that can be injected in experiments with complete nodes. */
 export const NODE_FAULTS: readonly InjectedFaultKind[] = [
   'kill',
   'power',
@@ -45,7 +45,10 @@ export const NODE_FAULTS: readonly InjectedFaultKind[] = [
   'slow-disk',
 ];
 
-/** `policy` and `lifecycle` are the exports of the variant's modules, if it names any. Faults: LAB_LIFECYCLE. */
+/**
+ * Runs an experiment with complete simulated nodes. `policy` and `lifecycle` are the exports of the variant's modules,
+ * if it names any. Faults: LAB_LIFECYCLE.
+ */
 export async function runNodesExperiment(
   run: Run,
   policy: unknown,
@@ -54,7 +57,8 @@ export async function runNodesExperiment(
 ): Promise<Outcome> {
   const { world, variant, seed } = run;
   /**
-   * Failures of the variant's modules. After such a failure the run would measure something else, so it does not count.
+   * The failures of the variant's modules. After such a failure the run would measure something else, so it is excluded
+   * from the results.
    */
   const moduleFaults = new Set<string>();
   const onFault = (why: string): void => void moduleFaults.add(why);

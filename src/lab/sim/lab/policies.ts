@@ -30,7 +30,7 @@ export function createSimPolicies(run: <T>(act: () => T) => T = (act) => act()):
         async ask(question) {
           const own = (engine ??= module.createEngine(policy));
           if (hangs && question !== undefined) return await new Promise<never>(() => undefined);
-          // Values are copied, as between threads.
+          // The query and the response are copied, as they would be between threads.
           const answer = structuredClone(run(() => own.answer(structuredClone(question))));
           if (isStopped) throw new Error('it was stopped');
           return await Promise.resolve(answer);

@@ -73,7 +73,7 @@ export class RunTraceRecorder {
       const told = JSON.stringify(state) ?? '';
       if (this.#states.get(id) === told) continue;
       this.#states.set(id, told);
-      // States before the window are recorded too, because they give the members' states at the start of the window.
+      // States before the traced time window are recorded too, because they give the members' states at its start.
       this.#add({ type: 'state', atMs: this.#nowMs(), member: id, state }, true);
     }
   }
@@ -81,7 +81,7 @@ export class RunTraceRecorder {
   trace(title: string): RunTrace {
     const members = [...this.#group.nodes.keys()];
     const { fromMs } = this.#window;
-    // Before the window only the last state of each member counts.
+    // Before the traced time window, only the last state of each member is kept.
     const before = new Map<string, TraceStep>();
     for (const step of this.#steps)
       if (step.type === 'state' && step.atMs < fromMs) before.set(step.member, { ...step, atMs: fromMs });

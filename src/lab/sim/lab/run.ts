@@ -106,7 +106,7 @@ function resultsOf(played: {
   world: ExperimentWorld;
   load: GroupLoadGenerator;
   faults: LabFaultInjector;
-  /** The counts during the measured period. */
+  /** The numbers of elections, messages and bytes during the measured period. */
   counted: { elections: number; messages: number; bytes: number };
   gaps: [number, number][];
 }): Pick<Outcome, 'ending' | 'why' | 'values' | 'gaps' | 'samples'> {
@@ -145,7 +145,7 @@ function endingOf(group: SimGroup, isLeaderless: boolean): [RunEnding, string[]]
   return ['measured', []];
 }
 
-/** The parts of the gaps within the measured time. */
+/** Clips the leaderless periods to the measured period. */
 function gapsWithin(
   gaps: readonly { fromMs: number; toMs: number }[],
   { warmupMs, durationMs }: ExperimentWorld,

@@ -21,7 +21,7 @@ export const podHostsOfCluster = ({ world, nodes, checks, network }: SimCluster)
     nodes.length > 1 && nodes.every((other) => other.name === name || network.fabric.isCut(other.name, name)),
 });
 
-/** Counts running Pods. A Pod on an isolated node does not count, because nobody can reach it. */
+/** Counts running Pods. Pods on an isolated node are excluded, because nobody can reach them. */
 export class RunningPodMeter {
   readonly #hosts: PodHosts;
   readonly #wanted: number;

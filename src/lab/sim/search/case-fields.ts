@@ -1,6 +1,6 @@
 /**
- * Validates a saved case before it is replayed. A world ignores steps that it does not know, so a damaged case would
- * appear to pass.
+ * Validates a saved case (a simulator run stored for replay) before it is replayed. A simulated world ignores unknown
+ * steps, so a damaged file would appear to pass.
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { isNonNegativeInteger, isFlag, requireFields, invalidFieldError, type ValueCheck } from '#src/base/shape.ts';
@@ -13,7 +13,8 @@ export type CaseValidator = (value: unknown, place: string) => void;
 export type CaseFieldValidators = Readonly<Record<string, CaseValidator>>;
 
 /**
- * The validators for the cases of one world. The validator of a step may depend on the setup, which is validated first.
+ * The validators for the saved runs of one simulated world. The validator of a step may depend on the setup, which is
+ * validated first.
  */
 export interface SavedCaseSchema {
   setup: CaseValidator;

@@ -1,4 +1,4 @@
-/** The fields of a saved case, for each world. */
+/** The schemas of saved simulator runs, one for each simulated world. */
 import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
 import { DRILL_NAMES } from '../consensus/drills/drills.ts';

@@ -1,7 +1,7 @@
-/** Counts what a search has covered in one world. */
+/** Counts the states and branches that the simulator's search has covered in one simulated world. */
 import { fnv1aHashOfText } from '../random.ts';
 
-/** The maximum number of distinct situations that are counted. */
+/** The maximum number of distinct situations (state summaries) that the simulator's search counts. */
 export const COVERED_SITUATIONS_MAX = 4_000_000;
 
 export class SearchCoverage {

@@ -6,7 +6,9 @@ import type { SearchCoverage } from './coverage.ts';
 import { extendSearchPath, searchPathSteps, type SearchPath } from './path.ts';
 import type { CopyableSearchState, GuaranteeViolation } from './world.ts';
 
-/** The most states that fit into memory. Beyond this, the search reports that it is incomplete. */
+/**
+ * The maximum number of states that fit into memory. Beyond it, the exhaustive search reports that it is incomplete.
+ */
 const STATES_MAX = 3_000_000;
 const STATES_PER_LOOK = 256;
 

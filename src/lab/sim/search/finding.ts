@@ -1,4 +1,4 @@
-/** Replays a case, shrinks a finding, and describes it step by step. */
+/** Replays a saved simulator run, shrinks a run that violated a guarantee, and describes it step by step. */
 import { shrinkFailingCase } from '../engine.ts';
 import type { GuaranteeViolation, SearchCase, SearchFinding, SearchWorld } from './world.ts';
 
@@ -6,7 +6,7 @@ export interface CaseReplayResult<Step> {
   /** The steps that were possible, up to the one that broke a guarantee. */
   steps: Step[];
   broken: GuaranteeViolation | undefined;
-  /** One line of description for each of those steps, if descriptions were requested. */
+  /** One line of description for each step that was taken, if descriptions were requested. */
   story: string[];
   /** The number of steps that were not possible. */
   skipped: number;
@@ -37,8 +37,8 @@ export async function replaySearchCase<Setup, Step>(
 }
 
 /**
- * Shrinks a finding to the smallest case that breaks the same rule, as far as time allows. Returns undefined if the
- * finding cannot be reproduced.
+ * Shrinks a failing run to the smallest run that breaks the same rule, as far as time allows. Returns undefined if the
+ * failure cannot be reproduced.
  */
 export function shrinkSearchFinding<Setup, Step>(
   world: SearchWorld<Setup, Step>,
@@ -64,7 +64,7 @@ export function shrinkSearchFinding<Setup, Step>(
   });
 }
 
-/** The lines that describe a case: its setup, each step with its effect, and the verdict. */
+/** The lines that describe a simulator run: its setup, each step with its effect, and the verdict. */
 export async function describeSearchCase<Setup, Step>(
   world: SearchWorld<Setup, Step>,
   played: SearchCase<Setup, Step>,

@@ -9,9 +9,12 @@ import type { SearchCoverage } from './coverage.ts';
 import { extendSearchPath, searchPathLength, searchPathSteps, type SearchPath } from './path.ts';
 import type { SearchFinding, SearchSituation, SearchWorld } from './world.ts';
 
-/** The number of paths stored for one situation. They differ in details that the situation's summary omits. */
+/**
+ * The number of step sequences stored for reaching one situation. They differ in details that the situation's summary
+ * omits.
+ */
 const PATHS_MAX = 4;
-/** The tournament size: the next situation is the best of this many random picks. */
+/** The tournament size of the guided search: it continues from the best of this many randomly picked situations. */
 const TOURNAMENT = 30;
 
 /** How often the processor time is checked per setup. Reading it costs as much as several steps of a fast world. */
@@ -30,8 +33,8 @@ export interface GuidedSearchOptions {
 }
 
 /**
- * Searches one setup. Returns the first finding, not yet shrunk, or undefined when the setup's step budget or the time
- * runs out.
+ * Runs the simulator's guided search on one setup. Returns the first failing run, not yet shrunk, or undefined when the
+ * setup's step budget or the time runs out.
  */
 export async function runGuidedSearch<Setup, Step>(
   world: SearchWorld<Setup, Step>,
@@ -51,7 +54,8 @@ export async function runGuidedSearch<Setup, Step>(
     const run = await world.begin(setup, coverage.mark);
     try {
       for (const step of searchPathSteps(path)) {
-        // A world without promises is many times faster when nothing is awaited.
+        // The step is awaited only if it returns a promise, because a synchronous world is many times faster without
+        // `await`.
         const taking = run.take(step);
         if (taking instanceof Promise) await taking;
       }
@@ -80,8 +84,8 @@ class Archive<Step> {
   readonly #prng: Prng;
   readonly #coverage: SearchCoverage;
   /**
-   * The cells, grouped by score. A group is drawn first, because the few cells close to a violation would otherwise be
-   * lost among thousands.
+   * The stored situations (cells), grouped by score. A group is drawn first, because the few cells close to a violation
+   * would otherwise be lost among thousands.
    */
   readonly #classes: Cell<Step>[][] = [[{ paths: [undefined], worth: 1, tried: 0 }]];
   readonly #classOfWorth = new Map([[0, this.#classes[0]!]]);

@@ -51,8 +51,8 @@ export class InFlightMessages<Message> {
   }
 
   /**
-   * Takes the message that the step names. If it no longer exists because steps were removed, takes the newest message
-   * of that type on that link.
+   * Removes and returns the message that the step names. If it no longer exists because the run was shrunk, the newest
+   * message of that type on that link is used instead.
    */
   take({ on, from, type, id }: DeliverMessageStep): SearchEnvelope<Message> | undefined {
     const isAlike = (letter: SearchEnvelope): boolean =>
@@ -93,7 +93,10 @@ export class WalkNetworkConditions {
   /** The members that each sender can reach, keyed by sender. */
   readonly #links = new Map<NodeId, NodeId[]>();
 
-  /** `holdable` lists groups of message types, one of which is sometimes held back. */
+  /**
+   * Draws the network conditions for part of a random walk. `holdable` lists groups of message types, one of which is
+   * sometimes held back.
+   */
   constructor(ids: readonly NodeId[], prng: Prng, holdable: readonly (readonly string[])[]) {
     const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
     const majority = (ids.length >> 1) + 1;

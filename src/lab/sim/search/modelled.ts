@@ -104,7 +104,7 @@ export function createModelledWorld<Kind extends string, Sizes>(
   };
 }
 
-/** Returns the schema for saved cases of a model-based world. */
+/** Returns the schema for saved runs of a model-based world. */
 export const modelledCaseSchema = (weights: object, sizes: CaseFieldValidators): SavedCaseSchema => ({
   setup: objectRule({ seed: countRule, weights: mapRule(nonNegativeRule), ...sizes }),
   step: () => taggedUnionRule('do', recordWithSameValue([...Object.keys(weights), 'heal'], { seed: countRule })),

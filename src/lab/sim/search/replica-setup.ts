@@ -23,7 +23,7 @@ export interface ReplicasSetup {
 }
 
 /**
- * The disk corruption faults. The faults of other broken components are recognized by weights above
+ * The disk corruption faults. Faults of other broken components are recognized instead by a weight above
  * `COMMON_WEIGHT_MAX`.
  */
 const OF_ROT: readonly string[] = ['bit-flip', 'misdirected'] satisfies InjectedFaultKind[];
@@ -44,11 +44,11 @@ const NO_CLIENTS = { registers: 0, lists: 0, bank: 0, watchers: 0, locks: 0, pad
 const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
 /**
- * The themes of long setups, repeated by weight. `guided` appears once, because it costs as much as several of the
- * others.
+ * The generators of long setups, each repeated by its weight. `guided` appears once, because it costs as much as
+ * several others.
  */
 const THEMES = [broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, changing, failingDisks, guided];
-/** The themes of short setups, which get most of the draws and about a third of the time. */
+/** The generators of short setups, which get most of the draws and about a third of the time. */
 const SHORT_THEMES = [drilled, drilled, drilled, drilled, drilled, breakingLinks];
 
 export function drawReplicasSetup(prng: Prng): ReplicasSetup {
@@ -80,7 +80,7 @@ function drawWorkload(prng: Prng): Partial<ConsensusKnobs['clients']> {
   };
 }
 
-/** A setup with hardly any faults or clients, followed by every drill. */
+/** A setup with hardly any faults or clients, followed by every drill (scripted check of a fault-free group). */
 function drilled(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawConsensusKnobs({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
   const early = { ...knobs, ...(prng.chance(0.5) && earlySnapshots(knobs, prng)) };

@@ -19,7 +19,9 @@ const TRAITS = {
   'lacks entries that another log still has': 2048,
 } as const;
 
-/** The rare traits. The search prefers situations in which one node has several of them. */
+/**
+ * The node traits that occur rarely. The simulator's search prefers situations in which one node has several of them.
+ */
 const RARE = [
   TRAITS['installs a snapshot'],
   TRAITS['is in doubt'],
@@ -37,7 +39,7 @@ const BRIEF =
   TRAITS['changes the voters'] |
   TRAITS['hands over'];
 
-/** The brief traits that any member has now. */
+/** A bitmask of the short-lived traits that any member has now. */
 export function briefReplicaTraits({ nodes, isForeign }: SimGroup): number {
   let all = 0;
   for (const node of nodes.values()) all |= ownTraits(node, isForeign);
@@ -95,7 +97,8 @@ function lagOf({ raft }: GroupNode, others: Iterable<GroupNode>): number {
 export function sketchReplicasSituation(group: SimGroup): SearchSituation {
   const all = replicaTraitBits(group);
   const rarest = Math.max(...all.map((traits) => RARE.filter((trait) => traits & trait).length));
-  // Nodes with equal traits count once. Otherwise five nodes would yield too many situations to try any twice.
+  // Nodes with equal traits are merged. Otherwise five nodes would yield too many distinct situations for the
+  // simulator's search to revisit any.
   return { name: [...new Set(all)].sort((a, b) => a - b).join(), worth: 5 ** rarest };
 }
 

@@ -46,7 +46,7 @@ export type ReplicasStep =
   | { do: 'drill'; name: DrillName; seed: number };
 
 export interface ReplicasCodeUnderTest {
-  /** Each run gets a host of its own. */
+  /** Creates a simulation host; each run gets its own. */
   createHost: () => SimHost & { close(): void };
   mutations?: readonly ReplicaMutation[];
   rules?: Partial<RaftRules> | undefined;
@@ -54,8 +54,8 @@ export interface ReplicasCodeUnderTest {
 }
 
 /**
- * The search does not return to a situation that is more than this many events deep, because replaying them would take
- * most of its time.
+ * The maximum depth, in events, of a situation to which the simulator's search returns. Replaying deeper ones would
+ * take most of its time.
  */
 const EVENTS_MAX = 12_000;
 const HEAL_CHANCE = 0.25;
@@ -254,8 +254,8 @@ class ReplicasRun implements SearchRun<ReplicasStep> {
   }
 
   /**
-   * Returns a number that changes with the situation, or when a marked branch is first taken. It is computed after
-   * every event.
+   * Returns a number that changes with the group's situation, or when a coverage-marked branch is first taken. It is
+   * computed after every event.
    */
   #code(): number {
     let code = this.#group.marks.size;

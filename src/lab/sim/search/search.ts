@@ -20,13 +20,13 @@ export interface SimSearchOptions {
    * machine.
    */
   setups?: number;
-  /** Aborts the search early. */
+  /** The signal that aborts the simulator's search early. */
   signal?: AbortSignal;
   /** Awaited after each setup, so that the caller can print progress and handle signals. */
   between?: (searched: readonly WorldSearchStats[]) => Promise<void>;
 }
 
-/** The search statistics of one world. */
+/** The statistics of the simulator's search for one simulated world. */
 export interface WorldSearchStats {
   readonly world: SearchWorld;
   readonly coverage: SearchCoverage;
@@ -37,11 +37,14 @@ export interface WorldSearchStats {
 
 export interface SimSearchOutcome {
   searched: WorldSearchStats[];
-  /** The first finding, not yet shrunk. */
+  /** The first run that violated a guarantee, not yet shrunk. */
   finding: SearchFinding | undefined;
 }
 
-/** Gives each world an equal share of the time, until the first finding. The setups of a world follow from the seed and its name. */
+/**
+ * Runs the guided search, giving each simulated world an equal share of the time until the first violation. A world's
+ * setups follow from the seed and its name.
+ */
 export async function searchWorldsGuided(
   worlds: readonly SearchWorld[],
   options: SimSearchOptions,
@@ -68,7 +71,7 @@ export async function searchWorldsGuided(
   return { searched, finding: undefined };
 }
 
-/** Visits all states of each small setup of these worlds, until the first finding or the end of the time. */
+/** Visits all states of each small setup of these simulated worlds, until the first violation or the time limit. */
 export function searchWorldsExhaustively(
   worlds: readonly SearchWorld[],
   options: Pick<SimSearchOptions, 'seconds' | 'usedSeconds'>,

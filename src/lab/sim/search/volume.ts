@@ -16,7 +16,7 @@ export interface VolumeSearchSetup {
   seed: number;
   faults: VolumeFault[];
   cuts: boolean;
-  /** The write pattern; absent in cases saved by earlier releases. */
+  /** The write pattern; absent in simulator runs saved by earlier releases. */
   load?: VolumeLoad;
 }
 
@@ -28,14 +28,15 @@ export type VolumeSearchStep =
   | { do: 'heal' };
 
 /**
- * The search does not return to a situation later than this virtual time, because replaying it would take most of the
- * search's time.
+ * The latest virtual time of a situation to which the simulator's search returns. Replaying later ones would take most
+ * of its time.
  */
 const MS_MAX = 40_000;
 const HEAL_CHANCE = 0.5;
 const FAULT_KINDS = [2, 3, 4, 6];
 /**
- * The fault durations. Some faults end before they are noticed, and some outlast the promises that volume copies give.
+ * The fault durations. Some faults end before they are noticed, and some outlast the time-limited promises that volume
+ * copies make.
  */
 const LASTS_MS = [20, 300, 2_000, 6_000, 15_000, 30_000];
 

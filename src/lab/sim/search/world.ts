@@ -1,23 +1,26 @@
 /**
- * The interface between the search and a world. A world runs the real code one step at a time and checks it; the search
- * chooses the steps. A run is never copied: the search returns to a situation by replaying the same steps from the
- * beginning. So a setup and a list of steps must always give the same run, and both must be plain JSON, because they
- * are saved as a case.
+ * The interface between the simulator's search and a simulated world. A world runs the real code one step at a time and
+ * checks it; the search chooses the steps. A run is never copied: the search returns to a situation by replaying the
+ * same steps from the beginning. So a setup and a list of steps must always give the same run, and both must be plain
+ * JSON, because they are saved for replay.
  * Read next: replicas.ts (a short example over a simulated group), search.ts.
  */
 import type { Prng } from '../random.ts';
 
 export interface SearchWorld<Setup = unknown, Step = unknown> {
-  /** The name in `--world` and in saved cases. */
+  /** The world's name, as used in `--world` and in saved runs. */
   readonly name: string;
-  /** The rare branches that the code in this world reports. The search lists those that it never reached. */
+  /** The rare code branches that this world reports. The simulator's search lists those that it never reached. */
   readonly marks: readonly string[];
   /**
    * The world's kinds of setup (kinds.ts), each as a world that draws only that kind. `--world NAME/KIND` searches one
    * of them.
    */
   readonly kinds?: Readonly<Record<string, SearchWorld>>;
-  /** The number of steps, replayed ones included, after which the search draws another setup. Aim at a second or two. */
+  /**
+   * The number of steps, including replayed steps, after which the simulator's search draws another setup. Aim at a
+   * second or two.
+   */
   readonly stepsPerSetup: number;
   /** Returns the fraction of `stepsPerSetup` that this setup gets. The default is 1. */
   effortFor?(setup: Setup): number;
@@ -25,16 +28,16 @@ export interface SearchWorld<Setup = unknown, Step = unknown> {
   drawSetup(prng: Prng): Setup;
   /** Starts a run. The run must call `mark` for each marked branch that it takes. */
   begin(setup: Setup, mark: (name: string) => void): SearchRun<Step> | Promise<SearchRun<Step>>;
-  /** Describes the setup, for the heading of a case description. */
+  /** Describes the setup, for the heading of a failing run's description. */
   describe(setup: Setup): string;
-  /** Explains the abbreviations in a case description. */
+  /** Explains the abbreviations in the description of a failing run. */
   readonly legend?: string;
   /**
-   * Returns the signature that a shrunk finding must share with the original, for rules that can break in several ways.
-   * The default is the rule's name.
+   * Returns the signature that a shrunk run must share with the original failure, for rules that can break in several
+   * ways. The default is the rule's name.
    */
   signatureOf?(broken: GuaranteeViolation): string;
-  /** Setups that are simpler than this one, to shrink a finding. */
+  /** Returns simpler variants of a setup, used to shrink a failing run. */
   simpler?(setup: Setup): Setup[];
   /** The setups that are small enough for an exhaustive search, smallest first. */
   readonly small?: {
@@ -66,7 +69,7 @@ export interface SearchRun<Step = unknown> {
   take(step: Step): boolean | Promise<boolean>;
   /** Summarizes the current state; undefined if it is not worth returning to, as after the final check. */
   situation(): SearchSituation | undefined;
-  /** Describes the step that was just taken and its effect. Called only when a case is being described. */
+  /** Describes the step that was just taken and its effect. Called only when a run is being described to the user. */
   tell(step: Step): string;
   close?(): void;
 }
@@ -78,7 +81,10 @@ export interface SearchSituation {
    * one per state, the search becomes random.
    */
   name: string;
-  /** How many times more often the search continues from this situation than from an ordinary one. The default is 1. */
+  /**
+   * How many times more often the simulator's search continues from this situation than from an ordinary situation. The
+   * default is 1.
+   */
   worth?: number;
 }
 
@@ -100,7 +106,7 @@ export interface CopyableSearchState<Step = unknown> {
   after(step: Step): CopyableSearchState<Step> | undefined;
 }
 
-/** A run that can be replayed. */
+/** A simulator run that can be saved and replayed: a setup and its steps. */
 export interface SearchCase<Setup = unknown, Step = unknown> {
   world: string;
   setup: Setup;

@@ -26,7 +26,7 @@ const SLOW_MS_MAX = 400;
 /** The time within which all requested workloads must run, at the start and after each fault. */
 const WHOLE_MS = 30_000;
 const POLL_MS = 100;
-/** The time within which a planted bug shows. Otherwise it shows in the final check. */
+/** The time allowed for a planted bug to be detected. If it is not, the final check must detect it. */
 const SHOWN_MS = 3000;
 /**
  * The time allowed for a takeover. It is longer than failure detection plus the election after which the other clusters
@@ -161,8 +161,8 @@ export class SitesRun {
   }
 
   /**
-   * Plants a bug and lets users work until it is detected or everything has converged. Returns the violations, and
-   * repairs the damage.
+   * Plants a bug and lets the simulated users work until it is detected or everything has converged. Returns the
+   * violations, and repairs the damage.
    */
   async violationsOf(mistake: PlantedSiteBug): Promise<SimViolation[]> {
     const end = this.#plant(mistake);
@@ -264,7 +264,8 @@ export class SitesRun {
   }
 
   /**
-   * Creates the faults of cluster leaders. Containers survive these faults, so the number of replicas must not fall.
+   * Creates the faults that hit cluster leaders. Containers survive these faults, so the number of replicas must not
+   * fall.
    */
   #faultsOfLeaders(): FaultScheduler<LeaderFault> {
     const { world, all, story, prng: ofSites } = this.#sites;

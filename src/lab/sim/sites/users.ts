@@ -225,8 +225,8 @@ export class FederationUsers {
    */
   async #scale(site: SimSite, name: SiteWorkloadName, replicas: number): Promise<void> {
     if (this.#isScaling || this.inForce(name) !== this.wanted[name] || !this.#knowsNumber(site, name)) return;
-    // Skip an unchanged count: its arrival in the other clusters could not be observed, and it might arrive after the
-    // next count.
+    // An unchanged replica count is skipped: its arrival in the other clusters could not be observed, and it might
+    // arrive after the next count.
     if (replicas === this.wanted[name]) return;
     this.#isScaling = true;
     const body = { spec: { replicas } };
@@ -245,8 +245,8 @@ export class FederationUsers {
   }
 
   /**
-   * Returns true if a cluster has received the last requested count. Otherwise scaling there would be concurrent with
-   * the other clusters.
+   * Returns true if a cluster has received the last requested replica count. Otherwise scaling there would race with
+   * that earlier request.
    */
   #knowsNumber(site: SimSite, name: SiteWorkloadName): boolean {
     const { sites, home } = this.#options;

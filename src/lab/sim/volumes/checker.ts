@@ -55,7 +55,7 @@ export class VolumeChecker {
       // A write by a replaced writer must have no effect.
       goneMs: generation < this.#newest ? startMs : Infinity,
     };
-    // Each cell gets its own record, because a write may be torn.
+    // A write is tracked separately for each 64 KiB cell, because it may be torn.
     for (const cell of cells) {
       const own = { ...write };
       this.#writes.set(cell * 2 ** 32 + value, own);
@@ -69,8 +69,8 @@ export class VolumeChecker {
   acknowledged(cells: number[], value: number, nowMs: number): void {
     for (const cell of cells) {
       const write = this.#writes.get(cell * 2 ** 32 + value)!;
-      // This also applies to a writer that was replaced without knowing it, because none of its flushes is
-      // acknowledged.
+      // The write's end time is capped even for a writer that was replaced without knowing it, because none of its
+      // flushes is acknowledged.
       write.endMs = Math.min(write.endMs, nowMs);
       write.isAcknowledged = true;
     }
@@ -111,7 +111,8 @@ export class VolumeChecker {
       this.#unflushed.delete(write);
       if (write.generation === generation && write.goneMs < Infinity)
         this.#lost(`write ${write.value} was flushed by ${startMs} ms, and gone at ${write.goneMs} ms`);
-      // A flush vouches only for the writer's own writes, because it cannot know whether older ones still exist.
+      // A flush guarantees only the writer's own writes, because the writer cannot know whether earlier writers' writes
+      // still exist.
       if (write.generation === generation) write.isFlushed = true;
     }
   }
@@ -161,13 +162,16 @@ export class VolumeCutChecker {
   readonly #sim: SimVolume;
   readonly #prng: Prng;
   readonly #checker: VolumeChecker;
-  /** The pending cut requests, keyed by request number, which is also the cut's name. */
+  /**
+   * The pending requests for point-in-time snapshots (cuts), keyed by request number, which is also the snapshot's
+   * name.
+   */
   readonly #asked = new Map<number, { writer: VolumeWriter; startMs: number }>();
   readonly #content = new Map<string, { cells: readonly number[]; nodes: string[] }>();
   readonly #rounds: RecurringAction;
   #next = -1;
 
-  /** `current` returns the volume's current writer, if there is one. */
+  /** Creates the checker of point-in-time snapshots. `current` returns the volume's current writer, if there is one. */
   constructor(
     sim: SimVolume,
     prng: Prng,
@@ -197,7 +201,7 @@ export class VolumeCutChecker {
     this.#rounds.stop();
   }
 
-  /** Requests a cut, unless this writer still has an unanswered cut request. */
+  /** Requests a point-in-time snapshot (cut), unless this writer still has an unanswered snapshot request. */
   askUnlessPending(writing: { node: SimVolumeNode; process: SimCopyProcess }): void {
     if ([...this.#asked.values()].every(({ writer }) => writer !== writing.process.writer)) this.#ask(writing);
   }
@@ -219,7 +223,7 @@ export class VolumeCutChecker {
     this.made += 1;
     const name = String(request);
     const [first, ...others] = snapshot.nodes.map((node) => this.#sim.nodes.get(node)!.disk.cutOf(name));
-    // The copy's files have been lost since the cut was taken.
+    // The volume copy's files have been lost since the snapshot was taken.
     if (first === undefined) return;
     const { startMs, writer } = asked;
     const read = { generation: writer.generation, startMs, endMs: this.#sim.world.nowMs() };
@@ -240,7 +244,7 @@ export class VolumeCutChecker {
     for (const { disk } of this.#sim.nodes.values()) disk.dropCut(dropped);
   }
 
-  /** Checks that all cuts still have their original content. */
+  /** Checks that all point-in-time snapshots (cuts) still have their original content. */
   check(): void {
     for (const [name, { cells, nodes }] of this.#content)
       for (const node of nodes)

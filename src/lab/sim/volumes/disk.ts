@@ -13,8 +13,8 @@ export const SIM_VOLUME_CELL_BYTES = 2 ** 16;
 const CELLS_PER_REGION = REGION_BYTES / SIM_VOLUME_CELL_BYTES;
 
 /**
- * The data that the core passes on without inspecting it: the write numbers of some cells, in an array with the length
- * that their bytes would have.
+ * Simulated volume data, which the replication core passes on without inspecting it: the write numbers of some cells,
+ * in an array as long as their real bytes would be.
  */
 export interface CellData extends Uint8Array {
   cells: number[];
@@ -110,7 +110,10 @@ export class SimCopyDisk {
     this.#durable.forEach((value, cell) => (this.cells[cell] = value));
   }
 
-  /** Returns a cell that the `even` (in-sync) mark covers but that a power cut would change; -1 if there is none. */
+  /**
+   * Returns a disk cell that the copy claims is in sync (its `even` mark) but that a power cut would change; -1 if
+   * there is none.
+   */
   volatileCell(): number {
     const { head, marks } = this.stored!;
     return this.cells.findIndex(
@@ -153,7 +156,7 @@ export class SimCopyDisk {
     const { cells } = data;
     const origin = ++this.#lastNumber;
     this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], life: this.life, origin, snapshots: [] });
-    // Mark regions that have data but no mark, as src/volumes/process/unmarked-data.ts does.
+    // Regions that have data but are not marked as written get marked, as src/volumes/process/unmarked-data.ts does.
     const { marks } = this.stored!;
     for (const region of marks.keys())
       if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN_SINCE_MARK;
@@ -257,7 +260,7 @@ export class SimCopyDisk {
     return this.#cuts.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name]));
   }
 
-  /** Returns the cells of the named cut; undefined if it is not on this disk. */
+  /** Returns the cells of the named point-in-time snapshot (cut); undefined if it is not on this disk. */
   cutOf(name: string): number[] | undefined {
     const snapshot = this.#cuts.find(name);
     return (

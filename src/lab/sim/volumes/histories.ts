@@ -41,8 +41,8 @@ export class VolumeHistoryChecker {
   }
 
   /**
-   * Called when the record has changed. In a new epoch, the history in use is that of the copy from which the volume
-   * continues.
+   * Called when the volume's record has changed. In a new epoch, the history in use is that of the copy from which the
+   * volume continues.
    */
   changed(): void {
     const { lineage, copies, cluster } = this.#sim.record;

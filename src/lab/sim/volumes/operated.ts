@@ -24,8 +24,8 @@ export const OPERATED_VOLUME_ID = 'pvc-1';
 const NODE_MS = 400;
 const LEADER_MS = 2000;
 /**
- * The time after which a copy that no record names is forgotten. It is shorter than in a real node, and omits the day
- * for which a removed copy is retained.
+ * The time after which a volume copy that no volume record lists is forgotten. It is shorter than in a real node, and
+ * omits the day for which a removed copy is retained.
  */
 const FORGOTTEN_MS = 5000;
 
@@ -39,7 +39,7 @@ export interface SimCopyFolder {
 interface Holder {
   own: SimCopyFolder;
   setAside: Map<string, SimCopyFolder>;
-  /** The node's cached record. This field and those below are in the memory of its process. */
+  /** The node's cached volume record. This field and those below are in the memory of its process. */
   record?: VolumeRecord | undefined;
   /** The epoch in which writers may use the copy; undefined if no writer may use it. */
   admitted?: string | undefined;
@@ -184,7 +184,7 @@ export class OperatedVolume extends SimVolume {
     return buildVolumeView(this.record, this.rooms, this.cluster, this.#safe);
   }
 
-  /** Stores the new record if it differs from the current one. */
+  /** Stores the new volume record if it differs from the current record. */
   put(to: VolumeRecord | undefined): void {
     if (to !== undefined && JSON.stringify(to) !== JSON.stringify(this.record)) this.change(this.record.revision!, to);
   }

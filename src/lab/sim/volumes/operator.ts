@@ -23,11 +23,11 @@ const NODES = ['n1', 'n2', 'n3', 'n4'];
 const REGIONS = 4;
 const ACTION_EVERY_MS = 9000;
 const LASTS_MS = 25_000;
-/** Long enough for a writer to continue without a copy. */
+/** A wait that is long enough for a volume's writer to continue without an unreachable copy. */
 const AWAY_MS = 4500;
 const CHECK_MS = 200;
 const HEAL_MS = 120_000;
-/** The time that nodes need to set aside the copies that no record names. */
+/** The time that nodes need to set aside the volume copies that no volume record lists. */
 const SETTLE_MS = 12_000;
 
 export const OPERATOR_ACTIONS = [
@@ -125,7 +125,7 @@ class Operator {
   readonly #prng: Prng;
   readonly #histories: VolumeHistoryChecker;
   readonly #workload: OperatedVolumeWorkload;
-  /** Every state that the record has had since the volume was first used. */
+  /** Every state that the volume record has had since the volume was first used. */
   readonly #past: VolumeRecord[] = [];
 
   constructor(
@@ -269,7 +269,7 @@ class Operator {
     };
   }
 
-  /** Restores the cluster to an older record. Volume processes may keep running meanwhile. */
+  /** Restores the cluster to an older volume record. Volume processes may keep running meanwhile. */
   #restore(): End {
     const sim = this.#sim;
     const late = NODES.filter(() => this.#prng.chance(0.4));

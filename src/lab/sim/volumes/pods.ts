@@ -93,7 +93,7 @@ export class SimVolumePods {
     return writer !== undefined && (this.#requests.get(writer)?.size ?? 0) === 0;
   }
 
-  /** Returns the writer that the record names, if it is serving. */
+  /** Returns the writer that the volume record names, if it is serving. */
   current(): { node: SimVolumeNode; process: SimCopyProcess } | undefined {
     const node = this.#sim.nodes.get(this.#sim.record.writer ?? '');
     const process = node?.process;

@@ -1,6 +1,7 @@
 /**
- * The ways in which old bytes return to a simulated volume. Images of all disks are taken now and then, and a fault puts one back.
- * Copies must end up equal in any case. Acknowledged writes may be lost only if no in-sync copy is left that has them.
+ * The rollback faults of a simulated volume, which bring back old data. Images of all disks are taken now and then, and
+ * a fault restores one. The copies must always end up equal. Acknowledged writes may be lost only if no in-sync copy
+ * that has them is left.
  */
 import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
@@ -80,7 +81,10 @@ export class VolumeRollbackFaults {
     return () => names.forEach((name) => sim.start(name));
   }
 
-  /** Simulates the nodes, which set a copy aside when the record says so (src/volumes/process/own-copies.ts). */
+  /**
+   * Simulates the nodes, which set a volume copy aside when the volume record says so
+   * (src/volumes/process/own-copies.ts).
+   */
   recordChanged(): void {
     const sim = this.#sim;
     this.check();
@@ -104,13 +108,14 @@ export class VolumeRollbackFaults {
       this.#sim.report({ kind: 'lost', message: `the copy on ${name} is newer than the volume, and is overwritten` });
   }
 
-  /** To be called whenever a disk or the record has changed. */
+  /** Checks the rollback invariants. Call it whenever a disk or the volume record has changed. */
   check(): void {
     const { record, nodes } = this.#sim;
     const inSync = record.copies.flatMap(({ node, state }) => (state === 'whole' ? [nodes.get(node)!.disk] : []));
     const rolledBack = inSync.filter(({ isRolledBack }) => isRolledBack);
     const evenOf = ({ stored }: SimCopyDisk): number => stored?.head.even ?? 0;
-    // Between two marks only the file `progress` shows which copy is newer, and a power cut may set that back.
+    // Between two in-sync marks, only the file `progress` shows which volume copy is newer, and a power cut may revert
+    // that file.
     const isUndecided = (disk: SimCopyDisk): boolean =>
       disk.progress?.life !== String(disk.life) && rolledBack.some((other) => evenOf(other) >= evenOf(disk));
     const isNoSource = (disk: SimCopyDisk): boolean => disk.isRolledBack || evenOf(disk) === 0 || isUndecided(disk);

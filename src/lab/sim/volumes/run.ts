@@ -74,9 +74,12 @@ export interface PreparedVolumeRun {
   sim: SimVolume;
   faults: FaultScheduler<FaultRecord<VolumeFault>>;
   isPossible: (kind: VolumeFault, node: string) => boolean;
-  /** Starts the run. With `script`, no faults are drawn and each lasts as long as the script says. */
+  /**
+   * Starts the run. If `script` is given, its faults are injected instead of random ones, and each lasts as long as the
+   * script says.
+   */
   start(script?: readonly FaultRecord<VolumeFault>[]): void;
-  /** The last phase of the scenario: ends all faults and checks the result. */
+  /** The last phase of the volume simulation: ends all faults and checks the result. */
   heal: () => Promise<void>;
   result(): VolumeRunResult;
 }
@@ -283,7 +286,7 @@ function volumeFaults(
       drawnMs = prng.below(2 * FAULT_EVERY_MS);
       const part = prng.below(10);
       const ms = prng.below(FAULT_LASTS_MS);
-      // Some faults end before they are noticed, and some outlast the promises that volume copies give.
+      // Some faults end before they are noticed, and some outlast the time-limited promises that volume copies make.
       fault.lastsMs = part < 3 ? ms / 50 : part < 8 ? ms : 3 * ms;
       return end;
     },
@@ -398,7 +401,7 @@ function volumeFaults(
           sim.start(name);
         };
       case 'old-copy': {
-        // The record drops a copy, and later adds it back with whatever is still on its disk.
+        // A copy is removed from the volume record, and later added back with whatever is still on its disk.
         const { copies } = sim.record;
         sim.edit({ copies: copies.filter((copy) => copy.node !== name) });
         return () => sim.edit({ copies: [...sim.record.copies, { node: name, state: 'behind' }] });

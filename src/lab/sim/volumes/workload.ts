@@ -1,7 +1,7 @@
 /**
- * The writers of an operated volume: a Pod that reads the whole volume and then writes and flushes one cell after
- * another, or, while no Pod uses the volume, the repair of its copies. This file also assigns the volume to a node, as
- * the kubelet and attacher do.
+ * The writers of a volume in the operator simulation: a Pod that reads the whole volume and then writes and flushes one
+ * cell after another, or, while no Pod uses the volume, the repair of its copies. This file also assigns the volume to
+ * a node, as the kubelet and attacher do.
  */
 import type { VolumeWriter, WriterResponse } from '#src/volumes/replication/writer.ts';
 import { RecurringAction } from '../engine.ts';
@@ -27,7 +27,7 @@ interface Pod {
 
 export class OperatedVolumeWorkload {
   flushes = 0;
-  /** While this is above 0, no Pod wants the volume. */
+  /** A counter that keeps all Pods off the volume while it is above 0. */
   idle = 0;
   readonly #sim: OperatedVolume;
   readonly #prng: Prng;
@@ -68,7 +68,7 @@ export class OperatedVolumeWorkload {
   #step(): void {
     this.#place();
     if (this.idle > 0) return;
-    // This includes writers that were replaced without knowing it.
+    // The loop includes writers that were replaced without knowing it.
     for (const node of this.#sim.nodes.values()) if (node.process?.writer?.state === 'serving') this.#use(node);
   }
 

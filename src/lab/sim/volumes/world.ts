@@ -38,7 +38,7 @@ export interface SimVolumeNode {
   process: SimCopyProcess | undefined;
   /** False while the node cannot reach the cluster: its requests are delayed and its information is stale. */
   hasCluster: boolean;
-  /** The newest record that the node has received. */
+  /** The newest volume record that the node has received. */
   record?: WriterRecord;
   /** The time at which the node's process last exited. */
   endedMs: number;
@@ -60,9 +60,9 @@ export class SimVolume extends SimRunner {
   /** Directions that are cut, as `from>to`. */
   readonly cuts = new Set<string>();
   record: WriterRecord;
-  /** The record changes that writers have requested and that have not reached the cluster yet. */
+  /** The changes to the volume record that writers have requested and that have not reached the cluster yet. */
   readonly #asked = new Set<WriterRecord>();
-  /** True once a Pod has used the volume. The next record change stores this. */
+  /** True once a Pod has used the volume. The next change to the volume record stores this flag. */
   isUsed = false;
   log: (line: string) => void = () => undefined;
   answered: (node: SimVolumeNode, writer: VolumeWriter, answer: WriterResponse) => void = () => undefined;
@@ -71,7 +71,7 @@ export class SimVolume extends SimRunner {
   closed: (writer: VolumeWriter) => void = () => undefined;
   /** Called just before this node's copy changes its data. */
   writing: (name: string) => void = () => undefined;
-  /** Called when the record has changed. */
+  /** Called when the volume record has changed. */
   changed: () => void = () => undefined;
   readonly #prng: Prng;
   readonly #safeguards: VolumeSafeguards;
@@ -116,7 +116,7 @@ export class SimVolume extends SimRunner {
     return true;
   }
 
-  /** True if no writer may continue with this record. */
+  /** Returns true if no writer may continue with this volume record. */
   protected isAbandoned(_record: WriterRecord): boolean {
     return false;
   }
@@ -165,7 +165,7 @@ export class SimVolume extends SimRunner {
     return [this.record, ...this.#asked].every(hasOther);
   }
 
-  /** Makes the node the writer of a new generation, if the record is still the same. */
+  /** Makes the node the writer of a new generation, if the volume record is unchanged. */
   takeOver(name: string): void {
     const { revision, ...record } = this.record;
     this.#withCluster(this.nodes.get(name)!, () => {
@@ -178,7 +178,7 @@ export class SimVolume extends SimRunner {
         if (this.nodes.get(name)!.process !== process) return;
         const nowMs = process.clock.monotonicMs();
         process.writer = new VolumeWriter({ node: name, record: committed, nowMs, safeguards: this.#safeguards });
-        // As in the volume process: a newer record may have arrived before the writer began.
+        // As in the real volume process, a newer volume record may have arrived before the writer began.
         process.writer.learn(this.nodes.get(name)!.record ?? committed, nowMs);
         for (const to of this.nodes.keys()) this.#open(process, name, to);
         this.#tick(this.nodes.get(name)!, process, process.writer);
@@ -221,7 +221,7 @@ export class SimVolume extends SimRunner {
 
   // ── the record ──────────────────────────────────────────────────────────────────────────────
 
-  /** Changes the record on behalf of a party other than the writer. */
+  /** Changes the volume record on behalf of a party other than the writer. */
   edit(fields: Partial<WriterRecord>): void {
     this.change(this.record.revision!, { ...this.record, ...fields });
   }

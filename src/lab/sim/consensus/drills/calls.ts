@@ -1,5 +1,6 @@
 /**
- * Drills for the calls that clients make to a member: writes, reads at every consistency level, and the limits on both.
+ * Drills (scripted checks of a fault-free Raft group) for client calls: writes, reads at every consistency level, and
+ * the limits on both.
  */
 import { isFault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
@@ -18,7 +19,7 @@ const SLEEP_MS_MAX = 1000;
 /** The number of internal writes that a former leader may still have pending: compaction floors and lease expiries. */
 const OWN_CALLS_MAX = 2;
 const LEASE_TTL_MS = 1000;
-/** Long enough for an election, and for a member to give up waiting for one. */
+/** A wait that is long enough for an election, and for a member's wait for a leader to time out. */
 const ELECTION_MS_MAX = 7000;
 
 /** Checks that many concurrent calls each get their own result, and that any member can read the writes. */

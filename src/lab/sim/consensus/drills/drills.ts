@@ -46,7 +46,8 @@ export type DrillName = keyof typeof DRILLS;
 export const DRILL_NAMES = Object.keys(DRILLS) as readonly DrillName[];
 
 /**
- * The wait for the group to converge. It is long enough for timeouts that faults have increased to have no more effect.
+ * How long to wait for the Raft group to converge. It is long enough for timeouts that grew during the faults to have
+ * expired.
  */
 const LEVEL_MS = 30_000;
 const SETTLE_MS = 300;

@@ -1,10 +1,11 @@
 /**
- * Drills for operator actions: leadership transfers, graceful stops, membership changes and command version changes.
+ * Drills (scripted checks of a fault-free Raft group) for operator actions: leadership transfers, graceful stops,
+ * membership changes and command version changes.
  */
 import { groupNodeAddress } from '../group.ts';
 import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
 
-/** Long enough for a new member to start, and to get a snapshot. */
+/** A wait that is long enough for a new member to start and to receive a snapshot. */
 const CATCH_UP_MS = 8000;
 
 /**

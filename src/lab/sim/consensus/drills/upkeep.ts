@@ -1,6 +1,6 @@
 /**
- * Drills for a group's automatic behaviour: idling, compacting history, surviving a full disk, and replacing a
- * corrupted state.
+ * Drills (scripted checks of a fault-free Raft group) for automatic behaviour: idling, compacting history, surviving a
+ * full disk, and replacing a corrupted state.
  */
 import { DEFAULT_REPLICA_SETTINGS, RETENTION_SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
 import { decodeTextValue } from '../clients.ts';

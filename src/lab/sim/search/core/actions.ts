@@ -1,4 +1,6 @@
-/** Determines which actions a setup allows for a member in its current state. */
+/**
+ * Determines which actions the simulator's search may try for a Raft member in its current state, under a given setup.
+ */
 import type { CoreRunHistory } from './history.ts';
 import type { CoreMemberView } from './member.ts';
 import type { CoreMemberAction, CoreSearchFeature, CoreSetup } from './setup.ts';

@@ -1,4 +1,7 @@
-/** Builds the members of a setup: their initial disks, and the configuration of their Raft cores. */
+/**
+ * Builds the Raft members for a setup of the simulator's search: their initial disks, and the configuration of their
+ * cores.
+ */
 import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { RaftConfig, RaftMutation, RaftOptions, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
@@ -15,8 +18,8 @@ export interface RaftCodeUnderTest {
 }
 
 /**
- * The mutations that make this core behave like the previous release. That release also has the rule `completes`, and
- * its replies to an inquiry name no voters.
+ * The mutations that make the current Raft core behave like the previous release. That release also has the rule
+ * `completes`, and its replies to an inquiry about a lost write name no voters.
  */
 const LAST_RELEASE: readonly RaftMutation[] = [
   'cut-raises-term',

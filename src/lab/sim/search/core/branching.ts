@@ -54,7 +54,7 @@ const shown = (value: unknown): string =>
     return one instanceof Map || one instanceof Set ? [...one].map(shown).sort() : one;
   });
 
-/** All member states and events that the search has encountered. */
+/** All member states and events that the simulator's exhaustive search has encountered. */
 class Tables {
   readonly setup: CoreSetup;
   readonly actions: Event[];
@@ -129,8 +129,8 @@ class Tables {
 }
 
 /**
- * Returns all of a core's state except its clocks. Its private lists of reads are also omitted, so no small setup
- * includes reads.
+ * Returns all of a Raft core's state except its clocks. Its private lists of reads are also omitted, which is why no
+ * exhaustively searched setup includes reads.
  */
 function fingerprintOf(core: RaftCoreState): unknown[] {
   const { role, currentTerm, votedFor, leader, commitIndex, appliedIndex, transferee, log, tick } = core;
@@ -210,7 +210,8 @@ class GroupState implements CopyableSearchState<CoreStep> {
     const history = this.#history.copy();
     const views = locals.map(({ view }) => view);
     const broken = history.judge(event.input, from.view, effect, views);
-    // A step that exceeds the bounds is still checked, because a second leader adds one more entry.
+    // A step that exceeds the search bounds is still checked for violations, because a second leader adds one more
+    // entry.
     if (to.isOutside && broken === undefined) return undefined;
     const letters = [...this.#letters, ...new Set(fresh)].filter((letter) => !isIgnored(letter, views));
     const bits = letters.reduce((all, { bit }) => all | bit, 0n);

@@ -86,8 +86,8 @@ export function diskAfterTornBatch(disk: CoreMemberDisk, { index, term }: EntryI
 }
 
 /**
- * Returns true if the start of a batch reveals everything that was promised with it. It does not if the batch holds a
- * term or vote that is newer than its last entry; the loss of such a batch can go unnoticed (docs/repair.md).
+ * Returns true if the loss of a log batch can be detected from the batch's start. That is not so if the batch holds a
+ * term or vote that is newer than its last entry (docs/repair.md).
  */
 export function isBatchLossDetectable(before: CoreMemberDisk, after: CoreMemberDisk, last: EntryId): boolean {
   const old = before.hardState;

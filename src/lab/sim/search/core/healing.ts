@@ -13,8 +13,8 @@ import type { CoreHealStep, CoreSetup } from './setup.ts';
 import { voterSetsOfEntryName } from './disk.ts';
 
 /**
- * The maximum number of rounds. In each round one timer fires, or one tick of the common clock passes, and then all
- * messages are delivered.
+ * The maximum number of iterations of the liveness check. In each, one timer fires or one tick of the common clock
+ * passes, and then all messages are delivered.
  */
 const ROUNDS_MAX = 400;
 const DELIVERIES_MAX = 2000;
@@ -27,8 +27,8 @@ export interface CoreLivenessResult {
 }
 
 /**
- * Ends all faults and checks that the group recovers. With a `hub`, only the links to that member work, which the rule
- * `completes` must tolerate.
+ * Ends all faults and checks that the Raft group recovers. If `hub` names a member, only the links to that member work,
+ * which the Raft rule `completes` must tolerate.
  */
 export function healAndCheckCoreLiveness(group: CoreSearchGroup, wanted: CoreHealStep): CoreLivenessResult {
   const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
@@ -43,7 +43,8 @@ export function healAndCheckCoreLiveness(group: CoreSearchGroup, wanted: CoreHea
   const passes = ({ from, to }: SearchEnvelope): boolean =>
     hub === undefined ? !down.includes(from) && !down.includes(to) : from === hub || to === hub;
   for (let round = 0; round < ROUNDS_MAX && group.broken === undefined; round += 1) {
-    // A message in flight may have brought a configuration that has no majority without these members.
+    // Members that were left down may be needed after all, because a message in flight may have brought a configuration
+    // that has no majority without them.
     if (round === ROUNDS_MAX / 2 && down.length > 0 && !mayStayDown(group, down)) down = [];
     if (!settle(group, passes) && !repeatsProbes(group) && !repeatsBatches(group))
       return ended(`the members still talk after ${DELIVERIES_MAX} messages`);
@@ -72,8 +73,9 @@ export function healAndCheckCoreLiveness(group: CoreSearchGroup, wanted: CoreHea
 }
 
 /**
- * Returns true if only former voters have the end of a write that is in doubt. They never campaign and never report a
- * shorter log, so the doubt lasts until it times out (docs/repair.md), which never happens in this world.
+ * Returns true if only former voters have the end of a possibly lost write. They never campaign and never report a
+ * shorter log, so the member stays uncertain about the write until a timeout (docs/repair.md), which never fires in
+ * this simulated world.
  */
 function waitsOutDoubt(views: readonly CoreMemberView[]): boolean {
   return views.some(({ doubt }) => {
@@ -108,8 +110,8 @@ function repeatsBatches({ mail: { pending }, setup: { older } }: CoreSearchGroup
 }
 
 /**
- * Returns true if the hub guarantee applies: the hub is a voter in a fixed group whose members are undamaged and still
- * have all entries in their logs.
+ * Returns true if the group must make progress when connected only through the member `hub`: it is a voter in a fixed
+ * group whose members are undamaged and still have all entries in their logs.
  */
 function mayBeHub({ views, setup }: CoreSearchGroup, hub: NodeId): boolean {
   const isPlain = ({ impaired, doubt, disk }: CoreMemberView): boolean =>
@@ -121,7 +123,10 @@ export function setupAllowsHub({ features }: CoreSetup): boolean {
   return features.includes('missing') && !features.includes('changes') && !features.includes('one clock');
 }
 
-/** Members may stay down if no disk has lost anything, and the others are a majority of every set of voters that any log names. */
+/**
+ * Returns true if these members may stay down during the liveness check: no disk has lost anything, and the other
+ * members are a majority of every voter set in any log.
+ */
 function mayStayDown({ views, setup, history }: CoreSearchGroup, down: readonly NodeId[]): boolean {
   // A leader of the previous release may leave a learner with an entry of a term in which nothing was committed
   // (docs/repair.md).
@@ -144,7 +149,9 @@ function elect(group: CoreSearchGroup, candidate: NodeId): void {
   group.give(candidate, { do: 'time-out', on: candidate });
 }
 
-/** Completes all writes and delivers all messages, in order. Returns false if they never end. */
+/**
+ * Completes all writes and delivers all messages, in order. Returns false if the members never stop sending messages.
+ */
 function settle(group: CoreSearchGroup, passes: (letter: SearchEnvelope) => boolean): boolean {
   const { views, mail } = group;
   for (let count = 0; count < DELIVERIES_MAX; count += 1) {

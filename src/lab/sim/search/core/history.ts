@@ -118,7 +118,8 @@ export class CoreRunHistory {
     if (commit === known) return undefined;
     this.committed = log.slice(0, commit);
     this.committedIn = this.committed.map((_, at) => this.committedIn[at] ?? (at === 0 ? 1 : term));
-    // Keep both, because the step may have appended a configuration after the one under which the entry was committed.
+    // Both configurations are kept, because the step may have appended a new configuration after committing the entry
+    // under the old one.
     this.deciders = [before.configuration, view.configuration];
     return undefined;
   }
@@ -167,9 +168,9 @@ export class CoreRunHistory {
 }
 
 /**
- * Returns true if a member counts as holding an entry. Normally the entry must be on its disk. The only exception is
- * that the disk has lost exactly this entry, and either the member's record of damage or doubt covers it or the entry
- * is in memory again.
+ * Returns true if a member is considered to hold an entry. Normally the entry must be on its disk. The only exception
+ * is a disk that has lost exactly this entry, if the member has marked the entry as damaged or possibly lost, or has it
+ * in memory again.
  */
 function keepsEntry({ disk, lost, log, impaired, doubt }: CoreMemberView, index: number, name: string): boolean {
   if (entryNameOnDisk(disk, index) === name) return true;

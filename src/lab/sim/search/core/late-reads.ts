@@ -1,6 +1,6 @@
 /**
- * Checks the reads of a leader that has been replaced without knowing it. A random walk seldom draws a read at such a
- * moment, and most setups have no reads. So in every setup, a walk that ends with such a leader sends it reads.
+ * Checks the reads of a leader that has been replaced without knowing it. The simulator's random walks seldom draw a
+ * read at such a moment, and most setups have no reads. So every walk that ends with such a leader sends reads to it.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { CoreSearchGroup } from './group.ts';

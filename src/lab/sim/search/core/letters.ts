@@ -17,8 +17,8 @@ export function createCoreEnvelope(
 }
 
 /**
- * Lists the fields to hash for each message type. A generic loop over the fields would take a third of the search's
- * time.
+ * Lists the fields to hash for each message type. A generic loop over the fields would take a third of the simulator
+ * search's time.
  */
 function fieldsOf(one: RaftMessage | CoreSnapshotMessage): (number | boolean | undefined)[] {
   switch (one.type) {

@@ -63,7 +63,8 @@ function truePersistedIndex(
   { id, log, disk, persisted }: CoreMemberView,
 ): GuaranteeViolation | undefined {
   if (persisted === before.persisted && log === before.log && disk === before.disk) return undefined;
-  // By Log Matching the entries before it are the same, too.
+  // Only the last persisted entry is compared, because by Raft's Log Matching property the entries before it then match
+  // too.
   const name = log[persisted - 1];
   const stored = entryNameOnDisk(disk, persisted);
   if (name === stored) return undefined;
@@ -107,8 +108,8 @@ function justifiedCut(
 }
 
 /**
- * Checks that a member in doubt about a lost write has heard from all voters. A committed entry of that write is intact
- * on one other voter, which may be a voter that only the others know of.
+ * Checks that a member that may have lost a write has received a reply from all voters before it resolves that doubt. A
+ * committed entry of the write is intact on one other voter, which this member's own configuration may not list.
  */
 function allVotersHeard(
   input: CoreMemberInput,

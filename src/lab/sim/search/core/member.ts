@@ -27,7 +27,7 @@ import type { CoreMemberAction } from './setup.ts';
 
 export type CoreMemberInput = CoreMemberAction | { do: 'receive'; letter: CoreMessageEnvelope };
 
-/** An immutable view of a member, for the checks and the search. */
+/** An immutable view of a Raft member, for the invariant checks and the simulator's search. */
 export interface CoreMemberView {
   readonly id: NodeId;
   readonly role: RaftRole;
@@ -47,8 +47,8 @@ export interface CoreMemberView {
   readonly isInstalling: boolean;
   readonly impaired: boolean;
   /**
-   * The member's doubt about a possibly lost write. `answers` is the progress of the inquiry; `answered` lists the
-   * members that have replied in this round.
+   * The member's state while it may have lost a write. `answers` is the progress of its inquiry to the other members;
+   * `answered` lists those that have replied to the current inquiry.
    */
   readonly doubt: { index: number; term: number; answers: number; answered: readonly NodeId[] } | undefined;
   /** The number of entries in the last batch, if the disk may lose it. */
@@ -244,7 +244,8 @@ export class CoreSearchMember {
     if (crash.do === 'lose-write' && this.#lastBatch !== undefined) {
       const { before, entries } = this.#lastBatch;
       lose(entries);
-      // The records of damage and doubt survive, because they are separate files.
+      // The member's markers of damaged and possibly lost entries survive the torn write, because they are separate
+      // files.
       return diskAfterTornBatch({ ...disk, hardState: before.hardState, entries: before.entries }, entries.at(-1)!);
     }
     const last = crash.do === 'tear-write' ? this.#writes.flatMap(({ entries }) => entries).at(-1) : undefined;
@@ -329,7 +330,7 @@ export class CoreSearchMember {
       last !== undefined && isBatchLossDetectable(before, this.#disk, last) ? { before, entries } : undefined;
   }
 
-  /** Writes and removes the records of damage and doubt at the same moments as a replica does. */
+  /** Writes and removes the markers of damaged and possibly lost entries at the same moments as a real replica does. */
   #keepNotes(): void {
     const { impaired, lostTo, log, doubt } = this.#raft;
     const { repairTo = 0, doubt: noted } = this.#disk;

@@ -73,8 +73,8 @@ export class CoreSearchRun implements SearchRun<CoreStep> {
       return letter !== undefined;
     }
     if (!this.kinds.includes(step.do) || !isCoreActionPossible(step.do, view, this.setup, this.history)) return false;
-    // Shrinking removes members, so skip changes that name a nonexistent one. It would become a voter that never
-    // responds.
+    // Configuration changes that name a nonexistent member are skipped, because shrinking a failing run removes
+    // members. Such a member would become a voter that never responds.
     if (step.do === 'change' && !namedBy(step.change).every((one) => this.views.some(({ id }) => id === one)))
       return false;
     if (this.#now !== undefined && (step.do === 'time-out' || step.do === 'tick'))

@@ -3,7 +3,7 @@ import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
 import type { DeliverMessageStep } from '../mail.ts';
 
-/** The optional features of a setup, beyond elections and messages. */
+/** The optional features of a setup in the simulator's search, beyond elections and messages. */
 export const CORE_SEARCH_FEATURES = [
   'proposals',
   'heartbeats',
@@ -43,7 +43,7 @@ export interface CoreSetup {
   entriesMax: number;
   /** The maximum total number of crashes. */
   crashesMax: number;
-  /** The relative search effort for this setup; see `effortFor` of the search world. The default is 1. */
+  /** The relative effort that the simulator's search spends on this setup (see `effortFor`). The default is 1. */
   effort?: number;
 }
 
@@ -83,7 +83,8 @@ export const coreSetupMemberIds = ({ voters, learners, joiners }: CoreSetup): No
   Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);
 
 /**
- * A focus area of the protocol, with the probabilities of its features and the group sizes at which it is interesting.
+ * A theme: an area of the Raft protocol on which a search setup focuses, with the probabilities of its features and the
+ * relevant group sizes.
  */
 interface Theme {
   chances: Partial<Record<CoreSearchFeature, number>>;
@@ -97,7 +98,7 @@ interface Theme {
   isPure?: boolean;
 }
 
-/** The chance of a feature that a theme does not name. */
+/** The probability that a search setup gets a feature that its theme does not list. */
 const OTHER_CHANCE = 0.12;
 const SHALLOW = { voters: [3], terms: [3, 4, 5], effort: 0.12 };
 /** The theme for lost writes. These bugs need many steps within one term, and any additional feature hides them. */
@@ -218,7 +219,8 @@ export function drawCoreSetup(prng: Prng): CoreSetup {
     ? Math.min(7 - voters, pick(theme.learners ?? (voters === 3 ? [0, 1, 2, 2] : [0, 0, 0, 0, 1])))
     : 0;
   const joiners = hasChanges && voters + learners < 7 && prng.chance(0.15) ? 1 : 0;
-  // Two members of the older release can elect a second leader while the voters change (docs/LIMITS.md).
+  // The number of members on the older release is limited, because two of them can elect a second leader while the
+  // voters change (docs/LIMITS.md).
   const olderCount =
     theme.isPure !== true && prng.chance(0.2) && !features.has('missing')
       ? 1 + prng.below(hasChanges ? 1 : voters - 1)

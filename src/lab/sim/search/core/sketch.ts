@@ -29,8 +29,8 @@ const isHurt = ({ impaired, doubt, lost }: CoreMemberView): boolean =>
   impaired || doubt !== undefined || lost.length > 0;
 
 /**
- * Returns the summary and score of a state. A single kind of summary would yield too many situations to try any twice,
- * so some kinds of setup have their own.
+ * Returns the summary and score of a state for the simulator's guided search. A single kind of summary would yield too
+ * many distinct situations to revisit any, so some kinds of setup have their own summary.
  */
 export function sketchCoreSituation(group: CoreSearchGroup): SearchSituation {
   const { views, history, setup } = group;
@@ -111,7 +111,8 @@ function ofElections({ views, history: { committed, leaders, reads } }: CoreSear
   const reading = reads.some(({ least }) => least === committed.length) ? 'r' : '';
   return {
     name: `${parts.sort().join('|')} ${shapeOf(committed)} ${leaders.length}${reading}`,
-    // A violation needs competing members and entries that could be lost.
+    // States score higher with more competing members and more entries that could be lost, because a violation needs
+    // both.
     worth: 2 ** Math.min(2, rivals) * 1.5 ** Math.min(8, committed.length + longest.log.length) * (isNearMiss ? 16 : 1),
   };
 }
@@ -138,7 +139,8 @@ function ofLogs(group: CoreSearchGroup): SearchSituation {
     if (lost.length > 0) worth = Math.max(worth, worthOfLoss(view, views, committed));
     else if (!hasLostWrite && crashes < setup.crashesMax) worth = Math.max(worth, worthOfBatch(view, group));
   }
-  // An inquiry that has not reached the leader of the lost write may be answered after that leader has forgotten it.
+  // An inquiry about a lost write that has not yet reached the write's leader may be answered after that leader has
+  // lost the write too.
   const asksLeader = mail.pending.some(({ to, message }) => to === leaders.at(-1) && 'inquiry' in message);
   const name = `${[...parts].sort().join('|')} ${committed.length} ${asksLeader} ${crashes < setup.crashesMax}`;
   return { name, worth };
@@ -155,7 +157,7 @@ function worthOfBatch(view: CoreMemberView, { views, setup, history: { committed
   const last = view.log.length;
   const first = 1 + (isWritten ? last - view.batchEntries : durableOf(view));
   if (view.role === 'leader' || first > last) return 1;
-  // The voters that this member would query, which are mostly the initial voters.
+  // The voters that this member would ask about a lost write, which are mostly the initial voters.
   const isAsked = ({ id }: CoreMemberView, at: number): boolean => id !== view.id && at < setup.voters;
   const isOnlyHere = views.filter(isAsked).every((one) => durableOf(one) < last);
   const isAnyCommitted = first <= committed.length;
@@ -167,7 +169,10 @@ function worthOfBatch(view: CoreMemberView, { views, setup, history: { committed
   return (last > first ? 4 : 1) * risk * byOthers * (isWritten ? 1.5 : 1);
 }
 
-/** Scores a lost entry. It matters if few disks have it and it is committed or its leader still counts on it. */
+/**
+ * Scores how dangerous a lost entry is. It scores high if few disks have it, and it is committed or its leader still
+ * counts it towards a quorum.
+ */
 function worthOfLoss(
   { log, lost, doubt, configuration }: CoreMemberView,
   views: readonly CoreMemberView[],
@@ -180,7 +185,8 @@ function worthOfLoss(
   const isCounted = has(committed) || views.some((one) => one.role === 'leader' && has(one.log));
   if (!isCounted || 2 * views.filter(isOnDisk).length >= views.length) return 1;
   if (doubt === undefined) return 4000;
-  // The doubt can end only if no voter that has yet to answer has the end of the lost write on its disk.
+  // A member's doubt about a lost write can be resolved only if no voter that has yet to reply has the end of that
+  // write on disk.
   const awaited = views.filter(({ id }) => configuration.voters.includes(id) && !doubt.answered.includes(id));
   if (awaited.some(({ disk }) => entryNameOnDisk(disk, doubt.index) !== undefined)) return 2;
   const isForgotten = awaited.every((one) => one.log.length < doubt.index);

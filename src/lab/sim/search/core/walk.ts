@@ -15,7 +15,10 @@ import type { CoreHealStep, CoreMemberAction, CoreStep } from './setup.ts';
 import { hasContestedConfiguration } from './sketch.ts';
 
 const HEAL_CHANCE = 0.08;
-/** The probability of a liveness check with a hub. It is higher because each member is a different possible hub. */
+/**
+ * The probability of a liveness check in which only the links to one member (the hub) work. It is higher because each
+ * member is a different possible hub.
+ */
 const HUB_CHANCE = 0.25;
 /**
  * Sets of message types that a walk may delay, so that an election or inquiry proceeds while an earlier leader's
@@ -34,7 +37,7 @@ const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(value
 export function* walkCoreWorld(group: CoreSearchGroup, prng: Prng): Generator<CoreStep, void, void> {
   const ids = group.views.map(({ id }) => id);
   const actChance = pick([0.03, 0.1, 0.25], prng);
-  // Most walks leave out some kinds of actions, so that the others have time to take effect.
+  // Most random walks leave out some kinds of action, so that the remaining kinds have time to take effect.
   const kinds = group.kinds.filter((kind) => CORE_ACTION_KINDS[kind].weight > 0 && prng.chance(0.65));
   // Liveness is checked at the end of a walk. A contested configuration lasts only a few messages, so some walks end
   // immediately.
@@ -91,8 +94,8 @@ function* act(
   for (const view of present)
     for (const kind of kinds) {
       if (!isCoreActionPossible(kind, view, setup, history)) continue;
-      // Timeouts are rarer while there is a leader, so that it can make progress, and more frequent for a member in
-      // doubt, so that it starts its inquiry soon.
+      // Timeouts are rarer while there is a leader, so that it can make progress. They are more frequent for a member
+      // that may have lost a write, so that it soon asks the others about it.
       const weight =
         CORE_ACTION_KINDS[kind].weight * (kind !== 'time-out' ? 1 : view.doubt?.answers === 0 ? 8 : isLed ? 0.3 : 1);
       if (prng.chance(weight / (sum += weight))) chosen = { kind, view };

@@ -20,8 +20,8 @@ export class FederatedFieldHistory {
   readonly #isPlaced: boolean;
 
   /**
-   * `isPlaced` is true if the field is a replica count, of which a cluster runs no more than the leading cluster has
-   * placed there.
+   * Starts the history of a field with its initial value. `isPlaced` is true for a replica count, where a cluster runs
+   * no more than the federation's leader has placed there.
    */
   constructor(value: string, { isPlaced = false } = {}) {
     this.#isPlaced = isPlaced;
@@ -30,7 +30,7 @@ export class FederatedFieldHistory {
 
   /**
    * Records that a cluster shows a value. Several writes may have this value, so only what all of them imply is
-   * recorded. Returns false if the cluster has already seen every such write superseded.
+   * recorded. Returns false if the value is stale, because the cluster has already seen all those writes superseded.
    */
   shown(site: string, value: string): boolean {
     const seen = this.#seenBy(site);
@@ -38,8 +38,8 @@ export class FederatedFieldHistory {
     if (value === last) return true;
     this.#last.set(site, value);
     const open = this.#writes.filter((one) => !isReplaced(one, seen));
-    // A count that is rising towards a larger value may pause at an earlier placement. It then says nothing about the
-    // writes of that value.
+    // A replica count that is rising towards a larger value may pause at an earlier placement's value. That does not
+    // prove that the cluster has seen a write of that value.
     if (this.#isPlaced && Number(last) < Number(value) && open.some((one) => Number(value) < Number(one.value)))
       return true;
     const possible = open.filter((one) => one.value === value);

@@ -38,7 +38,7 @@ export class CommittedLog {
   term: number;
   readonly #newest: LaggingStore;
 
-  /** `entries` are the entries of an earlier log that this log continues. */
+  /** Creates the log. `entries` are the entries of an earlier log that it continues. */
   constructor(entries: readonly CommittedLogEntry[] = []) {
     this.entries = [...entries];
     this.term = entries.at(-1)?.term ?? 1;

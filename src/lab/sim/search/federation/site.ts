@@ -47,7 +47,7 @@ export interface FederationSearchContext {
   mark: (name: string) => void;
 }
 
-/** A write before which the leader is paused. */
+/** A pending write, before which the cluster's leader is paused. */
 interface Held {
   /** The transactions on the shared record; undefined for a write to the object or its copy in this cluster. */
   transactions?: Transaction[];

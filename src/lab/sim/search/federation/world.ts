@@ -38,7 +38,7 @@ const namespace = 'default';
 const WORK_MS = 1_300;
 /** The number of work periods that each cluster gets after the last fault, within which everything must converge. */
 const HEAL_TURNS = 12;
-/** The search does not return to a situation that is more than this many steps deep. */
+/** The maximum depth, in steps, of a situation to which the simulator's search returns. */
 const STEPS_MAX = 40;
 
 const MARKS = {
@@ -61,8 +61,8 @@ export interface FederationSearchSetup {
 export type FederationStep =
   | { do: 'change'; site: string; field: string; value: string }
   /**
-   * The leader works until it is about to exceed `writes` writes. With `hears`, it first receives the newest shared
-   * state.
+   * A step in which a cluster's leader runs until it is about to exceed `writes` writes. With `hears`, it first
+   * receives the newest shared state.
    */
   | { do: 'work'; site: string; writes: number; hears: boolean }
   | { do: 'time-out' | 'arrive' | 'cut' | 'exclude'; site: string }

@@ -122,7 +122,7 @@ class LogUser implements ModelledComponent<Kind> {
   #possible: ModelLogState[] = [EMPTY_MODEL_LOG];
   /** The index up to which recovery must report a repair; 0 for no repair, or undefined if either is valid. */
   #repairTo: number | undefined = 0;
-  /** The doubt about a torn write that recovery must report. */
+  /** The possibly torn write that recovery must report. */
   #doubt: RecoveredRaftState['doubt'];
   /** True if a fault was injected into this process's disk, so that calls may fail. */
   #isFaulty = false;
@@ -175,7 +175,10 @@ class LogUser implements ModelledComponent<Kind> {
     this.#isFaulty ||= faults.crashInCalls === undefined;
   }
 
-  /** Returns whether the call succeeded. As in a node, any failure but a full disk ends the process. */
+  /**
+   * Runs a call to the log, and returns whether it succeeded. As in a node, any failure but a full disk ends the
+   * process.
+   */
   async #call(call: Promise<unknown>, prng: Prng): Promise<boolean> {
     const ending = await this.#machine.finish(call);
     if (ending === undefined) return false;
@@ -308,7 +311,8 @@ class LogUser implements ModelledComponent<Kind> {
   async #endRepair(wal: Wal, prng: Prng): Promise<void> {
     this.#doubt = undefined;
     const isEnded = await this.#call(Promise.all([wal.endRepair(), wal.endDoubt()]), prng);
-    // A failed log skips this work. The next recovery then repeats the repair or the doubt, which is safe.
+    // A log that has failed skips this step. The next recovery then reports the repair or the possibly torn write
+    // again, which is safe.
     this.#repairTo = isEnded && !wal.stats().failed ? 0 : undefined;
     // Recovery keeps seeing the torn write until another write has overwritten it.
     if (!isEnded || !(await this.#call(wal.append({ hardState: this.#state.hardState }), prng))) return;

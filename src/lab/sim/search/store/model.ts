@@ -43,7 +43,7 @@ export class StoreModel {
     return [...this.#versions.keys()].filter((key) => key >= from && key < to && this.valueAt(key, revision)).sort();
   }
 
-  /** The number of keys that are live, or were deleted at or above the floor. */
+  /** The number of keys that are live, or were deleted at or above the compaction floor. */
   get retainedKeys(): number {
     const newest = [...this.#versions.values()].flatMap((versions) => versions.at(-1) ?? []);
     return newest.filter(({ value, revision }) => value !== undefined || revision >= this.floor).length;

@@ -15,7 +15,7 @@ export const ROUND_TRIP_MS_MAX = 1500;
 export interface PendingWireExchange {
   readonly what: string;
   readonly caller: WireProcess;
-  /** True if a fault has occurred since shortly before the exchange began, so that it may fail. */
+  /** True if a fault has occurred since shortly before the exchange began, so that the exchange is allowed to fail. */
   isDisturbed: boolean;
 }
 
@@ -47,7 +47,7 @@ const isIntact = ({ number, bytes }: Letter | Question): boolean => bytes.length
 export class WireTrafficWorkload {
   readonly #nodes: SimWireNodes;
   readonly #exchanges: PendingWireExchanges;
-  /** Messages that were sent without a fault, by number. */
+  /** The messages that were sent while no fault was active and so must arrive, keyed by number. */
   readonly #owed = new Map<number, PendingWireExchange>();
   readonly #executed = new Set<number>();
   /** The requests whose error said that they were never sent. */

@@ -47,7 +47,9 @@ interface WireSizes {
 }
 
 const SERVERS = ['a', 'b', 'c'];
-/** Long enough for a dead link to be given up, and for the longest pause before the next dial. */
+/**
+ * The time allowed for recovery: long enough for a dead link to time out, plus the longest pause before the next dial.
+ */
 const RECOVERY_MS = 25_000;
 const NO_FRAMES = [[['m']], [['q', -1, 'ask', 0]], [['h', {}]], ['d', 1, 'text'], 'text'].map((value) =>
   Uint8Array.from(encodeWireFrame(value as never)),

@@ -108,7 +108,7 @@ export async function deleteSimClaim(sim: VolumeProcessSim, claim: SimVolumeClai
   while (!claim.isSettled) await sim.sleep(500);
   claim.isReady = false;
   await sim.retry(() => sim.server().call('Controller/DeleteVolume', { volumeId: claim.id }));
-  // The snapshots of users outlive their volume.
+  // Snapshots that users took outlive their volume.
   for (const name of [...claim.snapshots.keys()].filter((one) => !isBackupSnapshot(one))) {
     const read = (): Promise<void> => readAndCheckSnapshot(sim, { claim, name, node: sim.server() });
     await sim.retry(read, () => !isSimSnapshotLost(sim, claim, name));
@@ -194,7 +194,7 @@ export async function growSimClaim(sim: VolumeProcessSim, claim: SimVolumeClaim)
   claim.bytes = bytes;
 }
 
-/** Orders a copy to be added or removed. If the cluster rejects the order as unsafe, the administrator gives up. */
+/** Requests that a volume copy be added or removed. If the cluster rejects the request as unsafe, it is not retried. */
 export async function orderSimCopyChange(
   sim: VolumeProcessSim,
   { id }: SimVolumeClaim,

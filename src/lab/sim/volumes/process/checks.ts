@@ -46,7 +46,8 @@ export async function settleAndCheckVolumes(sim: VolumeProcessSim, isBusy = (): 
     sim.nodes.map((node) => lackingOn(sim, node)).find((what) => what !== undefined);
   for (let isProven = false; !isProven;) {
     await waitUntilNothingLacks(sim, lacking, sim.isCalm ? CALM_MS : HEAL_MS);
-    // A Pod may not have noticed yet that its writer has ended.
+    // A replaced writer's Pod is made to read explicitly, because it has long been blocked on responses and would not
+    // send more reads by itself.
     const pods = claims().map((claim) => claim.pod);
     for (const claim of claims()) claim.isPaused = true;
     await waitUntilNothingLacks(sim, () =>

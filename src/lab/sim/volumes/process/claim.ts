@@ -23,7 +23,7 @@ export interface SimVolumeSnapshot {
 
 /** A kubelet's state for one volume. It is stored, so it outlives a power cut. */
 interface Kubelet {
-  /** True if, by the kubelet's last information from the cluster, the Pod should run on this node. */
+  /** True if the Pod should run on this node, according to the kubelet's last information from the cluster. */
   wants: boolean;
   /** True if NodeStageVolume was called, whatever its outcome, and no NodeUnstageVolume has succeeded since. */
   mayBeStaged: boolean;
@@ -146,8 +146,8 @@ export class SimVolumeClaim {
     const { pod, wants, mayBeStaged } = kubelet;
     if (!wants) return mayBeStaged ? this.#unmount(node, kubelet) : undefined;
     if (pod === undefined) return this.#mount(node, kubelet);
-    // An unstoppable Pod stays in the API until it is fenced, so it has no successor before then, not even on this
-    // node.
+    // A Pod that cannot be stopped stays in the API until it is fenced, so it has no replacement before then, not even
+    // on this node.
     if (pod.isUnstoppable) return this.#unmount(node, kubelet);
     const mount = node.kernel.mounts.get(this.#paths.targetPath);
     // The volume process unmounts a file system that has failed. A Pod that got an error from a block device is replaced.

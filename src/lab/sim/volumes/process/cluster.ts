@@ -52,9 +52,9 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
    * The nodes that are cut off: from everything (`all`), from other nodes (`links`), or from the cluster (`cluster`).
    */
   readonly cutOff = { all: new Set<string>(), links: new Set<string>(), cluster: new Set<string>() };
-  /** The nodes that count as unreachable for so long that their copies are replaced. */
+  /** The nodes that have been unreachable for so long that their volume copies are replaced. */
   readonly longAway = new Set<string>();
-  /** The probability that a record change is stored but its response is lost. */
+  /** The probability that a change to a volume record is stored but its response is lost. */
   lostAnswerChance = 0;
   /** True if no fault has occurred since the last successful check, so that no Pod request may fail. */
   isCalm = true;
@@ -234,7 +234,7 @@ export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> e
     };
   }
 
-  /** Computes the mark of the current records in the same way as src/node/storage/volumes.ts. */
+  /** Computes the marker that identifies the current volume records, in the same way as src/node/storage/volumes.ts. */
   #markNow(): string | undefined {
     const revision = 2 * this.#log.store.revision + Math.min(1, this.claims.size);
     if (this.#mark?.revision !== revision) {

@@ -20,7 +20,7 @@ import {
 } from './files.ts';
 
 const TOTAL_BYTES = 1024 ** 3;
-/** How long a blocking call takes on a disk that is not quick. */
+/** How long a blocking disk call takes, unless `isQuick` is set. */
 const BLOCKED_MS = 1.5;
 
 /** The kinds of disk call. `names` covers all calls that take a path. */
@@ -39,7 +39,7 @@ export class SimVolumeDisk {
   /** If false, blocking calls take virtual time. */
   isQuick = true;
   canPunch = true;
-  /** Called before each change of a name and each sync, when a crash does the most harm. */
+  /** Called before each directory change and each sync, the moments when a crash does the most harm. */
   beforeChange: (() => void) | undefined;
   readonly #name: string;
   readonly #prng: Prng;
@@ -273,7 +273,7 @@ export class SimVolumeDisk {
 
   #write(file: SimFsFile, data: Uint8Array, at: number, isDurable: boolean): number {
     const isFailing = this.#fails('write');
-    // A write that fails in the middle is first reported as a short one.
+    // A write that fails in the middle is first reported as a short write.
     const pages = Math.floor(data.length / SIM_DISK_PAGE_BYTES);
     const part = isFailing ? data.subarray(0, SIM_DISK_PAGE_BYTES * this.#prng.below(Math.max(1, pages))) : data;
     const count = file.write(part, at, { isFull: this.isFull, isDurable });

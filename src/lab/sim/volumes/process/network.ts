@@ -11,7 +11,7 @@ import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { NodeClock, SimWorld } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
 
-/** The same timeouts as in the real driver. */
+/** The connection timeouts, the same as in the real driver. */
 const CONNECT_MS = 5000;
 const SILENT_MS = 30_000;
 const RETRANSMIT_MS = 400;

@@ -1,4 +1,7 @@
-/** A Pod that has a volume mounted: it reads, writes and flushes, and checks each answer against the ledger. */
+/**
+ * A simulated Pod that has a volume mounted. It reads, writes and flushes, and checks each response against the values
+ * that each page may hold (ledger.ts).
+ */
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { SimClaimState, VolumeProcessCluster } from './cluster.ts';
 import { SIM_DISK_PAGE_BYTES } from './files.ts';

@@ -1,6 +1,7 @@
 /**
- * The `process` setups of the search's `volume` world: the unmodified volume processes of a few nodes, with the
- * controller of the volume records. A run is too expensive to replay for each situation, so each setup gets one walk.
+ * The `process` setups of the simulator's `volume` world: the unmodified volume processes of a few nodes, with the
+ * controller of the volume records. A run is too expensive to replay for each situation, so each setup gets one random
+ * walk.
  * Read next: cluster.ts.
  */
 import { FaultScheduler, type SimHost } from '../../engine.ts';
@@ -16,7 +17,7 @@ import type { VolumeProcessFault, VolumeProcessSetup, VolumeProcessStep, VolumeU
 import { runVolumeScenario } from './stories.ts';
 
 const LASTS_MS = [20, 300, 2000, 6000, 15_000, 30_000, 80_000];
-/** The time limit of a scenario, which is longer than all its waits together. */
+/** The time limit of a scripted volume scenario, which is longer than all its waits together. */
 const STORY_MS = 7_200_000;
 
 type FaultStep = Extract<VolumeProcessStep, { do: 'fault' }> & { atMs: number };
@@ -89,7 +90,8 @@ class ProcessRun implements SearchRun<VolumeProcessStep> {
     const sim = this.#sim;
     const { faults, actions } = sim.setup;
     yield { do: 'pass', ms: prng.below(3000) };
-    // This scenario is cheap, and nothing else reaches the code that rejects requests.
+    // The `bad-requests` scenario runs often, because it is cheap and nothing else reaches the code that rejects
+    // requests.
     if (prng.chance(0.25)) yield { do: 'story', story: 'bad-requests' };
     for (let rounds = 1 + prng.below(3); rounds > 0; rounds -= 1) {
       const faultChance = pick(prng, [0, 0.3, 0.6]);

@@ -1,4 +1,4 @@
-/** The conditions and steps of a run with real volume processes. Both are saved in cases. */
+/** The conditions and steps of a simulator run with real volume processes. Both are saved for replay. */
 import {
   booleanRule,
   countRule,

@@ -16,9 +16,12 @@ import { SIM_VOLUMES_DIRECTORY, type SimVolumeMachine } from './node.ts';
 import type { VolumeScenarioName } from './setup.ts';
 import { readAndCheckSnapshot } from './snapshots.ts';
 
-/** The time within which a process compares its copies with the records and the leader receives its report. */
+/**
+ * The time within which a volume process compares its copies with the volume records and the leader receives its
+ * report.
+ */
 const NOTICED_MS = 25_000;
-/** The time within which a copy that no record names is removed. */
+/** The time within which a volume copy that no volume record lists is removed. */
 const FORGOTTEN_MS = 85_000;
 /** The time within which a scrub reads every region of a small volume. */
 const SCRUBBED_MS = 1_000_000;
@@ -57,8 +60,8 @@ function harm(sim: VolumeProcessSim): void {
 }
 
 /**
- * Backs up the cluster's state. It first waits until every copy is named by a record, because an unnamed copy would
- * reappear as a found volume after a restore.
+ * Backs up the cluster's state. It first waits until every volume copy is listed in a volume record, because an
+ * unlisted copy would be rediscovered as a separate volume after a restore.
  */
 async function backUp(sim: VolumeProcessSim): Promise<CommittedLogEntry[]> {
   const hasUnnamed = ({ name, disk }: SimVolumeMachine): boolean =>
@@ -190,7 +193,7 @@ async function rollBack(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<v
   if (sim.prng.chance(0.3)) await moveSimPodTo(sim, claim, undefined);
   harm(sim);
   const boot = kind === 'snapshot' || sim.prng.chance(0.5) ? cutSimNodePower(sim, victim) : undefined;
-  // The volume stays in use meanwhile, and records only these writes as missed by the victim.
+  // The volume stays in use meanwhile, and tracks only these writes as missed by the rolled-back copy.
   if (boot !== undefined && sim.prng.chance(0.6))
     await moveSimPodTo(sim, claim, sim.pick(sim.nodes.filter((node) => node !== victim)));
   victim.disk.putBack(path, image);
@@ -387,7 +390,7 @@ async function outage(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<voi
     await sim.sleep(sim.pick([1000, 70_000]));
     sim.cutOff.all.delete(node.name);
   } else if (kind === 'killed') {
-    // The next process mounts the volume again by itself.
+    // The kubelet is kept idle, because the next volume process must remount the volume by itself.
     claim.isKubeletAway = true;
     const { device } = claim.pod!;
     node.killProcess();
