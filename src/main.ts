@@ -6,9 +6,9 @@ import { createRequire, enableCompileCache } from 'node:module';
 import type { main as Main } from './cli/cli.ts';
 import type { SaveCodeCache } from './host/compiled.ts';
 
-// V8 accepts cached compiled code only under the flags with which it was compiled, including the cache that Node ships
-// for its own modules. This flag has already had its effect at process start and does not affect generated code, so it
-// is reset. That saves compiling about a hundred Node modules when a node starts.
+// A V8 flag that is reset after startup. V8 accepts cached code only under the flags with which it was compiled,
+// including the cache that Node ships for its own modules. This flag has already had its effect at process start and
+// does not affect generated code, and resetting it saves compiling about a hundred Node modules.
 const SPENT = '--initial-old-space-size';
 if (process.execArgv.some((flag) => flag.startsWith(SPENT)))
   process.getBuiltinModule('node:v8').setFlagsFromString(`${SPENT}=0`);
