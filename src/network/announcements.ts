@@ -31,8 +31,8 @@ export function addressesAnnouncedBy(own: string | undefined, facts: Announcemen
     if (ips.length === 0) return [];
     const nodes = able(service, healthy, facts);
     return ips.filter((ip) => {
-      // A node's own address is announced only by its machine. Another machine would otherwise take it over, along with
-      // the traffic for everything that runs there.
+      // A node's own address is announced only by its own machine. Any other machine that announced it would attract
+      // the traffic for everything that runs on that node.
       const owners = facts.nodes.filter((node) => isAddressOfNode(ip, node));
       if (owners.length > 0) return owners.some((node) => machineAddressOf(node) === own);
       const machines = new Set(nodesAbleToAnnounce(ip, nodes).flatMap((node) => machineAddressOf(node) ?? []));

@@ -10,7 +10,10 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 /** Changes within this time are coalesced into one apply. */
 const COALESCE_MS = 5;
-/** After an apply, further changes wait this multiple of the time for which the thread was busy, up to `restMsMax`. */
+/**
+ * A throttling factor: after an apply, further changes wait this many times as long as the thread was busy, up to
+ * `restMsMax`.
+ */
 const BUSY_RESTS = 8;
 /** The first retry delay. It doubles with each failure, up to `RETRY_MAX_MS`. */
 const RETRY_MS = 1000;
@@ -76,7 +79,7 @@ export function createDebouncedApplier(options: {
       log.warn(`${options.what} could not be applied; trying again`, { error: errorMessageOf(error) }),
   });
 
-  // Before the first change there is nothing to apply.
+  // The loop starts idle, because there is nothing to apply before the first change.
   loop.start(Infinity);
   return {
     changed() {

@@ -241,7 +241,7 @@ function routeOf(
   const via = machineAddressOf(there);
   if (via === machineAddressOf(here)) return { text: `on the same machine, node ${to}`, isHere: true };
   const { isTunnelled, triesOtherWay } = podPathsFrom(machineAddressOf(here) ?? '', nodes)(via ?? '');
-  // The two nodes try another route exactly while both find that this one does not work.
+  // Two nodes switch to a fallback route only while both find that the normal route does not work.
   if (triesOtherWay)
     return { text: `the self-test's packets do not pass between nodes ${from} and ${to}`, fails: true };
   const how = isTunnelled ? `, through the tunnel, since ${TUNNEL_REASON_MESSAGE}` : '';
@@ -294,8 +294,8 @@ function letsThrough({ peers, ports }: DataplanePolicyRule, { ip, port, protocol
 const ZONE_LABEL = 'topology.kubernetes.io/zone';
 
 /**
- * The endpoints that a node prefers, for explanations; the rules themselves are made by service-rules.ts.
- * Hints count only if every endpoint has them and one fits, as in kubernetes/pkg/proxy/topology.go, 1.36.
+ * The endpoints that a node prefers, computed for explanations; service-rules.ts builds the actual rules. Topology
+ * hints apply only if every endpoint has them and at least one matches, as in kubernetes/pkg/proxy/topology.go, 1.36.
  */
 function nearEndpoints<T extends { hints?: EndpointHints | undefined }>(
   endpoints: readonly T[],

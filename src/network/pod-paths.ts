@@ -25,11 +25,11 @@ export const TUNNEL_TO_ANNOTATION = 'kontiki/tunnel-to';
 /** The number of consecutive test rounds in which only the alternative path must work before traffic switches to it. */
 const ROUNDS_TO_CHANGE = 2;
 /**
- * The number of rounds in which both paths must fail before the test counts as failed. The other side needs a moment to
- * set up its routes.
+ * The number of network self-test rounds in which both paths must fail before the test fails. The other node needs a
+ * moment to set up its routes.
  */
 const ROUNDS_TO_FAIL = 4;
-/** Rounds after which the other node is no longer expected to confirm a failure. */
+/** The number of network self-test rounds after which the other node is no longer expected to confirm a failure. */
 const ROUNDS_TO_GIVE_UP = 6;
 /**
  * The minimum time between path changes. Until both sides have applied a change, the results of the two paths appear
@@ -64,7 +64,9 @@ export interface PathHistory {
   isTunnelled: boolean;
   /** The monotonic time at which this node last saw the path change. */
   changedMs: number;
-  /** The number of consecutive failed rounds. The next two fields also count the latest consecutive rounds. */
+  /**
+   * The number of consecutive failed self-test rounds. The next two fields also count the latest consecutive rounds.
+   */
   failures: number;
   bothWaysFailed: number;
   otherWayPassed: number;

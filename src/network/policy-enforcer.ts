@@ -134,7 +134,7 @@ function rulesFor(
   own: { given: ReadonlyMap<string, string>; nodeName: string; secondPods: string | undefined },
 ): PodNetworkPolicy[] {
   const { given, nodeName, secondPods } = own;
-  // Without a policy there is no need to look at the Pods.
+  // Without any NetworkPolicy, the Pods need not be examined.
   if (policies.length === 0) return [];
   const connected = connectedPods(pods.list(), given);
   const mine = connected.filter(({ pod }) => pod.spec?.nodeName === nodeName);

@@ -76,7 +76,10 @@ export function podPolicies(facts: NetworkPolicyInputs, own: readonly ConnectedP
     .toSorted((a, b) => (a.ip < b.ip ? -1 : 1));
 }
 
-/** Returns the same list for the same rules. Pods of one policy then share it, and the driver processes it once. */
+/**
+ * Returns the identical list object for equal rules, so that the Pods of one policy share it and the driver processes
+ * it once.
+ */
 function shared(parts: readonly (readonly DataplanePolicyRule[])[]): readonly DataplanePolicyRule[] {
   const [only] = parts;
   return parts.length === 1 && only ? only : parts.flat();

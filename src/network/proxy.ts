@@ -217,7 +217,7 @@ function factsOf(node: Node): unknown[] {
   ];
 }
 
-/** Returns a function that calls `part.changed()` if the text differs from the previous one. */
+/** Returns a function that calls `part.changed()` if `textOf` returns a different text than at the previous call. */
 function whenOther(textOf: () => string, part: Pick<DebouncedApplier, 'changed'>): () => void {
   let before = '';
   return () => {

@@ -48,7 +48,10 @@ function clusterIpsOf({ spec }: Service, family: Family): string[] {
   return ofFamily(spec?.clusterIPs ?? [spec?.clusterIP ?? ''], family);
 }
 
-/** Returns the endpoints that can receive traffic: ready ones, and terminating ones that are still serving. */
+/**
+ * Returns the endpoints that can receive traffic: those that are ready, and those that are terminating but still
+ * serving.
+ */
 function candidatesOf(
   slices: readonly EndpointSlice[],
   {
@@ -88,7 +91,7 @@ function candidatesOf(
   });
 }
 
-/** Orders candidates by address and port, with the ready one first among duplicates. */
+/** Orders candidate endpoints by address and port. Among duplicates, the ready endpoint comes first. */
 function inOrder(one: Candidate, other: Candidate): number {
   const a = one.endpoint;
   const b = other.endpoint;
@@ -166,7 +169,9 @@ function choose(candidates: Candidate[]): ServiceEndpoint[] {
   return (ready.length > 0 ? ready : candidates).map(({ endpoint }) => endpoint);
 }
 
-/** Returns the endpoints that get no new clients but keep their existing ones, as they would with TCP connections. */
+/**
+ * Returns the endpoints that get no new clients but keep their existing clients, as they would with TCP connections.
+ */
 function keptBy(candidates: readonly Candidate[], chosen: readonly ServiceEndpoint[]): ServiceEndpoint[] {
   const others = new Set(chosen);
   return candidates.flatMap(({ endpoint }) => (others.has(endpoint) ? [] : [endpoint]));
@@ -228,7 +233,7 @@ function externalOf(
   );
   if (all.length === 0) return {};
   const externalIps = [...new Set(all)];
-  // As in kube-proxy, ranges of one family do not limit the other, which stays open.
+  // As in kube-proxy, `loadBalancerSourceRanges` of one IP family do not restrict the other family, which stays open.
   const ranges = outermostCidrs(
     (spec?.loadBalancerSourceRanges ?? []).map((range) => range.trim()),
     family === 'IPv6' ? 6 : 4,
@@ -293,7 +298,7 @@ export interface ServiceRulesBuilder {
   steps: (...facts: Facts) => Generator<undefined, DataplaneServicePort[]>;
 }
 
-/** Up to this many differences are processed one by one. */
+/** The maximum number of changed objects for which the Service rules are updated incrementally. */
 const FEW = 100;
 
 /**

@@ -40,8 +40,8 @@ export interface ClusterDns {
   /** The address that this node's Pods query instead of kube-dns; undefined if they use kube-dns. */
   ownAddress(): string | undefined;
   /**
-   * Resolves once this node has checked for other clusters' DNS servers, or after a short timeout. A Pod that was given
-   * its resolver earlier would keep a wrong one for its whole life.
+   * Resolves once this node has checked for other clusters' DNS servers, or after a short timeout. A Pod that started
+   * earlier could get the wrong resolver, and would keep it for its whole life.
    */
   looked(): Promise<void>;
   /**

@@ -23,7 +23,7 @@ const LOOP: ExpiringProblemKind = {
 
 /** The number of attempts, which together fit within the 5 s after which clients retry. */
 const ATTEMPTS_MAX = 3;
-/** A resolver that did not answer is tried last for this long. */
+/** For this long, a resolver that did not answer is tried after all other resolvers. */
 const AVOID_MS = 10_000;
 const IN_FLIGHT_MAX = 1000;
 const CACHED_MAX = 10_000;
@@ -142,8 +142,8 @@ export function createDnsForwarder(options: {
     },
     isEcho(spokenName) {
       if (!spoken.has(spokenName) || spokenName.replaceAll(/[^a-z]/gi, '').length < TELLING_LETTERS) return false;
-      // The random case may happen to be all lower case, as other clients write names, and their A and AAAA queries
-      // arrive together. So that proves no loop.
+      // An all-lower-case name does not prove a forwarding loop: the randomized case may happen to be all lower case,
+      // which is how other clients write names, and their A and AAAA queries arrive together.
       if (spokenName === spokenName.toLowerCase()) return false;
       const nowMs = clock.monotonicMs();
       const servers = upstreams().servers.map(nameOf).join(', ');
@@ -358,7 +358,7 @@ function mayBeForEdns(reply: Uint8Array): boolean {
   try {
     return !(decode(Buffer.from(reply)).additionals ?? []).some(({ type }) => type === 'OPT');
   } catch {
-    return true; // Records that cannot be parsed count as having no OPT record.
+    return true; // A reply whose records cannot be parsed is treated as having no OPT record.
   }
 }
 

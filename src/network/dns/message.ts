@@ -42,7 +42,7 @@ export function parseDnsQuery(message: Uint8Array, way: 'udp' | 'tcp'): DnsQuery
     junk: { refuse: code, id, questionBytes },
   });
   if (((flags >> 11) & 15) !== 0) return refuse(DNS_RCODE.NOTIMP);
-  // Checked first: a packet may claim thousands of records, and be slow to parse.
+  // The record counts are checked first, because a packet may claim thousands of records and be slow to parse.
   const [questions, answers, authorities, additionals] = [4, 6, 8, 10].map((at) => bytes.readUInt16BE(at));
   const isPlain = questions === 1 && answers === 0 && authorities === 0 && (additionals ?? 0) <= ADDITIONALS_MAX;
   const end = isPlain ? questionEnd(bytes) : undefined;

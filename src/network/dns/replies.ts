@@ -16,12 +16,12 @@ const BYTES_MAX = 32 * MIB;
 const QUESTION_BYTES_MAX = 300;
 
 interface Known {
-  /** The query bytes, with the id of the first client that sent it. */
+  /** The query bytes, with the DNS message id of the first client that sent it. */
   question: Uint8Array;
   /** The encoded replies, which are returned in rotation. */
   replies: readonly Uint8Array[];
   turn: number;
-  /** The namespace whose Pods may have sent this query as the first step of their search list. */
+  /** The namespace whose Pods may have sent this query as the first step of their DNS search list. */
   searchedBy: string | undefined;
 }
 
@@ -72,7 +72,7 @@ function inOnePiece(parts: readonly Uint8Array[]): Uint8Array[] {
 
 /**
  * Hashes all bytes of a query except its id (like FNV-1a, but four bytes at a time). A map with string keys would cost
- * more than the rest of a cached lookup. If two queries collide, the later one is cached.
+ * more than the rest of a cached lookup. If two queries collide, the later query is cached.
  */
 function numberOf(question: Uint8Array): number {
   let number = FNV_START;

@@ -1,7 +1,7 @@
 /**
- * Expands a Pod's search list on the server. With ndots:5, a Pod queries `example.com` five times, once for each domain
- * of its search list, and each time for two record types. The first query is answered with what the last would have
- * found, behind a CNAME.
+ * Expands a Pod's DNS search list on the server. With ndots:5, a Pod queries `example.com` five times, once for each
+ * search domain, and each time for two record types. To avoid that, the first query is answered with a CNAME to the
+ * name that the search would finally have found.
  */
 import type { Answer, Question } from 'dns-packet';
 import type { NetworkPod } from '#src/api/network-pod.ts';
@@ -31,8 +31,8 @@ export function searchNamespaceOfQuery({ name, type }: Question, zone: string): 
 }
 
 /**
- * Resolves a name through the rest of the search list. Returns undefined if nothing was found or a resolver failed, in
- * which case the client continues the search itself.
+ * Resolves a name through the rest of the Pod's DNS search list. Returns undefined if nothing was found or a resolver
+ * failed, in which case the client tries the remaining domains itself.
  */
 export async function resolveViaSearchList(
   question: Question,

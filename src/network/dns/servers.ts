@@ -33,7 +33,7 @@ export interface NodeDnsServers {
   /** The addresses of kube-dns at which this node answers. */
   ips(): string[];
   portAt(ip: string): number;
-  /** Returns true if this node answers at the address, or may do so. */
+  /** Returns true if this node answers DNS queries at the address, or may do so. */
   isOwn(ip: string): boolean;
   /**
    * Listens on exactly these addresses. Returns true if every server is running or cannot ever be started. `isStopped`
@@ -73,8 +73,8 @@ export function createNodeDnsServers(options: ServerOptions): NodeDnsServers {
   const own = createOwnServer(options);
 
   /**
-   * Leaves an address to the cluster that recently answered there. Its node may only be restarting, and its Pods keep
-   * that address for life. This node's Pods use another address meanwhile.
+   * Leaves a DNS address to another cluster that recently answered there. That cluster's node may only be restarting,
+   * and its Pods never change their resolver. This node's Pods use another address meanwhile.
    */
   async function leaveToOther(ip: string): Promise<void> {
     const answeredMs = foreign.get(ip);

@@ -22,7 +22,10 @@ export interface DnsView {
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slices(namespace: string, service: string): readonly EndpointSlice[];
-  /** This method and the next two take addresses in the form returned by `canonicalIpKey`. */
+  /**
+   * Returns the Services with this IP address. This method and the next two expect the form returned by
+   * `canonicalIpKey`.
+   */
   servicesAt(ip: string): readonly Service[];
   slicesAt(ip: string): readonly EndpointSlice[];
   podsAt(ip: string): readonly NetworkPod[];
@@ -50,8 +53,8 @@ export const dnsSliceIndices: Record<string, IndexFunction<EndpointSlice>> = {
 };
 
 export const dnsPodIndices: Record<string, IndexFunction<NetworkPod>> = {
-  // Host-network Pods are not indexed, because they share their machine's address. Finished Pods are not indexed,
-  // because they have released theirs.
+  // Host-network Pods are not indexed by address, because they share their machine's address. Nor are finished Pods,
+  // which have released their address.
   address: ({ spec, status }) =>
     spec?.hostNetwork || isPodTerminal({ status })
       ? []

@@ -12,7 +12,7 @@ import {
 } from './annotation-values.ts';
 
 export interface AnnotationRule {
-  /** The annotation has an effect only together with one of these annotations. */
+  /** The annotations of which at least one must also be set for this annotation to have an effect. */
   beside?: readonly string[];
   /** The protection that a path lacks if `beside` is missing. It is set for annotations that protect a path. */
   missing?: string;
@@ -20,7 +20,8 @@ export interface AnnotationRule {
   /** A description of a valid value, for the error message. */
   want?: string;
   /**
-   * If set, an invalid value closes the path, because the default would let more requests pass than its owner wants.
+   * If set, an invalid value makes the path reject all requests, because the default would let more requests pass than
+   * its owner wants.
    */
   isGuard?: true;
 }
@@ -75,8 +76,8 @@ export const NGINX_ANNOTATION_RULES: Readonly<Record<string, AnnotationRule>> = 
     ...OTHER_LOGIN,
     fits: isListOf(/^[\w-]*$/),
     want: 'a list of header names with commas between them',
-    // Clients could send a header of the same name themselves, and only the headers in this list are stripped from
-    // their requests.
+    // This annotation protects the path, because clients could send such a header themselves, and only the listed
+    // headers are stripped from their requests.
     isGuard: true,
   },
   'cors-allow-origin': {

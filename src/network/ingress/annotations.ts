@@ -62,7 +62,8 @@ const NEEDLESS =
 const FOREIGN =
   /^(?:(?:(?:traefik|alb|appgw)\.)?ingress\.kubernetes\.io|haproxy\.org|haproxy-ingress\.github\.io|nginx\.(?:org|com)|konghq\.com|projectcontour\.io)\//;
 /**
- * Unsupported annotations that protect a path. Ignoring one would open the path to more clients than its owner wants.
+ * Matches unsupported annotations that protect a path. Ignoring such an annotation would open the path to more clients
+ * than its owner wants.
  */
 const PROTECTING =
   /^(?:auth-tls-.*|enable-(?:modsecurity|owasp.*|global-auth)|modsecurity-.*|auth-snippet|proxy-ssl-(?:verify.*|secret))$/;

@@ -28,7 +28,7 @@ export function ingressStatusAddresses(nodes: readonly Node[]): IngressLoadBalan
     const ports = metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
     const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     if (ports === undefined || !/^\d+,\d+$/.test(ports) || ip === undefined) continue;
-    // The default ports are omitted, because clients try them anyway.
+    // The default ports are omitted from the status, because clients try them anyway.
     const announced =
       ports === USUAL ? {} : { ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };
     const before = found.get(ip);
@@ -44,7 +44,7 @@ const REPAIR_MS = 60_000;
 export interface NodePortAnnouncer {
   /** Sets the annotation to `text`; undefined removes it. */
   say(text: string | undefined): void;
-  /** Call this when the Node has changed. */
+  /** Re-checks the Node's annotation. Call this when the Node has changed. */
   look(): void;
   stop(): void;
 }

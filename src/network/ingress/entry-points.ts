@@ -32,7 +32,7 @@ export interface IngressEntryPoint {
   door: number;
   isSecure: boolean;
   isForIngresses: boolean;
-  /** The Gateway that has this address to itself, such as `Gateway default/web`. */
+  /** The Gateway that has exclusive use of this address, such as `Gateway default/web`. */
   of?: string;
 }
 

@@ -212,7 +212,10 @@ const newFraming = (underscored?: HttpHeaderField[]): Framing => ({
   underscored,
 });
 
-/** Reads the fields after position `from`; those about the connection go to `framing` instead. */
+/**
+ * Reads the header fields after position `from`. Connection-level fields are stored in `framing` instead of being
+ * returned.
+ */
 function fieldsOf(text: string, from: number, framing: Framing): HttpHeaderField[] | HeadParseError {
   if (!FIELDS.test(text.slice(from))) return refusal('a line is no field of a head');
   const fields: HttpHeaderField[] = [];

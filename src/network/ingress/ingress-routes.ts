@@ -54,7 +54,7 @@ export interface IngressRouteDraft {
 
 export interface HostWideProtection {
   handling: RouteHandling;
-  /** The message reported to the other Ingresses, following the host name. */
+  /** The message that is reported to competing Ingresses, after the host name. */
   message?: string;
 }
 
@@ -66,8 +66,8 @@ export interface TranslatedIngress {
   clientTrusts: ClientTrust[];
   problems: AnnotationProblem[];
   /**
-   * The protections that nginx applies to the whole host. They therefore also apply to the paths of other Ingresses in
-   * the namespace, unless those have their own. Otherwise those paths would be open to more clients than under nginx.
+   * The protections that nginx applies to the whole host. They also cover the paths of other Ingresses in the namespace
+   * that set no protections themselves, since those paths would otherwise be open to more clients than under nginx.
    */
   guard?: HostWideProtection;
   /** If set, the whole translation, and not only its pools, must be rebuilt when Pods change. */
@@ -270,7 +270,7 @@ function certify(ingress: Ingress, { certificates, problems }: TranslatedIngress
     const { data } = facts.secret(namespace, secretName) ?? {};
     const certificatePem = text(data?.['tls.crt']);
     const keyPem = text(data?.['tls.key']);
-    // The certificate has been ordered, and Events report the progress.
+    // A missing Secret is no problem if its certificate is being ordered through ACME; Events report the progress.
     if (data === undefined && requestsAcmeCertificate(ingress)) return [];
     if (certificatePem === '' || keyPem === '') {
       const what = data === undefined ? 'does not exist' : "has no 'tls.crt' and 'tls.key'";

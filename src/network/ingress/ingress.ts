@@ -146,7 +146,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
       formerPorts = undefined;
       announcer.say(ports);
       options.onPorts?.();
-      // Listeners of Gateways may use the same ports.
+      // The routing table is rebuilt, because Gateway listeners may use the same ports.
       applier.changed();
     },
     onListeners: (problems) => gateways.noteListeners(problems),
@@ -196,7 +196,7 @@ export function createIngressController(options: IngressControllerOptions): Ingr
 
   function follow(): void {
     formerPorts = nodes.get(undefined, nodeName)?.metadata.annotations?.[INGRESS_PORTS_ANNOTATION];
-    // If no proxy has opened its ports by then, they are no longer announced.
+    // If no new proxy has opened its ports in time, the previous process's ports are no longer announced.
     if (formerPorts !== undefined)
       gatewaysWait = clock.after(GATEWAYS_MS_MAX, () => {
         gatewaysWait = undefined;
@@ -240,7 +240,10 @@ export function createIngressController(options: IngressControllerOptions): Ingr
   };
 }
 
-/** The certificate for hosts without a Secret: browsers warn of it, and its name tells users which program answers. */
+/**
+ * Creates the self-signed certificate for hosts without a Secret. Browsers warn about it, and its name shows users
+ * which program is responding.
+ */
 async function selfSigned(crypto: Crypto): Promise<IngressCertificate> {
   const authority = await crypto.createAuthority({ commonName: 'Kontiki Ingress', validityDays: FALLBACK_DAYS });
   const { privateKeyPem, publicKeyPem } = await crypto.generateKeyPair();
@@ -411,7 +414,8 @@ async function tried(one: DesiredCertificate, ground: AcmeContext): Promise<numb
   try {
     return await advanceAcmeCertificate(one, ground);
   } catch (error) {
-    // Another writer, such as the previous leader, wrote first. The next attempt continues from the stored state.
+    // A conflict means that another writer, such as the previous leader, wrote first. The next attempt continues from
+    // the stored state.
     if (isApiError(error, 'Conflict') || isApiError(error, 'AlreadyExists')) return TROUBLE_MS_MIN;
     const message = `Secret ${one.secretName} cannot be written: ${errorMessageOf(error)}`;
     ground.recordEvent({ type: 'Warning', reason: 'CertificateFailed', message });
@@ -468,7 +472,10 @@ async function externalIn(name: string, vault: AcmeSecretStore): Promise<{ id: s
   throw new Fault('ACME_REFUSED', message, 'never');
 }
 
-/** Creates the rate limiter for orders. It returns 0 if an order may be placed now, or else the time until it may. */
+/**
+ * Creates the rate limiter for certificate orders. It returns 0 if an order may be placed now, or else the time to
+ * wait.
+ */
 function createTurns(clock: Clock): () => number {
   let begun: number[] = [];
   return () => {

@@ -24,14 +24,15 @@ export interface IngressStatusWriter {
   start(): void;
   stop(): void;
   /**
-   * Takes the reports of the Ingresses that may have changed, by key. A null report means that the Ingress was deleted.
+   * Accepts the reports of the Ingresses that may have changed, by key. A null report means that the Ingress was
+   * deleted.
    */
   keep(reports: ReadonlyMap<string, IngressReport | null>): void;
-  /** Call this when only the status of an Ingress has changed. */
+  /** Stores the newest version of an Ingress. Call this when only its status has changed. */
   saw(ingress: Ingress): void;
   /** Records the certificate problems that this node's proxy found, keyed by Secret. */
   noteCertificates(problems: Readonly<Record<string, string>>): void;
-  /** Call this when Nodes may have changed. */
+  /** Schedules a check of the addresses in the Ingresses' status. Call this when Nodes may have changed. */
   look(): void;
 }
 
@@ -119,7 +120,7 @@ export function createIngressStatusWriter(options: {
       }
       for (const key of due) {
         const one = all.get(key);
-        // A change during the status write makes the Ingress due again.
+        // The key is removed first, so that a change during the status write queues the Ingress again.
         due.delete(key);
         if (one === undefined) continue;
         speak(key, one);

@@ -10,7 +10,7 @@ export function createListenerIndex(listeners: readonly RoutingListener[] = []):
   const placeOf = ({ port, protocol, host }: Pick<RoutingListener, 'port' | 'protocol' | 'host'>): string =>
     `${port} ${protocol} ${host}`;
   const byPlace = new Map<string, RoutingListener>();
-  // If two listeners have the same port and host, the first one counts.
+  // If two listeners have the same port and host, the first listener wins.
   for (const one of listeners.toReversed()) byPlace.set(placeOf(one), one);
   return {
     find(port, protocol, host) {

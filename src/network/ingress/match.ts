@@ -207,9 +207,9 @@ export interface CertificateIndex<T> {
 }
 
 /**
- * Creates the index that chooses a client's certificate by port and server name. `heldBy` returns the names in the
- * certificate itself, which decide among a listener's certificates. Among Ingress certificates, the hosts in `names`
- * decide, as users wrote them.
+ * Creates the index that chooses a client's certificate by port and server name. Among a Gateway listener's
+ * certificates, the names in each certificate decide (`heldBy` returns them). Among Ingress certificates, the hosts
+ * that users wrote in `names` decide.
  */
 export function createCertificateIndex<T extends Placed>(
   heldBy: (certificate: T) => readonly string[],

@@ -119,7 +119,7 @@ export function createIngressObjectCache(options: {
     const pauses = new TimeSlicer(clock, INGRESSES_PER_SLICE);
     const known = classes.list();
     for (const key of due.ingresses) {
-      // A change from now on makes the Ingress due again.
+      // The key is removed first, so that any later change queues the Ingress again.
       due.ingresses.delete(key);
       const [namespace, name = ''] = key.split('/');
       const one = ingresses.get(namespace, name);

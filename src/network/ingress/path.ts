@@ -70,7 +70,8 @@ export function applyPathChange(path: string, change: PathChange): string {
   const rest =
     restBehind(path, from) ??
     restBehind(pathInterpretations(path)?.[0] ?? '', normalizeRulePath(from), encodeDecodedPath);
-  // The route matched this prefix, so the path must spell it differently and cannot be split.
+  // The route matched this prefix, so the request's path must spell the prefix differently. It cannot be split, and is
+  // left unchanged.
   if (rest === undefined) return path;
   const made = value.replace(/\/+$/, '') + rest;
   return made.startsWith('/') ? made : `/${made}`;

@@ -52,7 +52,10 @@ export class RoutingTableLedger {
     for (const kind of ROUTING_PART_KINDS) replaceKind(kind);
   }
 
-  /** Returns the changes since the last call, or all parts if `isWhole` is true; undefined if there are none. */
+  /**
+   * Returns the routing table changes since the last call, or all parts if `isWhole` is true; undefined if there are
+   * none.
+   */
   take(isWhole: boolean): RoutingTableChange | undefined {
     const change: Record<string, object> = {};
     for (const kind of ROUTING_PART_KINDS) {

@@ -146,7 +146,7 @@ export function usablePoolEndpoints(
   });
   const ready = found.filter(({ isReady }) => isReady);
   const usable = ready.length > 0 ? ready : found;
-  // A Pod with an IPv4 and an IPv6 address must count once.
+  // Only one IP family is used, so that a dual-stack Pod appears only once in the pool.
   const oneFamily = usable.some(({ isIpv4 }) => isIpv4) ? usable.filter(({ isIpv4 }) => isIpv4) : usable;
   return oneFamily
     .map(({ host, port }) => ({ host, port }))

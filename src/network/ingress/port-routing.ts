@@ -49,7 +49,7 @@ export interface PortRouter {
   /**
    * Finds the listener and route for a connection that is forwarded without parsing HTTP. Returns undefined if the
    * proxy should terminate TLS and serve HTTP itself. Without a route, the connection is closed. `listener` is absent
-   * if none has the name and nothing terminates TLS on this port.
+   * if no listener matches the server name and nothing terminates TLS on this port.
    */
   findClosed(
     entrance: Pick<ConnectionEntrance, 'door' | 'serverName'>,

@@ -145,7 +145,7 @@ export interface ClientTrust {
   authoritiesPem: string;
   /** The maximum number of intermediate certificates between the client's certificate and the CA. */
   depth?: number;
-  /** Connections of clients without a valid certificate are closed. Otherwise each route decides. */
+  /** If set, connections of clients without a valid certificate are closed. Otherwise each route decides. */
   isRequired?: true;
 }
 
@@ -196,7 +196,10 @@ export interface RouteHandling {
   requestTimeoutMs?: number;
   /** The time limit for one attempt at one Pod. */
   tryTimeoutMs?: number;
-  /** Errors have the form that gRPC clients understand: UNIMPLEMENTED if there is no route, UNAVAILABLE if there is no Pod. */
+  /**
+   * If true, errors are sent in the form that gRPC clients understand: UNIMPLEMENTED if there is no route, UNAVAILABLE
+   * if there is no Pod.
+   */
   isGrpc?: boolean;
   /** The largest body of a request; 0 allows any size. The default is BODY_BYTES_DEFAULT. */
   bodyBytesMax?: number;
@@ -213,7 +216,7 @@ export interface RouteHandling {
   cors?: CorsSettings;
   affinity?: CookieAffinity;
   limits?: ClientRateLimits;
-  /** When a request is sent to another Pod; the default is RETRY_DEFAULT. */
+  /** The policy for retrying a request on another Pod; the default is RETRY_DEFAULT. */
   retry?: RouteRetryPolicy;
   /** Custom error pages: responses with one of these statuses are replaced by responses from another Service. */
   errorPages?: ErrorPages;
@@ -296,7 +299,7 @@ export interface RouteRetryPolicy {
   isForSamePod?: boolean;
 }
 
-/** Limits for each client address; each node counts on its own. */
+/** Rate limits for each client address. Each node enforces them separately. */
 export interface ClientRateLimits {
   perSecond?: number;
   perMinute?: number;

@@ -118,7 +118,7 @@ export class IngressRouteIndex {
     const age = `${ingress.metadata.creationTimestamp ?? ''} ${key}`;
     const entry: Entry = { ...made, key, ingress, age, services, secrets: secretKeysOfIngress(ingress) };
     const before = this.#entries.get(key);
-    // The new entry is added before the old one is removed, so that unchanged parts are not removed and added again.
+    // The new entry is added before the old entry is removed, so that unchanged parts are not removed and added again.
     this.#entries.set(key, entry);
     this.#enter(entry);
     if (before !== undefined) this.#leave(before, entry);
@@ -181,7 +181,7 @@ export class IngressRouteIndex {
       const id = placeOf(draft);
       const place = this.#places.get(id) ?? { claims: [], keys: [], overlaps: new Map() };
       this.#places.set(id, place);
-      // Most Ingresses arrive in order of creation, so the search starts at the end.
+      // Most Ingresses arrive in order of creation, so the insertion point is searched from the end of the list.
       const at = place.claims.findLastIndex((one) => one.entry.age <= age);
       place.claims.splice(at + 1, 0, { entry, draft });
       this.#touched.add(id);

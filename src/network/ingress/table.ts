@@ -20,7 +20,7 @@ export interface RoutingTableInputs extends IngressReferences {
 
 export interface RoutingTableResult {
   table: RoutingTable;
-  /** One entry for each Ingress of this controller, the oldest first. */
+  /** One report for each Ingress of this controller, oldest first. */
   reports: IngressReport[];
 }
 

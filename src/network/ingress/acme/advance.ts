@@ -39,7 +39,7 @@ export interface AcmeContext {
   vault: AcmeSecretStore;
   settings: AcmeAuthoritySettings;
   account: () => Promise<AcmeAccount>;
-  /** Returns 0 if an order may be placed now, or else the time until it may. */
+  /** Returns 0 if the rate limit allows a certificate order now, or else the time to wait. */
   turnMs: () => number;
   recordEvent: (note: EventInput) => void;
 }

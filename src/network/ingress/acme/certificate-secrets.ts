@@ -19,8 +19,8 @@ const RENEW = 'kontiki/acme-renew-at';
 const FINGERPRINT = 'kontiki/acme-fingerprint';
 
 /**
- * Returns whether a new or a renewed certificate is needed. `metadata` is that of the Secret, or undefined if there is
- * none.
+ * Returns whether a new or a renewed certificate is needed. `metadata` belongs to the certificate's Secret, and is
+ * undefined if there is none.
  */
 export function certificateNeedOf(
   metadata: Secret['metadata'] | undefined,

@@ -1,6 +1,6 @@
 /**
- * Checks whether the proxies already serve a challenge. The authority queries any one of them, only once, and a wrong
- * response counts as a failure.
+ * Checks whether the Ingress proxies already serve an ACME challenge. The certificate authority queries an arbitrary
+ * proxy only once, and a wrong response fails the validation.
  */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';

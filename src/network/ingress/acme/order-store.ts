@@ -18,7 +18,7 @@ export interface AcmeSecretStore {
   read(namespace: string, name: string): Promise<Secret | undefined>;
   /** Writes a Secret. `before` is the Secret being replaced; the write fails if it has changed meanwhile. */
   write(secret: Secret, before: Secret | undefined): Promise<void>;
-  /** Deletes an order. */
+  /** Deletes the Secret of a certificate order. */
   drop(name: string): Promise<void>;
   /** Returns the cluster's account key for this authority, and creates it if there is none. */
   accountKey(directory: string): Promise<string>;

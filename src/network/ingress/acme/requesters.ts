@@ -19,7 +19,10 @@ export interface CertificateRequester {
   /** The hosts in lower case. */
   hosts: readonly string[];
   entries: readonly CertificateRequestEntry[];
-  /** What the object needs, for the message shown when it requests a certificate but has no entry. */
+  /**
+   * What the object must add, for the message shown when it requests a certificate but names no Secret and hosts for
+   * it.
+   */
   needs: string;
 }
 
@@ -91,8 +94,9 @@ export function requesterOfGateway({ metadata, spec }: Gateway, hasOwnAddress: b
 }
 
 /**
- * Converts a route. A route adds hosts to Gateways that may be in other namespaces and whose listeners need not name
- * them. Only the hosts that the route itself names count; those of the listeners belong to the Gateway.
+ * Converts a Gateway API route to a certificate requester. A route adds hosts to Gateways that may be in other
+ * namespaces and whose listeners need not name them. Only the route's own hostnames are included; the listeners'
+ * hostnames belong to the Gateway.
  */
 export const requesterOfRoute = once(({ route, attachments }: GatewayRouteState): CertificateRequester => {
   const listeners = attachments.flatMap((one) => one.listeners);

@@ -1,6 +1,7 @@
 /**
- * Takes an order through its steps: create it, let the proxies answer its challenges, let the authority check them, fetch the certificate.
- * All progress is stored in the order itself, so that another node can take the next step.
+ * Advances an ACME order step by step: create it, have the proxies serve its challenges, have the authority validate
+ * them, and fetch the certificate. All progress is stored in the order itself, so that another node can perform the
+ * next step.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';

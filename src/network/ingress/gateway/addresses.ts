@@ -209,7 +209,7 @@ export function sharedGatewayAddressing(gateway: Gateway, nodes: readonly Node[]
     const message = `no node has the address ${bad.join(', ')}, and there is no pool of addresses (network.loadBalancer)`;
     return { addresses, problem: { reason: 'AddressNotUsable', message } };
   }
-  // Nodes that may not open the usual ports use others instead.
+  // Nodes that are not permitted to open the default ports listen on other ports instead.
   const moved = places.flatMap(({ ip, ports }) =>
     ports === undefined ? [] : [`${ip}: ${ports[0]?.port} for 80, ${ports[1]?.port} for 443`],
   );

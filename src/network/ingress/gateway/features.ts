@@ -41,7 +41,7 @@ const ALWAYS = [
   'TLSRouteModeTerminate',
   'UDPRoute',
 ];
-/** These features need a pool of addresses. */
+/** The Gateway API features that need an address pool. */
 const WITH_POOL = ['GatewayAddressEmpty', 'GatewayInfrastructurePropagation', 'GatewayStaticAddresses'];
 
 export const supportedGatewayFeatures = (hasPool: boolean): { name: string }[] =>

@@ -53,8 +53,8 @@ export interface GatewayController {
   /** Returns all Gateway API objects that serve hosts, as certificate requesters. */
   askers(): CertificateRequester[];
   /**
-   * Updates the Gateways' part of the routing table in the ledger. `ports` are this node's Ingress ports, as
-   * `HTTP,HTTPS`. Returns false if no Gateway belongs to this controller.
+   * Updates the Gateways' part of the pending routing table. `ports` are this node's Ingress ports, as `HTTP,HTTPS`.
+   * Returns false if no Gateway belongs to this controller.
    */
   advance(ports: string | undefined): Promise<boolean>;
   /** Records why each proxy port that is not open could not be opened, keyed by port. */
@@ -297,13 +297,13 @@ function placeFor(
 }
 
 interface OpenPorts {
-  /** Sets the ports that the newest table needs. */
+  /** Sets the ports that the newest routing table needs. */
   want(ports: readonly number[]): void;
   /** Records why each port that is not open could not be opened, keyed by port. */
   note(problems: Readonly<Record<string, string>>): void;
   /** Returns the reason why no node could open a port. */
   problemOf(port: number): string | undefined;
-  /** Call this when the Node has changed. */
+  /** Re-checks the Node's annotation of open ports. Call this when the Node has changed. */
   look(): void;
   stop(): void;
 }

@@ -22,7 +22,10 @@ export interface GatewayKeeper {
    * status may have changed.
    */
   keep(made: GatewayTable | undefined, routes?: Iterable<AnyGatewayRoute>): void;
-  /** Call this when Nodes, Services or classes may have changed. */
+  /**
+   * Schedules a check of the Gateways' status and Services. Call this when Nodes, Services or GatewayClasses may have
+   * changed.
+   */
   look(): void;
 }
 
@@ -55,7 +58,7 @@ export function createGatewayKeeper(
    * node has not seen yet.
    */
   let isKnown = false;
-  /** The routes whose status is due, keyed by name so that each appears once in its newest version. */
+  /** The routes whose status must be updated, keyed by name so that each appears once in its newest version. */
   const due = new Map<string, AnyGatewayRoute>();
   let term: number | undefined;
   let leave: (() => void) | undefined;

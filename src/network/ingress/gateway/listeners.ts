@@ -238,7 +238,7 @@ function resolveCertificates(
       else state.certificates.push({ secret: `${inside}/${name}`, ...found });
     }
   }
-  // A missing grant is reported before any other problem.
+  // Only the first problem is reported, and a missing ReferenceGrant takes precedence over all others.
   const [first] = problems;
   if (first !== undefined && (state.unresolved === undefined || first.reason === 'RefNotPermitted'))
     state.unresolved = first;
@@ -274,7 +274,7 @@ function resolveClients(state: GatewayListenerState, { configMap }: GatewayInput
   state.clientAuthoritiesPem = found.join('\n');
   if (found.length > 0) return;
   const message = `tls.frontend: no certificate of an authority can be used: ${problems[0]?.message ?? 'none is named'}`;
-  // Without a usable CA certificate, either every client or none would be accepted.
+  // The listener is rejected without a usable CA certificate, because it would accept either every client or none.
   state.refused ??= { reason: 'NoValidCACertificate', message };
 }
 
@@ -284,7 +284,7 @@ function certificateOf(secret: Secret | undefined): ReturnType<typeof readTlsSec
 
 /**
  * Rejects conflicting listeners. A Gateway's own listeners have no precedence among themselves, so all that conflict
- * are rejected. The listeners of ListenerSets rank after them, the older set first.
+ * are rejected. The listeners of ListenerSets rank after them, with older ListenerSets first.
  */
 function judgeConflicts(states: readonly GatewayListenerState[]): void {
   const refuse = (state: GatewayListenerState, conflict: GatewayRejection | undefined): void => {

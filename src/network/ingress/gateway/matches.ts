@@ -64,7 +64,7 @@ export function rankGrpcMatch({ method: wanted, headers = [] }: GrpcMatch): Rank
 const whole = (pattern: string): string => `(?-i:${pattern})$`;
 
 /**
- * Converts header or query matches. If several have the same name, the first one counts. Header names are
+ * Converts header or query matches. If several have the same name, only the first is used. Header names are
  * case-insensitive.
  */
 function valuesOf(of: 'header' | 'query', values: readonly ValueMatch[]): RouteMatchCondition[] {

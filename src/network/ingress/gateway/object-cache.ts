@@ -143,7 +143,10 @@ export function createGatewayObjectCache(options: {
     changed();
   }
 
-  /** ConfigMaps are watched only while a policy or a Gateway may name some: clusters have many. */
+  /**
+   * Starts or stops watching ConfigMaps. Clusters have many, so they are watched only while a policy or a Gateway may
+   * refer to some.
+   */
   function followConfigMaps(isWanted: boolean): void {
     if (isWanted === (configMaps !== undefined)) return;
     configMaps?.stop();
@@ -207,8 +210,8 @@ interface Follower<T> {
 }
 
 function follower<T extends KubeObject>(cache: ServerCache, resource: ResourceRef, changed: Handler<T>): Follower<T> {
-  // Request the full objects before anything starts. If the garbage collector came first, the cache would keep only the
-  // metadata of this kind.
+  // The full objects are requested before anything starts. If the garbage collector requested this kind first, the
+  // cache would keep only its metadata.
   let next = cache.whole<T>(resource);
   let running: Informer<T> | undefined;
   return {

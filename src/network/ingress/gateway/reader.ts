@@ -8,11 +8,11 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
 export interface ReferencedObjectReader<T> {
-  /** Like `load`, but also forgets all other objects. */
+  /** Loads the wanted objects, like `load`, and drops all other objects from the cache. */
   read(wanted: Iterable<string>): Promise<void>;
   /**
    * Reads the `wanted` objects (NAMESPACE/NAME) that are not cached yet or have changed. An object that cannot be
-   * decrypted keeps its previous version or counts as missing, and is read again next time. Throws the API's other
+   * decrypted keeps its previous version or is treated as missing, and is read again next time. Throws the API's other
    * errors except 404.
    */
   load(wanted: Iterable<string>): Promise<void>;

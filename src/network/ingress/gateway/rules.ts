@@ -25,7 +25,7 @@ export interface TranslatedRouteRules {
   dropped: string[];
 }
 
-/** Makes the drafts of one route, for all its parents. */
+/** Translates one Gateway API route into routing table entries, for all its parents. */
 export function translateRouteRules(
   route: AnyGatewayRoute,
   attachments: readonly RouteAttachment[],
@@ -92,7 +92,7 @@ function partsOf(rule: RouteRule<unknown>, asking: BackendReferenceContext, back
 const ANYTHING: RankedRouteMatch = { path: { type: 'prefix', value: '' }, conditions: [], rank: [0, 0, 0, 0, 0, 0] };
 
 function matchesOf({ kind }: AnyGatewayRoute, { matches = [] }: RouteRule<unknown>): RankedRouteMatch[] {
-  // The other kinds have no matches.
+  // Only HTTPRoutes and GRPCRoutes have matches.
   if ((kind !== 'HTTPRoute' && kind !== 'GRPCRoute') || matches.length === 0) return [ANYTHING];
   return matches.map((match) =>
     kind === 'GRPCRoute' ? rankGrpcMatch(match as object) : rankHttpMatch(match as object),
@@ -137,8 +137,8 @@ function draftsOf(
 const RANK_MAX = 99_999;
 
 /**
- * Returns the sort key of a route's `i`th draft: the most specific match comes first, then the older route, then the
- * earlier rule. Hosts are handled separately by the matcher.
+ * Returns the sort key of a route's `i`th routing table entry: the most specific match comes first, then the older
+ * route, then the earlier rule. Hosts are handled separately by the matcher.
  */
 export function gatewayDraftSortKey({ rank, of }: GatewayRouteDraft, i: number): string {
   const exactness = rank.map((one) => zeroPaddedSortKey(RANK_MAX - Math.min(one, RANK_MAX))).join('');

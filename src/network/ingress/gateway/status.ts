@@ -263,8 +263,8 @@ interface Moment {
 }
 
 /**
- * Builds the conditions of an object. Those of other controllers are kept, and a transition time changes only with the
- * status. `own` has all condition types that this controller sets; those that are not in `said` are removed. Pure.
+ * Builds the conditions of an object. Other controllers' conditions are kept, and a transition time changes only with
+ * the status. `own` has all condition types that this controller sets; any that is not in `said` is removed. Pure.
  */
 function conditionsOf(
   before: readonly GatewayApiCondition[] | undefined,

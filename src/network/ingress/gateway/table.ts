@@ -1,7 +1,7 @@
 /**
- * Turns Gateways and their routes into their part of the proxies' routing table, and into findings about each object.
- * Pure.
- * Read next: listeners.ts, rules.ts; ../route.ts (the result), status.ts (how the findings are reported).
+ * Turns Gateways and their routes into their part of the proxies' routing table, and into the status information of
+ * each object. Pure.
+ * Read next: listeners.ts, rules.ts; ../route.ts (the result), status.ts (how the status is reported).
  */
 import {
   emptyKeyedRoutingTable,
@@ -65,10 +65,13 @@ export interface GatewayRouteState extends Pick<TranslatedRouteRules, 'unresolve
 export interface GatewayTable {
   /** The Gateways' part of the routing table, indexed by key. */
   held: KeyedRoutingTable;
-  /** The same content as a plain table, rebuilt on each access. */
+  /** The Gateways' part of the routing table as plain lists, rebuilt on each access. */
   readonly part: Required<RoutingTable>;
   gateways: GatewayState[];
-  /** The routes that name a Gateway of this controller, the oldest first unless they were changed later. */
+  /**
+   * The routes that name a Gateway of this controller, oldest first, except that routes changed after the table was
+   * built come later.
+   */
   readonly routes: GatewayRouteState[];
   policies: readonly BackendTlsPolicyState[];
   stateOf(route: AnyGatewayRoute): GatewayRouteState | undefined;
@@ -268,7 +271,7 @@ function open(state: GatewayListenerState, held: KeyedRoutingTable): void {
       names: [host],
       listener: id,
       authoritiesPem: state.clientAuthoritiesPem,
-      // Gateway API sets no limit.
+      // The client certificate chain depth is a fixed maximum, because Gateway API sets no limit.
       depth: CLIENT_DEPTH_MAX,
       ...(state.isInsecure === true ? {} : { isRequired: true }),
     });

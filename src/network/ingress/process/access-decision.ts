@@ -6,7 +6,7 @@ import type { LocalProxyReply } from './answers.ts';
 export interface AccessGranted {
   toPod: readonly HttpHeaderField[];
   toClient: readonly HttpHeaderField[];
-  /** Must be called when the request is over, since it counts towards a limit. */
+  /** Releases the request's slot in a limit. It must be called when the request is over. */
   leave?: () => void;
 }
 

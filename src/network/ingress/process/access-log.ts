@@ -1,7 +1,7 @@
 /**
- * The access log: its line format and its file. A full file is renamed to FILE.1 and a new one is started. Several
- * processes may write to it. One of them rotates it and the others notice within a second, as they do when a user's
- * tool has rotated it.
+ * The access log: its line format and its file. A full file is renamed to FILE.1 and a new file is started. Several
+ * processes may write to it. One process rotates it and the rest notice within a second, as they do when a user's tool
+ * has rotated it.
  */
 import { closeSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
 import { rotateLog } from '#src/base/rotate-log.js';
@@ -33,7 +33,7 @@ export function openAccessLogFile(path: string, bytesMax: number | undefined): A
     try {
       change();
     } catch {
-      // The error is ignored on purpose; see above.
+      // The error is ignored, because a full disk should lose log lines and not requests.
     }
   }
 
@@ -54,7 +54,7 @@ const DIGITS = Array.from({ length: SECOND_MS }, (_, i) => String(i).padStart(3,
 
 const clean = (text: string): string => (UNSAFE.test(text) ? text.replaceAll(new RegExp(UNSAFE, 'g'), '_') : text);
 
-/** The text of the current second, which all lines of that second share. */
+/** The formatted timestamp of the current second, which all log lines of that second share. */
 let second = { number: 0, text: '' };
 
 function timeOf(nowMs: number): string {

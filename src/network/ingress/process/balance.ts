@@ -75,8 +75,8 @@ export type SkippedEndpoints = Map<string, number>;
 const markOf = ({ name }: BalancedEndpoint): string => createHash('sha256').update(name).digest('hex').slice(0, 32);
 
 /**
- * Creates a balancer for one table. `draw` returns a random number in [0, 1). Balancers for later tables get the same
- * `absences`.
+ * Creates a balancer for one routing table. `draw` returns a random number in [0, 1). `absences` holds the Pods that
+ * are being skipped, and is shared with the balancers of later tables.
  */
 export function createPodBalancer(
   { pools, routes }: Pick<KeyedRoutingTable, 'pools' | 'routes'>,
@@ -94,7 +94,8 @@ export function createPodBalancer(
       .map((backend): Share => ({ backend, pool: known.get(backend.pool) }))
       .filter(({ backend, pool }) => {
         if (backend.weight === 0) return false;
-        // In Gateway API a backend without Pods keeps its share of the requests; for Ingresses the other backends take it.
+        // In Gateway API a backend without Pods keeps its share of the requests; for Ingresses that share goes to the
+        // other backends.
         return route.listener !== undefined || backend.pool === '' || (pool?.endpoints.length ?? 0) > 0;
       });
     shares.set(route, found);
@@ -205,7 +206,7 @@ function preparedPools(
       const pool = found === undefined ? pools.get(id) : undefined;
       if (pool === undefined) return found;
       const endpoints = pool.endpoints.map(({ host, port }) => ({ host, port, name: `${host}:${port}` }));
-      // Each node begins with a random Pod, so that they do not all begin with the same one.
+      // Each node starts its round-robin at a random Pod, so that the nodes do not all begin with the same Pod.
       const made: Known = { ...pool, endpoints, marks: new Map(), turn: Math.floor(draw() * endpoints.length) };
       prepared.set(id, made);
       return made;
@@ -228,8 +229,8 @@ export function buildAffinityCookie(
 }
 
 /**
- * Converts a rule's path into a cookie path. Of a regular expression, only the whole segments before its first special
- * character are used.
+ * Converts a rule's path into a cookie path. For a regular expression, only the complete segments before its first
+ * special character are used.
  */
 function directoryOf({ path: { type, value } }: IngressRoute): string {
   if (type !== 'regex') return encodeDecodedPath(value).replace(/\/[^/]*;.*$/, '') || '/';

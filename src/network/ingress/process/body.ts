@@ -36,7 +36,7 @@ export class Http1BodyReader {
     return this.#length === 'open';
   }
 
-  /** Takes the bytes that belong to the body, from `at` on. Returns the position after them. */
+  /** Consumes the bytes that belong to the body, starting at `at`. Returns the position after them. */
   take(chunk: Buffer, at: number): number {
     if (this.#length === 'chunked') return this.#takeChunks(chunk, at);
     if (this.#length === 'open') return this.#pass(chunk, at, chunk.length);

@@ -77,7 +77,8 @@ export function createProxyCertificates(): ProxyCertificates {
       const loaded = byMark.get(mark) ?? load(certificatePem, keyPem, mark);
       byMark.set(mark, loaded);
       loaded.uses += 1;
-      // The listener may have other certificates for its other hosts, so this one need not cover them all.
+      // A Gateway listener may have other certificates for its other hosts, so this certificate need not cover them
+      // all.
       const wanted = one.listener === undefined ? one.names : [];
       const others = wanted.filter(
         (name) => name !== '' && loaded.facts.checkHost(name.replace('*', 'any')) === undefined,

@@ -180,7 +180,8 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
 
   break(): void {
     this.#exchange = undefined;
-    // If closing the connection ends the response, only a reset signals truncation. With TLS, the missing close_notify does.
+    // If the response is delimited by closing the connection, only a TCP reset can signal that it was truncated. With
+    // TLS, the missing close_notify signals that.
     if (this.#isOpenEnded && !this.#isSecure) this.#socket.resetAndDestroy();
     else this.#socket.destroy();
   }
@@ -203,15 +204,15 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
   }
 
   /**
-   * Takes bytes that are valid only during this call. They are nearly always a complete head and are not needed
-   * afterwards.
+   * Processes received bytes whose buffer is valid only during this call. They are nearly always a complete request
+   * head and are not needed afterwards.
    */
   #takeLent(bytes: Buffer): void {
     this.take(this.#state === 'head' ? bytes : Buffer.from(bytes));
     if (this.#rest.buffer === bytes.buffer) this.#rest = Buffer.from(this.#rest);
   }
 
-  /** Takes bytes from the client. */
+  /** Processes bytes received from the client. */
   take(chunk: Buffer): void {
     this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     if (this.#isTaking) return;
@@ -326,8 +327,8 @@ export class Http1ClientConnection implements DownstreamClient, ArraySetMember {
 
   #ended(): void {
     if (this.#state === 'tunnel') this.#exchange?.bodyDone();
-    // The client has disconnected. A client that half-closes and still waits for its response looks the same; nginx
-    // drops both too.
+    // The client has disconnected. A client that half-closes while waiting for its response cannot be told apart, and
+    // is dropped too, as in nginx.
     else if (this.#exchange !== undefined) this.#socket.destroy();
     else this.#socket.end();
   }

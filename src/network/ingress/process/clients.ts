@@ -49,7 +49,7 @@ export function createClientConnections(
     socket.resume();
   }
 
-  /** Node's HTTP/2 module is loaded for the first client that needs it. */
+  /** Starts serving an HTTP/2 connection. Node's HTTP/2 module is loaded for the first client that needs it. */
   async function welcomeHttp2(socket: Socket, origin: ConnectionOrigin, bytes?: Buffer): Promise<void> {
     socket.on('error', () => socket.destroy());
     http2 ??= (await import('./http2.ts')).createHttp2Connections(handle, forwarders);

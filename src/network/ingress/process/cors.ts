@@ -3,7 +3,10 @@ import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import type { CorsSettings, IngressRoute } from '#src/network/ingress/route.ts';
 import { headerField, type ProxyRequest, requestFieldValue } from './downstream.ts';
 
-/** Whether a request is a CORS preflight. For Ingresses any OPTIONS request counts as one, as in ingress-nginx. */
+/**
+ * Whether a request is a CORS preflight. For Ingresses every OPTIONS request is treated as a preflight, as in
+ * ingress-nginx.
+ */
 export function isCorsPreflight(route: IngressRoute, request: ProxyRequest): boolean {
   if (route.handling.cors === undefined || request.method !== 'OPTIONS') return false;
   return (

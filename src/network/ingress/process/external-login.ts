@@ -55,8 +55,8 @@ export function createExternalAuthCheck({
     }
     // The authentication request would itself need authentication, in an endless loop.
     if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
-    // The client chooses this host name, so DNS must not decide who responds. The node might not be able to resolve it
-    // either.
+    // The client chooses this host name, so the request goes to this proxy's own ports instead of wherever DNS points.
+    // The node might not be able to resolve the name either.
     const { http, https } = ports();
     return {
       hostname: asker.origin.localAddress,

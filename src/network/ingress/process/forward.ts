@@ -68,7 +68,7 @@ export interface ForwardRequestOptions {
   request: ProxyRequest;
   asker: DownstreamClient;
   route: IngressRoute;
-  /** The request for the Pod, without the header changes of a single backend. */
+  /** The request to send to the Pod, before any backend-specific header changes. */
   sent: PodRequest;
   beganMs: number;
   /** The values of the client's cookies that name a Pod. */
@@ -101,7 +101,7 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
    * The state of the exchange. In `holding`, no Pod has been contacted yet, because the body's length is still unknown.
    */
   #state: 'holding' | 'sending' | 'answering' | 'tunnel' | 'over' = 'sending';
-  /** The body so far, for the Pod that accepts the connection, and for the next one if that Pod fails. */
+  /** The request body so far, buffered for the Pod that accepts the connection, and for a retry on another Pod. */
   #held: Buffer[] = [];
   /** True if `#held` has the whole body so far and no response has begun. */
   #mayRepeat = true;
@@ -115,8 +115,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
   #sent: PodRequest;
   #informed = 0;
   /**
-   * True if a slow Pod was abandoned only because others are ready. If they refuse, it may still be the one that
-   * responds.
+   * True if a slow Pod was abandoned only because other Pods are ready. If they all refuse, the slow Pod may be tried
+   * again.
    */
   #isHasty = false;
   #requestTimer: NodeJS.Timeout | undefined;
@@ -286,7 +286,8 @@ export class ForwardedExchange implements ProxyExchange, UpstreamEvents, ArraySe
     if (link?.isConnected === false && this.#choice !== undefined) this.#ground.balancer.missed(this.#choice.endpoint);
     if (this.#retry.onError && this.#mayRetry(link?.isUnseen !== false)) {
       this.#retries += 1;
-      // A Pod may close a reused connection at any moment, or refuse one request of many, and still serve the next one.
+      // The same Pod may be retried, because a Pod can close a reused connection at any moment, or refuse one request
+      // of many, and still serve the next request.
       const mayServeNext = this.#isHasty || (link?.isConnected === true && (link.isUsed || link.isUnseen));
       this.#isHasty = false;
       if (!mayServeNext && this.#choice !== undefined) this.#tried = [...this.#tried, this.#choice.endpoint.name];

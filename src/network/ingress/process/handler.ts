@@ -62,11 +62,11 @@ export interface ProxyRequestHandler {
   passThrough(socket: Socket, bytes: Buffer, origin: ConnectionOrigin): boolean;
   /** True if any passthrough connection is open. */
   readonly isPassingThrough: boolean;
-  /** Replaces a route, like the matcher's `put`. Requests in flight keep their routes. */
+  /** Replaces one route, as `RouteMatcher.put` does. Requests in flight keep their routes. */
   put: PortRouter['put'];
   /** Sets the current listeners and pools. */
   use(listeners: readonly RoutingListener[], held: KeyedRoutingTable): void;
-  /** Called every second. */
+  /** Runs the handler's periodic checks. Called every second. */
   check(nowMs: number): void;
 }
 

@@ -106,7 +106,7 @@ class Stream implements DownstreamClient {
 
 /**
  * Resets a stream whose response will not be finished. Do not use `stream.close(code)` for this: Node would first end
- * the response, so the client would take the partial body for the whole.
+ * the response, so the client would mistake the partial body for a complete body.
  */
 function reset(stream: ServerHttp2Stream): void {
   stream.destroy(new Error('the answer cannot be finished'));
@@ -130,7 +130,7 @@ function serve(
   }: { origin: ConnectionOrigin; readOrigin: ReadForwardedOrigin | undefined; handle: HandleProxyRequest },
 ): void {
   const asker = new Stream(stream, origin);
-  stream.on('error', () => undefined); // The `close` event follows.
+  stream.on('error', () => undefined); // Errors are ignored here, because a `close` event follows.
   const head = parseRequestHead(textOf(headers));
   const method = headers[':method'] ?? '';
   if (isHeadParseError(head)) {
@@ -149,7 +149,7 @@ function serve(
   let trailers: HttpHeaderField[] | undefined;
   stream.on('data', (slice: Buffer) => {
     if (left !== undefined) left -= slice.length;
-    // Node does not compare the body with the stated length.
+    // The proxy checks the body against Content-Length itself, because Node does not.
     if (left !== undefined && left < 0) {
       exchange.gone();
       reset(stream);
@@ -229,7 +229,7 @@ export function createHttp2Connections(handle: HandleProxyRequest, forwarders: T
       if (bytes !== undefined) socket.unshift(bytes);
       // A client that stops sending has disconnected, because HTTP/2 has no half-open connections.
       socket.once('end', () => socket.destroy());
-      // The `session` event is emitted during this call.
+      // The origin is stored first, because the `session` event is emitted synchronously during this call.
       welcomed = origin;
       server.emit('connection', socket);
       welcomed = undefined;

@@ -32,7 +32,7 @@ export function createBasicAuthChecker(): BasicAuthChecker {
       if (known.get(mark)) return true;
       let check = checks.get(mark);
       if (check === undefined) {
-        // A client that guesses passwords must not use up the processor.
+        // Concurrent password checks are limited, so that a client that guesses passwords cannot exhaust the CPU.
         if (checks.size >= CHECKS_MAX) return false;
         check = matchesPasswordHash(given.slice(colon + 1), hash).finally(() => checks.delete(mark));
         checks.set(mark, check);

@@ -33,7 +33,7 @@ export function createRoutePatterns(): Patterns {
         try {
           return regexp?.groups(text);
         } catch {
-          return undefined; // The search would take too long, so the text counts as no match.
+          return undefined; // If matching the regular expression would take too long, the text is treated as not matching.
         }
       };
       known.set(pattern, made, compiledBytes(pattern));

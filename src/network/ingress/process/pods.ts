@@ -62,7 +62,7 @@ export class PodHttp1Link implements UpstreamLink {
   #isTunnel = false;
   #last: Known | undefined;
 
-  /** `tls` is undefined for Pods without TLS. */
+  /** Opens a connection to a Pod. `tls` is undefined for Pods without TLS. */
   constructor(pods: PodConnectionPool, key: string, { host, port }: BalancedEndpoint, tls: PodTls | undefined) {
     this.#pods = pods;
     this.key = key;

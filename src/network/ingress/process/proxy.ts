@@ -78,8 +78,8 @@ export function createIngressProxy(
   async function use(change: RoutingTableChange): Promise<void> {
     const others = crew?.use(change);
     await serving.use(change);
-    // The node sends the next change only after all workers have applied this one; until then it merges its changes
-    // into one.
+    // The node sends the next routing table change only after all workers have applied this change; until then it
+    // merges further changes into one.
     await others;
   }
 
@@ -146,7 +146,7 @@ export function createIngressProxy(
         if (first !== undefined) await listen(first);
         if (message.type === 'change') send({ type: 'used' });
       });
-      last = done.catch(() => undefined); // The caller gets the error from `done`.
+      last = done.catch(() => undefined); // The error is ignored here, because the caller receives it from `done`.
       await done;
     },
     nodeExited() {

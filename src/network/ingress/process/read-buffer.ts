@@ -44,6 +44,6 @@ export function readIntoSharedBuffer(socket: Socket, take: (bytes: Buffer) => vo
   inner[BUFFER] = reading.buffer;
   inner[CALLBACK] = reading.callback;
   inner._handle.useUserBuffer(READ);
-  // Without this the end of the connection would not be noticed.
+  // The socket is resumed, because otherwise the end of the connection would not be noticed.
   socket.resume();
 }

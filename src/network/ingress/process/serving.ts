@@ -53,7 +53,7 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
   send: (message: MessageFromProxy) => void;
   rates: ClientRateLimiter;
   doorsWith: (options: Omit<ProxyPortOptions, 'isSecure'>, clients: ProxyClientConnections) => D;
-  /** Called every second. */
+  /** A callback that is called every second. */
   onTick: () => void;
   ended: () => void;
 }): ProxyServer<D> {
@@ -103,8 +103,8 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     warn: (message) => send({ type: 'log', level: 'warn', message }),
   });
   const timer = setInterval(() => {
-    // If this process was paused, it could not read from Pods and clients, so the pause does not count toward their
-    // timeouts.
+    // The coarse clock advances by at most two ticks, so that a pause of this process, in which it could read nothing,
+    // does not trigger Pod and client timeouts.
     coarseClock.nowMs = Math.min(performance.now(), coarseClock.nowMs + 2 * PROXY_TICK_MS);
     if (hasNames) names.check(held.pools.values(), performance.now());
     clients.check(coarseClock.nowMs);
@@ -154,10 +154,13 @@ export function createProxyServer<D extends ProxyPortSet>(options: {
     notes,
     clients,
     held,
-    /** A change may have to wait for modules that are being loaded; a later one must not be applied before it. */
+    /**
+     * Applies routing table changes in order. A change may have to wait for modules to load, and a later change must
+     * not overtake it.
+     */
     use(change) {
       const used = last.then(() => apply(change));
-      last = used.catch(() => undefined); // The caller gets the error from `used`.
+      last = used.catch(() => undefined); // The error is ignored here, because the caller receives it from `used`.
       return used;
     },
     heed({ proxyProtocolFrom = [], forwardedFrom = [], logFile }, mayMoveLog) {

@@ -106,7 +106,7 @@ function createAskedRates(
 ): ClientRateLimiter & { answer(id: number, may: boolean): void; giveUp(): void } {
   const pending = new PendingCalls<boolean>();
   let isAlone = false;
-  /** Without the first worker nobody counts, and every request may pass. */
+  /** If the first worker has exited, the rate limits cannot be counted, so every request is allowed. */
   const queryLimit = (
     what: 'mayPass' | 'enter',
     limits: ClientRateLimits,

@@ -1,7 +1,7 @@
 /**
  * Manages the additional workers of a proxy: processes that listen on the same ports, so that the OS gives each new
- * connection to an idle one. They receive every change of the routing table, query this process about the limits that
- * apply to all of them together, and report their metrics.
+ * connection to an idle worker. They receive every change of the routing table, query this process about the limits
+ * that apply to all of them together, and report their metrics.
  * Read next: worker.ts (the other side).
  */
 import { type ChildProcess, fork } from 'node:child_process';
@@ -69,7 +69,7 @@ interface Helper {
 }
 
 function sendTo({ child }: Helper, message: ToProxyWorker, server?: Server): void {
-  // If the worker no longer listens, its `close` event reports that.
+  // A send error is ignored: if the worker no longer listens, its `close` event reports that.
   if (child.connected) child.send(message, server, () => undefined);
 }
 
