@@ -333,7 +333,7 @@ async function begin({
   });
   const meter = createReplicaLatencyMeter(ports);
   const replica = await joinReplication({ options, own, wire, meter, onFatal });
-  // The address is checked before other nodes learn it.
+  // The peer address is validated before other nodes learn it.
   const member = memberNameOf(own.identity);
   requireReachable({ name: member, address: config.peer.advertise, addresses: replica.members.status().addresses });
   const network = await prepareNetwork(options, own.identity, podNetwork);

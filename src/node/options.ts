@@ -64,7 +64,8 @@ export interface HostInfo {
    */
   archives?: Archives;
   /**
-   * Tells which disk a directory is on. `unmounted` is a mount point above the directory at which nothing is mounted.
+   * Finds out which disk a directory is on. `unmounted` is a mount point above the directory at which nothing is
+   * mounted.
    */
   placeOf?: (path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>;
   /**

@@ -1,6 +1,6 @@
 /**
- * The components of a node, and the identity under which each acts. Each component is created once, from those above
- * it.
+ * The components of a node, and the identity under which each acts. Each component is created once, from the components
+ * listed before it.
  * Read next: leader/duties.ts (what the leader does), routes/routes.ts (/cluster/v1).
  */
 import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/unstarted.ts';

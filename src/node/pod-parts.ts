@@ -85,8 +85,8 @@ export function createNodeKubelet(
   const { options, own, wire, cache, nodeClient, podNetwork, addresses, secondPods } = ground;
   const { ports, config } = options;
   /**
-   * The kubelet asks for the limits and then, in the same round, for the annotations. This promise is shared so that
-   * the kernel is queried only once.
+   * The data plane's capabilities. The promise is shared because the kubelet requests the node's limitations and its
+   * annotations in the same status update, and the kernel should be queried only once.
    */
   let capabilities: Promise<DataplaneCapabilities> | undefined;
   const { archives } = options.host;

@@ -44,8 +44,8 @@ export function createShutdownStepRunner({ clock, log }: { clock: Clock; log: Lo
 }
 
 /**
- * The first shutdown step of servers and agents, run while the API still accepts their writes: it tells the cluster
- * what will happen to the node's Pods.
+ * The first shutdown step of servers and agents, run while the API still accepts their writes: it reports to the
+ * cluster what will happen to the node's Pods.
  */
 export async function announceStop(step: RunShutdownStep, kubelet: Kubelet, isGoingDown: boolean): Promise<void> {
   if (isGoingDown) await step('hand the Pods and volumes over', () => kubelet.endPods(), TERMINATE_PODS_TIMEOUT_MS);

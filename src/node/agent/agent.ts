@@ -99,7 +99,7 @@ export interface AgentStatus extends Partial<HealthReport> {
  * up early wastes the handshake that the server has begun.
  */
 const DIAL_MS = 5000;
-/** The start of one process, on a busy machine. */
+/** The time allowed for starting the stand-in relay process, even on a busy machine. */
 const STAND_IN_MS = 5000;
 const VOLUMES_MS = 15_000;
 const NO_SERVER =
@@ -291,7 +291,7 @@ function partsOf(
   });
   const memory = createOfflineCachingClient(remote, { store: createListFiles(options.ports.disk), clock });
   const cache = createCache({ client: memory.client, clock, random, log });
-  // The kubelet treats its own lists as authoritative, so they always come from a server and never from the local
+  // The kubelet treats its list results as authoritative, so lists always come from a server and never from the local
   // cache.
   const nodeClient = { ...memory.client, list: remote.list.bind(remote) };
   const peers: Peers = {

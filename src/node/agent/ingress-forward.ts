@@ -14,12 +14,12 @@ import { nodeInternalIpOf } from '#src/network/node-facts.ts';
 
 /** The HTTP and HTTPS ports, in the order in which the annotation lists them. */
 const PORTS = [80, 443] as const;
-/** After its start, an agent lets clients wait for this long while it lists the Nodes. */
+/** How long a starting agent keeps Ingress clients waiting while it lists the Nodes. */
 const LIST_MS_MAX = 10_000;
 
 export interface AgentIngressForwarder {
   start(): Promise<void>;
-  /** Before `stop`: the ports and their connections are served until the agent has restarted. */
+  /** Keeps the ports and their connections served until the agent has restarted. Call it before `stop`. */
   leaveOpen(): Promise<void>;
   stop(): void;
   /** Returns the annotations for the agent's Node object. */

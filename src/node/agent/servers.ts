@@ -32,14 +32,16 @@ const SEARCH_MS = 250;
  */
 const LONELY_MS = 2000;
 /**
- * After this long without any server, the agent accepts a server of another cluster at one of its own servers'
- * addresses, on the assumption that the cluster was recovered or restored there. Its own servers would have responded
- * unless all of them were down, and then nothing would respond at those addresses.
+ * How long an agent must be without any server before it accepts a server of another cluster at one of its own servers'
+ * addresses. It then assumes that its cluster was recovered or restored there.
  */
 const FOLLOW_MS = 30_000;
 /** How long a request waits for a server. Links open quickly, and other servers replace one that dies. */
 const SERVER_WAIT_MS = 3000;
-/** A little longer than a server takes for any request (REQUEST_DEADLINE_MS in gate.ts). */
+/**
+ * The timeout for a server's response headers: a little longer than a server takes for any request (REQUEST_DEADLINE_MS
+ * in gate.ts).
+ */
 const HEAD_TIMEOUT_MS = 70_000;
 
 export interface AgentServerSelector {
@@ -75,7 +77,7 @@ export function createAgentServerSelector(options: {
   report: () => AgentReport;
   /** Called when a server has issued new certificates for this agent. */
   onKeys: (keys: AgentKeys) => void;
-  /** Called when this agent has moved to another cluster, the successor of its own. */
+  /** Called when this agent has moved to another cluster that was recovered or restored from its previous cluster. */
   onHeir: (clusterId: string) => void;
   /** Called when the node was removed from the cluster. */
   onRemoved: (fault: Fault) => void;
@@ -122,7 +124,7 @@ export function createAgentServerSelector(options: {
           choose(name);
           return stream;
         } catch (error) {
-          refusal = error; // The next server may answer.
+          refusal = error; // The error is remembered and the next server is tried.
         }
       }
       if (isStopped || clock.monotonicMs() >= untilMs) throw refusal as Error;
@@ -187,8 +189,8 @@ export function createAgentServerSelector(options: {
     const nowMs = clock.monotonicMs();
     lonelySinceMs ??= nowMs;
     if (nowMs - lonelySinceMs < LONELY_MS) return;
-    // Dial only once; after that the wire redials with its own backoff. Hundreds of agents dialing in every round would
-    // delay a server's start.
+    // The servers are dialled only once; after that the wire redials with its own backoff. Hundreds of agents dialling
+    // at every report would delay a server's start.
     if (!isNoServerReported) wire.reachOut(true);
     if (isForsaken()) dialRestoredServers();
     if (!isNoServerReported) log.warn(`${noServer().message}; its Pods keep running`);

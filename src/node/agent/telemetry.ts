@@ -75,8 +75,8 @@ export function createAgentTelemetry(
 }
 
 /**
- * Sends a request to the agent's current server, and to the others if that one keeps no telemetry. Faults: those of
- * `requestServerTelemetry`.
+ * Sends a request to the agent's current server, and to the other servers if the current server keeps no telemetry.
+ * Faults: those of `requestServerTelemetry`.
  */
 async function askAny(
   { wire, clock, servers }: { wire: Wire; clock: Clock; servers: AgentServerSelector },

@@ -74,7 +74,7 @@ export function createHelperProcessRegistry(
     proposer: NO_WRITES,
     isNew: false,
     clusterKeys: (view) => allClusterKeys(keyringForStoreState(keys, view)).map(decodeHexOrZeros),
-    // Only the leader's key management uses these, and it never runs here.
+    // These values are stubs: only the leader's key management uses them, and it never runs in a helper process.
     commandVersion: () => 0,
     appliedIndex: () => 0,
     forgetHistory: () => undefined,

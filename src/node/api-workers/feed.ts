@@ -27,7 +27,10 @@ export type FeedToWorkerMessage =
   | { type: 'compact'; revision: number }
   | { type: 'confirmed'; id: number; revision: number }
   | { type: 'unconfirmed'; id: number; code: string; message: string; retry: Fault['retry'] }
-  /** Sent every second. `outage` is the reason why the cluster has no leader, if it has none. */
+  /**
+   * A heartbeat that the server sends every second. `outage` is the reason why the cluster has no leader, if it has
+   * none.
+   */
   | { type: 'contact'; ageMs: number | undefined; outage: string | undefined };
 
 export type FeedFromWorkerMessage =
@@ -233,7 +236,7 @@ export class WorkerStoreReader implements StoreReader {
   outage: string | undefined;
   /** Reads that are not yet covered by a `confirm` request. */
   #unasked: { resolve: (view: StoreView) => void; reject: (error: unknown) => void }[] = [];
-  /** Each is answered with a revision. */
+  /** The outstanding `confirm` requests, each of which is answered with a revision. */
   readonly #asked = new PendingCalls<number>();
   #isAskDue = false;
   #patience: Timer | undefined;

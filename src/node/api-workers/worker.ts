@@ -57,7 +57,7 @@ export type FromApiWorker =
   | { type: 'audit'; line: Uint8Array }
   /** The worker's metrics. Sent every second, even when empty, as a heartbeat. */
   | { type: 'counted'; counted: MetricSeriesDelta[] }
-  /** A client certificate was used. */
+  /** Reports that a client certificate was used. */
   | { type: 'used'; fingerprint: string; client: Pick<HttpClientIdentity, 'expiresMs'> & { name: string } };
 
 /** How often the worker reports its metrics and checks for revoked certificates. workers.ts relies on this interval. */
@@ -197,6 +197,6 @@ function isAnsweredHere({ method, url }: HttpRequest, kinds: ServedKinds): boole
     const kind = kinds.find(route);
     return kind?.verbs.includes('watch') === true && kind.custom?.conversion === undefined;
   } catch {
-    return false; // The server reports what is wrong with the request.
+    return false; // An unparsable request is forwarded to the server, which reports what is wrong with it.
   }
 }

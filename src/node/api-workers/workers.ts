@@ -38,8 +38,8 @@ const RETRY_MS_MAX = 60_000;
 const END_MS = 5000;
 const LOOK_MS = 1000;
 /**
- * A worker that sends nothing for this many checks gets no new connections, and is later replaced. A healthy worker
- * reports once between two checks.
+ * The number of checks without a message after which an API worker gets no new connections, and is later replaced. A
+ * healthy worker reports once between two checks.
  */
 const QUIET_LOOKS = 3;
 const LOST_LOOKS = 30;
@@ -225,7 +225,7 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
     stop() {
       loop.stop();
       for (const worker of workers) {
-        // The server handles requests itself until it exits.
+        // The worker is marked as not ready, so the server handles requests itself until it exits.
         worker.isReady = false;
         worker.feed?.stop();
         worker.kept.stop();

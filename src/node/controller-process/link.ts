@@ -32,8 +32,9 @@ import {
 
 const COMMAND = 'controller-process';
 /**
- * The delay before restarting a failed process; meanwhile the controllers run in the server's thread. Each move
- * restarts the node health timers, so the delay is longer than the node grace period plus the default toleration.
+ * The delay before restarting a failed controller process; meanwhile the controllers run in the server's thread. Each
+ * move of the controllers restarts the node health timers, so the delay is longer than the node grace period plus the
+ * default toleration.
  */
 export const CONTROLLER_PROCESS_RETRY_MS = 10 * 60_000;
 const RETRY_MS_MAX = 60 * 60_000;
@@ -214,7 +215,7 @@ export function createControllerProcessLink(
     }
   }
 
-  // The stopped controllers of this thread set the same gauges, so these must be collected after theirs.
+  // These gauges are collected last, because the stopped controllers of this thread set the same gauges.
   metrics.onCollect(() => {
     if (session?.state !== 'working') return;
     for (const { name, help, labelNames, labels, value } of session.gauges.values())

@@ -62,7 +62,7 @@ export interface ControllerPlacementOptions {
 interface LeaderTermState {
   readonly term: number;
   place: 'thread' | 'process' | 'nowhere';
-  /** When the cluster was last large enough for the process. */
+  /** When the cluster was last large enough for a separate controller process. */
   largeAtMs: number;
   nextMoveMs: number;
 }

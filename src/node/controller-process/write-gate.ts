@@ -30,7 +30,7 @@ export function createWriteGate(clock: Clock): WriteGate {
     write: (options: O) => Promise<T>,
   ): Promise<T> {
     if (draining !== undefined) await draining.decided;
-    // Writes of Events carry no term, so they use the current number.
+    // Writes of Events carry no term, so they use the gate's current fencing number.
     const { term: number = current } = options ?? {};
     if (number === undefined || number !== current) throw stopped();
     underWay += 1;

@@ -91,10 +91,10 @@ export function createNodeCertificates(
   const appliers: ((keys: NodeKeys) => void)[] = [];
   let facts = describeNodeCertificates(options);
   let frontProxy: { leaf: LeafCertificate; renewMs: number; signedBy: string } | undefined;
-  /** A version of the trust roots that is older than this node's own, seen in a store that is still catching up. */
+  /** An outdated version of the trust roots, seen in a store that is still catching up. */
   let outdated: string | undefined;
   let isWritten = true;
-  /** No certificate is renewed because of its expiry date before this time, since the last attempt achieved nothing. */
+  /** The time before which no certificate is renewed for expiry, because the last renewal attempt achieved nothing. */
   let quietUntilMs = 0;
   /** The certificate report that the cluster has for this node; undefined until it has been read. */
   let reported: string | undefined;

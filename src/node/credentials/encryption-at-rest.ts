@@ -78,7 +78,7 @@ async function readCleaned(disk: Disk): Promise<number> {
   const file = await disk.open(CLEANED);
   try {
     const index = Number(new TextDecoder().decode(await file.read(0, CLEANED_BYTES_MAX)));
-    // An unreadable index counts as 0; purging again only costs a snapshot.
+    // An unreadable index is treated as 0; purging again only costs a snapshot.
     return Number.isSafeInteger(index) ? index : 0;
   } finally {
     await file.close();

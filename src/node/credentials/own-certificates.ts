@@ -32,8 +32,8 @@ const EXTENDED_DAYS = 365;
 const LEFT = 1 / 3;
 const JITTER = 1 / 15;
 /**
- * A certificate that expires more than this many lifetimes from now was issued by an earlier release, or under a wrong
- * clock.
+ * The maximum remaining validity of a certificate, in normal lifetimes. A certificate that expires later was issued by
+ * an earlier release, or under a wrong clock.
  */
 const LIVES_MAX = 1.5;
 
@@ -143,7 +143,8 @@ export async function issueDueCertificates(
     // Either this clock or the clock that created the root is wrong. A certificate with an earlier expiry could already
     // be expired for the other nodes.
     if (nowMs < rootCreationMs(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
-    // If the certificate already expires with its root, a new one would expire at the same time, so nothing is gained.
+    // If the certificate already expires together with its root CA, a new certificate would expire at the same time, so
+    // renewing gains nothing.
     const gainMs = Math.min(nowMs + lifeMs, root.notAfterMs) - view.notAfterMs;
     return isCertificateRenewalDue(view, { nowMs, lifeMs }) && Math.abs(gainMs) > lifeMs * JITTER;
   };

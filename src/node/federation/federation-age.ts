@@ -131,7 +131,7 @@ class Age {
       const changed = { ...binding, status: { ...binding.status, conditions } } as KubeObject;
       await this.#options.client.update(resource, changed, { subresource: 'status', term });
     } catch (error) {
-      if (isApiError(error, 'Conflict') || isApiError(error, 'NotFound')) return; // The next pass reads the binding again.
+      if (isApiError(error, 'Conflict') || isApiError(error, 'NotFound')) return; // After a conflict or deletion, the next pass reads the ResourceBinding again.
       throw error;
     }
     const { apiVersion, kind, ...metadata } = binding.spec.resource;

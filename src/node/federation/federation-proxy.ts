@@ -163,7 +163,8 @@ export class FederationProxy implements RemoteClusterProxy {
       return identity;
     const { name = '', namespace = '', subresource = '' } = route;
     const verb = method === 'GET' ? 'get' : 'create';
-    // A user may enter any Pod only with permissions of their own, not with those granted to all remote users.
+    // A remote user may exec into an arbitrary Pod only with permissions granted to that user, not with those granted
+    // to all remote users.
     const own = { ...identity, groups: isKnown ? ['system:authenticated'] : [] };
     if (await may(own, { verb, group: '', resource: 'pods', subresource, namespace, name })) return identity;
     const reach = await describePodExtraAccess(client, await podOf(client, namespace, name));

@@ -1,7 +1,7 @@
 /**
  * A node's work for multi-cluster Services: its relay follows the table that the cluster's leader keeps in the store.
- * When the cluster has left its federation, the leader also removes the marks and objects that the federation created
- * in it.
+ * When the cluster has left its federation, the leader also removes the labels, annotations and objects that the
+ * federation created in it.
  */
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -40,7 +40,10 @@ export class NodeFederatedServices {
   #seen = '';
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
-  /** Whether the cluster may still contain marks from a federation, which must be removed after leaving it. */
+  /**
+   * Whether the cluster may still contain labels and annotations from a federation, which must be removed after leaving
+   * it.
+   */
   #hasMarks = false;
   #isLeaving = false;
 
@@ -115,8 +118,8 @@ export class NodeFederatedServices {
   }
 
   /**
-   * Cleans up after the cluster has left its federation. A restored cluster keeps its marks, because it needs them when
-   * it rejoins.
+   * Cleans up after the cluster has left its federation. A restored cluster keeps the federation's labels and
+   * annotations, because it needs them when it rejoins.
    */
   #leaveIfLeft(view: StoreView): void {
     const known = readFederationSelf(view);

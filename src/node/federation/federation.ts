@@ -74,8 +74,8 @@ export class NodeFederation {
   }
 
   /**
-   * Returns another cluster's explanation of its copy of an object; undefined if `cluster` is this cluster or does not
-   * respond.
+   * Returns another cluster's `kontiki why` explanation of its copy of an object; undefined if `cluster` is this
+   * cluster or does not respond.
    */
   async whyIn(cluster: ClusterName, of: WhyTarget): Promise<WhyExplanation | undefined> {
     try {
@@ -137,7 +137,7 @@ export class NodeFederation {
   }
 
   start(): void {
-    // Followers check too, because every node runs a relay.
+    // Followers also check for federation membership, because every node runs a relay.
     this.#looking?.start();
     this.#unsubscribe = this.#ground?.replica.members.onLeadership((term) => {
       this.#term = term;
@@ -210,7 +210,7 @@ export class NodeFederation {
   }
 
   /**
-   * Changes or lists what this cluster accepts from the others. That is a local decision, which involves no other
+   * Changes or lists what this cluster accepts from other clusters. That is a local decision, which involves no other
    * cluster.
    */
   async #decide(what: 'accept' | 'refuse' | 'accepts', body: unknown): Promise<unknown> {

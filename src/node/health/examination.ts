@@ -16,7 +16,7 @@ const EXAMINATION_TIMEOUT_MS = 8000;
 const SELF_TEST_MS = 4000;
 
 export interface DoctorReport {
-  /** The findings of each node, keyed by node name. */
+  /** The results of `kontiki doctor`'s checks, keyed by node name. */
   nodes: Record<string, DiagnosticFinding[]>;
 }
 
@@ -28,7 +28,7 @@ export interface DoctorService {
 export function createDoctorService(options: {
   wire: Peers;
   status: () => KontikiNodeStatus;
-  /** Runs the self-tests, and waits for them no longer than this. */
+  /** Runs the self-tests, and waits at most `waitMs` for them. */
   testNow: (waitMs: number) => Promise<void>;
   /** Runs the checks of the machine; undefined on a simulated machine. */
   examine: ((neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]>) | undefined;
@@ -38,7 +38,8 @@ export function createDoctorService(options: {
   async function findings(): Promise<DiagnosticFinding[]> {
     const [machine = []] = await Promise.all([examine?.(neighboursIn(status())), options.testNow(SELF_TEST_MS)]);
     const now = status();
-    // The presence of the network tools proves nothing; the self-tests show whether the network works.
+    // The machine's Pod network check is replaced by the self-tests, because the mere presence of the network tools
+    // does not show that the network works.
     const others = machine.filter(({ check, level }) => check !== 'pod-network' || level !== 'ok');
     return [...stateFindings(now), ...healthFindings(now), clockFinding(now.clockAheadMs), ...others];
   }
@@ -100,7 +101,7 @@ function neighboursIn(status: KontikiNodeStatus): ExaminedPeer[] {
   });
 }
 
-/** Returns the findings about the node's state, which `kontiki status` also shows. */
+/** Returns `kontiki doctor`'s results about the node's state, which `kontiki status` also shows. */
 function stateFindings({ ready, unready, leaderless, replica }: KontikiNodeStatus): DiagnosticFinding[] {
   const alarms = replica.alarms.map((alarm): DiagnosticFinding => ({
     check: 'alarm',

@@ -48,7 +48,7 @@ interface MachinesProbeParts {
   nodeName: string;
 }
 
-/** The result of one test round with one machine. */
+/** The result of one network self-test round with one machine. */
 interface PathResult {
   name: string;
   route: PodRoute;
@@ -96,7 +96,7 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
     const tunnelled = new Set(
       machinesInAnnotation(own, TUNNEL_TO_ANNOTATION).filter((machine) => machines.has(machine)),
     );
-    // A tunnel that only the other side lists can only be removed by the other side.
+    // A tunnel that only the other node's annotation lists can be removed only by that node.
     const changes = paths.filter(
       ({ route, verdict }) => verdict === 'change' && (!route.isTunnelled || tunnelled.has(route.via)),
     );
@@ -117,7 +117,7 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
     try {
       await client.patch(NODES, nodeName, { type: 'merge', body: { metadata: { annotations } } });
     } catch (error) {
-      // The next round tries again, and the kubelet reports a Node that cannot be written.
+      // If publishing fails, the next self-test round tries again. The kubelet reports a Node that cannot be written.
       log.debug('the result of the self-test is not published', { error: errorMessageOf(error) });
       return;
     }
@@ -127,8 +127,8 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
   }
 
   /**
-   * Returns the Node fields that a round depends on. Heartbeats, and test results between other nodes, change none of
-   * them.
+   * Returns the Node fields that a network self-test round depends on. Heartbeats, and test results between other
+   * nodes, change none of them.
    */
   function factsOf(node: Node): string {
     const own = machineAddressOf(nodes.get(undefined, nodeName)) ?? '';
@@ -146,7 +146,7 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
         effect: 'Pods on this node and on those machines do not reach each other.',
         remedy:
           'Allow UDP 4789 (with WireGuard: 51820) between the machines, in their firewalls and in those of the network.',
-        // No extra delay is needed, because the test fails only after several rounds on both sides.
+        // A failure is reported without extra delay, because the test fails only after several rounds on both nodes.
         afterMs: 0,
       },
     },

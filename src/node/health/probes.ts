@@ -73,9 +73,9 @@ export function networkProbe(parts: {
 }
 
 /**
- * Adjusts test results to what they prove about Pods. Without a routed network the tests run in the machine's own
- * network. A failure there affects Pods too, but a success counts only if Pods take the same path. `hasResolver` tells
- * whether Pods are given the cluster's DNS server.
+ * Adjusts self-test results to what they prove about Pods. Without a routed network the tests run in the machine's own
+ * network. A failure there affects Pods too, but a success is valid only if Pods use the same path. `hasResolver` is
+ * true if Pods are given the cluster's DNS server.
  */
 export function resultsValidForPods(
   found: NetworkTestResults,

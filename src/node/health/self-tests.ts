@@ -183,7 +183,7 @@ function createRunner(probe: SelfTestProbe, { clock, log, results, onResult }: R
     },
     changed(): void {
       if (lastMs === -Infinity || probe.after !== undefined) return;
-      // The change may be what a test was waiting for.
+      // A test that is failing or pending may have been waiting for this change.
       const isWaiting = unsettledRuns > 0;
       loop.soon(isWaiting ? retry.firstMs : Math.max(0, lastMs + AFTER_CHANGE_MS - clock.monotonicMs()));
     },

@@ -50,7 +50,7 @@ function byPort(places: readonly ApiServerAddress[]): [port: number, places: Api
   for (const place of places.toSorted((a, b) => (a.ip < b.ip ? -1 : 1))) {
     const group = groups.get(place.port) ?? new Map<string, ApiServerAddress>();
     groups.set(place.port, group);
-    // Nodes without network privileges share their machine's address, which counts as ready if any of them is.
+    // Nodes without network privileges share their machine's address, which is ready if any of those nodes is.
     if (group.get(place.ip)?.isReady !== true) group.set(place.ip, place);
   }
   return [...groups]

@@ -11,7 +11,10 @@ import { applyDefaultManifests, type DefaultManifests, omitDefinitions } from '#
 const RETRY_MS = 1000;
 const RETRY_MS_MAX = 10_000;
 
-/** `start` is called once the default objects exist. `leading` returns the term in which this node leads. */
+/**
+ * Creates the loop that applies the setting `omitDefinitions`. `start` is called once the default objects exist.
+ * `leading` returns the term in which this node leads.
+ */
 export function followOmittedDefinitions(options: {
   client: Client;
   cache: Pick<ServerCache, 'metadata'>;
@@ -22,7 +25,10 @@ export function followOmittedDefinitions(options: {
 }): { start(): void; stop(): void } {
   const { client, cache, clock, log, manifests } = options;
   let informers: { stop(): void }[] = [];
-  /** Also the groups that are no longer omitted: their definitions come back once a chart has removed its own. */
+  /**
+   * The API groups to handle. They include groups that are no longer omitted, whose built-in definitions are restored
+   * once a chart has removed its own.
+   */
   let omitted: string[] = [];
 
   async function reconcile(): Promise<void> {
@@ -31,12 +37,12 @@ export function followOmittedDefinitions(options: {
     const groups = (await readSettingsObject(client))?.spec?.omitDefinitions ?? [];
     if (groups.length === 0 && omitted.length === 0) return;
     omitted = [...new Set([...omitted, ...groups])];
-    // Each group is handled separately, so that a group that is still in use does not block the other.
+    // Each API group is handled separately, so that a group that is still in use does not block other groups.
     const outcomes = [];
     for (const group of groups)
       outcomes.push(...(await Promise.allSettled([omitDefinitions(client, { manifests, group }, { term })])));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason as Error;
-    // A deletion is still in progress; its completion triggers the next round.
+    // A deletion is still in progress; its completion triggers the next reconciliation.
     if (outcomes.some((outcome) => outcome.status === 'fulfilled' && !outcome.value)) return;
     await applyDefaultManifests(client, { manifests, isNewCluster: false }, { term });
   }

@@ -1,7 +1,7 @@
 /**
- * Marks unreachable nodes with a condition on their Node object, so that other nodes take over within seconds what only
- * one node can hold, such as an address. The Pods of such a node still wait for `times.nodeGraceMs`: they may still be
- * running, and moving them is costly.
+ * Marks unreachable nodes with a condition on their Node object, so that other nodes can take over exclusive resources,
+ * such as a floating address, within seconds. The Pods of such a node still wait for `times.nodeGraceMs`: they may
+ * still be running, and moving them is costly.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
@@ -57,8 +57,7 @@ export function createUnreachableNodeMonitor(options: {
   wire.onRequest(METHOD, () => Promise.resolve([...reachablePeers(wire)]));
 
   /**
-   * Returns the suspects that a majority of the voters cannot reach. A voter that does not respond has no vote about
-   * others.
+   * Returns the suspect nodes that a majority of the voters cannot reach. A voter that does not respond is not counted.
    */
   async function unheardBy(suspects: readonly string[]): Promise<string[]> {
     const { self, voters } = membership.status();

@@ -144,13 +144,13 @@ export function createAgentReportServer(options: {
     const agents = records.localAgents();
     const here = new Set(agents.map(({ member }) => member));
     for (const { member, peerAddress, isAwaited } of agents) {
-      // An agent from before a restore is not dialed: its own servers may still be running, with this cluster only a
-      // test of a backup. It joins by itself once they are gone.
+      // An agent from before a restore is not dialled: its original servers may still be running, if this cluster is
+      // only a test of a backup. It joins by itself once they are gone.
       if (isAwaited === true) continue;
       reported.add(member);
       wire.setAddress(member, peerAddress);
     }
-    // The links of removed agents are re-evaluated, so that those agents are told why they are rejected.
+    // The links of removed agents are re-evaluated, so that those agents receive the reason for their rejection.
     const isRemoved = ({ name, isAgent }: PeerState): boolean =>
       isAgent === true && !here.has(name) && records.localBoots(name).isPast;
     if (wire.states().some(isRemoved)) wire.judgeAgain();

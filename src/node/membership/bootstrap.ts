@@ -78,8 +78,8 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
 }
 
 /**
- * Rejects a configured role that differs from the stored one: a server has promised to keep the Raft log, and an agent
- * has no key for it. Faults: CONFIG_INVALID.
+ * Rejects a configured role that differs from the stored role: a server must keep its Raft log, and an agent has no key
+ * for that log. Faults: CONFIG_INVALID.
  */
 function requireSameRole({ role }: NodeConfig, { role: was }: StoredNodeIdentity): void {
   if (was === role) return;
@@ -125,7 +125,8 @@ async function bootstrap({
   await requireBootstrapAllowed(ports.disk, isInstalled);
   const subnets = await subnetsOf(ports);
   const ranges = rangesFor(config.ranges, (taken) =>
-    // The search starts at a random position, so that two clusters on one host rarely choose the same ranges.
+    // The search for free address ranges starts at a random position, so that two clusters on one host rarely choose
+    // the same ranges.
     chooseRanges(mode, routes, ports.random.below(32), [...taken, ...subnets]),
   );
   const { wrong, doubtful } = rangeConflicts(ranges, subnets);
@@ -253,7 +254,7 @@ async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<str
   return incarnation;
 }
 
-/** Removes the record of the join. This must happen before the replica sends its first message. */
+/** Removes the file that marks a join in progress. This must happen before the replica sends its first message. */
 export async function removeJoinRecord(disk: Disk): Promise<void> {
   if (!(await disk.exists(JOINING))) return;
   for (const name of [FORMER_INCARNATION_FILE, AWAITS_JOIN_FILE]) if (await disk.exists(name)) await disk.remove(name);
@@ -273,8 +274,8 @@ async function joinAgain(
   const { disk, log } = options.ports;
   try {
     const own = await join(options, at, 1);
-    // If the cluster abandoned the first join in the meantime, the node is now a different member, and the log belongs
-    // to the former one.
+    // If the cluster abandoned the first join in the meantime, the node is now a different member, and its existing log
+    // belongs to the former member.
     if (memberNameOf(own.identity) !== memberNameOf(known.identity))
       await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
     return own;

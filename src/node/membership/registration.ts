@@ -18,11 +18,11 @@ const MOVED: ProblemKind = {
 };
 
 const RETRY_MS = 500;
-/** The number of rounds without a leader after which this node dials all peers itself. */
+/** The number of registration attempts without a leader after which this node dials all peers itself. */
 const LONELY_TURNS = 6;
 /**
- * The number of rounds after which the node asks for an operator's help. This is longer than it takes all machines to
- * start.
+ * The number of registration attempts after which the node asks for an operator's help. They take longer than all
+ * machines need to start.
  */
 const LOST_TURNS = 20;
 const ADDRESS_TIMEOUT_MS = 5000;

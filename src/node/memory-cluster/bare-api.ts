@@ -1,5 +1,5 @@
 /**
- * A cluster API over a given store, without a node around it. The simulation search uses it where complete nodes would
+ * A cluster API over a given store, without a node around it. The simulator's search uses it where complete nodes would
  * be too slow.
  */
 import type { Client } from '#src/client/client.ts';

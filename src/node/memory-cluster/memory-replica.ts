@@ -12,7 +12,7 @@ import { addRetentionSample, compactionTarget, type RetentionSample } from '#src
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
-/** There is no election, so there is no other term. */
+/** The only Raft term of an in-memory replica, which has no elections. */
 export const MEMORY_REPLICA_TERM = 1;
 const SESSION = 'memory';
 
@@ -46,7 +46,7 @@ export class MemoryReplica implements Proposer, StoreReader {
 
   ageMs: StoreReader['ageMs'] = () => 0;
 
-  /** Keeps as much history as a server does. */
+  /** Compacts the store's history, keeping as much as a real server does. */
   #compactHistory(): void {
     const { retainMs, retainBytes } = DEFAULT_REPLICA_SETTINGS;
     const { revision, writtenBytes, compactedRevision } = this.#store;

@@ -16,7 +16,7 @@ export function sharedApiAddressOf(
   return ip === undefined ? undefined : { ip, port: api.port };
 }
 
-/** Returns all floating addresses, which one machine at a time responds to in the local network. */
+/** Returns all floating addresses: addresses in the local network that one machine at a time holds. */
 export function floatingAddresses(
   config: Pick<NodeConfig, 'network' | 'api'>,
   settings: { clientAddress?: string },

@@ -164,8 +164,8 @@ function settledOwnKey(store: KeyValueStore): StoreOperation[] {
 }
 
 /**
- * Marks the agents as expected to return. The log depends on no promise of theirs, so they rejoin by themselves, each
- * with its name and range (../agent/servers.ts).
+ * Marks the agents as expected to return. They hold no Raft state, so they rejoin by themselves, each with its name and
+ * Pod range (../agent/servers.ts).
  */
 const awaitedAgents = (store: KeyValueStore, self: string): StoreOperation[] =>
   [...listNodeRecords(store)]

@@ -58,9 +58,9 @@ export const isDataDirectoryIntact = ({ found, damage }: Pick<DataDirectoryState
   found.repairTo === undefined && found.diverged === undefined && damage === undefined;
 
 /**
- * Returns the most complete directory, compared as in a Raft election: the newest term, then the longest log. The
- * intact part of a damaged log is a valid log and is compared like any other, because an old copy of a disk is
- * undamaged but lacks everything written since.
+ * Returns the most complete data directory, compared as in a Raft election: the newest term, then the longest log. A
+ * damaged log is compared by its intact part like any other, because an undamaged directory may be an old copy that
+ * lacks everything written since.
  */
 export function mostCompleteDirectory<L extends StoppedNodeDirectory>(
   held: readonly DataDirectoryState<L>[],
@@ -99,7 +99,8 @@ export async function recoverAsNewCluster(
     peerAddress,
     addresses: /^[\d.]+$/.test(host) ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] },
     clusterKey: keyringForStoreState(keys, best.store).clusterKey,
-    // Later entries may not have been committed, and other nodes may have given clients different results.
+    // The history is trusted only up to a known revision, because later entries may not have been committed, and other
+    // nodes may have given clients different results.
     knownRevision: isDataDirectoryIntact(best) ? best.store.compactedRevision : 0,
     // The new term is higher than any in these directories; the new cluster id keeps other nodes out.
     term: Math.max(...held.flatMap(({ found, lastTerm }) => [found.hardState.currentTerm, lastTerm])) + 1,

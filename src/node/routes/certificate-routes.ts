@@ -72,7 +72,7 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    return part; // A wrongly encoded name is used as it is, and will not be found.
+    return part; // A name with invalid percent-encoding is used undecoded, and so will not be found.
   }
 }
 

@@ -66,8 +66,8 @@ export function createNamespaceHistoryFilter(
       return {
         ...answer,
         lines: answer.lines.filter(({ run, atUs }) => isOwn(run, atUs)),
-        // All runs keep their indexes, because lines refer to them by index. A run without its start time is not shown
-        // as a restart.
+        // All container runs stay in the list, because log lines refer to them by index. A run of an earlier namespace
+        // loses its start time, so that it is not shown as a restart.
         runs: answer.runs.map(({ begunUs, ...run }, at) =>
           begunUs !== undefined && isOwn(at, begunUs) ? { ...run, begunUs } : run,
         ),

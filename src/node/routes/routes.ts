@@ -145,7 +145,7 @@ async function answerBackup(response: HttpResponse, options: RouteOptions): Prom
   const { clusterId, name: node, keys } = options;
   const facts = { clusterId, node, takenAtMs: clock.wallMs(), term, voters, keys };
   const rest = (): Promise<void> => pause(clock, BACKUP_REST_MS);
-  // The backup then has all writes that were acknowledged before this request.
+  // A linearizable read comes first, so that the backup has all writes that were acknowledged before this request.
   await options.confirm();
   response.head(200, { 'content-type': 'application/octet-stream' });
   const why = await sendBackup(response, backupChunks(options.store(), facts, rest), clock);
@@ -186,10 +186,10 @@ function tokenRoutes({
 const DIAL_MS = 2000;
 
 /**
- * POST /cluster/v1/reach: lets a machine that is about to join check whether this node can reach it. Of two members,
- * the one whose name sorts first dials the other, so a closed port would otherwise be noticed only after the join. The
- * route requires a join token, with which the caller could have any address dialed anyway. With `role` and no address
- * it only checks the token.
+ * POST /cluster/v1/reach: lets a machine that is about to join check whether this node can reach it. Between two
+ * members, the member whose name sorts first dials, so a closed port would otherwise be noticed only after the join.
+ * The route requires a join token, with which the caller could have any address dialed anyway. With `role` and no
+ * address it only checks the token.
  */
 function createReach(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'prober'>;
@@ -237,7 +237,7 @@ function createMemberChanges(options: {
   records: ClusterRecords;
   membership: RaftMembership;
   wire: Wire;
-  /** The shared API address that joining nodes are told, which works whichever servers are up. */
+  /** The shared API address that is given to joining nodes, which works whichever servers are up. */
   clientAddress: string | undefined;
 }): MemberChanges {
   const { ports, keys, records, membership, wire, clientAddress } = options;

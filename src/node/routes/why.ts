@@ -20,7 +20,7 @@ import {
 } from '#src/node/health/why/why.ts';
 
 const TIMEOUT_MS = 1000;
-/** The kind of query that the Pod's kubelet answers; the leader answers all others. */
+/** The kind of `kontiki why` query that the Pod's kubelet answers; the leader answers all other kinds. */
 const KUBELET = 'kubelet';
 /** The maximum number of concurrent requests from one user. Each may wait for other nodes. */
 const ANSWERS_PER_USER_MAX = 32;
@@ -50,7 +50,7 @@ export interface WhyTarget {
 
 export interface WhyService {
   answer: (call: Pick<RouteCall, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
-  /** Explains an object for another component of the program. Faults: ApiError. */
+  /** Produces the `kontiki why` explanation of an object for another component of the program. Faults: ApiError. */
   explain: (identity: Identity, asked: WhyTarget) => Promise<WhyExplanation>;
 }
 
@@ -154,7 +154,7 @@ export function createWhyService(options: {
 }
 
 /**
- * The peer method that requests what only a running process knows about an object. Servers call it on each other and on
- * agents.
+ * The peer method with which `kontiki why` requests what only a running process knows about an object. Servers call it
+ * on each other and on agents.
  */
 export const WHY_METHOD = 'cluster.why';

@@ -1,4 +1,4 @@
-/** What counts as the address of a machine in settings and flags. Every command reads this file, so it imports nothing. */
+/** Validates the machine addresses in settings and flags. Every command loads this file, so it imports nothing. */
 
 const HOST = /^[\w.-]{1,253}$/;
 /** Whether the value is a host name or an IPv4 address. */

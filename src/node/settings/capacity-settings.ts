@@ -8,7 +8,7 @@ import {
 } from '#src/api/quantity.ts';
 import { failSetting, integerSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
 
-/** Kubernetes' default. */
+/** The default maximum number of Pods on a node, as in Kubernetes. */
 export const MAX_PODS_DEFAULT = 110;
 /**
  * The upper limit of `maxPods`. A node's Pod address range is a /24, of which the node and the network use a few

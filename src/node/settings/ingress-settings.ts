@@ -8,7 +8,7 @@ export type FailInvalidSetting = (field: string, value: unknown, want: string) =
 const RANGES = 'a list of addresses and ranges of balancers, such as 192.0.2.10 or 192.0.2.64/28';
 
 const YEAR_SECONDS = 31_536_000;
-/** Each worker keeps one core busy at most. */
+/** The maximum number of ingress proxy workers. Each keeps at most one core busy. */
 const WORKERS_MAX = 64;
 
 /** Parses a CIDR range. A single address counts as a range too. */

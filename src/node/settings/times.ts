@@ -41,7 +41,7 @@ export function parseNodeTimes(input: unknown): NodeTimes {
   for (const name of Object.keys(times) as (keyof NodeTimes)[]) {
     if (given[name] !== undefined) times[name] = integerSetting(given[name], `times.${name}`, 10, 3_600_000);
   }
-  /** Of two conflicting times, the error names the one that was set, not a default. */
+  /** If two timing settings conflict, the error names the setting that the user set, not the default. */
   const requireTimes = (long: keyof NodeTimes, short: keyof NodeTimes, factor: number, many: string): void => {
     if (times[long] >= factor * times[short]) return;
     if (given[long] === undefined && given[short] !== undefined)

@@ -1,6 +1,6 @@
 /**
- * Publishes the leader's findings about replicated volumes where users see them: Events on claims and nodes, and the status
- * of lost snapshots.
+ * Publishes the problems that the leader detects in replicated volumes where users see them: as Events on claims and
+ * nodes, and in the status of lost snapshots.
  */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';

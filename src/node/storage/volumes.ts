@@ -72,7 +72,7 @@ const ORDER = {
   discard: optionalCheck(NAME),
   verify: optionalCheck(NAME),
 };
-/** A node reports on a changed record within this time. */
+/** The time within which a node reports on a changed volume record. */
 const REPORT_MS = 750;
 
 interface Order {
@@ -300,14 +300,14 @@ export function createServerVolumes(ground: ServerContext): ServerVolumes {
       const nodes = currentCopyMismatch(record)?.nodes.join(' and ');
       reportOrClearProblem(log.problems, COPIES_DIFFER, nodes && `its copies on ${nodes} differ`, record.id);
     }
-    // After a restore nodes may have volumes without records.
+    // After a restore, nodes may have volumes that have no volume record.
     if (cluster.mark() === undefined) return;
     // The Node cache must be current, because nodes missing from it would count as deleted.
     await nodes.caughtUp();
     const rooms = await keeper.audit(awayMs);
     await keeper.mend(awayMs);
-    // Reports collected before a change do not apply to the changed record, so they are published only in the next
-    // round.
+    // Reports collected before a volume record changed do not apply to the new record, so they are published only in
+    // the next reconciliation.
     if (records.local().mark === state.mark) await notices.report(viewsOf(state.records, rooms));
   }
 

@@ -1,4 +1,6 @@
-/** Explains an object that runs in several clusters of a federation: which cluster is blocking it. */
+/**
+ * Explains, for `kontiki why`, an object that runs in several clusters of a federation: which cluster is blocking it.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import { BINDING_CURRENT_CONDITION, LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
@@ -16,7 +18,7 @@ interface Binding extends KubeObject {
 interface Spread {
   /** The complete explanation, if the cause is in another cluster. */
   elsewhere?: WhyExplanation;
-  /** The findings that precede the object's own in this cluster. */
+  /** The links of the `kontiki why` chain that come before the object's own link in this cluster. */
   chain: CauseChainLink[];
 }
 

@@ -1,4 +1,4 @@
-/** The findings about one object in the chain of causes, and their sources. */
+/** What `kontiki why` finds out about one object in the chain of causes, and the sources of that information. */
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { Client } from '#src/client/client.ts';
 import type { VolumeCopiesSummary } from '#src/dashboard/storage/answer.ts';
@@ -47,7 +47,7 @@ export interface ExplanationSources {
   ): Promise<WhyExplanation | undefined>;
 }
 
-/** The findings about one object. */
+/** What `kontiki why` reports about one object. */
 export interface ObjectFinding {
   /** The state, in one or two words. */
   state: string;

@@ -55,9 +55,7 @@ async function explainGateway(gateway: Gateway, look: WhyObjectReader): Promise<
   };
 }
 
-/**
- * Returns the finding for the first listener whose certificate is to be issued automatically but does not exist yet.
- */
+/** Explains the first Gateway listener whose certificate is to be issued automatically but does not exist yet. */
 function certificateProblem({ status }: Gateway): ObjectFinding | undefined {
   for (const { name, conditions } of status?.listeners ?? []) {
     const found = conditions.find(({ reason }) => reason === 'InvalidCertificateRef');
@@ -71,7 +69,7 @@ function certificateProblem({ status }: Gateway): ObjectFinding | undefined {
   return undefined;
 }
 
-/** Returns a finding if another controller is responsible for the Gateway; undefined if Kontiki is. */
+/** Returns an explanation if another controller is responsible for the Gateway; undefined if Kontiki is. */
 async function otherController({ spec }: Gateway, look: WhyObjectReader): Promise<ObjectFinding | undefined> {
   const name = spec.gatewayClassName;
   let found: GatewayClass | undefined;

@@ -10,7 +10,10 @@ import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { ObjectFinding } from './finding.ts';
 import type { WhyObjectReader } from './read-objects.ts';
 
-/** Returns undefined if no other Pod is blocking this one, or if the user may not see that Pod. */
+/**
+ * Explains a Pod whose volume another Pod is using. Returns undefined if no Pod is blocking it, or if the user may not
+ * see the blocking Pod.
+ */
 export async function explainHeldClaim(
   pod: Pod,
   look: WhyObjectReader,

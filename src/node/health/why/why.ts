@@ -154,7 +154,7 @@ async function findingOf(
     return await (explainer ?? explainAnyKind)(object as never, look, said, sources);
   } catch (error) {
     if (!isApiError(error) || error.status !== 403) throw error;
-    // The cause is behind objects that the user may not see.
+    // The chain ends here, because the next objects in it are hidden from this user.
     return {
       state: said?.state ?? 'waiting',
       waitsFor: 'an object that you may not read',
@@ -164,8 +164,8 @@ async function findingOf(
 }
 
 /**
- * Returns the transitions, removing each cause that the user may not read or that a node of an earlier release reported
- * without the object's name.
+ * Returns an object's state transitions. A transition's cause is omitted if the user may not read it, or if a node of
+ * an earlier release reported it without the object's name.
  */
 async function visibleSteps(
   steps: readonly ActorTransitionStep[],

@@ -91,8 +91,8 @@ async function explainCount(
 }
 
 /**
- * Adds the most frequent cause of evictions to a finding. If the finding continues to a Pod, that Pod's remedy takes
- * precedence.
+ * Adds the most frequent cause of evictions to a workload's `kontiki why` explanation. If the explanation continues
+ * with a Pod, that Pod's remedy takes precedence.
  */
 function withEvictions(finding: ObjectFinding, pods: readonly Pod[]): ObjectFinding {
   const [first] = groupEvictedPodsByCause(pods);
@@ -196,7 +196,7 @@ async function explainEndpoints(
   const selected = (await look.list<Pod>('pods', metadata.namespace ?? '')).filter(({ metadata: { labels } }) =>
     selector.every(([key, value]) => labels?.[key] === value),
   );
-  // Finished Pods count only if there are no others, in which case they are the cause.
+  // Finished Pods are considered only if the Service has no other Pods, in which case they are the cause.
   const pods = selected.every(isPodTerminal) ? selected : selected.filter((pod) => !isPodTerminal(pod));
   const text = selector.map(([key, value]) => `${key}=${value}`).join(',');
   if (pods.length === 0) {
@@ -239,7 +239,7 @@ function countOf(pods: readonly Pod[]): { ready: number } {
   return { ready: pods.filter(isReady).length };
 }
 
-/** The most informative Pod: a failing one before one that is only slow, and the oldest first. */
+/** Picks the most informative Pod to explain: a failing Pod before a merely slow Pod, and the oldest first. */
 function behindOf(
   pods: readonly Pod[],
   look: WhyObjectReader,
