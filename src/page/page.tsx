@@ -79,7 +79,7 @@ function Frame(): JSX.Element {
   const hasLogs = useStore(canSearchLogs);
   useEffect(() => {
     setMenuOpen(false);
-    // This makes a screen reader begin with the new view.
+    // The focus moves to the main element, so that a screen reader begins with the new view.
     document.querySelector<HTMLElement>('main')?.focus({ preventScroll: true });
     scrollTo(0, 0);
   }, [current.view, current.parts.join('/')]);
@@ -357,8 +357,7 @@ function TokenForm({ label = 'Or with a token' }: { label?: string }): JSX.Eleme
 }
 
 /**
- * Opens a link in a new tab by script, because the browser copies the session only to a tab that a script opens, not to
- * one that a link opens.
+ * Opens a link in a new tab by script, because the browser copies the session storage only to tabs that a script opens.
  */
 function openBeside(event: MouseEvent): void {
   const link = (event.target as Element | null)?.closest?.('a[href^="#"]');

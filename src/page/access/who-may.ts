@@ -42,7 +42,7 @@ export interface RbacAccessQuery {
   /** The name of the object; '' means any. */
   name: string;
   /**
-   * Whether the resource is cluster-scoped, so that a RoleBinding grants nothing on it. A Namespace counts as being
+   * Whether the resource is cluster-scoped, so that a RoleBinding grants nothing on it. A Namespace is treated as being
    * inside itself.
    */
   isEverywhere?: boolean;
@@ -75,7 +75,7 @@ const POD_MAKERS: readonly { group: string; resource: string; verbs: readonly st
 /** The resources that a Pod can mount, and so read. */
 const MOUNTED = ['secrets', 'configmaps', 'persistentvolumeclaims'];
 
-/** Whether the question is about reading something that a Pod can mount. */
+/** Whether the permission query is about reading something that a Pod can mount. */
 export const isMountableRead = ({
   group,
   resource,

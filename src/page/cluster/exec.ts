@@ -4,7 +4,10 @@ import { apiRoot } from '../route.ts';
 import { sessionToken } from './request.ts';
 
 const PROTOCOL = 'v5.channel.k8s.io';
-/** A page cannot set headers for a WebSocket, so it sends the token as one of the subprotocols; the server selects another one. */
+/**
+ * The subprotocol prefix that carries the bearer token, since a page cannot set headers for a WebSocket. The server
+ * selects a different subprotocol.
+ */
 const TOKEN_PROTOCOL = 'base64url.bearer.authorization.k8s.io.';
 export const EXEC_STDIN_CHANNEL = 0;
 const STDOUT = 1;

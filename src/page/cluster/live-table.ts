@@ -55,7 +55,10 @@ interface WatchEvent {
 
 /** The Accept header that requests rows in the columns that the server defines. */
 export const TABLE_ACCEPT_HEADER = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
-/** The first page is small, so that it is shown soon; the others are large, so that fewer requests are needed. */
+/**
+ * The page sizes of a list. The first page is small, so that it is shown soon; later pages are large, so that fewer
+ * requests are needed.
+ */
 const ROWS = { first: 500, more: 2_500 };
 /** Changes within this time are rendered together. */
 const DRAW_MS = 100;
@@ -75,8 +78,8 @@ export class LiveTable {
   state: 'loading' | 'live' | 'lost' | 'refused' = 'loading';
   problem = '';
   /**
-   * A counter that increases with each change, so that callers can tell whether values computed from the rows are out
-   * of date.
+   * A counter that increases with each change, so that callers can detect when values computed from the rows are out of
+   * date.
    */
   edition = 0;
   readonly #path: string;

@@ -31,7 +31,7 @@ export function clearPermissions(): void {
 }
 
 /**
- * Whether the user may perform an action. Until the rules have arrived, every action counts as allowed, since the
+ * Whether the user may perform an action. Until the rules have arrived, every action is shown as allowed, since the
  * cluster makes the final decision.
  */
 export function isActionAllowed({ verb, kind, subresource, namespace, name }: UserAction): boolean {

@@ -150,7 +150,8 @@ export function ChangeDialog(props: {
           <button
             type="button"
             class={isDanger ? 'danger' : 'main'}
-            // A bulk change is applied to as many objects as possible, but a YAML text is applied only as a whole.
+            // A bulk change is applied to as many objects as possible, but a YAML text is applied either completely or
+            // not at all.
             disabled={
               state !== 'tried' ||
               isHeld ||
@@ -185,8 +186,8 @@ function Only({ outcome: { state, lines, problem } }: { outcome: WriteStepOutcom
 }
 
 /**
- * Whether an object is Helm's release record. It is listed, but its content is not shown, since it means nothing to a
- * reader.
+ * Whether an object is the Secret in which Helm stores a release. It is listed, but its content is not shown, since it
+ * means nothing to a reader.
  */
 const isHelmRecord = (kind: string, name: string): boolean => kind === 'Secret' && name.startsWith('sh.helm.release.');
 

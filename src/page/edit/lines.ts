@@ -7,7 +7,10 @@ export interface DiffLine {
 
 /** The number of equal lines that are shown around a change. */
 const AROUND = 3;
-/** If more lines differ, all count as changed: the table that compares each pair of lines would take too long. */
+/**
+ * The maximum number of differing lines that are compared pairwise. Beyond it, all are shown as changed, because the
+ * comparison would take too long.
+ */
 const COMPARED_MAX = 1_500;
 
 export function changedLines(before: string, after: string): DiffLine[] {

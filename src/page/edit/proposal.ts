@@ -23,7 +23,7 @@ function plain(object: PageObject): PageObject {
   return { ...object, metadata };
 }
 
-/** Restores the fields that the text leaves out, with their newest values. */
+/** Restores the fields that the edited YAML omits, with their newest values. */
 function whole({ metadata, ...object }: PageObject, newest: PageObject): PageObject {
   const { resourceVersion = '', annotations: own = {} } = newest.metadata;
   const applied = own[LAST_APPLIED];

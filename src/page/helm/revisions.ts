@@ -1,4 +1,6 @@
-/** The revisions of releases, as the labels of Helm's records describe them, and the records themselves. */
+/**
+ * The revisions of Helm releases, read from the labels of Helm's release Secrets, and the contents of those Secrets.
+ */
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { apiPathForKind, discoveredKindOf } from '../cluster/kinds.ts';
 import type { LiveTableRow } from '../cluster/live-table.ts';
@@ -11,9 +13,12 @@ export interface HelmRevision {
   release: string;
   version: number;
   status: string;
-  /** The name of the Secret with the record. */
+  /** The name of the Secret in which Helm stores this revision. */
   record: string;
-  /** Identifies the current version of the record. Helm rewrites a record whenever its status changes. */
+  /**
+   * Identifies the current version of the release Secret. Helm rewrites the Secret whenever the revision's status
+   * changes.
+   */
   key: string;
   atMs: number;
 }
@@ -28,14 +33,14 @@ export const helmRevisionFromRow = ({ namespace, name, labels, createdMs }: Live
   status: labels['status'] ?? '',
 });
 
-/** The maximum number of records read to find the chart versions; each may be a megabyte. */
+/** The maximum number of Helm release Secrets read to find the chart versions; each may be a megabyte. */
 const READ_MAX = 200;
 const AT_ONCE = 4;
 
 export const toneOfRelease = (status: string): StatusTone =>
   status === 'deployed' ? 'good' : status === 'failed' ? 'bad' : status.startsWith('pending') ? 'wait' : 'calm';
 
-/** The records of these revisions that have been read so far, by `key`. */
+/** A hook that returns the releases of these revisions that have been loaded so far, by `key`. */
 export function useHelmReleaseRecords(revisions: readonly HelmRevision[]): ReadonlyMap<string, HelmRelease> {
   const [read, setRead] = useState<ReadonlyMap<string, HelmRelease>>(new Map());
   const keys = revisions.map(({ key }) => key);
@@ -46,7 +51,7 @@ export function useHelmReleaseRecords(revisions: readonly HelmRevision[]): Reado
     const work = async (): Promise<void> => {
       for (let next = left.shift(); next !== undefined && isOpen && secrets !== undefined; next = left.shift()) {
         const { record, namespace, key } = next;
-        // A record that was deleted or cannot be read leaves its table cells empty.
+        // A release Secret that was deleted or cannot be read leaves its table cells empty.
         const path = apiPathForKind(secrets, namespace, record);
         const found = await withRequestRetries(() => fetchClusterJson<{ data?: Record<string, string> }>(path))
           .then(decodeHelmRelease)

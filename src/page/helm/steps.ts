@@ -5,7 +5,10 @@ import type { PageObject } from '../cluster/object.ts';
 import type { WriteStep } from '../edit/steps.ts';
 import { encodeHelmReleaseSecret, type HelmRelease } from './release.ts';
 
-/** Helm's own field manager. With another one, its next server-side apply would conflict with the page's. */
+/**
+ * Helm's own field manager. If the dashboard used a different manager, Helm's next server-side apply would conflict
+ * with it.
+ */
 const HELM = 'helm';
 const KEPT = 'helm.sh/resource-policy';
 /** Whether the chart has hooks for this action, which only Helm itself can run. */
@@ -53,8 +56,8 @@ const marked = (object: PageObject, { name, namespace }: HelmRelease): PageObjec
 });
 
 /**
- * Returns the steps that turn a release into `next`: first its objects, then Helm's records. `deployed` are the
- * revisions that Helm considers running; after a failed upgrade that is not the newest one.
+ * Returns the steps that turn a release into `next`: first its objects, then Helm's release Secrets. `deployed` are the
+ * revisions that Helm considers running, which after a failed upgrade excludes the newest revision.
  */
 export async function releaseSteps(
   { now, next, deployed }: { now: HelmRelease; next: HelmRelease; deployed: readonly HelmRelease[] },

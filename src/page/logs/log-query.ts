@@ -14,7 +14,7 @@ export const canSearchLogs = new ObservableValue(false);
 
 export async function detectLogSearch(): Promise<void> {
   try {
-    // The probe uses a node name that cannot exist, so that no node has to search.
+    // Log search support is probed with a node name that cannot exist, so that no node has to search.
     await fetchClusterJson(`${PATH}?node=-&limit=1`);
     canSearchLogs.set(true);
   } catch (error) {
@@ -30,7 +30,7 @@ export function logSearchPath(query: Readonly<Record<string, string>>): string {
     ...Object.fromEntries(SAME.map((name) => [name, query[name]])),
     namespace: query['ns'],
     [query['regexp'] === 'true' ? 'regexp' : 'search']: query['text'],
-    // Following logs has no end time.
+    // A query that follows the logs has no end time.
     ...(isFollowingLogs(query) ? { follow: 'true', until: undefined } : {}),
   };
   const pairs = Object.entries(given).filter((pair): pair is [string, string] => Boolean(pair[1]));

@@ -251,7 +251,9 @@ function rowOf(entry: Entry): Row {
   return { ...entry, id: lastId, time, text };
 }
 
-/** A hook that returns the lines a search finds and what happened to their Pods, adding new lines as they arrive. */
+/**
+ * A hook that returns the log lines that a search finds and the Events of their Pods, adding new lines as they arrive.
+ */
 function useFound(query: Readonly<Record<string, string>>): Found {
   const [found, setFound] = useState<Found>(NONE);
   const path = logSearchPath(query);

@@ -244,7 +244,10 @@ const GROUP_COLUMNS = 3;
 
 type Size = { width: number; height: number };
 
-/** Places the states of a state machine from left to right in the order in which they follow, and draws a frame around each group. Pure. */
+/**
+ * Lays out the states of a state machine from left to right in transition order, and draws a frame around each group.
+ * Pure.
+ */
 function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
   const groupOf = new Map(graph.states.map(({ name, group }) => [name, group]));
   const unitOf = (name: string): string => groupOf.get(name) ?? name;
@@ -256,8 +259,8 @@ function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
     const rows = Math.ceil(inner / columns);
     return { width: columns * (INNER.width + MARGIN) + MARGIN, height: rows * (INNER.height + MARGIN) + MARGIN };
   };
-  // A machine starts with an OBSERVED event, so that any-state transition is drawn from the initial state. One line
-  // represents all transitions between two states.
+  // A state machine starts with an OBSERVED event, so that any-state transition is drawn from the initial state. One
+  // line represents all transitions between two states.
   const drawn = graph.arrows.map(({ from, to, event }) => ({
     from: from === ANY_STATE && event === 'OBSERVED' ? graph.initial : from,
     to,
@@ -303,7 +306,7 @@ function columnsOf(
 ): string[][] {
   const next = (unit: string): string[] =>
     graph.lines.filter(({ from }) => unitOf(from) === unit).map(({ to }) => unitOf(to));
-  /** Sorted so that each state comes before those that follow it. */
+  /** The states, sorted so that each comes before its successors. */
   const ordered: string[] = [];
   const forward: [from: string, to: string][] = [];
   const state = new Map<string, 'open' | 'done'>();

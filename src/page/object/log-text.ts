@@ -31,7 +31,7 @@ const START_CHARACTERS = 120;
 /** Matches a level given as a field: `level=warn`, `"severity":"ERROR"`, `"level":40`. */
 const NAMED = /["']?\b(?:level|lvl|severity|loglevel)["']?\s*[:=]\s*["']?(\w+)/i;
 /**
- * Matches a standalone level in capitals or in brackets. A bare lower-case "error" does not count, since it also occurs
+ * Matches a standalone level in capitals or in brackets. A bare lower-case "error" is not matched, since it also occurs
  * in ordinary messages.
  */
 const ALONE =

@@ -229,7 +229,7 @@ function LogLines(props: {
     return id === undefined ? undefined : lines.find((line) => line.id === Number(id));
   };
   const click = (event: MouseEvent): void => {
-    // The user is selecting text to copy.
+    // Nothing happens while the user is selecting text to copy.
     if (getSelection()?.isCollapsed === false) return;
     // The focus moves to the log itself, because it only keeps scrolling while no line has the focus.
     ref.current?.focus({ preventScroll: true });
@@ -237,7 +237,8 @@ function LogLines(props: {
   };
   const press = (event: KeyboardEvent): void => {
     if (event.key === 'Enter') {
-      // Otherwise the key would press the button that gets the focus in the dialog.
+      // The default action is prevented, because the key would otherwise press the button that gets the focus in the
+      // dialog.
       event.preventDefault();
       setOpened(lineOf(event.target));
     }

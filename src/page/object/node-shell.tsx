@@ -26,7 +26,7 @@ const START_MS_MAX = 120_000;
 const DEADLINE_SECONDS = 300;
 const NOT_FOUND = 404;
 const MOVE_MS = 60_000;
-/** Containers of this runtime are already host processes, with the node's privileges. */
+/** The prefix of Kontiki's process runtime, whose containers are already host processes with the node's privileges. */
 const OWN_RUNTIME = 'kontiki-process:';
 
 const jobOn = (node: PageObject, image: string): PageObject => ({

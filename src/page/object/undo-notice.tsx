@@ -9,7 +9,7 @@ import { useStore } from '../parts/store.ts';
 import { LiveAge, pageClock } from '../parts/time.tsx';
 import { lastChange, scaleWorkload, type LastChange } from './last-change.ts';
 
-/** After this long the undo is no longer offered: the user has moved on. */
+/** How long Undo is offered after a change. */
 const OFFERED_MS = 15 * 60_000;
 
 /** The page that offers Undo: a Helm release, one object (`uid`), or the list of a kind. */

@@ -14,7 +14,7 @@ export function UsagePanel({ object }: { object: PageObject }): JSX.Element | nu
   if (usage === undefined || usage.times.length === 0) return null;
   const { times, cores, bytes, hasHistory } = usage;
   const isMeasured = [cores, bytes].some((values) => values.some((value) => value !== null));
-  // A message is more informative than an empty chart.
+  // Without measurements, a message is shown instead of an empty chart.
   if (!isMeasured)
     return (
       <section class="card usage">

@@ -7,7 +7,7 @@ interface Named {
 }
 
 /**
- * The characters in the name suffixes that controllers generate. They contain no vowels, so they are rarely part of
+ * The characters in the name suffixes that controllers generate. They include no vowels, so a suffix is rarely part of
  * another workload's name.
  */
 const MADE_UP = '[b-df-hj-np-tv-xz2456789]';

@@ -150,7 +150,10 @@ export function TextWithCommands({ text }: { text: string }): JSX.Element {
 }
 
 const LINES = 8;
-/** Patterns for how `why` describes a container that keeps restarting, and one that has terminated for good. */
+/**
+ * Patterns for how `kontiki why` describes a container that keeps restarting, and a container that has terminated for
+ * good.
+ */
 const AGAIN = /container (\S+): CrashLoopBackOff/;
 const ENDED = /container (\S+) (?:exited with code|ended with)/;
 

@@ -15,14 +15,14 @@ export function useStickToBottom(ref: RefObject<HTMLElement | null>, content: un
   const follow = (): void => {
     const box = ref.current;
     if (box === null || !isOn || !isAtEnd.current) return;
-    // The user is reading or using the focused element.
+    // The box does not scroll while the user is reading or using a focused element inside it.
     if (box !== document.activeElement && box.contains(document.activeElement)) return;
     box.scrollTop = box.scrollHeight;
     top.current = box.scrollTop;
   };
   useLayoutEffect(follow, [content]);
   useEffect(() => {
-    // The box gets smaller when a phone shows its keyboard, for example.
+    // The box is scrolled again when it is resized, for example when a phone shows its keyboard.
     const observer = new ResizeObserver(follow);
     if (ref.current) observer.observe(ref.current);
     return () => observer.disconnect();

@@ -7,7 +7,7 @@ import { objectHref } from '../route.ts';
 export function Dialog(props: {
   title: string;
   children: ComponentChildren;
-  /** Without this function the dialog cannot be closed. */
+  /** The function that closes the dialog. If it is absent, the dialog cannot be closed. */
   close?: (() => void) | undefined;
   size?: 'small' | 'large';
 }): JSX.Element {

@@ -13,7 +13,7 @@ export function useKeyboardShortcuts(keys: Record<string, (() => void) | undefin
     const press = (event: KeyboardEvent): void => {
       if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
       if ((event.target as HTMLElement | null)?.closest(TYPING) || document.querySelector('dialog[open]')) return;
-      // A shortcut such as 'g p' means one key after the other.
+      // A shortcut such as 'g p' means two keys pressed in sequence.
       const act = keys[`${before} ${event.key}`] ?? keys[event.key];
       before = event.key;
       if (act === undefined) return;

@@ -18,7 +18,7 @@ export function LazyComponent<Props extends object>(of: {
     );
   }, []);
   const { view: View, isLost } = part;
-  // Loading fails if the node has a newer release, since its files have other names.
+  // Loading fails after the node was upgraded, since the new release's files have different names.
   if (View === undefined && of.isQuiet) return null;
   if (isLost)
     return (

@@ -57,7 +57,7 @@ export function NamespaceChoice(props: {
   const { names, own } = useNamespaces();
   const path = `/ui/api/namespaces?${new URLSearchParams({ group, resource }).toString()}`;
   const listed = usePolled<string[]>(own === undefined || chosen !== '' ? undefined : path, OWN_EVERY_MS).value;
-  // A user who may not list Namespaces starts in the first one that has something for them to see.
+  // A user who may not list Namespaces starts in the first namespace in which they can see something.
   const first = listed === undefined ? undefined : (listed[0] ?? own?.[0]);
   useEffect(() => {
     if (chosen === '' && first !== undefined) navigateTo(hrefOf(first), { isSame: true });

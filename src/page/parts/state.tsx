@@ -1,4 +1,4 @@
-/** Shows a state by icon, color and word, so that no user depends on just one of them. */
+/** Shows a state by icon, color and word, so that no user has to rely on just one of the three. */
 import type { ComponentChildren, JSX } from 'preact';
 
 export type StatusTone = 'good' | 'wait' | 'bad' | 'calm';

@@ -185,7 +185,7 @@ interface Drawn {
 const ROW_PX = 30;
 /** The number of extra rows above and below the visible ones, for fast scrolling. */
 const SPARE = 8;
-/** Scrolling re-renders only after this many rows, not after each one. */
+/** The number of rows that must scroll by before the table re-renders. */
 const STEP = 4;
 
 /**
@@ -216,7 +216,7 @@ class RowPositions {
     return this.#isWrapping ? (this.#tops[Math.min(at, this.#rows)] ?? 0) : at * ROW_PX;
   }
 
-  /** The row at this distance from the top. */
+  /** Returns the index of the row at this distance from the top. */
   at(px: number): number {
     if (!this.#isWrapping) return Math.floor(px / ROW_PX);
     let low = 0;
@@ -295,7 +295,7 @@ export function LongTable<T>(
     }
     if (isNew) remeasure();
   });
-  // The row that the keyboard selected may not have existed before this render.
+  // The focus is set after rendering, because the row that the keyboard selected may not have existed before.
   useLayoutEffect(() => {
     if (wanted.current === undefined) return;
     const link = linkIn(ref.current?.querySelector(`tr[data-at="${wanted.current}"]`));

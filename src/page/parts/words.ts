@@ -11,7 +11,7 @@ const PREEMPTION = / (?:no new claims to deallocate, )?preemption: .*$/;
 export const shortenStatusMessage = (text: string): string =>
   text.replace(BACK_OFF, 'next restart after $1').replace(PREEMPTION, '');
 
-/** Whether an Event's message says no more than the state next to it. */
+/** Whether an Event's message adds nothing to the state shown next to it. */
 export const isRedundantWarning = (text: string): boolean => text.startsWith('Back-off restarting failed container');
 
 /** Returns the plural of a kind's name: Ingresses, NetworkPolicies. */

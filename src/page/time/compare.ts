@@ -12,7 +12,7 @@ export interface SnapshotTableRow {
 export type RowChangeKind = 'gone' | 'changed' | 'new' | 'same';
 
 export interface ComparedTableRow extends SnapshotTableRow {
-  /** What has happened to the object since then. The cells of a new object are its current ones. */
+  /** What has happened to the object since the past revision. A new object shows its current cells. */
   since: RowChangeKind;
 }
 

@@ -79,7 +79,7 @@ export function ClusterChangesPanel(props: {
   );
 }
 
-/** Returns the error text with the node's ISO timestamp, which tells how far its history reaches, in local format. */
+/** Returns the error text, with its ISO timestamp (the start of the node's history) converted to local format. */
 const goneText = (error: ApiRejectionError): string =>
   requestErrorMessage(error).replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/, (time) => formatClockTime(Date.parse(time)));
 

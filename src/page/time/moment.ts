@@ -30,7 +30,7 @@ export function selectedTimeMs({ at = '' }: TimeViewQuery): number | undefined {
   return Number.isFinite(ms) ? ms : undefined;
 }
 
-/** Returns the later time with which the selected one is compared; undefined for the present. */
+/** Returns the later time with which the selected time is compared; undefined for the present. */
 export function comparisonTimeMs({ until = '' }: TimeViewQuery, atMs: number): number | undefined {
   const ms = Date.parse(until);
   return ms > atMs ? ms : undefined;

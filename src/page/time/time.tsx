@@ -222,7 +222,7 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const HEIGHT = 48;
 const WIDTH = 1_000;
-/** The distance between two points above which the chart shows a gap. Metrics are scraped every 30 seconds. */
+/** The time between two data points above which the chart shows a gap. Metrics are scraped every 30 seconds. */
 const GAP_MS_MIN = 45_000;
 
 /** The time slider, with a chart of the cluster's history above it that shows where something happened. */

@@ -168,7 +168,7 @@ async function fetchClusterSummary(root: string, signal: AbortSignal): Promise<C
       troubles: troubles.filter(({ severity }) => severity === 'bad').length,
     };
   } catch {
-    // This error is ignored; if the API itself fails too, its error is the one reported.
+    // This error is ignored; if the fallback request to the Kubernetes API fails too, that error is reported.
   }
   const accept = 'application/json';
   const [nodes, pods] = await Promise.all([
@@ -196,7 +196,7 @@ function Add({ added }: { added: () => void }): JSX.Element | null {
   const [name, setName] = useState('');
   const [steps, setSteps] = useState<readonly WriteStep[]>();
   const kind = discoveredKindOf('', 'secrets');
-  // The Secret belongs to the cluster that serves the page.
+  // A kubeconfig Secret is stored only in the cluster that serves the page.
   if (kind === undefined || shownRemoteCluster !== undefined) return null;
   const isAllowed = isActionAllowed({ kind, namespace: KEPT.namespace, name: '', verb: 'create' });
   const open = async (file: File | undefined): Promise<void> => {

@@ -197,7 +197,7 @@ const WIDTH = 460;
 const HEIGHT = { line: 96, ring: 260 };
 const RADIUS = { x: 165, y: 92 };
 
-/** A picture of the members: the leader in the middle, and what it sends to each of the others. */
+/** A diagram of the Raft members: the leader in the middle, and what it sends to each other member. */
 function MembersPicture({ now }: { now: MembersResponse }): JSX.Element {
   const own = now.nodes.find(({ name }) => name === now.by) ?? now.nodes[0];
   const { voters = [], learners = [], leader } = own?.replica ?? {};

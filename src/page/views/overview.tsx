@@ -249,10 +249,10 @@ export function FreeCapacityCard({ nodes }: { nodes: readonly NodeCapacityUsage[
   );
 }
 
-/** With less than this share free, a node is shown as nearly full. */
+/** The free fraction below which a node is shown as nearly full. */
 const TIGHT = 0.15;
 
-/** The bar and the number both show what is free. */
+/** A capacity bar. Both the bar and its number show the free amount, not the used amount. */
 function Bar({ has, taken, text }: { has: number; taken: number; text: (amount: number) => string }): JSX.Element {
   const part = has === 0 ? 0 : Math.max(0, 1 - taken / has);
   return (
