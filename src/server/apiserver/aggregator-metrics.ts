@@ -4,7 +4,7 @@ import { findCondition } from '#src/api/object.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { StoredApiService } from '#src/server/registry/api-services.ts';
 
-/** The values are computed when the metrics are requested. */
+/** Exports the APIService availability metrics, which are computed on each scrape. */
 export function exportApiServiceMetrics(
   metrics: Metrics,
   from: { kinds: () => readonly ApiKind[]; remote: () => readonly StoredApiService[] },
@@ -25,7 +25,7 @@ export function exportApiServiceMetrics(
     for (const { metadata, status } of from.remote()) {
       const { name = '' } = metadata;
       const condition = findCondition(status?.conditions ?? [], 'Available');
-      // An APIService that has not been checked yet does not count as failed.
+      // An APIService that has not been checked yet is not treated as failed.
       const since = condition === undefined || condition.status === 'True' ? '' : (condition.lastTransitionTime ?? '-');
       now.set(name, since);
       if (since !== '' && since !== known.get(name)) failures.add({ name, reason: condition?.reason ?? '' });

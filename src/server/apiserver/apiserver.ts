@@ -87,7 +87,10 @@ export interface ApiServerOptions {
 }
 
 export interface ApiServer {
-  /** The request gate, exposed so that requests on the node's other ports share the API's seats and audit log. */
+  /**
+   * The request gate, exposed so that requests on the node's other ports share the API's priority-and-fairness seats
+   * and its audit log.
+   */
   gate: RequestGate;
   /** The routes that this port serves in addition to the Kubernetes API. */
   routes: readonly NodeHttpRoute[];

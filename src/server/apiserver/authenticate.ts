@@ -12,7 +12,7 @@ const BEARER = /^bearer +(\S+) *$/i;
 
 export interface AuthenticatedCaller {
   identity: Identity;
-  /** The authenticated user, where `identity` is the impersonated one. */
+  /** The authenticated user, when `identity` is an impersonated user. */
   behind?: Identity;
 }
 

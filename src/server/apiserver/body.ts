@@ -34,7 +34,7 @@ export interface ExpectedBody {
   apiVersion: string;
   kind: string;
   typeName: string;
-  /** Other versions of the group with the same meaning. */
+  /** Other API versions of the group that are accepted as equivalent. */
   olderApiVersions?: readonly string[];
   /** Set for a custom resource, which has no protobuf form. */
   custom?: CustomResourceType;
@@ -46,7 +46,8 @@ export function mediaTypeOf(request: HttpRequest): string {
 
 async function readBody(request: HttpRequest): Promise<Uint8Array> {
   const encoding = request.headers['content-encoding'] ?? 'identity';
-  // A small compressed body could become very large; clients of Kubernetes send bodies uncompressed.
+  // Compressed request bodies are rejected, because a small one could expand enormously. Kubernetes clients send bodies
+  // uncompressed.
   if (encoding.toLowerCase() !== 'identity') {
     const message = `the body of the request has the encoding ${JSON.stringify(encoding.slice(0, 64))} - accepted encodings include: identity`;
     throw new ApiError(415, 'UnsupportedMediaType', message, { details: {} });

@@ -31,7 +31,10 @@ export interface ResponseObserver {
 
 export class ApiExchange {
   readonly #warnings: string[] = [];
-  /** Measures how long the request has waited for others; undefined if nothing measures it. */
+  /**
+   * Measures how long the request has waited for webhooks and other external parties; undefined if that is not
+   * measured.
+   */
   waits: ExternalWaitTimer | undefined;
   /**
    * For a read: the newest revision at the time the request arrived, already requested from a quorum (see

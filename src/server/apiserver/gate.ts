@@ -100,26 +100,32 @@ export interface RequestGate {
 }
 
 const LOG_AGAIN_MS = 60_000;
-/** More than the cheapest requests that fit into a slice. */
+/**
+ * The maximum number of waiting requests resumed per event-loop turn. It exceeds the number of even the cheapest
+ * requests that fit into one time slice.
+ */
 const RESUMED_PER_TURN_MAX = 64;
 
 interface GateState {
   options: RequestGateOptions;
   fairness: PriorityAndFairness;
   largeWrites: LargeWriteLimiter;
-  /** Seats bound the requests under way, but not how many of them start in one turn of the event loop. */
+  /** Limits how many requests start in one event-loop turn, which priority-and-fairness seats do not. */
   turns: FairTurns;
   load: RequestLoadTracker;
   deadlines: RequestDeadlines;
   bodyReader: BodyReader;
   requests: RequestMetrics;
   audit: ApiAuditor | undefined;
-  /** When each failure was last logged. A dead server behind the API fails every request in the same way. */
+  /**
+   * When each failure was last logged. Logging is throttled, because a dead backend server fails every request in the
+   * same way.
+   */
   loggedAtMs: BoundedCache<string, number>;
   longRunning: number;
   /** The number of requests in progress, not counting streams. */
   short: number;
-  /** Set while the server is shutting down, and called when each such request finishes. */
+  /** A callback that is set while the server shuts down, and is called whenever a non-streaming request finishes. */
   settling?: () => void;
 }
 
@@ -322,7 +328,10 @@ async function requireNeed(
   if (needs !== 'signed-in') await requireAny(registry, identity, permissionsOf(route, asked));
 }
 
-/** Requires at least one of the permissions. The error is the denial of the first one. @throws ApiError 403. */
+/**
+ * Requires at least one of the permissions. If all are denied, the first permission's denial is thrown. @throws
+ * ApiError 403.
+ */
 async function requireAny(
   registry: Registry,
   identity: Identity,
@@ -386,7 +395,7 @@ function readsNewest({ method }: HttpRequest, { route, query }: ApiRequestTarget
   return isRead && (query.size === 0 || !(query.has('resourceVersion') || query.has('watch') || query.has('continue')));
 }
 
-/** The audit record names the authenticated user, and also the impersonated one. */
+/** Returns the users for the audit record: the authenticated user, and the impersonated user if there is one. */
 function auditedUser({ identity, behind }: AuthenticatedCaller): { identity: Identity; as?: Identity } {
   return behind === undefined ? { identity } : { identity: behind, as: identity };
 }
@@ -425,7 +434,7 @@ async function serveInTurn(
     // Administrators skip the body reader, because they have their own seats.
     if (isServedHere && !exchange.identity.groups.includes('system:masters'))
       exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
-    // A watch occupies its seat only while it starts; other streams take none.
+    // A watch occupies its priority-and-fairness seat only while it starts; other streams need no seat.
     if (!info.longRunning || info.verb === 'watch') {
       const taken = state.fairness.exempt(exchange.identity, info) ?? (await queued(state, exchange, { info, bytes }));
       seat = taken;
@@ -433,7 +442,8 @@ async function serveInTurn(
       if (info.longRunning) exchange.onHead = () => taken.release();
     }
     if (isLarge) await yieldIfLargeWrite(options.clock, bytes);
-    // The resource is part of the flow, so that an operator's hot loop does not delay its own Lease.
+    // The resource is part of the fairness key, so that an operator's hot loop does not delay the renewal of its own
+    // Lease.
     const turn = state.turns.enter(`${exchange.identity.user} ${info.resource}`);
     if (turn !== undefined) await turn;
     if (exchange.answered) return;
@@ -446,7 +456,7 @@ async function serveInTurn(
     seat?.release();
     large?.then(
       (release) => release(),
-      () => undefined, // A refused write holds no bytes.
+      () => undefined, // A large write that was refused has reserved no bytes, so there is nothing to release.
     );
     state[info.longRunning ? 'longRunning' : 'short'] -= 1;
     notifyEnd(state);
@@ -457,10 +467,10 @@ const notifyEnd = ({ settling }: GateState): void => settling?.();
 
 const WRITES: ReadonlySet<string> = new Set(['create', 'update', 'patch', 'delete']);
 
-/** About the bytes that a request writes or reads. A body of unknown length is counted while it is read. */
+/** Estimates the bytes that a request writes or reads. A body of unknown length is counted while it is read. */
 function bytesOf(registry: Registry, { request, query }: ApiExchange, info: RequestInfo): number {
   const announced = Number(request.headers['content-length'] ?? 0);
-  // A longer body counts as 0, because it is rejected without being read.
+  // A body over the size limit is estimated as 0 bytes, because it is rejected without being read.
   const bodyBytes = announced <= API_BODY_BYTES_MAX ? announced : 0;
   return bytesOfRequest(info, { query, bodyBytes }, () => {
     const kind = registry.kinds.find(info);

@@ -39,7 +39,7 @@ export function sendHealth(exchange: ApiExchange, settings: HealthSettings, path
     const check = checks.find(({ name }) => name === [only, ...rest].join('/'));
     if (check === undefined) return false;
     const wrong = run(settings, endpoint, check);
-    // Only the log has the reason, since everybody can read this path.
+    // The reason for a failed health check is only logged, since anyone can read this path.
     if (wrong === undefined) exchange.sendText(200, 'ok');
     else exchange.sendText(500, `internal server error: ${shown(exchange, wrong)}\n`);
     return true;

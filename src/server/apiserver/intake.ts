@@ -90,7 +90,7 @@ function expectedBytes({ headers, httpVersion }: HttpRequest): number {
   return mayHaveBody && headers['content-type'] !== undefined ? API_BODY_BYTES_MAX : 0;
 }
 
-/** The name of this class in earlier releases. */
+/** Exports `BodyReader` under its name in earlier releases. */
 export { BodyReader as Intake };
 
 /** v1 Binding, with the fields that are read. */

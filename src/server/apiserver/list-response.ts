@@ -18,7 +18,10 @@ export const LIST_CHUNK_BYTES = 256 * 1024;
 /** A client that reads nothing for this long is cut off. */
 export const STALLED_READER_MS = 30_000;
 
-/** How many leading objects are checked for large ones: more than a list sends before it first yields. */
+/**
+ * The number of leading objects in a list that are checked for being large. It is more than a list sends before it
+ * first yields.
+ */
 const FIRST_OBJECTS = 1000;
 
 /** A larger object is sent in pieces, so that a chunk costs the same whatever the size of the objects. */
@@ -42,7 +45,8 @@ function metaOf(list: RawList): ListResponseMeta {
 
 export async function sendList(exchange: ApiExchange, presenter: Presenter, list: RawList): Promise<void> {
   const { presentation, kind, clock } = presenter;
-  // Lists that one round of the quorum has confirmed begin in the same turn, and none can pause while it decrypts an object.
+  // A list with large objects yields first. All lists confirmed by one quorum read start in the same event-loop turn,
+  // and none can pause while it decrypts an object.
   if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => storedValueByteLength(value) >= LARGE_OBJECT_BYTES))
     await waitForSharedSlice(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;

@@ -242,7 +242,7 @@ async function sendOpenApiOf(
 function sendOpenApi(exchange: ApiExchange, document: CachedDocument | undefined): boolean {
   if (document === undefined) return false;
   const asked = exchange.query.get('hash');
-  // A URL with the right hash always means these bytes, so that clients may keep them, as in kube-apiserver.
+  // A URL with the current hash always returns the same bytes, so clients may cache it, as in kube-apiserver.
   const headers: Record<string, string> =
     asked === document.hash ? { 'cache-control': 'public, immutable, max-age=31536000' } : {};
   sendTagged(exchange, document, 'application/json', headers);

@@ -134,7 +134,7 @@ function relayIn(socket: HttpWebSocket, stream: ByteStream, { closed, touch }: R
           socket.resume();
         },
         () => {
-          // The stream has ended: relayOut notices and closes the socket, which must be read for that.
+          // The stream has ended. The socket is resumed, because `relayOut` can close it only while it is being read.
           if (paused) socket.resume();
         },
       );

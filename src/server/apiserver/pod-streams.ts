@@ -59,8 +59,8 @@ async function serveExec({ upgrade, query, pod, streams, clock }: PodUpgrade, at
 }
 
 /**
- * Returns the first output channel. As in Kubernetes, an empty message on it tells a client of the older protocols that
- * the command has started.
+ * Returns the first output channel. As in Kubernetes, an empty message on it signals to clients of the older protocols
+ * that the command has started.
  */
 function firstOutput({ stdout, stderr }: ExecRequest): number {
   if (stdout) return 1;

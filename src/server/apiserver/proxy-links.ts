@@ -34,7 +34,7 @@ const URL_ATTRIBUTES: Record<string, readonly string[]> = {
 };
 /** The tags whose content is raw text up to their end tag, even if it looks like markup. */
 const RAW_TEXT = new Set(['iframe', 'noembed', 'noframes', 'script', 'style', 'textarea', 'title', 'xmp']);
-/** A longer tag is not rewritten. */
+/** The size of the longest HTML tag whose links are rewritten. */
 const TAG_BYTES_MAX = 64 * 1024;
 
 const LESS = 0x3c;
@@ -143,7 +143,8 @@ function isLetter(byte: number | undefined): boolean {
 }
 
 /**
- * Returns the index after the tag's `>`, or -1 if it has not arrived yet. Quotes count only at the start of a value.
+ * Returns the index after the tag's `>`, or -1 if it has not arrived yet. A quote is special only at the start of an
+ * attribute value.
  */
 function endOfTag(bytes: Uint8Array, start: number): number {
   let quote = 0;

@@ -2,7 +2,7 @@
 import { findInHeaderList, type HeaderList, type PodHttpResponse } from './http-client.ts';
 import { LinkRewriter, type ProxiedPageAddress } from './proxy-links.ts';
 
-/** Encodings that we can decompress; a page in another one keeps its links. */
+/** The content encodings that the proxy can decompress. Links in a page with any other encoding are not rewritten. */
 export const PAGE_ENCODINGS = ['gzip', 'deflate'];
 const ZLIB_FIRST_BYTE = 0x78;
 

@@ -115,7 +115,7 @@ async function serviceTarget(
       return reach(streams, { pod, port: number, tls: scheme === 'https' });
     } catch (error) {
       if (!(error instanceof ApiError && error.reason === 'NotFound') && !isFault(error)) throw error;
-      // The Pod was deleted after its slice was written: try the next one.
+      // The Pod was deleted after its EndpointSlice was written, so the next endpoint is tried.
     }
   }
   throw proxyUnavailableError(`no endpoints available for service ${JSON.stringify(name)}`);

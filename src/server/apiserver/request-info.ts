@@ -19,7 +19,7 @@ export interface RequestInfo {
   /** The namespace; '' for all namespaces, and for cluster-scoped resources. */
   namespace: string;
   name: string;
-  /** A watch, a followed log or another stream, which stays open as long as the client wants. */
+  /** True for a watch, a followed log or another stream, which stays open as long as the client wants. */
   longRunning: boolean;
 }
 
@@ -31,7 +31,7 @@ const VERBS: Record<string, string> = {
   PATCH: 'patch',
   DELETE: 'delete',
 };
-/** Subresources that are streams with any method. */
+/** The subresources that are streams, whatever the HTTP method. */
 const STREAMS = new Set(['attach', 'exec', 'portforward', 'proxy']);
 
 export function requestInfoOf(request: Pick<HttpRequest, 'method' | 'url'>, target: ApiRequestTarget): RequestInfo {

@@ -36,7 +36,7 @@ const VERBS: Record<string, string> = {
 };
 const MUTATING = new Set(['create', 'update', 'patch', 'delete', 'deletecollection', 'post', 'put']);
 
-/** The statuses with which the server protects itself: too many requests, and a request that took too long. */
+/** The HTTP statuses with which the server sheds load: 429 (too many requests) and 504 (timeout). */
 const SELF_DEFENCE: ReadonlySet<number> = new Set([429, 504]);
 
 /** The measurement of one running request. */
@@ -89,7 +89,8 @@ export function createRequestMetrics(setup: {
     [],
     LIFETIME_SECONDS,
   );
-  // The metric exists from the start, since alerts compute with it before any client uses a certificate.
+  // The certificate lifetime metric is created at startup, because alert rules use it before any client has presented a
+  // certificate.
   lifetimes.value({});
   const inflight = metrics.gauge('apiserver_current_inflight_requests', 'Requests being worked on', ['request_kind']);
   const long = metrics.gauge('apiserver_longrunning_requests', 'Open watches and streams', REQUEST_LABELS);

@@ -60,7 +60,8 @@ function decodeSegment(segment: string): string {
   } catch {
     throw badRequest(`invalid URL escape in path segment ${JSON.stringify(segment)}`);
   }
-  // A name is one segment of the path (path-segment-name validation); these names could lead to another path.
+  // A name must be a single path segment (Kubernetes' path-segment-name validation). Names such as `..` could lead to
+  // another path.
   const tricks = decoded === '.' || decoded === '..' || decoded.includes('/');
   if (tricks || /[\u0000-\u001f\u007f]/.test(decoded)) {
     throw badRequest(`path segment ${JSON.stringify(decoded)} is not allowed`);

@@ -299,7 +299,7 @@ async function answerPatch(call: Call, place: WriteTarget): Promise<void> {
 const LINE_END = utf8('\n');
 
 /**
- * Sends the result of a write. The response's form was negotiated before the write, because a 406 afterwards would hide
+ * Sends the result of a write. The response format was negotiated before the write, because a 406 afterwards would hide
  * that the object was written.
  */
 function sendWritten(
@@ -355,7 +355,8 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
   const place: WriteTarget = { namespace: route.namespace, name: route.name ?? '', subresource: name };
   const verb = SUBRESOURCE_VERBS[exchange.request.method];
   if (verb === undefined || !subresource.verbs.includes(verb)) throw notAllowed();
-  // A caller without the permission learns nothing else, not even that the request is malformed.
+  // The permission is checked first, so that an unauthorized caller learns nothing, not even that the request is
+  // malformed.
   if (name === 'log') call.verbs.require(kind, 'get', place);
   if (STREAMS.has(name)) call.verbs.require(kind, 'create', place);
   switch (name) {

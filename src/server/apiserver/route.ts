@@ -40,7 +40,7 @@ export type RouteAccessRequirement =
   /** Open to every authenticated user. The route reads with the caller's own permissions. */
   | 'signed-in'
   /**
-   * Requires a client certificate of the group system:masters. Tokens and impersonation do not count, because these
+   * Requires a client certificate of the group system:masters. Tokens and impersonation are not accepted, because these
    * routes hand out keys.
    */
   | 'administrator'
@@ -71,8 +71,8 @@ export interface NodeHttpRoute {
   path: string;
   needs: RouteAccessRequirement;
   /**
-   * Marks a long-running route, which waits for the client or for other nodes. It releases its seat before it starts,
-   * and must enforce its own limits.
+   * Marks a long-running route, which waits for the client or for other nodes. It releases its priority-and-fairness
+   * seat before it starts, and must enforce its own limits.
    */
   lasts?: true;
   /**

@@ -133,7 +133,7 @@ async function relayResizes(resize: SpdyStream | undefined, write: Write): Promi
       rest += decoder.decode(chunk, { stream: true });
       const lines = rest.split('\n');
       rest = lines.pop() ?? '';
-      if (rest.length > RESIZE_BYTES_MAX) return; // No valid size is this long: the server stops reading sizes.
+      if (rest.length > RESIZE_BYTES_MAX) return; // No valid terminal size message is this long, so the server stops reading resize messages.
       for (const line of lines) if (line.trim() !== '') await write(4, new TextEncoder().encode(line));
     }
   } catch {

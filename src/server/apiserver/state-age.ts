@@ -52,8 +52,8 @@ export function closeWatchWhenStale(
       watch.cancel();
     }
   };
-  // The first check is lenient: a client that accepts any state gets the current one at once, and a node that has just
-  // started will soon be in contact.
+  // The first staleness check is lenient: a client that accepts any state gets the local state at once, and a node that
+  // has just started will soon reach the leader.
   checkAge(exchange.query.get('resourceVersion') === '0' ? 0 : (verbs.stateAgeMs() ?? 0));
   return {
     requestBookmark: () => watch.requestBookmark(),

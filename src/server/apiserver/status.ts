@@ -67,8 +67,8 @@ export function toApiError(error: unknown, outage?: () => string | undefined): A
         { details: {}, cause: error },
       );
     case 'REPLICA_NO_LEADER':
-      // There is no Retry-After: this server has already waited longer than an election takes, and client-go would retry ten
-      // times without telling its user (rest/with_retry.go).
+      // No Retry-After header is sent: this server has already waited longer than an election takes, and client-go
+      // would silently retry ten times (rest/with_retry.go).
       return new ApiError(503, 'ServiceUnavailable', outage?.() ?? error.message, { details: {}, cause: error });
     case 'REPLICA_NOT_READY':
     case 'REPLICA_NOT_LEADER':

@@ -42,7 +42,7 @@ const PLAIN = /^[A-Za-z_/](?:[\w./-]|:(?=[\w/]))*(?: [\w./(),-](?:[\w./(),-]|:(?
 const TAKEN = /^(?:true|false|null|yes|no|on|off|y|n|e\d+)$/i;
 /** The maximum length of an unquoted string. Some parsers would fold longer ones, and they cost more to check. */
 const PLAIN_CHARACTERS_MAX = 512;
-/** Lines that a literal block preserves. */
+/** Matches text that a YAML literal block preserves exactly. */
 const LITERAL = /^[\x21-\x7e][\x20-\x7e]*(?:\n+ *[\x21-\x7e][\x20-\x7e]*)*\n*$/;
 
 /**

@@ -73,7 +73,7 @@ export function webSocketResponse(
       else {
         const toMessages = cut ?? cutterOf(String(headers['content-type']));
         state = { type: 'open', line: new Line(upgrade.acceptWebSocket(protocol), toMessages, over) };
-        // An empty message tells simple clients that the response has started, as Kubernetes does for logs.
+        // An empty message signals to simple clients that the response has started, as Kubernetes does for logs.
         if (cut !== undefined) state.line.send(new Uint8Array());
       }
     },

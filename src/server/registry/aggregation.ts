@@ -218,7 +218,7 @@ function trustOf({ spec }: StoredApiService): { authorityPem?: string; systemAut
 
 /**
  * Requires the APIService to be Available. A server that is still starting would reject valid tokens, and clients treat
- * its 401 or 403 as final, so until its check has passed they are told to retry. @throws ApiError 503.
+ * its 401 or 403 as final, so they get a retryable error until its check has passed. @throws ApiError 503.
  */
 function requireAvailable({ metadata, status }: StoredApiService): void {
   const condition = findCondition(status?.conditions, 'Available');

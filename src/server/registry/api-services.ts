@@ -1,6 +1,6 @@
 /**
- * apiregistration.k8s.io/v1 APIService: validation, the status of those that this server serves itself, and lookup of
- * remote ones.
+ * apiregistration.k8s.io/v1 APIService: validation, the status of the APIServices that this server serves itself, and
+ * lookup of remote APIServices.
  */
 import type { StatusCause } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';

@@ -56,9 +56,11 @@ export interface Rbac {
   /** Returns the first role rule that allows the request; undefined if none does. */
   grantOf(question: ResourceAccessQuery): RoleGrant | undefined;
   pathGrantOf(question: PathAccessQuery): RoleGrant | undefined;
-  /** Tells the Node authorizer whether an object is related to a node. If absent, no object is. */
+  /**
+   * Reports to the Node authorizer whether an object is related to a node. If absent, no object is treated as related.
+   */
   isRelated?: IsRelatedToNode;
-  /** Authorizes what nothing else allows; absent if there is no webhook. */
+  /** The authorization webhook, which decides requests that nothing else allows; absent if there is none. */
   webhook?: AccessWebhook | undefined;
   /** Returns true if the roles that every cluster starts with exist. */
   isSeeded(): boolean;

@@ -33,7 +33,10 @@ export function splitAroundRevision(object: KubeObject, content?: string): { hea
 
 const HEADS = new BoundedCache<string, Uint8Array>({ bytesMax: MIB });
 
-/** Returns the bytes before the gap. All objects of a kind share them, so they must not be modified. */
+/**
+ * Returns the stored bytes that precede the resourceVersion. All objects of a kind share them, so they must not be
+ * modified.
+ */
 function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8Array {
   const key = `${apiVersion} ${kind}`;
   let head = HEADS.get(key);

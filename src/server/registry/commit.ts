@@ -98,7 +98,7 @@ function lostKey(transaction: Transaction | undefined, result: TransactionResult
   return condition !== undefined && 'key' in condition ? condition.key : undefined;
 }
 
-/** One attempt at the writes of a batch that have no outcome yet. */
+/** One attempt to commit those writes of a batch that have no outcome yet. */
 interface Batch {
   planners: readonly (WritePlanner | ApiError)[];
   /** The indexes of the planners that have no outcome yet. */
@@ -108,11 +108,11 @@ interface Batch {
   done: (CommitResult | undefined)[];
   /** The first position in `waiting` that has not been planned yet. */
   next: number;
-  /** The plans that have not been put into a part yet, in the order in which the writes were given. */
+  /** The write plans that have not been assigned to a proposal yet, in the order in which the writes were given. */
   planned: Part;
 }
 
-/** Plans, each with the index of its write. */
+/** The write plans of one proposal, each with the index of its write. */
 type Part = [number, WritePlan][];
 
 /** Plans writes until there are enough for one proposal, and returns them. */
@@ -165,7 +165,8 @@ async function proposePart(
   const plans = part.map(([, plan]) => plan);
   let room = core.storeQuota.reserve(plans, options);
   if (room.refusals.size > 0) {
-    // The local state may lack a deletion that another server has acknowledged.
+    // The store's quota is checked again, because the local state may lack a deletion that another server has
+    // acknowledged.
     room.release();
     await awaitFreshView(core, { type: 'linearizable' });
     room = core.storeQuota.reserve(plans, options);
@@ -279,7 +280,7 @@ function interpretResult(
     ok: true,
     outcome,
     warnings,
-    /** Built at first use, since many callers do not read it. */
+    /** The object is built on first use, since many callers do not read it. */
     get object() {
       object ??= { ...plan.object, metadata: { ...plan.object.metadata, resourceVersion } };
       return object;
@@ -291,7 +292,7 @@ function interpretResult(
   };
 }
 
-/** Joins the bytes as the store does (store/version.ts). */
+/** Builds the stored bytes of a written object with its new resourceVersion, as the store does (store/version.ts). */
 function bytesOf({ resource, outcome, operations }: WritePlan, resourceVersion: string): Uint8Array | undefined {
   const [put] = operations;
   if (put?.type !== 'put' || outcome === 'removed' || !('storedAs' in resource)) return undefined;

@@ -61,7 +61,7 @@ export interface RegistryConfig {
   nodePortRange?: { from: number; to: number };
   /** Seconds Pods stay on a node that is not ready or unreachable; Kubernetes' default is 300. */
   evictionTolerationSeconds?: number;
-  /** The maximum number of quotas that the quota keeper handles in one round. */
+  /** The maximum number of ResourceQuotas that the leader's quota keeper handles in one pass. */
   roundQuotasMax?: number;
   /** Defaults and exemptions of Pod Security admission. */
   podSecurity?: PodSecuritySettings;

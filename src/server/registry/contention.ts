@@ -1,5 +1,5 @@
 /**
- * Serializes writes that have lost a race for the same key. Otherwise each round of N such writes would have one winner
+ * Serializes writes that have lost a race for the same key. Otherwise each retry of N such writes would have one winner
  * and N - 1 wasted plans. A write without contention never gets here.
  */
 import type { StoreKey } from '#src/base/store/command.ts';

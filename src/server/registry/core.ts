@@ -83,7 +83,7 @@ export interface RegistryCore extends RegistryPorts {
   turns: EventLoopTurnQueue;
   /** The audit annotations that webhooks and policies add to one request, keyed by `name/key`. */
   annotations?: Record<string, string>;
-  /** Measures how long one request has waited for others. */
+  /** Measures how long one request has waited for other servers, such as webhooks. */
   waits?: ExternalWaitTimer;
   /** For one read: the newest revision at the time it arrived, already requested from a quorum. */
   newest?: Promise<number> | undefined;

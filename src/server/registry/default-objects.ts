@@ -21,12 +21,15 @@ import { createMissingObjects } from './first-objects.ts';
 import { rulesCoverRule } from './rbac.ts';
 
 const RECORD = { namespace: 'kube-system', name: 'kontiki-first-objects' };
-/** The key in the record that holds the manifests' version, next to the names of the objects that were created once. */
+/**
+ * The key under which the tracking ConfigMap holds the manifests' version, next to the names of the objects that were
+ * created once.
+ */
 const RELEASE = 'manifests';
 
 /**
- * Releases without the record created this class in new clusters, and this role in all clusters, so the role's age
- * tells the cluster's age.
+ * The default StorageClass. Releases without the tracking ConfigMap created it only in new clusters, but created the
+ * role below in all clusters, so that role's age reveals the cluster's age.
  */
 const OLD_CLASS = 'StorageClass.local-path';
 const OLD_ROLE = 'system:certificates.k8s.io:kube-apiserver-client-approver';
@@ -104,7 +107,7 @@ export async function applyDefaultManifests(
   const given = isNewCluster ? new Set<string>() : await givenBefore(client, record);
   const missing: KubeObject[] = [];
   for (const object of objects.toSorted((a, b) => Number(isCustom(a)) - Number(isCustom(b)))) {
-    // A class went with the definition of its kind, and comes back with it.
+    // A class object that was deleted together with the CRD of its kind is recreated when that CRD returns.
     const group = object.apiVersion?.split('/')[0] ?? '';
     const wasGiven = given.has(keyOf(object)) && !missing.some((one) => isDefinitionIn([group], one));
     if (isGivenOnce(object) && (wasGiven || (await isReplaced(client, object)))) continue;
@@ -181,7 +184,7 @@ export async function omitDefinitions(
     const data = Object.fromEntries(Object.entries(record.data ?? {}).filter(([key]) => !ownKeys.has(key)));
     await client.update<ConfigMap>(CONFIG_MAPS, { ...record, data }, options);
   }
-  // The definition of the class goes last, so that users have one name to wait for (docs/settings.md).
+  // The CRD of the group's class kind is deleted last, so that users have a single name to wait for (docs/settings.md).
   const isOfClass = ({ spec }: CustomResourceDefinition): number => Number(GIVEN_ONCE.has(spec.names.kind));
   for (const { metadata } of builtIn.toSorted((a, b) => isOfClass(a) - isOfClass(b)))
     await found(client.delete(DEFINITIONS, metadata.name ?? '', options));
@@ -224,9 +227,9 @@ async function birthOf(
 }
 
 /**
- * Whether the user has their own version of a default object. Of two default classes the newer one wins, so none is
- * added if the user has chosen one. A cluster that has a group's CRDs from elsewhere, in any version, gets no others,
- * because they would conflict with the next upgrade of those CRDs.
+ * Whether the user has their own version of a default object. If the user has chosen a default class, none is added,
+ * because the newer default would win. A cluster that has a group's CRDs from elsewhere, in any version, gets no
+ * built-in CRDs for it, because they would conflict with the next upgrade.
  */
 async function isReplaced(client: Client, object: KubeObject): Promise<boolean> {
   if (object.kind === 'CustomResourceDefinition') {

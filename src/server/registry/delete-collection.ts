@@ -49,7 +49,7 @@ export async function deleteCollection(
     });
   };
   const deleted: RawObject[] = [];
-  // Several batches run at once, so that others are planned while one is committed.
+  // Several batches run at once, so that the next batches are planned while one is being committed.
   for (let at = 0; at < found.items.length; at += DELETE_LOT_OBJECTS * DELETE_LOTS_AT_ONCE) {
     const lots = Array.from({ length: DELETE_LOTS_AT_ONCE }, (_, i) => {
       const from = at + i * DELETE_LOT_OBJECTS;

@@ -39,8 +39,8 @@ function planNew(draft: WriteDraft<RegistryCoreSubset<'config' | 'random'>>): Wr
   }
   const allocation = isServiceKind(kind) ? allocateServiceAddresses(draft, result, undefined) : undefined;
   const stored = convertToStored(kind, result);
-  // The JSON in `likeness` is reused, since it equals the stored object's unless a conversion or new addresses have
-  // changed it.
+  // The JSON in the template fingerprint (`likeness`) is reused, since it equals the stored object's JSON unless a
+  // conversion or newly allocated addresses have changed it.
   const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
   const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(stored, content) };
   const marker = isNamespaceKind(kind) ? [putOpenNamespaceMarker(name)] : [];
@@ -85,8 +85,8 @@ function planChanged(draft: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,
   if (isReadyForRemoval(kind, result)) {
     const endpoints = isServiceKind(kind) ? deleteEndpointsOf(draft, old) : undefined;
     const group = isCrdKind(kind) ? releaseGroupKey(draft.view, kind, old) : undefined;
-    // An update returns the object as it made it. A delete returns the object as it was, or for a Pod with its deletion
-    // marks.
+    // An update returns the updated object. A delete returns the object as it was, or a Pod with its deletion timestamp
+    // and grace period.
     return {
       ...unchanged,
       outcome: 'removed',
@@ -117,8 +117,8 @@ function warningsOfChange({ kind, operation, result, ...draft }: WriteDraft<unkn
 }
 
 /**
- * Returns the operations that remove an object, starting with its own delete. They release what the stored object
- * holds, not what this write would have left.
+ * Returns the operations that remove an object, starting with its own delete. They release the resources that the
+ * stored version holds, not those of the version that this write would have produced.
  */
 function removalOf(
   { core, view, kind, key, name }: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,

@@ -186,7 +186,10 @@ function customScaleOf(core: RegistryCore, view: StoreView, pod: Pod, namespace:
   return { uid: owner.metadata.uid ?? '', replicas: toScaleSubresource(owner, kind).spec.replicas ?? 0 };
 }
 
-/** The topmost owner: for a ReplicaSet its Deployment, since the ReplicaSet itself is scaled during a rollout. */
+/**
+ * Returns the owner whose scale a PodDisruptionBudget uses. For a ReplicaSet this is its Deployment, since the
+ * ReplicaSet itself is scaled during a rollout.
+ */
 function scaledOwner(
   core: RegistryCore,
   view: StoreView,

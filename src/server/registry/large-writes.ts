@@ -8,7 +8,10 @@ import { createTurnQueue } from '#src/base/turns.ts';
  */
 export const LARGE_OBJECT_BYTES = 128 * 1024;
 
-/** The queue is bounded by the large requests that the API has admitted. */
+/**
+ * The queue in which large writes wait for an event-loop turn. It is bounded by the large requests that the API has
+ * admitted.
+ */
 const waitForTurn = createTurnQueue(1);
 
 /**

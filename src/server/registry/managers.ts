@@ -1,4 +1,4 @@
-/** managedFields: under which name a write is recorded there, and which fields it takes over. */
+/** managedFields: the manager name under which a write is recorded, and the fields that it comes to own. */
 import {
   beginManagedFieldsUpdate,
   FIELD_MANAGER_LENGTH_MAX,

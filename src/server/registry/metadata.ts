@@ -1,4 +1,4 @@
-/** Which metadata a write decides, and which the system keeps. Pure. */
+/** Decides which metadata fields a write may set, and which keep their stored values. Pure. */
 import { writableMetadataParts } from '#src/api/writable-fields.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';

@@ -10,7 +10,10 @@ export interface NamespaceIncarnation {
   revision: number;
   /** The namespace's creationTimestamp, which has whole seconds. */
   createdMs: number;
-  /** The end of that second. Anything older may belong to an earlier namespace with the same name. */
+  /**
+   * The end of the second in which the namespace was created. Anything older may belong to an earlier namespace with
+   * the same name.
+   */
   ownSinceMs: number;
 }
 

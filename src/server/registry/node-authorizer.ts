@@ -82,8 +82,8 @@ const RULES: readonly (readonly [BuiltInAccessRule, Condition?])[] = [
   ...EVENT_WRITER_RULES.map((one) => [one] as const),
 
   // The remaining rules go beyond Kubernetes (docs/access.md lists them).
-  // kubeadm grants this one through a binding: it makes the signing controller approve a node's request for its own
-  // certificate.
+  // kubeadm grants the first of them through a binding: it makes the signing controller approve a node's request for
+  // its own certificate.
   [builtInAccessRule('certificates.k8s.io', ['certificatesigningrequests/selfnodeclient'], ['create'])],
   // A node acts as its own kube-proxy, network plugin and DNS server.
   [builtInAccessRule('', ['nodes', 'namespaces'], ['list', 'watch'])],

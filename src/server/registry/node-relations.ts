@@ -38,7 +38,7 @@ const PLACED: Record<string, ResourceRef> = {
  * namespace's Pods are searched.
  */
 const WITNESS_BYTES_MAX = 16 * MIB;
-/** The number of Pods read from the store in one step of a search. */
+/** The number of Pods read from the store at a time while searching for a Pod that relates a node to an object. */
 const SEARCH_STEP = 512;
 const SEARCH_STEP_BYTES = 1024 * 1024;
 
@@ -63,7 +63,7 @@ export function createNodeRelations(reader: StoreReader, decoded: DecodedCache):
   }
 
   /**
-   * Whether the node runs a Pod for which `uses` is true. Mirror Pods do not count, since the node creates them itself.
+   * Whether the node runs a Pod for which `uses` is true. Mirror Pods are ignored, since the node creates them itself.
    */
   function runs(
     node: string,

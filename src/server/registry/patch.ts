@@ -24,8 +24,8 @@ import { planWrite } from './write.ts';
 /** Describes how an update turns the stored object into the desired one. */
 export interface UpdateSpec {
   /**
-   * Returns the desired object. It does not modify the current one, but may share parts with it. A PUT ignores the
-   * current one.
+   * Returns the desired object. It does not modify the current object, but may share parts with it. A PUT ignores the
+   * current object.
    */
   produce: (current: NamedObject, view: StoreView) => { object: NamedObject; warnings: string[] };
   /** The plan of a create, for kinds that a PUT may create. */

@@ -21,9 +21,9 @@ const MANAGED_ENTRY_FIELDS = utf8('"fieldsType":');
 const MANAGED_FIELDS_END = utf8('}}}]');
 const UID = utf8(',"uid":');
 const LABELS = utf8(',"labels":{"');
-/** A brace ends the labels, since no label contains one. */
+/** The closing brace, which marks the end of the labels, since no label contains a brace. */
 const BRACE = 0x7d;
-/** These keys follow the metadata; a template in the spec may contain both again. */
+/** The byte patterns of the keys that follow the metadata. A template in the spec may contain them again. */
 const SPEC = utf8('},"spec":{');
 const STATUS_TEXT = '{"phase":"Pending","qosClass":"';
 const STATUS = utf8(`},"status":${STATUS_TEXT}`);
@@ -70,7 +70,7 @@ interface Texts {
 const MANAGERS_MAX = 32;
 
 export class FastBindingPlanner {
-  /** The texts, keyed by manager and by the names of the labels, which managedFields lists. */
+  /** The texts that a binding inserts, keyed by field manager and by the label names, which managedFields lists. */
   readonly #texts = new BoundedCache<string, Texts>({ bytesMax: 4 * MIB, entriesMax: MANAGERS_MAX });
   #newest: { texts: Texts; time: string; book: Uint8Array; status: Uint8Array } | undefined;
 
@@ -101,7 +101,7 @@ export class FastBindingPlanner {
     };
   }
 
-  /** Learns the texts from the plan that the normal path produced for this Pod. */
+  /** Learns the texts that a binding inserts from the plan that the normal path produced for this Pod. */
   learn(pod: StoredValue, binding: QuickBinding, { object, operations }: WritePlan): void {
     const places = placesIn(pod, binding);
     const [put, ...more] = operations;
@@ -118,8 +118,8 @@ export class FastBindingPlanner {
       book: `,${JSON.stringify(book)}`.split(binding.time),
       status: text.slice(before.length, -1).split(binding.time),
     };
-    // If the clock moved to the next second in between, the texts contain a different time, which all later bindings
-    // would inherit.
+    // The learned texts are discarded if the clock moved to the next second in between, because they then contain a
+    // fixed time that all later bindings would inherit.
     if (texts.book.length !== 2 || texts.status.length !== 2) return;
     const tail = this.#join(pod, binding, places, texts);
     if (tail.length !== put.tail.length || indexOf.call(tail, put.tail) !== 0) return;

@@ -25,26 +25,28 @@ export const QUOTA_RECOUNT_MS = 300_000;
 /** The number of objects decoded before yielding to other work. */
 const COUNT_SLICE_OBJECTS = 256;
 const COUNT_SLICE_BYTES = 512 * 1024;
-/** The maximum number of quotas in one round; the next round continues after the last of them. */
+/** The maximum number of ResourceQuotas handled in one pass; the next pass continues after the last of them. */
 export const ROUND_QUOTAS_MAX = 5_000;
 
 export interface QuotaKeeper {
   /** Starts the keeper for the leader of this term. */
   start(term: number): void;
   stop(): void;
-  /** Runs one round immediately, for tests. Resolves when every quota of the round is up to date. */
+  /**
+   * Runs one pass over the ResourceQuotas immediately, for tests. Resolves when every quota of the pass is up to date.
+   */
   round(term?: number): Promise<void>;
 }
 
 export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
   /**
-   * For each quota uid: the time of its last count, and the `spec` that was counted. Only quotas seen in the current
-   * lap are kept.
+   * For each ResourceQuota uid: the time of its last recount, and the `spec` that was counted. Only quotas seen in the
+   * current sweep over all quotas are kept.
    */
   const counted = new Map<string, { atMs: number; spec: string }>();
   /**
-   * The progress of the current lap, which visits all quotas in one or more rounds: the next key, and the quotas seen
-   * so far.
+   * The progress of the current sweep, which visits all ResourceQuotas in one or more passes: the next key, and the
+   * quotas seen so far.
    */
   let lap = newLap();
   let office: number | undefined;
@@ -61,7 +63,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
       if (term !== undefined && term !== office) return;
       const { metadata } = decodeObjectAsKind(kind, value);
       current.present.add(metadata.uid ?? '');
-      // The position moves on before the quota is handled, so that one that fails does not block the others.
+      // The position advances before the quota is handled, so that a failing quota does not block the others.
       current.from = keyAfter(key);
       await settle(core, { kind, key, counted, term });
     }
@@ -110,7 +112,9 @@ interface Settling {
   term: number | undefined;
 }
 
-/** Updates the counters and the status of one quota. If another write wins the race, the next round tries again. */
+/**
+ * Updates the counters and the status of one ResourceQuota. If another write wins the race, the next pass tries again.
+ */
 async function settle(core: RegistryCore, { kind, key, counted, term }: Settling): Promise<void> {
   const local = core.reader.local();
   const known = local.get(key);
@@ -206,7 +210,7 @@ async function write(
 
 /**
  * Counts a namespace's objects at one revision, yielding in between. Returns undefined if that revision has been
- * compacted, so that the next round tries again.
+ * compacted, so that the next pass tries again.
  */
 async function countNamespace(
   core: RegistryCore,

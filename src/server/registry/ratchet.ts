@@ -1,8 +1,8 @@
 /**
  * Validation ratcheting: a rule that has become stricter must not block updates to existing objects. Every validation
- * error of a write passes through here, so a new rule needs no exception of its own: an error does not count if the
- * offending value was already stored. Only a write that would be rejected pays for this.
- * Read next: write.ts (the rules of a kind), admission/admission.ts (those of plugins).
+ * error of a write passes through here, so a new rule needs no exception of its own: an error is ignored ("excused") if
+ * the offending value was already stored. Only a write that would be rejected pays for this.
+ * Read next: write.ts (the rules of a kind), admission/admission.ts (the rules of plugins).
  */
 import type { StatusCause } from '#src/api/api-error.ts';
 import { controllerOf, deepCopy, deepEqual, equalBut } from '#src/api/object.ts';
@@ -20,7 +20,10 @@ export type ValidationRules = (object: NamedObject, old: NamedObject | undefined
 const CONTROLLERS = 'system:kube-controller-manager';
 const METADATA: ReadonlySet<string> = new Set(['metadata']);
 
-/** Returns those of `causes`, which `rules` found in the write, that are not excused and so reject it. */
+/**
+ * Returns the validation errors in `causes` that still reject the write, because the offending value was not already
+ * stored. `rules` is the validation that found them.
+ */
 export function causesAfterRatcheting(
   attributes: AdmissionAttributes<RegistryCoreSubset<'kinds'>>,
   causes: readonly StatusCause[],
@@ -36,8 +39,8 @@ export function causesAfterRatcheting(
     return unexcused(causes, object, own);
   }
   if (old === undefined) return identity.user === CONTROLLERS ? notInherited(attributes, object, causes) : [...causes];
-  // A list of causes that has reached its limit may hide new ones behind those of the stored object, so nothing is
-  // excused.
+  // If the list of errors has reached its limit, it may hide new errors behind those of the stored object, so no error
+  // is ignored.
   if (
     causes.length >= VALIDATION_CAUSES_MAX &&
     (!equalBut(object, old, METADATA) || isOfMetadata(causes[VALIDATION_CAUSES_MAX - 1]))
@@ -46,7 +49,7 @@ export function causesAfterRatcheting(
   // A custom resource's schema has its own ratcheting, as in Kubernetes (check-value.ts, rules.ts).
   const faults = faultsOf(attributes, old, rules).filter((cause) => kind.custom === undefined || isOfMetadata(cause));
   const stored = faults.map((cause) => findingOf(cause, old));
-  // Some rules have already excused a stored error themselves, so it must not excuse a second one.
+  // Some rules already tolerate a stored error themselves, so that error must not be used to tolerate a second error.
   const excused = rules(deepCopy(object), undefined).filter((cause) => !isAmong(causes, cause));
   unexcused(excused, object, stored);
   return unexcused(causes, object, stored);
@@ -80,8 +83,8 @@ function findingOf({ field = '', message }: StatusCause, object: NamedObject): F
 }
 
 /**
- * Returns the causes that no known error excuses. Each known error excuses one cause and is then removed from `known`,
- * so a second copy of an invalid item counts as new.
+ * Returns the validation errors that match no error of the stored object. Each entry of `known` matches once and is
+ * then removed, so a second copy of an invalid item is a new error.
  */
 function unexcused(causes: readonly StatusCause[], object: NamedObject, known: Finding[]): StatusCause[] {
   return causes.filter((cause) => {

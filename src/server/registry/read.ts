@@ -41,7 +41,10 @@ const READ_STEP_BYTES = 1024 * 1024;
  * decodes them.
  */
 const SELECT_SLICE_BYTES = 256 * 1024;
-/** The number of bytes that the outline of an encrypted value counts as in such a slice. */
+/**
+ * The number of bytes charged to a selector's time slice for an encrypted value of which only the name and labels are
+ * read.
+ */
 const OUTLINE_BYTES = 256;
 /** The minimum number of objects read from the store in one step of a filtered page. */
 const SELECT_STEP_OBJECTS_MIN = 256;
@@ -120,7 +123,7 @@ export async function readObject(
   const value = view.get(objectStoreKey(kind, place.namespace, place.name));
   if (value !== undefined) return storedRawObject(kind, value);
   if (freshness.type !== 'any') throw notFoundError(kind, place.name);
-  // "Not found" in a state of unknown age is a rejection, so a quorum must confirm it.
+  // A "not found" result from local state of unknown age must be confirmed by a quorum, like any rejection.
   const confirmed = await awaitFreshView(core, { type: 'linearizable' });
   const again = confirmed.get(objectStoreKey(kind, place.namespace, place.name));
   if (again === undefined) throw notFoundError(kind, place.name);
@@ -133,7 +136,7 @@ export function freshnessOf(resourceVersion: string | undefined): ReadFreshness 
   return revision === 0 ? { type: 'any' } : { type: 'atLeast', revision };
 }
 
-/** The start and the revision of a list; an undefined revision means the newest of the view. */
+/** Where a list starts, and its revision; an undefined revision means the newest in the store view. */
 interface ListPlan {
   freshness: ReadFreshness;
   atRevision: number | undefined;

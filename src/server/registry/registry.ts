@@ -49,7 +49,7 @@ export type { RegistryPorts } from './core.ts';
 
 export const SERVICE_CIDR_DEFAULT = '10.96.0.0/12';
 export const NODE_PORT_RANGE_DEFAULT = { from: 30_000, to: 32_767 };
-/** DefaultTolerationSeconds of Kubernetes. */
+/** The default of Kubernetes' DefaultTolerationSeconds admission plugin. */
 export const EVICTION_TOLERATION_SECONDS_DEFAULT = 300;
 
 export interface Registry {

@@ -228,8 +228,8 @@ function answerRules(question: Question): SelfSubjectRulesReview['status'] {
 }
 
 /**
- * Reconstructs the identity's rules by asking the authorizer about each permission. The wildcard is tried first, since
- * it ends the search.
+ * Reconstructs the identity's rules by querying the authorizer about each permission. The wildcard is tried first,
+ * since it makes further queries unnecessary.
  */
 function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status']> {
   const { identity } = question;

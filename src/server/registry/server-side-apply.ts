@@ -83,7 +83,7 @@ export function planApply(
       const { resourceVersion } = config.metadata ?? {};
       const object = canonical(applied, kind, current);
       const metadata = { ...object.metadata };
-      // A configuration may require the version that it was made from.
+      // An apply configuration may include a resourceVersion as a precondition.
       if (resourceVersion === undefined) delete metadata.resourceVersion;
       else metadata.resourceVersion = resourceVersion;
       return { object: { ...object, metadata }, warnings };

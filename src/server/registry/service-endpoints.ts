@@ -1,6 +1,7 @@
 /**
- * The removal of a Service deletes the Endpoints of its name in the same transaction. No controller could do that reliably: Endpoints
- * without a Service may be waiting for it, so a controller that missed the deletion cannot tell that they are left over.
+ * The removal of a Service deletes the Endpoints of the same name in the same transaction. No controller could do that
+ * reliably: Endpoints may be created before their Service, so a controller that missed the deletion cannot recognize
+ * them as leftovers.
  */
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { controllerOf, formatTime } from '#src/api/object.ts';

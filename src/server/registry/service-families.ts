@@ -15,7 +15,7 @@ const invalid = (field: string, value: unknown, why: string): StatusCause => ({
 const other = (family: string | undefined): string => (family === 'IPv6' ? 'IPv4' : 'IPv6');
 
 /**
- * Sets `ipFamilyPolicy` and `ipFamilies`, and removes a second ClusterIP that the update gives up. A Service does not
+ * Sets `ipFamilyPolicy` and `ipFamilies`, and removes a second ClusterIP that the update releases. A Service does not
  * change just because the cluster has gained another family. Source: kubernetes/pkg/registry/core/service/storage,
  * 1.36.
  */
@@ -43,7 +43,7 @@ export function resolveServiceIpFamilies(
     return undefined;
   const given = (spec.clusterIPs ?? []).filter((ip) => ip !== '' && ip !== 'None');
   if (spec.ipFamilyPolicy === 'SingleStack') {
-    // A request for a single family gives up the second one.
+    // A request for a single IP family releases the second ClusterIP.
     if (isSame.ips && given.length > 1) spec.clusterIPs = given.slice(0, 1);
     if (isSame.families) spec.ipFamilies = spec.ipFamilies?.slice(0, 1);
   }

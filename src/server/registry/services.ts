@@ -89,7 +89,7 @@ export function allocateServiceAddresses(
   fillNodePorts(place.core, service, { taken, owned }, refuse);
   const wanted = allocatedKeys(service);
   const holder = markerBytes(holderOf(service));
-  // This includes ports for health checks that earlier releases stored without a key.
+  // The keys to create include those of health check ports that earlier releases stored without allocating them.
   const fresh = wanted.filter((key) => place.view.get(key) === undefined);
   const dropped = old === undefined ? [] : heldKeys(place.view, old).filter((key) => !wanted.includes(key));
   return {
@@ -104,8 +104,8 @@ export function releaseServiceAddresses(view: StoreView, object: NamedObject): S
 }
 
 /**
- * Returns the keys that this Service really holds. Another Service may hold the key of a port that this one uses
- * without a key.
+ * Returns the allocation keys that this Service really holds. Another Service may hold the key of a port that this
+ * Service uses without having allocated it.
  */
 function heldKeys(view: StoreView, service: ServiceObject): StoreKey[] {
   return allocatedKeys(service).filter((key) => {
@@ -173,7 +173,7 @@ function keepAllocated(
   if (old === undefined || spec === undefined || oldSpec === undefined) return;
   if (spec.type !== 'ExternalName' && oldSpec.type !== 'ExternalName') {
     if ((spec.clusterIP ?? '') === '' && oldSpec.clusterIP !== undefined) spec.clusterIP = oldSpec.clusterIP;
-    // A client that knows only the older `clusterIP` field does not give up the second address.
+    // A client that knows only the older `clusterIP` field does not release the second ClusterIP.
     if (
       (spec.clusterIPs ?? []).length === 0 &&
       spec.clusterIP === oldSpec.clusterIP &&
@@ -188,7 +188,10 @@ function keepAllocated(
 
 const nodeKeyOf = ({ protocol = 'TCP' }: ServicePort, nodePort: number): StoreKey => nodePortKey(protocol, nodePort);
 
-/** A port keeps the node port of the old port with the same name, as in Kubernetes, or else of the one with the same number. */
+/**
+ * A port keeps the node port of the old port with the same name, as in Kubernetes, or else of the old port with the
+ * same number.
+ */
 function keepNodePorts(
   ports: readonly ServicePort[],
   old: readonly ServicePort[],

@@ -67,8 +67,8 @@ export function skimOutline(bytes: Uint8Array): object | undefined {
 }
 
 /**
- * Returns texts of which every object with this field value contains at least one; undefined if there are no such
- * texts.
+ * Returns byte patterns of which every object with this field value contains at least one; undefined if there are no
+ * such patterns.
  */
 function textsOf({ path, value }: FieldSelectorTerm): Buffer[] | undefined {
   // There is no text to search for if the value is joined from a list's members, or if an absent field also matches.

@@ -154,7 +154,7 @@ function ceilingOf(
   // Heartbeats, leader elections and status updates may use the whole reserve.
   if (isLease(plan) ? isOwn || (isSmall && !isNew) : isOwn && !isNew) return withReserve(1);
   // Other small writes by cluster components, such as replacement Pods and their supporting objects, may use three
-  // quarters.
+  // quarters of the reserve.
   if (isOwn) return withReserve(3 / 4);
   return isSmall && !isNew ? withReserve(1 / 2) : quotaBytes;
 }
@@ -166,7 +166,7 @@ const isEvent = ({ resource }: WritePlan): boolean =>
   resource.resource === 'events' && (resource.group === '' || resource.group === 'events.k8s.io');
 
 /**
- * Whether the writer is a controller, the scheduler, a kubelet or a server component. A restore counts as a user's
+ * Whether the writer is a controller, the scheduler, a kubelet or a server component. A restore is treated as a user's
  * write.
  */
 function isClusterItself({ identity, isRestored }: Writer): boolean {

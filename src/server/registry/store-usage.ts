@@ -15,12 +15,12 @@ export interface ResourceStoreUsage {
 }
 
 const OBJECTS = { from: '/registry/', to: '/registry0' };
-/** The number of shares that are summed before yielding to other work. */
+/** The number of resource and namespace pairs whose sizes are summed before yielding to other work. */
 const SLICE_SHARES = 256;
 
 /**
- * Returns the largest share, or undefined if there are no objects. `view` must be the raw store view, because the
- * registry's view would decrypt values.
+ * Returns the resource and namespace that use the most space, or undefined if there are no objects. `view` must be the
+ * raw store view, because the registry's view would decrypt values.
  */
 export async function findLargestStoreUsage(view: StoreView, clock: Clock): Promise<ResourceStoreUsage | undefined> {
   const slices = new TimeSlicer(clock, SLICE_SHARES);
@@ -29,7 +29,7 @@ export async function findLargestStoreUsage(view: StoreView, clock: Clock): Prom
     const [first] = view.range({ from, to: OBJECTS.to, ...FIRST_KEY, uncounted: true }).items;
     if (first === undefined) return largest;
     const folder = first.key.slice(0, first.key.lastIndexOf('/'));
-    // '0' is the code unit after '/'.
+    // The next range starts after this key prefix, since '0' is the code unit after '/'.
     from = `${folder}0`;
     const bytes = view.storedBytesIn({ from: `${folder}/`, to: from });
     const [, , group = '', plural = '', namespace] = folder.split('/');

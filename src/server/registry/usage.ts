@@ -37,7 +37,7 @@ export async function getMetrics(
  * pagination.
  */
 export async function listMetrics(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
-  // Metrics have no other fields that a selector could name.
+  // The selectors are parsed only to reject unsupported fields, since metrics have no other fields to select by.
   parseObjectSelection(kind, options);
   const { namespace, labelSelector, fieldSelector } = options;
   const found = await readList(core, measuredKind(kind), {

@@ -46,10 +46,10 @@ export function templateFingerprintOf({
 
 export class ValidationCache {
   readonly #last = new WeakMap<ApiKind, Last>();
-  /** The shape of the last valid object, after admission. */
+  /** The fingerprint shape of each kind's last valid object, after admission. */
   readonly #valid = new WeakMap<ApiKind, string>();
 
-  /** Whether the last valid object of the kind had the same content, so that this one is valid too. */
+  /** Whether the last valid object of the kind had the same content, so that the new object is valid too. */
   isKnown(kind: ApiKind, { shape }: TemplateFingerprint): boolean {
     return this.#valid.get(kind) === shape;
   }

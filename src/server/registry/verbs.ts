@@ -150,9 +150,9 @@ export function createRegistryVerbs(core: RegistryCore, identity: Identity): Reg
 }
 
 /**
- * Returns the object name and the node that the field selector of a list or watch requires. Permission for that object,
- * or the permission of that node, is then enough. `kubectl wait`, `rollout status` and informers for a single Secret
- * depend on this.
+ * Returns the object name and the node that the field selector of a list or watch requires. Permission for that single
+ * object, or being that node, is then enough. `kubectl wait`, `rollout status` and informers for a single Secret depend
+ * on this.
  */
 function selectedBy(kind: ApiKind, { namespace, fieldSelector = '' }: ListOptions): Parameters<RequirePermission>[2] {
   if (!fieldSelector.includes('metadata.name') && !fieldSelector.includes('spec.nodeName')) return { namespace };

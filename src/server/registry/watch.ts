@@ -29,9 +29,12 @@ export interface RawWatch {
   cancel(): void;
 }
 
-/** Kubernetes sends a bookmark about once a minute. */
+/** The interval between watch bookmarks. Kubernetes sends one about once a minute. */
 export const BOOKMARK_INTERVAL_MS = 60_000;
-/** How long before the timeout a final bookmark is sent, so that the next watch starts where this one ended. */
+/**
+ * How long before a watch's timeout a final bookmark is sent, so that the client's next watch starts where this watch
+ * ended.
+ */
 export const FINAL_BOOKMARK_LEAD_MS = 2_000;
 /**
  * The maximum size of a watch's queued events. Beyond it the watch is closed, and the client resumes from its last
@@ -271,7 +274,7 @@ class PulledWatch implements RawWatch {
       if (this.#selection.everything || this.#selection.selects(object, { decode: () => object.object() }))
         lot.push({ type: 'ADDED', object });
     }
-    // Nobody reads these objects again, and they would keep old versions in memory.
+    // The initial objects are released once they are delivered, because they would keep old versions in memory.
     if (this.#given >= initial.length) {
       this.#start.initial = [];
       this.#given = 0;

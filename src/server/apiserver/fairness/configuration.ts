@@ -199,7 +199,7 @@ export const SUGGESTED_FLOW_CONFIGURATION: FlowConfiguration = {
 /** The FNV-1a hash, to be used only for names. */
 export function hash32(text: string, seed: number): number {
   let hash = fnvText(text, FNV_START ^ seed);
-  // The last characters would otherwise change only the low bits.
+  // A final mixing step, without which the last characters would change only the hash's low bits.
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 0;
   return (hash ^ (hash >>> 13)) >>> 0;
 }

@@ -30,7 +30,7 @@ export const QUEUE_WAIT_MS_MAX = 15_000;
 export const FAIRNESS_RETRY_AFTER_SECONDS = 1;
 /**
  * The maximum number of concurrent administrator requests. They skip the queues, but still need memory. Health checks
- * do not count.
+ * are exempt from this limit.
  */
 export const EXEMPT_REQUESTS_MAX = 600;
 /** The maximum number of queued requests across all levels, since each needs some memory. */
@@ -266,7 +266,7 @@ class Admission implements PriorityAndFairness {
         level.executing -= width;
         done();
         this.#serve(level);
-        // All levels are served, because any of them may use a seat that is lent or lendable.
+        // All priority levels are checked for requests to dispatch, because any level may borrow a freed seat.
         this.#serveAll();
       },
     };
@@ -284,8 +284,8 @@ class Admission implements PriorityAndFairness {
   }
 
   /**
-   * A level always gets the seats that it never lends. It gets its other nominal seats while any are free, and further seats
-   * while other levels lend idle ones. No level can take seats that another never lends.
+   * Whether a priority level has free seats for a request. A level can always use its non-lendable seats. It can use
+   * its other nominal seats while any are free, and borrow more while other levels have idle lendable seats.
    */
   #hasSeats(level: Level, width: number): boolean {
     const executing = level.executing + width;
@@ -298,8 +298,8 @@ class Admission implements PriorityAndFairness {
       total += other.executing;
       if (other === level) continue;
       borrowed += Math.max(0, other.executing - other.nominal);
-      // Seats that a level needs for its own queued requests do not count as idle, because it could not get them back
-      // from a flooded level.
+      // Seats that a level needs for its own queued requests are not treated as idle, because it could not get them
+      // back from a flooded level.
       const wanted = other.executing + (other.queues?.waitingSeats ?? 0);
       idle += Math.max(0, Math.min(other.lendable, other.nominal - wanted));
     }

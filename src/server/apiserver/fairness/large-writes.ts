@@ -32,7 +32,7 @@ interface User {
 
 export class LargeWriteLimiter {
   readonly #clock: Clock;
-  /** The users with queued or running writes. The user who most recently started a write comes last. */
+  /** The users with queued or running large writes. The user who most recently started a write comes last. */
   readonly #users = new Map<string, User>();
   #servedBytes = 0;
   #waitingBytes = 0;
@@ -98,7 +98,10 @@ export class LargeWriteLimiter {
   }
 }
 
-/** For a body of unknown length: reading it waits for `admit` as soon as it turns out to be large. `admit` may be called twice. */
+/**
+ * Wraps a request with a body of unknown length, so that reading waits for `admit` as soon as the body turns out to be
+ * large. `admit` may be called twice.
+ */
 export function waitingIfLarge(request: HttpRequest, admit: () => Promise<unknown>): HttpRequest {
   return {
     ...request,

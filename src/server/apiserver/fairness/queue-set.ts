@@ -36,7 +36,7 @@ export class QueueSet {
   #lastMs = 0;
   #executing = 0;
   #length = 0;
-  /** The index at which the search starts, so that equal queues take turns. */
+  /** The queue index at which the next dispatch starts looking, so that queues with equal virtual time take turns. */
   #turn = 0;
 
   constructor(settings: { queues: number; handSize: number; queueLengthLimit: number }) {
@@ -112,7 +112,7 @@ export class QueueSet {
       this.#advance(endMs);
       queue.executing -= width;
       this.#executing -= width;
-      // Replaces the assumed duration by the real one.
+      // Replaces the request's assumed duration with its real duration in the queue's virtual time.
       queue.nextStart += ((endMs - nowMs) / 1000 - ASSUMED_REQUEST_SECONDS) * width;
     });
     return true;

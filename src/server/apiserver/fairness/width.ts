@@ -6,11 +6,11 @@
 import { LIST_PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
 import type { RequestInfo } from '../request-info.ts';
 
-/** The largest width, as in Kubernetes. */
+/** The maximum number of seats that one request can need, as in Kubernetes. */
 export const REQUEST_WIDTH_MAX = 10;
-/** Objects for each seat, as in the work estimator of Kubernetes. */
+/** The number of listed objects that cost one seat, as in Kubernetes' work estimator. */
 export const OBJECTS_PER_SEAT = 100;
-/** Bytes for each seat: a hundred objects of 10 KB. */
+/** The number of bytes that cost one seat: a hundred objects of 10 KB. */
 export const BYTES_PER_SEAT = 1024 * 1024;
 /**
  * The largest fraction of its level's nominal seats that one request may use, so that it can find seats while others
@@ -46,7 +46,7 @@ export const requestWidthForBytes = (bytes: number): number =>
 
 /**
  * Estimates the bytes that a request writes or reads. `stored` returns the size of its object, or of its collection if
- * it has no name. A selector's result is not known in advance, so it counts as a full page or list.
+ * it has no name. A selector's result is not known in advance, so a full page or list is assumed.
  */
 export function bytesOfRequest(
   info: RequestInfo,

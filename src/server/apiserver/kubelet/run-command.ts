@@ -17,7 +17,7 @@ export async function serveKubeletRun(
   { streams, pod, query }: { streams: Peers; pod: Pod; query: URLSearchParams },
 ): Promise<void> {
   const asked = new URLSearchParams(query);
-  // The kubelet splits a single string into words.
+  // The `cmd` string is split into arguments at spaces, as Kubernetes' kubelet does.
   for (const word of (query.get('cmd') ?? '').split(' ')) if (word !== '') asked.append('command', word);
   for (const option of ['stdout', 'stderr']) asked.set(option, 'true');
   const stream = await openKubeletStream(streams, pod, {

@@ -132,7 +132,7 @@ export function runValidatingAdmission(attributes: AdmissionAttributes, effect: 
 
 /**
  * Runs a built-in plugin with validation ratcheting: its 422 errors are treated like the kind's own rules, so an
- * already stored value is excused. @throws ApiError.
+ * invalid value that is already stored is tolerated. @throws ApiError.
  */
 function ratcheted(plugin: AdmissionPlugin, attributes: AdmissionAttributes): AdmissionEffect | undefined {
   try {

@@ -88,7 +88,9 @@ export interface WriteDraft<Core = WriteContext> extends AdmissionAttributes<Cor
   readonly operations: StoreOperation[];
   /** The addresses and ports that a changed Service allocates and releases. */
   allocation?: ServiceAllocation;
-  /** For a new Pod: its content as it will be stored, without the fields that differ between Pods of one template. */
+  /**
+   * For a new Pod, a fingerprint of its stored content, without the fields that differ between Pods of one template.
+   */
   likeness?: TemplateFingerprint | undefined;
   /** Returns the managedFields entries, computing them on the first call. Set by `computeFieldOwnership`. */
   managersOf?: () => ManagedFieldsEntry[] | undefined;
@@ -145,9 +147,9 @@ export function admissionConfigKind(resource: string): ApiKind {
 const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
 
 /**
- * Whether the tables of field rules apply to a write. They validate only what comes from outside. The cluster's own
- * components derive objects from stored ones, which a release with fewer rules may have accepted: the Pods of an old
- * template, or the mirror of a Pod that is already running. ratchet.ts covers all other rules.
+ * Whether a write comes from outside the cluster's own components. Only such writes are checked against the tables of
+ * field rules. The cluster's components derive objects from stored objects, which a release with fewer rules may have
+ * accepted: the Pods of an old template, or the mirror of a running Pod. ratchet.ts covers all other rules.
  */
 export function isExternalWrite({ identity, isChecked }: Pick<WriteDraft, 'identity' | 'isChecked'>): boolean {
   return isChecked !== true && !OWN_WRITER.test(identity.user);

@@ -1,4 +1,7 @@
-/** DefaultIngressClass: a new Ingress that names no class gets the default one; if there are several defaults, the newest. */
+/**
+ * DefaultIngressClass: a new Ingress that names no class gets the default class, or the newest default if there are
+ * several.
+ */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { requireBuiltInKind, type AdmissionPlugin } from './attributes.ts';
 

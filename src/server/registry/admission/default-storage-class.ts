@@ -1,4 +1,7 @@
-/** DefaultStorageClass: a claim that names no class gets the default one; if there are several defaults, the newest. */
+/**
+ * DefaultStorageClass: a PersistentVolumeClaim that names no class gets the default class, or the newest default if
+ * there are several.
+ */
 import { defaultStorageClassName, hasUnsetStorageClass } from '#src/api/default-class.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';

@@ -71,7 +71,7 @@ function requestResourceOf({ kind, subresource, namespace, name }: AdmissionAttr
   };
 }
 
-/** The cost that all expressions of one policy or webhook may have together in one write. */
+/** The total CEL cost that all expressions of one policy or webhook may use in one write. */
 export class AdmissionCostBudget {
   #left = RUNTIME_COST_BUDGET;
 

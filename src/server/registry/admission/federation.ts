@@ -83,7 +83,10 @@ function requireOwnNamespace({ kind, name, namespace, object, old }: AdmissionAt
   if (causes.list.length > 0) throw invalidObjectError(kind, name, causes.list);
 }
 
-/** Whether a change to the part that runs here must wait because the policy suspends propagation to this cluster. */
+/**
+ * Whether a change to this cluster's share of a federated object must wait, because the policy suspends propagation to
+ * this cluster.
+ */
 function isHeld(attributes: AdmissionAttributes, object: NamedObject, old: NamedObject): boolean {
   const { core, view } = attributes;
   if (core.isFederated?.(view) !== true || Object.keys(idleSpecPatch(object)).length === 0) return false;
@@ -105,7 +108,7 @@ function holdHere(object: NamedObject, old: NamedObject): void {
   const [wanted, running] = [object, localClusterView(old)].map((one) => (one as { spec?: object }).spec);
   annotate(object, LOCAL_SHARE_ANNOTATION, JSON.stringify({ spec: computeMergePatch(wanted, running) ?? {} }));
   const { status } = old as { status?: object };
-  // An object that has so far run only here keeps its status as this cluster's share.
+  // An object that has so far run only in this cluster keeps its status, as the status of this cluster's share.
   if (old.metadata.annotations?.[LOCAL_SHARE_ANNOTATION] === undefined && status !== undefined)
     annotate(object, LOCAL_STATUS_ANNOTATION, JSON.stringify(status));
 }
@@ -115,7 +118,8 @@ function holdHere(object: NamedObject, old: NamedObject): void {
  * replicas of all clusters.
  */
 function keepMarks({ core, view }: AdmissionAttributes, object: NamedObject, old: NamedObject): void {
-  // With an older value of this annotation, a change to a propagated copy would be accepted a second time.
+  // The stored value of this annotation is kept, because with an older value an edit to a propagated copy would be
+  // applied twice.
   const taken = old.metadata.annotations?.[ACCEPTED_EDITS_ANNOTATION];
   if (taken !== undefined && core.isFederated?.(view) === true) annotate(object, ACCEPTED_EDITS_ANNOTATION, taken);
   const lost = MARKS.filter(

@@ -127,7 +127,7 @@ export function storedNamespaceOfWrite({ core, view, namespace, kind }: Admissio
 function selectsObject(selector: LabelSelector | undefined, { object, old }: AdmissionAttributes): boolean {
   if (isEverything(selector)) return true;
   const matcher = labelSelectorMatcher(selector);
-  // The options of exec and the like have no metadata, so that no selector matches them.
+  // The options objects of exec and similar requests have no metadata, so no object selector matches them.
   return [object, old].some((one: KubeObject | undefined) => {
     return one?.metadata !== undefined && matcher.matches(one.metadata.labels ?? {});
   });

@@ -47,11 +47,11 @@ interface Invocation {
   param: NamedObject | undefined;
 }
 
-/** An expression that fails throws this with the reason; failurePolicy then decides about the write. */
+/** The error thrown when a policy's expression fails; failurePolicy then decides whether the write is rejected. */
 class MutationFailed extends Error {}
 
 /**
- * Applies the mutating policies. In the result, `changed` tells whether any policy changed the object. `again` is to be
+ * Applies the mutating policies. In the result, `changed` is true if any policy changed the object. `again` is to be
  * called after later plugins and webhooks: it reinvokes, in order, the policies with reinvocationPolicy IfNeeded that
  * have not seen the object in its current form. @throws ApiError 422.
  */

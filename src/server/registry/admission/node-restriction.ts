@@ -59,7 +59,7 @@ export const nodeRestrictionPlugin: AdmissionPlugin = {
   },
 };
 
-/** The checks by resource. Nodes either may not write other kinds, or were granted them by a role. */
+/** The NodeRestriction checks, keyed by resource. Nodes may write other kinds only if a role grants that. */
 const CHECKS: Record<string, Check> = {
   '/nodes': (node, write) => otherName(node, write) ?? checkNode(node, write),
   '/pods': checkPod,

@@ -1,5 +1,6 @@
 /**
- * PodResizeValidator: a Pod may not grow beyond the capacity of its node. The causes tell a VerticalPodAutoscaler the reason.
+ * PodResizeValidator: a Pod may not grow beyond the capacity of its node. The error's `causes` give a
+ * VerticalPodAutoscaler the reason.
  */
 import { findKindByResource } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';

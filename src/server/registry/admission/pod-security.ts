@@ -111,7 +111,7 @@ function requireIsolatingNode({ core, view, kind, name }: AdmissionAttributes, p
     const { items } = view.range({ ...range, limit, bytesMax: Infinity, uncounted: true });
     return items.length > 0 && items.every(({ value }) => usesProcessRuntime(core.decoded.peek(NODES, value) as Node));
   };
-  // The first node is checked on its own before all of them, because in most clusters that settles the question.
+  // One node is checked before all nodes are listed, because in most clusters the first node is enough to decide.
   if (haveNoContainers(1) && haveNoContainers(0)) throw forbiddenError(kind, name, processRuntimeRejection(level));
 }
 

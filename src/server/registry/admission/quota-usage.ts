@@ -33,8 +33,8 @@ const BARE_NAMES = [
   'services',
 ];
 /**
- * A Pod that should have terminated this long ago is on an unresponsive node. It no longer counts, since its
- * replacement needs the quota.
+ * How long after its deletion deadline a Pod stops being charged to quotas. Its node is then assumed to be
+ * unresponsive, and its replacement needs the quota.
  */
 const OVERDUE_MS = 60_000;
 /** Requests that a quota may name without the prefix `requests.`. */
@@ -85,7 +85,7 @@ export function isDeletionOverdue(
 }
 
 function addPod(usage: QuotaUsage, pod: Pod, nowMs: number): void {
-  // A finished Pod counts only as a stored object.
+  // A finished Pod uses only the quota for the number of stored objects.
   if (isPodTerminal(pod) || pod.spec === undefined) return;
   if (isDeletionOverdue(pod, nowMs)) return;
   usage.set('pods', 1);

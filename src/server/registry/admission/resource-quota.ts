@@ -25,7 +25,7 @@ import { containerResourceList } from './pod-resources.ts';
 import { formatQuotaUnits, isDeletionOverdue, quotaAppliesTo, quotaUsageOf, toQuotaUnits } from './quota-usage.ts';
 
 const QUOTAS = requireBuiltInKind('', 'v1', 'resourcequotas');
-/** Events and reviews do not count, as in Kubernetes. */
+/** The resources that quotas ignore, as in Kubernetes: Events, reviews and bindings. */
 const UNCOUNTED = ['events', 'localsubjectaccessreviews', 'bindings'];
 const COMPUTE = /^(?:(requests|limits)\.)?(cpu|memory)$/;
 
@@ -52,7 +52,7 @@ export function releaseQuota(at: State, kind: ApiKind, object: NamedObject, nowM
   const { namespace } = object.metadata;
   if (namespace === undefined) return [];
   if (kind.group === '' && kind.resource === 'resourcequotas') return forget(view, object);
-  // It is unknown whether the last count included this Pod.
+  // For a Pod whose deletion is overdue, it is unknown whether the last quota recount included it.
   const isDoubtful = isPodKind(kind) && isDeletionOverdue(object, nowMs);
   return quotasOf(at, kind, namespace)
     .filter((quota) => quotaAppliesTo(quota, kind, object))

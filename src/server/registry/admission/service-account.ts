@@ -31,7 +31,7 @@ export const serviceAccountPlugin: AdmissionPlugin = {
     const asked = spec.serviceAccountName ?? spec.serviceAccount ?? '';
     const name = asked === '' ? DEFAULT : asked;
     spec.serviceAccountName = name;
-    // The deprecated field has the same value, as after a conversion in Kubernetes.
+    // The deprecated field `serviceAccount` gets the same value, as after a conversion in Kubernetes.
     spec.serviceAccount = name;
     const account = accountOf(attributes, name);
     const secrets = account?.imagePullSecrets ?? [];

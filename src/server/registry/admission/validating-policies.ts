@@ -28,7 +28,7 @@ type Binding = NamedObject & ValidatingAdmissionPolicyBinding;
 interface Failure {
   message: string;
   reason: string;
-  /** The index of the validation; -1 when the failure belongs to none. */
+  /** The index of the failed validation; -1 if the failure belongs to no single validation. */
   index: number;
 }
 

@@ -228,7 +228,7 @@ function denied(attributes: AdmissionAttributes, name: string, { status }: Admis
   const { operation, kind, namespace, view } = attributes;
   const key = objectStoreKey(kind, namespace, attributes.name);
   const revision = view.get(key)?.modRevision;
-  // The refusal of a new object does not depend on the state of the store.
+  // A webhook's rejection of a new object does not depend on the state of the store.
   return operation === 'CREATE' || revision === undefined
     ? new StateIndependentRejection(code, reason, message, extra)
     : new ObjectVersionRejection({ key, revision }, code, reason, message, extra);

@@ -70,7 +70,10 @@ export class ValueDecrypter {
   readonly #opened = new BoundedCache<StoredValue, StoredValue>({ bytesMax: OPENED_BYTES_MAX });
   /** Values that were reported as unreadable. */
   readonly #reported = new BoundedCache<string, true>({ bytesMax: MIB });
-  /** The outline of each stored value. The map is weak, so an entry is freed with its value. */
+  /**
+   * The outline (length, name and labels) of each encrypted value. The map is weak, so an entry is freed with its
+   * value.
+   */
   readonly #outlined = new WeakMap<StoredValue, OutlinedValue>();
 
   constructor(of: { crypto: Crypto; keyring: Keyring; log: Log }) {

@@ -58,9 +58,9 @@ const FIRST_CHECK_MS = 20;
  */
 const LATER_MS = 50;
 /**
- * How often the store is rescanned for values that are in the wrong form after all. After a change of the settings, a
- * member that is behind keeps writing in the old form until it has the change; that ends once the history is compacted
- * past the change.
+ * How often the store is rescanned for values that are not encrypted as the settings require. After a change of the
+ * settings, a lagging member keeps writing in the old form until it has the change; that ends once the history is
+ * compacted past the change.
  */
 const PASS_INTERVAL_MS = 600_000;
 const STALE_PASS_INTERVAL_MS = 2000;
@@ -126,7 +126,7 @@ export function createEncryptionKeeper(options: EncryptionKeeperOptions): Encryp
 interface Settled {
   settings: EncryptionSettings;
   key: string | undefined;
-  /** The revision since which every value has been in the required form. */
+  /** The revision since which every value has been encrypted as the settings require. */
   revision: number;
   /** The revision and the time of the last scan. */
   seenRevision: number;
@@ -135,11 +135,11 @@ interface Settled {
   unreadable: number;
 }
 
-/** The work of one leader in one term. */
+/** The re-encryption work of one leader in one term. */
 class Leadership {
   readonly #of: EncryptionKeeperOptions;
   readonly #leads: () => boolean;
-  /** The settings and the revision at which every value was last found in the required form. */
+  /** The settings and the revision at which every value was last found to be encrypted as required. */
   #settled: Settled | undefined;
 
   constructor(of: EncryptionKeeperOptions, leads: () => boolean) {
@@ -147,7 +147,7 @@ class Leadership {
     this.#leads = leads;
   }
 
-  /** Runs one round, and returns the time until the next. */
+  /** Runs one step of the re-encryption work, and returns the time until the next step. */
   async round(): Promise<number> {
     const { keyring, view: viewOf, commandVersion, isNew, clock } = this.#of;
     const view = viewOf();
@@ -198,7 +198,7 @@ class Leadership {
     log.info('Secrets are stored encrypted from now on', { key: id });
   }
 
-  /** Rewrites all values that are not in the required form. */
+  /** Rewrites all values that are not encrypted as the settings require. */
   async #pass(settings: EncryptionSettings, active: string | undefined): Promise<void> {
     const { view, clock, log } = this.#of;
     const seenRevision = view().revision;
@@ -273,19 +273,18 @@ class Leadership {
     return { type: 'put', key, ...(by === undefined ? halves : encryptValueHalves(crypto, by, key, halves)) };
   }
 
-  /** Runs the cleanup, once every value has been in the required form since the given revision. */
+  /** Drops the old keys and history, once every value has been encrypted as required since the given revision. */
   async #finish(settings: EncryptionSettings, { revision: settledRevision, unreadable }: Settled): Promise<number> {
     const { view: viewOf, proposer, appliedIndex, forgetHistory, log } = this.#of;
     const view = viewOf();
     const old = listDataKeys(view, OLD_DATA_KEYS_PREFIX);
-    // The marker stays while any value is still encrypted, even an unreadable one, because an older release must never
-    // encounter such a value.
+    // The encryption marker key is kept while any value is still encrypted, even an unreadable value, because an older
+    // release must never encounter such a value.
     const isOpen = settings.isOff === true && unreadable === 0 && view.get(ENCRYPTION_MARKER_KEY) !== undefined;
     if (old.length === 0 && settings.isStale !== true && !isOpen) return CHECK_MS;
     if (view.compactedRevision <= settledRevision) {
       if (settings.isHurried !== true) return CHECK_MS;
-      // The history can only be compacted up to a later revision, which an idle cluster may not have, so one is
-      // written.
+      // An idle cluster gets a dummy write, because the history can only be compacted up to a later revision.
       if (view.revision <= settledRevision) await this.#touch();
       forgetHistory(viewOf().revision);
       return FIRST_CHECK_MS * 5;

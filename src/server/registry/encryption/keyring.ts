@@ -40,11 +40,14 @@ export interface EncryptionSettings {
   isOff?: boolean;
   /** Whether values in plaintext, or under older keys, may still be in the history, logs and snapshots. */
   isStale?: boolean;
-  /** Whether the operator wants those values purged now, without waiting for the history to be compacted. */
+  /**
+   * Whether the operator wants the plaintext and old-key values purged now, without waiting for the history to be
+   * compacted.
+   */
   isHurried?: boolean;
   /**
-   * The log index from which no entry or state contains such values. Each node saves a snapshot and removes everything
-   * before it.
+   * The log index from which no entry or state contains plaintext or old-key values. Each node saves a snapshot and
+   * removes everything before this index.
    */
   cleanIndex?: number;
 }

@@ -35,7 +35,7 @@ export type EncryptionState =
   /** Some members run a release that cannot read encrypted values. */
   | 'waiting for upgrade'
   | 'rewriting'
-  /** All objects are in the required form, but the history still has older versions. */
+  /** All objects are encrypted as required, but the history still has older versions. */
   | 'waiting for history'
   | 'done'
   | 'off';
@@ -48,7 +48,7 @@ export interface EncryptionReport {
   resources: {
     resource: EncryptedResourceName;
     isEncrypted: boolean;
-    /** The number of objects in the required form; `other` counts the rest. */
+    /** The number of objects that are encrypted as the settings require; `other` counts the rest. */
     right: number;
     other: number;
   }[];

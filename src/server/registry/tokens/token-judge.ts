@@ -22,7 +22,10 @@ import {
 /** The maximum number of verified tokens in the cache. */
 export const VERIFIED_TOKENS_MAX = 8192;
 const TOKEN_IDLE_MS = 10 * 60_000;
-/** Tolerance for clocks of other nodes, and time for an object that is being deleted to finish its work. */
+/**
+ * The leeway in token validation, for other nodes' clock skew and for an object that is being deleted to finish its
+ * work.
+ */
 const LEEWAY_MS = 60_000;
 
 const INVALID = 'invalid bearer token';
@@ -145,13 +148,13 @@ function problemOfObjects(
   return undefined;
 }
 
-/** The error for a text that is not one of this authenticator's tokens. */
+/** The error for a token that this authenticator does not recognize as its own. */
 export const INVALID_TOKEN = INVALID;
 export const invalidTokenResult = (why: string): TokenAuthResult => ({ ok: false, why: `[${INVALID_TOKEN}, ${why}]` });
 
 /**
- * Chains token authenticators: the one for the cluster's own tokens, and those for external users. They are tried in
- * order. A token that one of them recognizes and rejects is not passed to the others.
+ * Chains token authenticators: first the authenticator for the cluster's own tokens, then those for external users. A
+ * token that one of them recognizes and rejects is not passed to the others.
  */
 export function chainTokenAuthenticators(judges: readonly TokenAuthenticator[]): TokenAuthenticator {
   return async (token, audiences) => {
