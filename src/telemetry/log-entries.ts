@@ -58,7 +58,7 @@ export interface NodeLogResponse {
   answer: LogResponse;
 }
 
-/** Joins spans with the lines that were found by the id of the trace; restarts and Events are left out. */
+/** Merges the spans of a trace with the log lines that carry its id. Restarts and Events are left out. */
 export function mergeTraceSpans(entries: readonly LogEntry[], spans: readonly StoredTraceSpan[]): LogEntry[] {
   const parents = new Map(spans.map(({ spanId, parentId }) => [spanId, parentId]));
   const depthOf = (id: string): number => {

@@ -131,7 +131,8 @@ function factsOf({ metadata, status }: Pod, name: PodLogIdentity): TelemetryPodI
     ips: (status?.podIPs ?? []).flatMap(({ ip }) => ip ?? []),
     restarts: containers.flatMap(({ name: container, restartCount: attempt, state, lastState }) => {
       const isBegun = state?.running !== undefined || state?.terminated !== undefined;
-      // While a container waits for its next run, `lastState` is the end of the run `attempt`, and not of the one before it.
+      // While a container waits to be restarted, `lastState` describes the end of run `attempt` itself, not of the
+      // preceding run.
       const ends: [ContainerStateTerminated | undefined, number][] = [
         [lastState?.terminated, isBegun ? attempt : attempt + 1],
         [state?.terminated, attempt + 1],

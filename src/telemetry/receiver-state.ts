@@ -6,9 +6,12 @@ export interface ReceiverState {
   receiver: string;
   /** The number of lines, alerts or samples that have not been sent yet. */
   waiting: number;
-  /** The number sent since the process started or the receiver was configured. */
+  /** The number of lines, alerts or samples sent since the process started or the receiver was configured. */
   sent: number;
-  /** The number that the receiver will never get, because they were rejected or became too old. */
+  /**
+   * The number of lines, alerts or samples that the receiver will never get, because they were rejected or became too
+   * old.
+   */
   dropped: number;
   /** True while the last attempt has failed. */
   isFailing: boolean;

@@ -29,7 +29,10 @@ export const resolvedSettingHeaders = (headers: Record<string, StringOrSecretRef
 export interface ServerTrust {
   /** The only CA certificates to trust for this server, as PEM. If absent, the host's CAs are trusted. */
   ca?: StringOrSecretRef;
-  /** The host of the configured URL, since a Service is contacted at its address. Not set by users. */
+  /**
+   * The TLS server name, taken from the configured URL because a Service is contacted at its IP address. Users do not
+   * set it.
+   */
   serverName?: string;
 }
 

@@ -69,7 +69,10 @@ export interface TelemetryOptions {
   settings: TelemetrySettings;
   /** The handlers for requests about the Pods whose output the process reads. If absent, such requests fail. */
   pods?: PodTelemetryHandlers;
-  /** The node's own metrics (NodeMetricsReport in own/own.ts); `known` lists what it has sent before. */
+  /**
+   * Returns the node's own metrics (NodeMetricsReport in own/own.ts). `known` describes the metric names that the
+   * telemetry process already has.
+   */
   figures?: (known: unknown) => Promise<unknown>;
   /**
    * Creates the component that keeps the telemetry process informed about the cluster. Without it, the process has no

@@ -33,8 +33,8 @@ export interface ClusterSeriesSource extends SeriesSource {
 }
 
 /**
- * A source for rule evaluation. Rules select the same series in every round, so all of them are fetched from the other
- * nodes together when a round begins.
+ * A series source for rule evaluation. Rules select the same series at every evaluation, so all of them are fetched
+ * from the other nodes together when an evaluation begins.
  */
 export interface PrefetchingSeriesSource extends SeriesSource {
   begin(atMs: number): Promise<void>;
@@ -134,14 +134,14 @@ export function createClusterSeriesSource(options: EverywhereOptions): ClusterSe
 const TOGETHER_MAX = 500;
 
 /**
- * At the start of a round, prefetches from the other nodes everything that the previous round selected, with the time
- * ranges shifted to the new round.
+ * At the start of a rule evaluation round, prefetches from the other nodes everything that the previous round selected,
+ * with the time ranges shifted to the new round.
  */
 class Rounds {
   readonly #askOthers: AskOthers;
   readonly #timeoutMs: number;
   #atMs = 0;
-  /** The selections of this round, keyed with times relative to the round's own time. */
+  /** The selections of this rule evaluation round, keyed with times relative to the round's evaluation time. */
   #asked = new Map<string, SeriesSelectRequest>();
   #known = new Map<string, NodeTelemetryResponses>();
 
@@ -211,7 +211,7 @@ function merged(selections: readonly SeriesSelection[]): TimeSeries[] | undefine
   return [...found.values()];
 }
 
-/** Joins two series by time. Where both have a sample at one time, the value of `b` counts. */
+/** Merges two series by time. Where both have a sample at the same time, the value of `b` wins. */
 function joined(a: TimeSeries, b: TimeSeries): TimeSeries | undefined {
   if (a.counts !== undefined || b.counts !== undefined) return undefined;
   const ta = a.times;

@@ -132,8 +132,8 @@ export function createClusterViews(own: ClusterViewSources): ClusterViews {
 }
 
 /**
- * Limits the view of the rules to what a user of one namespace may see.
- * Keeps the rules of this namespace's objects, and the alerts about the namespace.
+ * Limits the rule groups to what a user of one namespace may see: the rules defined in that namespace, and the alerts
+ * about it.
  */
 function confined(groups: readonly RuleGroupView[], namespace: string): RuleGroupView[] {
   return groups.flatMap((group) => {

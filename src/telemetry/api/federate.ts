@@ -38,7 +38,7 @@ export function formatFederationPage(
     const shown = Number.isFinite(value) ? String(value) : Number.isNaN(value) ? 'NaN' : value > 0 ? '+Inf' : '-Inf';
     const shownName = plainName(name);
     const lines = byName.get(shownName) ?? [];
-    // Without an `instance` label, the scraper would add its own.
+    // An empty `instance` label is added, because the scraper would otherwise add its own.
     if (others['instance'] === undefined) pairs.push('instance=""');
     lines.push(`${shownName}{${pairs.join(',')}} ${shown} ${times[at]}\n`);
     byName.set(shownName, lines);

@@ -16,7 +16,7 @@ interface Head {
   missing: string[];
 }
 
-/** The series has the same times as the one before. */
+/** The flag bit for a series that has the same timestamps as the preceding series. */
 const SAME_TIMES = 1;
 const HAS_COUNTS = 2;
 const HAS_LOSSES = 4;

@@ -103,8 +103,8 @@ export function createRangeQueryCache(clock: Clock): RangeQueryCache {
 }
 
 /**
- * Whether a step has the same result whenever it is evaluated. With `@` the result depends on the query's range, and
- * with a negative offset on later samples.
+ * Whether a query gives the same result for a step whenever it is evaluated. With `@` the result depends on the query's
+ * range, and with a negative offset on later samples.
  */
 function isRepeatable(node: unknown): boolean {
   if (typeof node !== 'object' || node === null) return true;

@@ -33,7 +33,7 @@ export function prometheusStatusPage(
   const retention = { time: `${limits.maxAgeHours}h`, size: `${limits.maxSizeMb}MB` };
   const { externalLabels = {} } = isConfined ? {} : settings();
   const pages: Record<(typeof FACTS)[number], () => unknown> = {
-    // JSON is valid YAML.
+    // The configuration is written as JSON, which is valid YAML.
     config: () => ({
       yaml: `global: ${JSON.stringify({ scrape_interval: '30s', scrape_timeout: '10s', evaluation_interval: '30s', external_labels: externalLabels })}\n`,
     }),

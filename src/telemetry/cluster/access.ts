@@ -68,8 +68,8 @@ export async function resolveTargetCredentials(
 const namespaceOf = ({ pool }: { pool: string }): string => pool.split('/')[1] ?? '';
 
 /**
- * Resolves the access settings of one target. A Pod's certificate is self-signed, but any other server must prove its
- * name, as Prometheus requires.
+ * Resolves the access settings of one scrape target. A Pod's certificate may be self-signed, but any other server's
+ * certificate must match its name, as Prometheus requires.
  */
 export async function resolveScrapeAccess(
   wants: ScrapeAccessRefs | undefined,
@@ -145,7 +145,7 @@ async function tlsOf(tls: ScrapeTlsRefs, { valueOf }: SecretValueResolver, prove
   const minVersion = TLS_VERSIONS[tls.minVersion ?? ''];
   const maxVersion = TLS_VERSIONS[tls.maxVersion ?? ''];
   return {
-    // Credentials are sent only to a server that proves its name, unless the monitor skips verification.
+    // Credentials are sent only to a server whose certificate is verified, unless the monitor skips verification.
     isVerified: !tls.skipsVerification && (ca !== undefined || provesName),
     ...(ca !== undefined && { ca }),
     ...(cert !== undefined && { cert }),

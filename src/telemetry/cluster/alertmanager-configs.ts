@@ -20,7 +20,7 @@ interface GivenMatcher {
   name?: string;
   value?: string;
   matchType?: string;
-  /** The older form of `=~`. */
+  /** The deprecated way to request a regular expression match (`=~`). */
   regex?: boolean;
 }
 
@@ -89,7 +89,8 @@ export async function readAlertRoutings(
       const known = { receivers: new Set(Object.keys(receivers)), times: new Set(Object.keys(times)) };
       const route = routeOf(spec.route, 'route', TOP, known);
       const inhibitions = (spec.inhibitRules ?? []).map((one, i) => inhibitionOf(one, `inhibitRules[${i}]`));
-      // Only administrators write to this namespace, so its objects may receive all alerts.
+      // Only administrators write to the settings namespace, so its AlertmanagerConfigs may receive the alerts of all
+      // namespaces.
       const scope = namespace === SETTINGS_NAMESPACE ? {} : { namespace };
       found.routings.push({ name: `${namespace}/${name}`, ...scope, route, receivers, inhibitions, times });
     } catch (error) {

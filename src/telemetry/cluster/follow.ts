@@ -1,6 +1,6 @@
 /**
- * Keeps a server's telemetry process up to date with the cluster, from its start and across leader changes. Agents
- * request their own part from a server.
+ * Keeps a server's telemetry process up to date with the cluster, from the start of the process and across leader
+ * changes. An agent requests the information that it needs from a server.
  * Read next: watch.ts.
  */
 import type { ServerCache } from '#src/client/cache.ts';
@@ -185,7 +185,7 @@ const MIRRORED: readonly ResourceRef[] = [
   resources.NETWORK_POLICIES,
   { group: '', version: 'v1', resource: 'resourcequotas' },
 ];
-/** Only the metadata of these kinds is sent, since their content is confidential. */
+/** The kinds whose content is confidential, so that the telemetry process is sent only their metadata. */
 const NAMED: readonly ResourceRef[] = [resources.CONFIG_MAPS, resources.SECRETS];
 /** How long changes are batched before they are sent. */
 const GATHER_MS = 1000;
@@ -244,7 +244,7 @@ function createMirror(options: {
       const batch = { isFirst: from.isFirst, changes: some.map(([, one]) => lean(one)) };
       const answer = (await send(batch, { timeoutMs: TELL_MS_MAX })) as { wantsAll?: boolean } | null | undefined;
       from.isFirst = false;
-      // The process has capacity again for the objects that it left out.
+      // The telemetry process has capacity again for the objects that it omitted, so it requests all objects again.
       if (answer?.wantsAll === true && from === unsent && !isLeft(from)) lead(true);
     } catch (error) {
       // The process may be busy. An object that has changed again meanwhile is sent in its newest version.
@@ -291,7 +291,7 @@ function createMirror(options: {
 }
 
 interface Unsent {
-  /** True until the process has dropped what it was sent before. */
+  /** True until the telemetry process has discarded the objects that it was sent earlier. */
   isFirst: boolean;
   /** The newest change of each object. */
   changes: Map<string, ObjectChange>;

@@ -21,8 +21,8 @@ export interface DiscoveredTargets {
     /** References to the credentials of the discovered targets. */ targetsWant?: ScrapeAccessRefs;
   })[];
   /**
-   * The targets that are not scraped, each with the reason: the monitor is invalid here, or a relabeling drops the
-   * target.
+   * The targets that are not scraped, each with the reason: the monitor is invalid for the target, or a relabeling
+   * drops it.
    */
   dropped: DroppedTarget[];
 }

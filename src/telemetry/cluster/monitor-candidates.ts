@@ -45,7 +45,7 @@ export function isSelectedByMonitor(
   return isThere && labelSelectorMatcher(spec?.selector ?? {}).matches(metadata.labels);
 }
 
-/** The labels of a Pod's node, if the monitor asks for them. */
+/** Returns the labels of a Pod's Node, if the monitor requests them. */
 function attached({ spec }: PrometheusMonitor, pod: Pod, nodes: readonly Node[]): TargetLabels {
   if (spec?.attachMetadata?.node !== true) return {};
   const node = nodes.find(({ metadata }) => metadata.name === pod.spec?.nodeName);
@@ -119,7 +119,7 @@ export function serviceMonitorCandidates(
   });
 }
 
-/** Selects the ports of an endpoint by Service port name or by container port. */
+/** Selects the ports that a monitor's endpoint refers to, by Service port name or by container port. */
 function portsOf(pod: Pod, ports: readonly EndpointPort[], { port, targetPort }: MonitorEndpoint): EndpointPort[] {
   if (port) return ports.filter(({ name }) => name === port);
   const all = [...ports, ...portsNotInService(pod, ports)];

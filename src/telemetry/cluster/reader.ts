@@ -174,7 +174,7 @@ function targetsOfAgent(around: TargetDiscoveryInputs): DiscoveredTargets {
   };
 }
 
-/** Finds the monitor of a pool, such as `serviceMonitor/default/web/0`. */
+/** Finds the monitor that a scrape pool belongs to, given a pool name such as `serviceMonitor/default/web/0`. */
 function monitorOf(pool: string, around: TargetDiscoveryInputs): EventSubject | undefined {
   const [type = '', namespace, name] = pool.split('/');
   const [kind, version, monitors] = ({

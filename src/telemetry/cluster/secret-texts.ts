@@ -4,7 +4,7 @@ import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
-/** The object cannot be read until an administrator acts: it is encrypted, and the key is lost. */
+/** Thrown for an encrypted object whose key is lost. The object cannot be read until an administrator intervenes. */
 export class UndecryptableObjectError extends Error {}
 
 /**

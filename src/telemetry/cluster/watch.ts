@@ -46,7 +46,9 @@ export interface TelemetryClusterWatch {
   start(): void;
   stop(): void;
   lead(leads: boolean): void;
-  /** Sends everything again. Call it after the telemetry process has restarted and lost its state. */
+  /**
+   * Sends the targets, settings and rules again. Call it after the telemetry process has restarted and lost its state.
+   */
   again(): void;
 }
 

@@ -122,7 +122,7 @@ export function emitStorageClass(object: StorageClass, emit: EmitKubeStateSample
   emit('kube_storageclass_created', labels, timestampToSeconds(metadata.creationTimestamp));
 }
 
-/** Only the metadata of ConfigMaps and Secrets is known here, and the type of a Secret. */
+/** A ConfigMap or Secret without its content. The telemetry process receives only the metadata and a Secret's type. */
 type Named = KubeObject & { metadata: ObjectMeta; type?: string };
 
 export function emitConfigMap({ metadata }: Named, emit: EmitKubeStateSample): void {

@@ -147,7 +147,7 @@ export interface ObjectChange {
 export const KUBE_STATE_SERIES_MAX = 80_000;
 
 interface Kept extends MetricSample {
-  /** Whether the series was ever stored. If not, it needs no staleness marker. */
+  /** Whether the series was ever stored. A series that was never stored needs no staleness marker. */
   isStored: boolean;
 }
 
@@ -213,7 +213,10 @@ export class KubeState {
     return `the limit of ${this.#seriesMax} series of objects is reached; left out: ${list}`;
   }
 
-  /** True if the omitted objects would all fit now. They come back when they are sent again. */
+  /**
+   * True if all objects that were omitted because of the series limit would fit now. Their series return once the node
+   * resends the objects.
+   */
   get hasRoomAgain(): boolean {
     return this.#omitted.size > 0 && this.#series + this.#omittedSeries <= this.#seriesMax;
   }
@@ -256,7 +259,7 @@ export class KubeState {
     return samples;
   }
 
-  /** Omits less important objects until this many series fit. Returns false if they do not. */
+  /** Omits less important objects until `count` more series fit. Returns false if that is not possible. */
   #makeRoom(count: number, rank: number): boolean {
     const fits = (): boolean => this.#series + count <= this.#seriesMax;
     for (let lower = KUBE_STATE_RANK_COUNT - 1; lower > rank && !fits(); lower -= 1)

@@ -49,7 +49,7 @@ export function handleLogFollow(history: LogHistory, nodeName: string, question:
     cursor[source.id] = (next.at(-1)?.number ?? source.next - 1) + 1;
     const places = match.find?.(next.map(({ text }) => text).join('\n'));
     const matching = places === undefined ? next : next.filter((_, at) => places.includes(at));
-    // The start of a run is reported only once, with its first lines.
+    // The start time of a container run is reported only once, with the run's first lines.
     runs.push(from === 0 ? source : { ...source, begunUs: undefined });
     for (const line of matching) lines.push({ ...line, run: runs.at(-1) ?? source });
   }

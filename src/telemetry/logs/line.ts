@@ -24,7 +24,7 @@ export interface ContainerRun {
 export interface StoredLogLine extends ContainerLogLine {
   /** The number of the line in its run, counted from 0 without gaps. */
   number: number;
-  /** The id of the run on this node. */
+  /** The node-local id of the container run that wrote the line. */
   source: number;
 }
 

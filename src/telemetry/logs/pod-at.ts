@@ -10,8 +10,8 @@ const KEPT_MS = 10_000;
 const POD_FACTS_BYTES = 2048;
 
 /**
- * Creates the lookup. `question` names the request that is sent to the other nodes, whose matching subsystem handles
- * it.
+ * Creates a function that finds a Pod by its IP address. `question` is the name of the request that it sends to the
+ * other nodes.
  */
 export function createPodByIpLookup(
   {

@@ -35,7 +35,8 @@ export function storeReceivedLogs(
   history.flush();
   const sieve = compileLogLineFilter(leaveOut);
   for (const [tag, own] of Map.groupBy(events, (event) => event.tag.slice(0, TAG_CHARS_MAX))) {
-    // A real container cannot have such a name, so the name shows where the lines came from.
+    // The pseudo-container gets a name that no real container can have, which shows that the lines were received over
+    // the network.
     const place = { namespace: pod.namespace, pod: pod.name, podUid: pod.uid };
     const run = { ...place, container: `${protocol}:${tag}`, attempt: 0 };
     const lines = own.map(({ atMs, record, isError = false }): ContainerLogLine => ({

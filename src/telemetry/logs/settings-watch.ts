@@ -59,8 +59,8 @@ export function watchLogSettings(options: {
     failed(error) {
       const why = errorMessageOf(error);
       const until = used === '' ? '; until it is right, no output is read' : '';
-      // Failures to get a response, such as a missing leader, are compared as one case, because they are not settings
-      // errors and their message keeps changing.
+      // All failures to get a response, such as a missing leader, are treated as the same error, because they are not
+      // settings errors and their message keeps changing.
       const what = isAnswered ? why : 'no answer';
       if (what === lastSent) log.debug('the settings of logs are asked for again', { why });
       else if (isAnswered) log.warn(`the settings of logs are not used${until}`, { why });

@@ -111,7 +111,7 @@ function webhookOf(
   return { ...body, groupKey, groupLabels, externalURL: externalUrl, truncatedAlerts: Math.max(0, all - most) };
 }
 
-/** Fields that Slack has in an attachment; the others belong to the whole message. */
+/** The fields that belong to a Slack attachment. All other fields belong to the top level of the message. */
 const IN_ATTACHMENT = [
   'title',
   'title_link',

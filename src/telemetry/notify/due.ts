@@ -54,7 +54,7 @@ export function recordNotified(notified: NotificationLog, { firing, resolved }: 
   for (const { labels, activeAtMs } of firing) notified.set(alertKey(labels), { activeAtMs, reportedMs: nowMs });
 }
 
-/** Records the alerts that the previous evaluator has sent to the receiver. */
+/** Adds to a receiver's notification log the alerts that the previous rule evaluator already sent to it. */
 export function recordInheritedAlerts(notified: NotificationLog, alerts: readonly Alert[], nowMs: number): void {
   const present = new Set(alerts.map(({ labels }) => alertKey(labels)));
   for (const [key, { isOver }] of notified) if (isOver === true && !present.has(key)) notified.delete(key);

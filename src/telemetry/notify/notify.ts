@@ -133,8 +133,8 @@ export function createAlertNotifier(options: {
   }
 
   /**
-   * Sends all alerts to an Alertmanager, immediately after a change and again every minute. The Alertmanager decides
-   * for itself what is new.
+   * Sends all alerts to an Alertmanager, immediately after a change and again every minute. The Alertmanager
+   * deduplicates them.
    */
   async function notifyAlertmanager(post: Post, receiver: AlertmanagerReceiverSettings): Promise<void> {
     post.timer?.cancel();

@@ -135,7 +135,7 @@ export function createAlertRouter(options: {
     const { alerts, notified, route, routing, to, labels } = group;
     const nowMs = clock.wallMs();
     const message = nextAlertMessage(alerts, notified, nowMs, route.repeatMs);
-    // Alerts that are muted now still count as new later.
+    // Muted alerts are not recorded as notified, so they are sent once the mute interval ends.
     if (message === undefined || isMuted(group, nowMs)) return;
     const shown = to.sendResolved ? message : { ...message, resolved: [] };
     group.isSending = true;

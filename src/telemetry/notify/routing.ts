@@ -49,7 +49,7 @@ export interface AlertRouting {
   times: Readonly<Record<string, readonly AlertTimeInterval[]>>;
 }
 
-/** A cache of compiled matcher expressions, which are tested against every alert in every round. */
+/** A cache of compiled matcher expressions, which are tested against every alert after every rule evaluation. */
 const compiled = new WeakMap<AlertLabelMatcher, Regexp>();
 
 function expressionOf(test: AlertLabelMatcher): Regexp {

@@ -80,7 +80,10 @@ export function createObjectHistorySubsystem({
     },
   });
 
-  /** Has the node send its latest changes, so that a response includes them. Otherwise the response is some seconds old. */
+  /**
+   * Asks the node for its latest changes, so that the next response includes them. Otherwise the response would be a
+   * few seconds out of date.
+   */
   const catchUp = async (): Promise<void> => {
     await askNode('objects.record', null, { timeoutMs: ASK_NODE_MS }).catch((error: unknown) =>
       log.debug('failed to send the newest object changes', { why: errorMessageOf(error) }),
@@ -234,8 +237,8 @@ export function openObjectHistory(
     },
     tidy() {
       if (reach === null) return;
-      // The history began while the clock was ahead. Without this fix, everything recorded since the clock was
-      // corrected would count as older than the history's start.
+      // The history was started while the clock was too far ahead. Unless its start time is reset, every change
+      // recorded since the clock was corrected would appear to precede the start.
       if (isInFuture(reach.sinceMs, nowMs())) {
         reach.sinceMs = Math.min(nowMs(), numberOf('SELECT min(at_ms) - 1 FROM changes') || Infinity);
         store();

@@ -12,7 +12,7 @@ export interface OtlpPoint {
   attributes: OtlpAttributes;
   /** The time of the point in milliseconds since 1970, or 0 if it is unknown. */
   timeMs: number;
-  /** True if the program recorded no value at this time. */
+  /** True if the exporter recorded no value for this data point. */
   isGap: boolean;
   /** The value of a gauge or a sum. */
   value?: number;
@@ -56,7 +56,7 @@ const KINDS: Readonly<Record<number, OtlpMetricKind>> = {
   11: 'summary',
 };
 
-/** Reads a request in protobuf. @throws Error when the body is no such request. */
+/** Parses an OTLP metrics request in protobuf. @throws Error if the body is not a valid request. */
 export const parseOtlpMetricsProtobuf = (body: Uint8Array): ResourceMetrics[] =>
   protobufFieldContents(body, 1).map((resourceMetrics) => ({
     resource: decodeOtlpAttributes(
@@ -168,7 +168,7 @@ interface JsonRequest {
   resourceMetrics?: { resource?: { attributes?: OtlpJsonKeyValue[] }; scopeMetrics?: { metrics?: JsonMetric[] }[] }[];
 }
 
-/** Reads a request in JSON. @throws Error when the text is no such request. */
+/** Parses an OTLP metrics request in JSON. @throws Error if the text is not a valid request. */
 export function parseOtlpMetricsJson(text: string): ResourceMetrics[] {
   const { resourceMetrics = [] } = JSON.parse(text) as JsonRequest;
   return resourceMetrics.map(({ resource, scopeMetrics = [] }) => ({

@@ -32,7 +32,7 @@ export interface OtlpLogRecord {
   attributes: OtlpAttributes;
 }
 
-/** Reads a request in protobuf. @throws Error when the body is no such request. */
+/** Parses an OTLP logs request in protobuf. @throws Error if the body is not a valid request. */
 export function parseOtlpLogsProtobuf(body: Uint8Array): OtlpLogRecord[] {
   return protobufFieldContents(body, 1).flatMap((resourceLogs) => {
     const service = otlpServiceName(
@@ -78,7 +78,7 @@ interface JsonRequest {
   resourceLogs?: { resource?: { attributes?: OtlpJsonKeyValue[] }; scopeLogs?: { logRecords?: JsonRecord[] }[] }[];
 }
 
-/** Reads a request in JSON. @throws Error when the text is no such request. */
+/** Parses an OTLP logs request in JSON. @throws Error if the text is not a valid request. */
 export function parseOtlpLogsJson(text: string): OtlpLogRecord[] {
   const { resourceLogs = [] } = JSON.parse(text) as JsonRequest;
   return resourceLogs.flatMap(({ resource, scopeLogs = [] }) => {

@@ -40,7 +40,7 @@ export function translateOtlpMetrics(
 
 const IDENTITY = new Set(['service.name', 'service.namespace', 'service.instance.id']);
 
-/** The labels `job` and `instance` of a program. */
+/** Derives the `job` and `instance` labels from OTLP resource attributes. */
 function identityOf(resource: OtlpAttributes): Record<string, string> {
   const textOf = (name: string): string => valueText(resource[name] ?? '');
   const service = [textOf('service.namespace'), textOf('service.name')].filter((part) => part !== '').join('/');

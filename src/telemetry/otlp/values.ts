@@ -79,7 +79,7 @@ export function parseOtlpJsonValue(value: OtlpJsonValue | null | undefined, dept
 export const otlpNanosToMicros = (nanos: string | number | bigint = 0): number =>
   Number(BigInt.asUintN(64, BigInt(nanos)) / 1000n);
 
-/** The service that the resource names. */
+/** Returns the service name from OTLP resource attributes. */
 export const otlpServiceName = (attributes: OtlpAttributes): string => {
   const name = attributes['service.name'];
   return typeof name === 'string' ? name : 'unknown';

@@ -60,7 +60,7 @@ const FAMILIES: readonly (readonly [RegExp, string, (rest: string) => string])[]
     'counter',
     (field) => `Time in which work waited for a resource: ${spaced(field)}`,
   ],
-  // Only some of these are counters, and the kernel does not indicate which.
+  // Only some netstat fields are counters, and the kernel does not indicate which, so their type is `unknown`.
   [/^node_netstat_(.+)$/, 'unknown', (field) => `Network protocols: ${field} of /proc/net`],
   [/^node_vmstat_(.+)$/, 'unknown', (field) => `Virtual memory: ${field} of /proc/vmstat`],
 ];

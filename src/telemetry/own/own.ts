@@ -35,7 +35,10 @@ const NO_FIGURES: ExpiringProblemKind = {
 export const BUILTIN_METRICS_INTERVAL_MS = 30_000;
 const ANSWER_MS_MAX = 20_000;
 
-/** The number of metric slots whose names the telemetry process already has. */
+/**
+ * The number of metric slots (positions in the node's array of metric values) whose names the telemetry process has
+ * already received.
+ */
 export interface KnownMetricSlots {
   node: number;
   kubelet: { own: number; probes: number };
@@ -46,9 +49,9 @@ export interface NodeMetricsReport {
   /** The metrics of the API server, the scheduler, the controllers and all other components. */
   node: MetricSampleSnapshot;
   kubelet: ReportedFigures;
-  /** Pages of metrics as text, by job. */
+  /** The metrics pages in Prometheus' text format, keyed by job. */
   pages: Record<string, string>;
-  /** The node's role. If absent, the node is a server and has all jobs. */
+  /** The node's role. If absent, the node is a server and reports metrics for all Prometheus jobs. */
   role?: 'agent';
   hostIp: string;
   apiAddress: string;
@@ -63,7 +66,7 @@ const JOBS: readonly (readonly [RegExp, string])[] = [
   [/^kontiki_/, 'kontiki'],
 ];
 const API_JOB = 'apiserver';
-/** The jobs that an agent has in addition to its kubelet's. */
+/** The Prometheus jobs that an agent reports in addition to the kubelet's job. */
 const AGENT_JOBS: readonly string[] = ['kube-proxy', 'kube-dns'];
 /** The metrics that are not stored, because no dashboard reads them and they would have many series. */
 const LEFT_OUT = /^(container_(last_seen|spec_.*)|apiserver_flowcontrol_(request_wait|work_estimated).*)$/;
@@ -82,7 +85,7 @@ export function collectBuiltinMetrics(options: {
   store: Pick<SeriesStore, 'append'>;
   ask: (known: KnownMetricSlots, how: { timeoutMs: number }) => Promise<unknown>;
   metadata: (name: string, change: Partial<MetricMetadata>) => void;
-  /** Called after each round, for other series that are stored in the same interval. */
+  /** Called after each metrics collection, to store other series at the same interval. */
   after: (atMs: number) => void;
 }): BuiltinMetricsCollector {
   const { nodeName, clock, log, store } = options;
@@ -107,8 +110,8 @@ export function collectBuiltinMetrics(options: {
     emit('node_exporter_build_info', { version: options.version }, 1);
     emit('node_time_seconds', {}, atMs / 1000);
     emit('up', {}, 1);
-    // Rules find the node of these series through the node-exporter Pod, which does not exist here, so the series that
-    // they join on is emitted directly.
+    // Prometheus rules map host series to their node through the node-exporter Pod. Kontiki has no such Pod, so it
+    // directly emits the series that the rules join on.
     emit('node_namespace_pod:kube_pod_info:', { node: nodeName }, 1);
     store.append(atMs, machine.take());
     try {
@@ -166,7 +169,7 @@ class OwnSeries {
   readonly #reports: SeriesSet;
   readonly #pages = new Map<string, ScrapedSeriesCache>();
   readonly #jobs: Record<string, SeriesLabels>;
-  /** The jobs that this node has. */
+  /** The Prometheus jobs that this node reports metrics for. */
   readonly #reported: readonly string[];
 
   constructor(nodeName: string, { role, hostIp, apiAddress }: NodeMetricsReport, metadata: SetMetadata) {
@@ -285,7 +288,8 @@ class Placed {
   }
 
   take({ first, names, values }: MetricSampleSnapshot): MetricSample[] {
-    // After a removal, all names are sent again. A name that is not among them belongs to a series that has ended.
+    // After a metric is removed, the node sends all names again. A name that is then missing belongs to a series that
+    // has ended.
     const before = new Map(first === this.#first ? [] : this.#names.map((name, at) => [name, this.#samples[at]]));
     if (first !== this.#first) {
       this.#first = first;

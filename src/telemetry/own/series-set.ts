@@ -8,7 +8,7 @@ interface Known {
 
 const SEPARATOR = '\u0000';
 
-/** A set of series. A series that gets no new value in a round is marked stale. */
+/** A set of series. A series that gets no new value in a collection cycle is marked stale. */
 export class SeriesSet {
   readonly common: SeriesLabels;
   readonly #begun: (name: string) => void;

@@ -3,7 +3,10 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { MetricMetadata } from '../scrape/exposition.ts';
 
-/** The cache always keeps the most recent entries that fit into half of each limit. */
+/**
+ * The maximum number of metadata entries from targets and senders. The cache always keeps the most recent entries that
+ * fit into half of each of its limits.
+ */
 const REPORTED_MAX = 20_000;
 const REPORTED_BYTES_MAX = 16 * MIB;
 const UNKNOWN: MetricMetadata = { type: 'unknown', help: '', unit: '' };
@@ -11,7 +14,10 @@ const UNKNOWN: MetricMetadata = { type: 'unknown', help: '', unit: '' };
 export class MetadataTable {
   /** Kontiki's own metrics are a fixed set, and are described only once. */
   readonly #own = new Map<string, MetricMetadata>();
-  /** Targets and senders repeat their metadata, so that of metrics which have gone makes room for new ones. */
+  /**
+   * The metadata reported by scrape targets and senders. They repeat it regularly, so entries of metrics that no longer
+   * exist can be evicted for new ones.
+   */
   readonly #reported: BoundedCache<string, [name: string, MetricMetadata]>;
 
   /** An entry that was not repeated for `idleMs` may be dropped. */
@@ -28,7 +34,7 @@ export class MetadataTable {
     const known = this.#reported.get(name)?.[1];
     const { type, help, unit } = { ...(known ?? UNKNOWN), ...change };
     if (type === known?.type && help === known.help && unit === known.unit) return;
-    // The texts are slices of a scraped page, and would keep all of it alive.
+    // The strings are cloned because they are slices of a scraped page and would keep the entire page in memory.
     this.#reported.set(name, structuredClone([name, { type, help, unit }]));
   };
 

@@ -197,7 +197,8 @@ export const BUILTIN_METRIC_RULES: RuleGroupSpec[] = [
         help: 'No Pods are placed there, and those that are there are replaced elsewhere. kontiki why node {{ $labels.node }} has details.',
       }),
       alert('NodeHasProblem', 'warning', {
-        // This does not use kontiki_problem, because the problem may be that the node's own metrics are not stored.
+        // This rule does not use kontiki_problem, because the problem may be that the node's own metrics are not
+        // stored.
         expr: 'kube_node_status_condition{condition="KontikiProblem",status="true"} == 1',
         for: '2m',
         summary: 'A part of node {{ $labels.node }} keeps failing',
@@ -303,7 +304,7 @@ export const BUILTIN_METRIC_RULES: RuleGroupSpec[] = [
         help: 'It fills as fast as in the last three hours. Its claim can ask for more where the StorageClass allows it.',
       }),
       alert('VolumeLacksCopy', 'warning', {
-        // This is longer than a node needs to restart and to resync the data that it missed.
+        // The alert's delay is longer than a node needs to restart and to resync the volume data that it missed.
         expr: 'max by (volume, namespace, persistentvolumeclaim) (kontiki_volume_copies_missing) > 0',
         for: '15m',
         summary:

@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 
 const FILE = 'pid';
 const LOOK_MS = 100;
-/** The time that the old process gets to write its data. After that it is killed. */
+/** The time that the previous telemetry process gets to write its data before it is killed. */
 const WAIT_MS_MAX = 15_000;
 
 /** Resolves when this process has exclusive use of the directory. */

@@ -39,7 +39,7 @@ export function createSampleReceiver(options: {
   append: SeriesStore['appendSent'];
   metadata: (name: string, change: Partial<MetricMetadata>) => void;
   nowMs: () => number;
-  /** The age up to which samples are kept. */
+  /** The maximum age of the samples that are kept. */
   ageMsMax: number;
 }): Receiver {
   const { append, metadata, nowMs, ageMsMax } = options;

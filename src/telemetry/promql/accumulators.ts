@@ -5,7 +5,7 @@ import { StepTotals } from './totals.ts';
 export interface AggregationAccumulator {
   /** Adds a series, with one value per step. The caller may reuse the array afterwards. */
   add(values: Float64Array): void;
-  /** The result so far. */
+  /** Returns the aggregate of the series added so far, with one value per step. */
   row(): Float64Array;
 }
 

@@ -33,7 +33,7 @@ export function warnIfInvalidQuantile(values: Float64Array, context: PromqlConte
     context.warnings.add(`PromQL warning: quantile value should be between 0 and 1, got ${wrong}`);
 }
 
-/** The number of cells that are computed between two clock checks. */
+/** The number of cells (values of one series at one step) that are computed between two clock checks. */
 const CELLS_A_SLICE = 200_000;
 
 /**

@@ -35,7 +35,10 @@ export function createPromqlContext(shared: SharedQueryState): PromqlContext {
   return partsOf(shared).context;
 }
 
-/** Creates the context for evaluating the children of one node. `done` releases the budget that their results hold. */
+/**
+ * Creates the context for evaluating the children of one syntax tree node. `done` releases the query budget that their
+ * results hold.
+ */
 function partsOf(shared: SharedQueryState): { context: PromqlContext; done: () => void } {
   let cells = 0;
   const context: PromqlContext = {

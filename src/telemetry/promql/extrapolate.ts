@@ -12,7 +12,10 @@ import type { SelectorWindows, WindowIndexRanges } from './windows.ts';
  * timestamps share one instance.
  */
 export class ExtrapolationFactors {
-  /** The factor for each window when both gaps are extrapolated. For a rate, it is divided by the window length. */
+  /**
+   * The extrapolation factor for each window when the gaps to both of its boundaries are extrapolated. For a rate, it
+   * is divided by the window length.
+   */
   readonly whole: Float64Array;
   /** The largest number of samples in a window. */
   longest = 0;
@@ -65,7 +68,7 @@ export class ExtrapolationFactors {
   factor(step: number, first: number, increase: number): number {
     const covered = this.#covered[step] ?? 0;
     const toStart = this.#toStart[step] ?? 0;
-    // Divisions are slow, and few windows are near enough to zero to need them.
+    // Division is slow, so it is done only for the few windows in which the counter is close to zero.
     if (increase > 0 && first >= 0 && first * covered <= increase * toStart * 1.001) {
       const toZero = covered * (first / increase);
       if (toZero < toStart) return (covered + toZero + (this.#toEnd[step] ?? 0)) / covered / this.#seconds;

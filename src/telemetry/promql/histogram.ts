@@ -17,7 +17,10 @@ interface Buckets {
 }
 
 const NOT_OF_HISTOGRAM: ReadonlySet<string> = new Set([METRIC_NAME_LABEL, 'le']);
-/** Counts that differ by less than this, relative to their sum, differ by rounding only. */
+/**
+ * Two bucket counts whose difference, relative to their sum, is below this value are treated as equal apart from
+ * rounding.
+ */
 const ROUNDING = 1e-12;
 
 /**

@@ -83,7 +83,7 @@ function refuseName(name: string, which: string, call: string): void {
   if (name === '') throw new QueryProblem('execution', `invalid ${which} label name in ${call}(): ${name}`);
 }
 
-/** Sorts rows by labels. Numbers inside of labels count as numbers: n2 comes before n10. */
+/** Sorts rows by labels in natural order, so that n2 comes before n10. */
 export function sortByLabels(rows: readonly PromqlRow[], names: readonly string[], sign: 1 | -1): PromqlRow[] {
   return rows.toSorted((a, b) => {
     for (const name of names) {

@@ -86,7 +86,7 @@ export function combineVectors(
   if (left.length === 0 || right.length === 0) return [];
   const swapped = matching.many === 'right';
   const [many, one] = swapped ? [right, left] : [left, right];
-  // Where one vector is empty at a step, the result is empty, too, and duplicates in the other vector are no error.
+  // If one vector is empty at a step, the result is empty too, and duplicates in the other vector are not an error.
   const inMany = presence(many, steps);
   const inOne = presence(one, steps);
   const both = inMany.map((present, step) => present & (inOne[step] ?? 0));
@@ -130,7 +130,10 @@ class Results {
   readonly #matching: VectorMatching;
   readonly #compute: (left: number, right: number) => number;
   readonly #byKey = new Map<string, PromqlRow & { signatures: string[] }>();
-  /** For one-to-one matching, the steps at which a left element has already been matched, keyed by signature. */
+  /**
+   * For one-to-one matching, the steps at which a left element has already been matched, keyed by the element's
+   * matching key.
+   */
   readonly #met = new Map<string, Uint8Array>();
 
   constructor(operation: VectorOperation, matching: VectorMatching) {

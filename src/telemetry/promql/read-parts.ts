@@ -3,7 +3,7 @@ import type { SyntaxNode } from '@lezer/common';
 import { parsePromqlNumber } from './literals.ts';
 import { ExpressionProblem } from './problems.ts';
 
-/** The children of a node without comments. */
+/** Returns the children of a syntax node, skipping comments. */
 export function syntaxChildren(node: SyntaxNode): SyntaxNode[] {
   const found: SyntaxNode[] = [];
   for (let child = node.firstChild; child !== null; child = child.nextSibling)

@@ -1,4 +1,4 @@
-/** Reads selectors and subqueries: finds the samples that each step sees. */
+/** Reads the data of selectors and subqueries, finding the samples for each query step. */
 import { counterResetLosses } from '../series/losses.ts';
 import { ScratchBuffer, type SeriesLabels, STALE_MARKER, type TimeSeries } from '../series/series.ts';
 import type { PromqlContext, QueryBounds } from './context.ts';
@@ -44,7 +44,7 @@ function readingOf(
   };
 }
 
-/** Selects the series of a selector over the time range that all steps together read. */
+/** Selects the series that match a selector, over the combined time range of all query steps. */
 export async function selectPromqlSeries(
   selector: PromqlSelector,
   reading: SelectorWindows,
@@ -181,7 +181,10 @@ function* samplesOf(all: readonly TimeSeries[], needs: 'all' | 'edges'): Generat
   for (const series of all) yield decodeSeriesSamples(series, needs, rooms);
 }
 
-/** Reads one series. The two buffers hold its values and losses until they are reused. */
+/**
+ * Decodes the samples of one series. The two buffers hold its values and its counter-reset losses until they are
+ * reused.
+ */
 export function decodeSeriesSamples(
   series: TimeSeries,
   needs: 'all' | 'edges',

@@ -95,7 +95,7 @@ export async function aggregateSummedCounters(
   })).filter(({ values }) => !isAllAbsent(values));
 }
 
-/** Series with the same timestamps, and the aggregation group of each. */
+/** A set of series that share the same timestamps, with the aggregation group of each series. */
 interface Alike {
   readonly series: TimeSeries[];
   readonly groups: Group[];
@@ -172,7 +172,7 @@ function addMembers(
   });
 }
 
-/** The sum of some counters with the same times. */
+/** The sum of several counters that share the same timestamps. */
 class Sums {
   /** For each sample, the summed increase since the previous sample. */
   readonly increases: Float64Array;
@@ -188,7 +188,10 @@ class Sums {
     this.#windows = windows;
   }
 
-  /** Call it after the increases of a series were added; its windows that begin before `low` may be near zero. */
+  /**
+   * Call it after adding the increases of a series. In windows that begin before `low`, the counter may be near zero
+   * and need a correction.
+   */
   added(series: TimeSeries, low: number, room: ScratchBuffer): void {
     this.members++;
     if (low === 0) return;

@@ -3,14 +3,14 @@
  * summation, Neumaier's variant).
  */
 
-/** Adds without losing the low bits of long sums. */
+/** A sum that compensates for rounding errors (Kahan summation). */
 export class KahanSum {
   #sum = 0;
   #lost = 0;
 
   add(value: number): void {
     const next = this.#sum + value;
-    // Infinite sums have no low bits; the difference would be NaN.
+    // An infinite sum has no rounding error to carry, and computing one would give NaN.
     if (!Number.isFinite(next)) this.#lost = 0;
     else if (Math.abs(this.#sum) >= Math.abs(value)) this.#lost += this.#sum - next + value;
     else this.#lost += value - next + this.#sum;
@@ -28,7 +28,7 @@ export function meanOf(values: Float64Array, from: number, to: number): number {
   const count = to - from;
   const total = sum.total;
   if (Number.isFinite(total) || Number.isNaN(total)) return total / count;
-  // The sum of large numbers overflows where their mean does not.
+  // The mean is computed incrementally, because the sum of large numbers can overflow even if their mean does not.
   let mean = 0;
   for (let at = from; at < to; at++) mean += (values[at] ?? 0) / count;
   return mean;

@@ -35,7 +35,7 @@ export class StepTotals {
   sum(): Float64Array {
     return this.#totals.map((total, step) => {
       if (this.counts[step] === 0) return ABSENT_VALUE;
-      // An infinite sum has lost no low bits.
+      // An infinite sum needs no rounding correction.
       const lost = this.#lost[step] ?? 0;
       return lost === 0 || !Number.isFinite(total) ? total : total + lost;
     });

@@ -35,7 +35,7 @@ export interface StringLiteral extends Placed {
 
 export interface PromqlSelector extends Placed {
   readonly type: 'selector';
-  /** The name before the braces; its matcher is among `matchers` as well. */
+  /** The metric name before the braces. `matchers` also contains a matcher for it. */
   readonly metric: string | undefined;
   readonly matchers: readonly SeriesLabelMatcher[];
   readonly shift: TimeShiftModifiers;

@@ -25,7 +25,7 @@ export function openRemoteWriteQueue(directory: string, { bytesMax }: { bytesMax
   mkdirSync(directory, { recursive: true });
   const files = new Map<string, number>();
   for (const name of readdirSync(directory).toSorted()) {
-    // Any other file was still being written when the process died.
+    // A file with any other name is incomplete: it was still being written when the process died.
     if (FILE.test(name)) files.set(name, statSync(join(directory, name)).size);
     else rmSync(join(directory, name), { recursive: true, force: true });
   }

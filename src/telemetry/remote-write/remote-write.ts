@@ -59,7 +59,8 @@ export function createRemoteWriter(options: { directory: string; clock: Clock; l
   return {
     use(stores, externalLabels) {
       const wanted = new Map(stores.map((store) => [JSON.stringify([store, externalLabels]), store]));
-      // Old sinks are stopped first, because they write their last samples into the queue that their replacement opens.
+      // Old senders (sinks) are stopped first, because they write their last samples into the queue that their
+      // replacement opens.
       for (const [key, sink] of sinks) if (!wanted.has(key)) sink.stop();
       const next = new Map<string, Sink>();
       for (const [key, store] of wanted) next.set(key, sinks.get(key) ?? new Sink(options, store, externalLabels));

@@ -27,7 +27,7 @@ export interface Alert {
   sourceUrl?: string;
 }
 
-/** The state of an alert under a previous evaluator. */
+/** The state that an alert had on another node, or before this process restarted. */
 export interface PreviousAlertState {
   activeAtMs: number;
   wasFiring: boolean;
@@ -65,7 +65,7 @@ export function nextAlerts<E>(
     found: readonly RuleResultElement[];
     nowMs: number;
     earlier?: (labels: SeriesLabels) => PreviousAlertState | undefined;
-    /** The data that templates may use in addition to the element. */
+    /** The data that alert templates may use in addition to the labels and value of the query result. */
     texts?: Omit<AlertTemplateData, 'labels' | 'value' | 'nowMs'>;
   },
 ): Map<string, Alert> {

@@ -31,7 +31,7 @@ import { type RuleHealth, ruleView } from './rule-view.ts';
 import { createTemplateQueries, toRuleResultElements } from './text-queries.ts';
 
 const SAMPLES_MAX = 8_000_000;
-/** An alert keeps its state if another node recorded it within this time. */
+/** The maximum age of an alert state recorded by another node that is still restored. */
 const KNOWN_MS_MAX = 10 * 60_000;
 /** How long an alert keeps firing while nodes are unresponsive, because its series may be on those nodes. */
 const UNSURE_MS_MAX = 10 * 60_000;
@@ -39,7 +39,7 @@ const UNSURE_MS_MAX = 10 * 60_000;
 interface RuleState extends RuleHealth {
   rule: PrometheusRule<Expression>;
   alerts: Map<string, Alert>;
-  /** The samples that were stored last, by labels. */
+  /** The samples that the rule stored in its last evaluation, keyed by labels. */
   stored: Map<string, MetricSample>;
 }
 
@@ -57,7 +57,7 @@ interface EvaluatorOptions {
   store: Pick<SeriesStore, 'append'>;
   /** Returns the external labels and URL that alert templates may use. */
   texts?: () => Pick<AlertTemplateData, 'externalLabels' | 'externalUrl'>;
-  /** Called after each round of a group with alerts. */
+  /** Called after each evaluation of a group that has alerting rules. */
   changed: () => void;
 }
 
@@ -69,7 +69,7 @@ export function createRuleEvaluator(options: EvaluatorOptions): RuleEvaluator {
       for (const group of given) {
         const key = JSON.stringify([group.file, group.name]);
         const known = groups.get(key);
-        // Rules that stay keep their state, even when their group has changed.
+        // An unchanged rule keeps its state, even if its group has changed.
         next.set(key, known?.isLike(group) === true ? known : new GroupLoop(options, group, known));
       }
       for (const [key, loop] of groups) if (next.get(key) !== loop) loop.stop(next.has(key));
@@ -146,11 +146,11 @@ class GroupLoop {
     return this.#rules.flatMap(({ alerts }) => [...alerts.values()]);
   }
 
-  /** The time until the next round. */
+  /** Returns the time until the group's next evaluation. */
   #waitMs(): number {
     const { clock } = this.#options;
     const { intervalMs, name } = this.#group;
-    // Groups begin at different moments, so that the work is spread.
+    // Each rule group has its own offset within the interval, so that the evaluations are spread out.
     const phase = (name.length * 7919) % intervalMs;
     return intervalMs - ((clock.wallMs() - phase + intervalMs) % intervalMs);
   }

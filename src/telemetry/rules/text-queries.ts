@@ -22,7 +22,7 @@ const QUERIES_MAX = 200;
 interface TextQueries {
   /** Returns the cached result of a query. @throws TemplateProblem if the query is invalid or has not run yet. */
   query: (text: string) => readonly TemplateQuerySample[];
-  /** Runs the recorded queries. Returns false if there were none. */
+  /** Runs the queries that templates requested during rendering. Returns false if there were none. */
   answer: () => Promise<boolean>;
 }
 

@@ -14,8 +14,8 @@ export interface MetricMetadata {
 
 export interface ExpositionVisitor {
   /**
-   * Called for each sample. `series` is the text before the value; `timeMs` is the sample's own time, if it has one; `type` is that of the last
-   * line `# TYPE`.
+   * Called for each sample. `series` is the text before the value, `timeMs` is the sample's own timestamp if it has
+   * one, and `type` comes from the last `# TYPE` line.
    */
   sample: (series: string, value: number, timeMs: number | undefined, type: string) => void;
   metadata?: (name: string, change: Partial<MetricMetadata>) => void;

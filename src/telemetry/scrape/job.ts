@@ -10,7 +10,7 @@ type Labels = Record<string, string>;
 
 /** The settings that all targets of one job share. */
 export interface ScrapeJob extends Omit<ScrapeTarget, 'url' | 'labels' | 'outside'> {
-  /** The labels of each target, unless it has its own of that name. */
+  /** The default labels of all targets. A target's own label of the same name takes precedence. */
   common: Readonly<Labels>;
   targetRelabelings: readonly Relabeling[];
   /** The parameters of each URL. Relabelings see and change the first value of each, as `__param_NAME`. */
@@ -79,7 +79,7 @@ function checkAddress(address: string): void {
     );
 }
 
-/** Whether an address is that of a Pod, at any port. */
+/** Whether an address has the Pod's IP address as its host, with any port. */
 function isOf(podIp: string | undefined, address: string): boolean {
   if (podIp === undefined || podIp === '') return false;
   const host = podIp.includes(':') ? `[${podIp}]` : podIp;

@@ -22,8 +22,8 @@ export interface ScrapeRequest {
   serverName?: string | undefined;
   proxy?: ScrapeProxy | undefined;
   /**
-   * Where the address came from: the cluster chose it for a Pod, whereas for another server it was chosen by a user who
-   * may only be allowed to create monitors.
+   * The kind of server. The cluster assigns a Pod's address, but any other address comes from a user who may have no
+   * more permission than to create monitors.
    */
   server: 'pod' | { address?: string | undefined };
   timeoutMs: number;

@@ -22,7 +22,7 @@ export interface ScrapeTargetState {
 }
 
 export interface Scraper {
-  /** Scrapes these targets from now on. Targets that stay keep their series. */
+  /** Replaces the set of scraped targets. Targets that remain in the set keep their series. */
   use(targets: readonly ScrapeTarget[]): void;
   states(): ScrapeTargetState[];
   stop(): void;
@@ -51,7 +51,8 @@ export function createScraper(options: {
   const followed = new Map<string, Followed>();
   return {
     use(targets) {
-      // New credentials are used by the next scrape, and are no reason to end the series.
+      // Credentials are not part of a target's key: the next scrape uses the new ones, and the target's series
+      // continue.
       const wanted = new Map(targets.map((target) => [JSON.stringify({ ...target, access: undefined }), target]));
       for (const [key, one] of followed) {
         if (wanted.has(key)) continue;

@@ -37,7 +37,8 @@ export function createOAuth2TokenCache(options: {
   const known = new BoundedCache<string, Promise<Token>>({ bytesMax: 16 * MIB });
 
   async function requestToken(access: OAuth2Access, timeoutMs: number): Promise<Token> {
-    // Most servers read the client from the header; some only from the body.
+    // The client credentials are sent in the header first, which most servers accept. Some servers read them only from
+    // the body.
     const first = await answerOf(access, 'header', timeoutMs);
     const { status, fields } = first.status < 400 ? first : await answerOf(access, 'body', timeoutMs);
     const { access_token: token, token_type: type = 'Bearer', expires_in: seconds, error } = fields;

@@ -60,8 +60,8 @@ class Addition {
   }
 
   /**
-   * Whether the counter has no reset within a block or in memory, and only integer or decimal values. This is recorded
-   * for whole blocks, which makes no difference to a query's result.
+   * Whether a counter has only integer or decimal values, and no reset within a block or in memory. These properties
+   * are recorded per block rather than per time range, which does not affect a query's result.
    */
   #countsUp(place: number): boolean {
     const { series, blocks } = this.#batch;
@@ -157,7 +157,10 @@ class Addition {
     return until;
   }
 
-  /** Returns the sample index before which a window may start so low that zero is within `ratio` times its increase. */
+  /**
+   * Returns the sample index before which the counter may be near zero at the start of a query window, meaning at most
+   * `ratio` times its increase in that window.
+   */
   #nearZeroUntil(member: number): number {
     const { ratio, longest, members } = this.#asked;
     const firsts = this.#firsts;
@@ -168,7 +171,7 @@ class Addition {
     let beyond = starts.length;
     for (let block = starts.length - 1; block >= 0; block--) {
       const end = starts[block + 1] ?? this.#at;
-      // Find the first block that lies beyond the reach of any window starting in this block.
+      // Find the first block that no query window starting in this block can reach.
       while (beyond > block + 1 && (starts[beyond - 1] ?? 0) >= end + longest) beyond--;
       const first = firsts[block * members.length + member] ?? 0;
       const highest = beyond < starts.length ? (firsts[beyond * members.length + member] ?? 0) : last;

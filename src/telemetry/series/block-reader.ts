@@ -1,6 +1,6 @@
 /**
- * Reads the blocks of a selection. If a block's outline has all samples at the edges of the query's windows, only the
- * outline is read.
+ * Reads the blocks that hold the selected series. If a block's outline (its summary, see outline.ts) has all samples at
+ * the edges of the query's windows, only the outline is read.
  */
 import { ColumnPool, findInBlock, type BlockTimeColumn, type SeriesOffsets } from './block.ts';
 import type { BlockRow, OutlineRow, SeriesDatabase } from './database.ts';
@@ -24,8 +24,8 @@ export class SeriesBlockReader {
   readonly #fitting = new Map<OutlineColumn, boolean>();
 
   constructor(edges: QueryWindowEdges | undefined) {
-    // Outlines do not help if the step is not a multiple of a slot, or for a single short window, because then every
-    // block has window edges.
+    // Block outlines do not help if the query step is not a multiple of their 5-minute slots, or for a single short
+    // window, because window edges then fall inside every block.
     const isWorth =
       edges !== undefined &&
       (edges.steps === 1 ? edges.rangeMs > WINDOWS_PER_SPAN * BLOCK_WINDOW_MS : edges.stepMs % OUTLINE_SLOT_MS === 0);
@@ -34,7 +34,8 @@ export class SeriesBlockReader {
 
   /** Finds the series of one metric, oldest block first. @throws DamagedBlock */
   read(database: SeriesDatabase, { metric, ids, first, last }: Asked): SeriesOffsets[] {
-    // A downsampled block covers a whole span. Other blocks before the first window are too old.
+    // A downsampled block covers a span of several storage windows. Any other block that starts before the first
+    // requested window is too old.
     const isWanted = ({ level, window }: { level: number; window: number }): boolean => level > 0 || window >= first;
     const whole = (from: number, to: number): SeriesOffsets[] =>
       database

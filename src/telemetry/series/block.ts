@@ -54,7 +54,7 @@ export function encodeSeriesBlock(parts: readonly SeriesSampleRange[]): Uint8Arr
   return block.take();
 }
 
-/** Whether no value is below the one before it and none is a stale marker. */
+/** Whether the values never decrease and contain no staleness marker. */
 export function onlyRises(values: Float64Array, from: number, to: number): boolean {
   let before = -Infinity;
   for (let at = from; at < to; at++) {
@@ -108,8 +108,8 @@ export interface EncodedSeries {
 }
 
 /**
- * A cache of decoded time columns. The blocks of all metrics from one scrape have equal columns, which become one
- * object, so anything computed from it serves all their series.
+ * A cache of decoded time columns. The blocks of all metrics from one scrape have equal time columns. These are decoded
+ * into one shared object, so that results computed from it can be reused for all their series.
  */
 export class ColumnPool<Column> {
   /** The columns with their encoded bytes, keyed by first timestamp and length. */
@@ -141,7 +141,10 @@ export class ColumnPool<Column> {
 /** The times that some series of a block share. */
 export interface BlockTimeColumn {
   readonly times: Float64Array;
-  /** Only in an outline: for each entry, the number of samples since the previous entry, including this one. */
+  /**
+   * Present only in a block outline (outline.ts). For each entry, the number of samples since the previous entry,
+   * including the entry itself.
+   */
   readonly counts?: Float64Array;
 }
 
@@ -153,7 +156,7 @@ export interface SeriesOffsets<C extends BlockTimeColumn = BlockTimeColumn> {
   readonly entries: Int32Array;
   /** The column shared by all series, if every series is in the block and uses the same one. */
   readonly only: C | undefined;
-  /** True if the data is an outline, which also stores counter losses. */
+  /** True if the data is a block outline, which also stores the amounts that counters lost to resets. */
   readonly hasLosses: boolean;
 }
 

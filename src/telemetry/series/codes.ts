@@ -134,8 +134,8 @@ export function readFixedWidthColumn(
       integer += code === 0xffffff ? nextDifference(data) : (code >>> 1) ^ -(code & 1);
       target[next] = integer;
     }
-  // Division gives the nearest double to the fraction, which is the value that was written. Multiplying by the inverse
-  // might not.
+  // Dividing by the scale restores exactly the value that was written. Multiplying by the inverse of the scale might
+  // not.
   if (scale !== 1) for (let next = to; next < end; next++) target[next] = (target[next] ?? 0) / scale;
 }
 

@@ -49,7 +49,9 @@ export interface BlockRow {
   data: Uint8Array;
 }
 
-/** A block without its samples; `data` is its outline, which blocks of earlier releases lack. */
+/**
+ * A block's row without its samples. `data` is the block's outline (outline.ts), which blocks of earlier releases lack.
+ */
 export interface OutlineRow {
   window: number;
   data: Uint8Array | null;

@@ -1,4 +1,4 @@
-/** Downsamples old data by choosing the few samples that are kept. */
+/** Chooses which samples are kept when old data is downsampled. */
 import { STALE_MARKER } from './series.ts';
 
 /** Matches the name suffixes of counters. Series with other names are classified by their values. */

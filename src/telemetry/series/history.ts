@@ -43,9 +43,12 @@ const DAMAGED: ExpiringProblemKind = {
 
 /** The interval at which new samples are written to the journal. A crash loses the samples since the last write. */
 const JOURNAL_MS = 60_000;
-/** The delay between the end of a window and its closing, so that samples of slow scrapes still get into it. */
+/**
+ * The delay between the end of a storage window and the writing of its block, so that samples of slow scrapes are still
+ * included.
+ */
 const LATE_MS = 60_000;
-/** The number of windows that stay in memory while nothing can be written. */
+/** The maximum number of storage windows whose samples stay in memory while nothing can be written to disk. */
 const OPEN_WINDOWS_MAX = 4;
 /**
  * Samples that are further ahead of the clock than this were taken before the clock was set back. Such samples are
@@ -79,7 +82,7 @@ export class SampleHistory {
   #checkedMs = Infinity;
   /** The last time seen before the clock jumped forward. It is set while the clock may still jump back. */
   #jumpedFromMs: number | undefined;
-  /** The first window that is not closed. */
+  /** The first storage window that is still open for new samples. */
   #openWindow = -Infinity;
 
   constructor(options: SampleHistoryOptions, catalog: SeriesCatalog) {
@@ -100,7 +103,7 @@ export class SampleHistory {
     if (timeMs > this.#newestMs) this.#newestMs = timeMs;
   }
 
-  /** Opens the file. Samples in memory are kept, whatever the file holds. */
+  /** Opens the series database file. The samples in memory are kept regardless of the file's content. */
   #open(): void {
     const held = [...this.#catalog.all()].filter(({ open }) => open !== undefined && open.count > 0);
     this.#catalog.clear();
@@ -253,8 +256,9 @@ export class SampleHistory {
     this.#checkClock(nowMs);
     // A journal time in the future means that the clock was set back.
     if (nowMs - this.#journalMs >= JOURNAL_MS || nowMs < this.#journalMs) this.#writeJournal(nowMs);
-    // A closed window accepts no more samples, so after a forward jump, closing waits for one window length. If the
-    // clock jumps back later than that, it is already past the window that it left.
+    // A closed storage window accepts no more samples, so after the clock jumps forward, closing is delayed by one
+    // window length. If the clock jumps back after that delay, the window that was open before the jump has ended
+    // anyway.
     if (this.#jumpedFromMs === undefined || steadyMs >= BLOCK_WINDOW_MS) this.#closeWindows(nowMs);
     if (this.#problem === undefined && this.#database !== undefined)
       try {
@@ -328,7 +332,8 @@ export class SampleHistory {
       return;
     }
     this.#behindSinceMs ??= nowMs;
-    // Alerts see no samples during this wait, so it is skipped if the clock has merely returned from a forward jump.
+    // Alerts see no samples while the store waits for the clock to recover, so the wait is skipped if the clock has
+    // merely returned from a forward jump.
     const hasReturned = nowMs >= (this.#jumpedFromMs ?? Infinity);
     if (!hasReturned && nowMs - this.#behindSinceMs < BEHIND_MS) return;
     this.#options.log.warn(

@@ -43,8 +43,8 @@ export class LateSamples {
   }
 
   /**
-   * Finds the series of the waiting samples, and returns the function that writes them inside a transaction. Series get new ids when a file is
-   * opened again, so the function must not be kept.
+   * Looks up the series of the buffered late samples, and returns a function that writes them inside a transaction. Do
+   * not keep the function, because series get new ids when the database is reopened.
    */
   prepare(catalog: SeriesCatalog): (database: SeriesDatabase) => void {
     const byMetric = new Map<string, Map<number, Late[]>>();
@@ -88,7 +88,7 @@ function putLate(
 ): void {
   const span = firstWindowOfSpan(window);
   const rows = database.rows<BlockRow>('blocks', metric, span, span + WINDOWS_PER_SPAN - 1);
-  // A downsampled span has a single block, which must remain its only one.
+  // A downsampled time span is stored as exactly one block, so late samples must be merged into that block.
   const whole = rows.find(({ level }) => level > 0);
   const before = whole ?? rows.find((row) => row.window === window);
   const parts = merged(before === undefined ? [] : readSeriesBlock(before.data), late);

@@ -26,7 +26,10 @@ const FORM_XOR = 15;
 const FORM_WHOLE = 26;
 /** The shortest run of equal values for which calling `fill` pays off. */
 const FILLED_MIN = 32;
-/** Up to this many numbers, as in a journal column, finding the best encoding costs more than it saves. */
+/**
+ * The column length up to which choosing the best encoding costs more than it saves. Journal columns are typically this
+ * short.
+ */
 const BRIEF_MAX = 4;
 /** The largest integer whose differences are still exact after being doubled for the zigzag sign. */
 const INTEGER_MAX = 2 ** 51;
@@ -84,8 +87,8 @@ function decimalsOf(values: Float64Array, from: number, to: number): number | un
   let largest = 0;
   for (let at = from; at < to; at++) {
     const value = values[at] ?? 0;
-    // The quotient of two exact numbers is the nearest double to the decimal fraction, which is the value that was
-    // written.
+    // Dividing the two exact numbers gives the double nearest to the decimal fraction, so an equal result means that
+    // the value can be restored exactly.
     while (Math.round(value * scale) / scale !== value) {
       if (++decimals > DECIMALS_MAX) return undefined;
       scale = 10 ** decimals;
@@ -165,7 +168,7 @@ export function readNumberColumn(data: Uint8Array, at: number, count: number, ta
         position = run.end;
         count = run.value;
       }
-      // The run is capped, so that a damaged count cannot loop forever.
+      // The repeat count is capped, so that a damaged count cannot cause an endless loop.
       const stop = Math.min(end, next + count + 1);
       if (stop - next > FILLED_MIN) target.fill(value, next, stop);
       else for (let at = next; at < stop; at++) target[at] = value;

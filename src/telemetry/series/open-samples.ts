@@ -80,7 +80,7 @@ export class ScrapeAppender {
     this.#timeMs = timeMs;
   }
 
-  /** Begins the open samples of a series that has none. */
+  /** Creates the in-memory sample buffer for a series that has none. */
   begin(): OpenSamples {
     this.#fresh ??= this.#startColumn();
     return new OpenSamples(this.#fresh);

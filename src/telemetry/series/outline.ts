@@ -67,7 +67,7 @@ export function encodeOutline(parts: readonly SeriesSampleRange[]): Uint8Array {
     writeNumberColumn(numbers, lossesOf(part, kept), 0, kept.length);
     directory.varint(numbers.length);
     all.append(numbers);
-    // The next series cannot reuse this selection, because it may not have markers at the same positions.
+    // The next series cannot reuse this choice of samples, because its staleness markers may be at other positions.
     if (markers) last = undefined;
   }
   const outline = new BlockByteWriter();

@@ -1,5 +1,6 @@
 /**
- * Downsamples old blocks and later deletes them, a little at each check, so that other work is not blocked for long.
+ * Downsamples old blocks and later deletes them. Each maintenance pass does only a little, so that other work is not
+ * blocked for long.
  */
 import type { Log } from '#src/base/ports/log.ts';
 import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
@@ -24,15 +25,15 @@ const FULL_MS = 2 * 3_600_000;
  */
 const THINNED_MS = 30_000;
 /**
- * The number of samples per series that one check downsamples, which is more than arrive between two checks. A check
- * always processes at least one metric.
+ * The number of samples per series that one maintenance pass downsamples, which is more than arrive between two passes.
+ * A pass always processes at least one metric.
  */
 const THINNED_A_SERIES = 3;
-/** The number of windows that one check deletes. */
+/** The number of storage windows that one maintenance pass deletes. */
 const DELETED_A_CHECK = 2;
-/** The fraction of all series that one check removes to free capacity. */
+/** The fraction of all series that one maintenance pass removes to free capacity. */
 const FORGOTTEN_SHARE = 0.1;
-/** The number of free pages that one check returns to the file system. */
+/** The number of free pages that one maintenance pass returns to the file system. */
 const PAGES_A_CHECK = 512;
 
 export class SeriesRetention {
@@ -102,7 +103,7 @@ export class SeriesRetention {
     );
   }
 
-  /** Removes the series that ended longest ago if there are too many. With high Pod churn, new series matter more. */
+  /** If there are too many series, removes those that ended longest ago, so that the series of new Pods still fit. */
   #makeRoom(database: SeriesDatabase): void {
     const { seriesMax, log } = this.#limits;
     if (this.#catalog.size < seriesMax) return;

@@ -37,8 +37,8 @@ export interface TimeSeries {
    */
   valuesIn?(room: ScratchBuffer): Float64Array;
   /**
-   * True if it is known that no value is below its predecessor or a stale marker, which saves scanning them. A stored series knows
-   * this once its values were read.
+   * True if the values are known to never decrease and to contain no staleness marker, which saves scanning them. A
+   * stored series sets this once its values have been read.
    */
   readonly rises?: boolean;
   /**
@@ -60,12 +60,15 @@ export interface TimeSeries {
 export interface SummableCounters {
   /** Returns all timestamps of the series at this index, including those outside the requested range. */
   wholeTimes(place: number): { times: Float64Array; counts?: Float64Array | undefined };
-  /** Returns the values for those timestamps. Only the first `count` are decoded, and the rest are arbitrary. */
+  /**
+   * Returns the values for the timestamps of `wholeTimes`. Only the first `count` are decoded, and the rest are
+   * arbitrary.
+   */
   firstValues(place: number, count: number, room: ScratchBuffer): Float64Array;
   /**
-   * Adds the increases between samples to the sums. For each member, returns -1 if it was not added because it has a
-   * reset or non-decimal values. Otherwise returns the sample index before which a window may start so low that zero is
-   * within `ratio` times its increase.
+   * Adds each member series' increases between samples to its sums. Returns one number per member: -1 if it was skipped
+   * because it has a reset or non-decimal values, otherwise the sample index before which the counter may be near zero
+   * at the start of a window (at most `ratio` times its increase).
    */
   addIncreases(asked: CounterSumRequest): Int32Array;
 }
@@ -156,11 +159,14 @@ export const PUSHED_SAMPLE_AHEAD_MS_MAX = 600_000;
 export interface SeriesStoreStats {
   series: number;
   samples: number;
-  /** The size of the file. */
+  /** The size of the series database file in bytes. */
   bytes: number;
   /** The time of the oldest samples, accurate to half an hour. */
   sinceMs: number;
-  /** The samples dropped since the start because they were older than the last one of their series, or than the open window. */
+  /**
+   * The number of samples dropped since startup because they were older than the last sample of their series, or than
+   * the open storage window.
+   */
   outOfOrder: number;
   /** The number of samples rejected since the start because the series limit was reached. */
   refused: number;

@@ -52,7 +52,10 @@ const HOUR_MS = 3_600_000;
 /** The maximum number of late samples, for closed windows, that are buffered until the next check. */
 const LATE_MAX = 50_000;
 export const SERIES_STORE_DEFAULTS = { ageMsMax: 24 * HOUR_MS, bytesMax: 512 << 20, seriesMax: 100_000 };
-/** Extra capacity beyond `seriesMax` for essential series, so that Pod churn cannot blind the alerts. */
+/**
+ * The extra capacity beyond `seriesMax` that is reserved for essential series, so that Pod churn cannot crowd out the
+ * series that alerts need.
+ */
 const RESERVE_SHARE = 0.1;
 /**
  * Matches the essential metrics: the health of targets, hosts, Kontiki, Nodes and workloads, and the reasons why

@@ -100,7 +100,8 @@ export class StoredSeries implements TimeSeries {
       const end = at + (columns[entries[entry + COLUMN] ?? 0]?.times.length ?? 0);
       if (!hasLosses) addLosses(values, losses, { at, end, skipped });
       else {
-        // An outline stores its own losses, except for those before its first sample.
+        // A block outline stores the counter-reset losses within its block, but not a loss just before its first
+        // sample.
         if (entries[entry + RISES] === 0) readNumberColumn(data, entries[entry + LOSSES_AT] ?? 0, end - at, losses, at);
         let first = at;
         while (first < end && values[first - skipped] === STALE_MARKER) first++;

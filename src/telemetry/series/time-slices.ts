@@ -6,7 +6,7 @@ const CLOCK = {
   soon: (fire: () => void) => void setImmediate(fire),
 };
 
-/** Slices in real time. */
+/** Creates a time slicer that uses the real clock. */
 export const realTimeSlices = (lengthMs = TIME_SLICE_MS): TimeSlicer => new TimeSlicer(CLOCK, Infinity, { lengthMs });
 
 /** Runs all steps of an iterator, yielding to the event loop in between. */

@@ -13,7 +13,7 @@ import type { TraceSpan } from './span.ts';
 
 const ERROR = 2;
 
-/** Reads a request in protobuf. @throws Error when the body is no such request. */
+/** Parses an OTLP trace request in protobuf. @throws Error if the body is not a valid request. */
 export function parseOtlpSpansProtobuf(body: Uint8Array): TraceSpan[] {
   return protobufFieldContents(body, 1).flatMap((resourceSpans) => {
     const resource = protobufFieldContents(resourceSpans, 1).flatMap((one) => protobufFieldContents(one, 1));
@@ -58,7 +58,7 @@ interface JsonRequest {
   resourceSpans?: { resource?: { attributes?: OtlpJsonKeyValue[] }; scopeSpans?: { spans?: JsonSpan[] }[] }[];
 }
 
-/** Reads a request in JSON. @throws Error when the text is no such request. */
+/** Parses an OTLP trace request in JSON. @throws Error if the text is not a valid request. */
 export function parseOtlpSpansJson(text: string): TraceSpan[] {
   const { resourceSpans = [] } = JSON.parse(text) as JsonRequest;
   return resourceSpans.flatMap(({ resource, scopeSpans = [] }) => {

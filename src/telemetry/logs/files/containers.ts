@@ -154,7 +154,10 @@ class Reader {
     return taken.hasMore ? 'more' : 'read';
   }
 
-  /** An unterminated line is complete once its container has exited. Docker's lines show that themselves; those of CRI do not. */
+  /**
+   * Returns a container's unterminated last line once the container has exited. Docker's log format shows that such a
+   * line is final, but the CRI format does not.
+   */
   #lastWords({ run, follower, isOver }: FollowedLog): LogReadResult | undefined {
     if (follower?.isWithinLine !== true || isOver === true) return undefined;
     const restarts = this.#pods.get(run.podUid)?.facts.restarts ?? [];
@@ -217,7 +220,7 @@ class Reader {
 
   #failed(followed: FollowedLog, error: unknown): undefined {
     const { run } = followed;
-    // The container was removed between two polls, as every container is in the end.
+    // The container was removed between two polls, which is normal.
     if (isFault(error, 'RUNTIME_NOT_FOUND')) return undefined;
     if (!followed.isAsked && (error as NodeJS.ErrnoException).code === 'EACCES') {
       this.#askEngine(followed);

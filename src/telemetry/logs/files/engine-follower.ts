@@ -19,7 +19,7 @@ interface Position {
 }
 
 export function createEngineLogFollower(options: {
-  /** Requests the lines from the time `since` on, or all lines if `since` is undefined. */
+  /** Requests the container's lines starting at the time `since`, or all lines if `since` is undefined. */
   ask: (since: string | undefined) => Promise<ContainerOutputResponse>;
   known: string | undefined;
   nowMs: () => number;

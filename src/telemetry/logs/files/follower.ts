@@ -15,14 +15,17 @@ import {
 } from './raw-lines.ts';
 
 const CHUNK_BYTES = 256 * 1024;
-/** How many bytes before the position are remembered, to recognize the same file; inodes are reused. */
+/**
+ * The number of bytes before the read position that are saved to recognize the file later, because inode numbers are
+ * reused.
+ */
 const TAIL_BYTES = 64;
 const LINE_FEED = 10;
 
 interface Position {
   inode: number;
   offset: number;
-  /** The bytes before the position, in base64. */
+  /** The last bytes before the read position, in base64. */
   tail: string;
   parts: PartialLogLines;
 }
@@ -92,7 +95,7 @@ export function createFileLogFollower(path: string, known: string | undefined): 
     return true;
   }
 
-  /** Moves to the next file at the end of one, if there is a next one. */
+  /** At the end of a log file, moves to the next rotated file if there is one. */
   function advance(): 'next' | 'waits' | 'gone' {
     if (file === undefined) return 'gone';
     const newest = statSync(path, { throwIfNoEntry: false });

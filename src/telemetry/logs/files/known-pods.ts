@@ -16,7 +16,7 @@ const RESTARTS_MAX = 50;
 interface KnownPod {
   facts: TelemetryPodInfo;
   sieve: LogLineFilter;
-  /** The regular expressions that `sieve` was built from. */
+  /** The regular expressions that the log line filter (`sieve`) was compiled from. */
   patterns: string;
 }
 

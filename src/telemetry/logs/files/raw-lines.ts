@@ -100,7 +100,7 @@ export type PartialLogLines = Partial<Record<LogStreamName, Begun>>;
 export function createLogLineJoiner(parts: PartialLogLines = {}): {
   parts: PartialLogLines;
   take(raw: RawLogLine): ContainerLogLine | undefined;
-  /** Returns the unfinished lines, when no more parts will come. */
+  /** Returns the incomplete lines. Call it when no more parts will arrive. */
   rest(): ContainerLogLine[];
 } {
   function take({ atUs, stream, isPart, text }: RawLogLine): ContainerLogLine | undefined {

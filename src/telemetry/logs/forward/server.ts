@@ -118,7 +118,7 @@ async function* valuesOf(socket: Socket): AsyncGenerator<MsgpackValue> {
     parts.push(part);
     bytes += part.length;
     if (bytes > MESSAGE_BYTES_MAX) throw new Error(`a message has more than ${MESSAGE_BYTES_MAX >> 20} MB`);
-    // All bytes that have arrived already are read together.
+    // Decoding waits until the message can be complete and the socket's buffer has been drained.
     if (bytes < needed || socket.readableLength > 0) continue;
     let rest: Buffer = Buffer.concat(parts);
     let read = decodeMsgpack(rest);

@@ -27,8 +27,8 @@ const WRONG_DESTINATION: ProblemKind = {
 };
 
 /**
- * Matches a Service name such as `loki.monitoring.svc` or `loki.monitoring.svc.cluster.local`. This process uses the
- * host's DNS, which cannot resolve such names.
+ * Matches a Service name such as `loki.monitoring.svc` or `loki.monitoring.svc.cluster.local`. The telemetry process
+ * uses the host's DNS, which cannot resolve such names.
  */
 const SERVICE = /^([^.]+)\.([^.]+)\.svc(\..+)?$/;
 

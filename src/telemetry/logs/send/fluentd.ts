@@ -1,5 +1,6 @@
 /**
- * Sends lines to Fluentd and Fluent Bit by the forward protocol, over TCP or TLS. The receiver confirms each batch when its lines are safe.
+ * Sends log lines to Fluentd and Fluent Bit by the forward protocol, over TCP or TLS. The receiver acknowledges each
+ * batch once it has stored the lines.
  */
 import { randomUUID } from 'node:crypto';
 import type { LookupFunction, Socket } from 'node:net';

@@ -32,7 +32,7 @@ const LINES_MAX = 2000;
 const CHARS_MAX = 1024 * 1024;
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** A row with this value in place of a run id marks the destination as already known. */
+/** The pseudo run id of a row that marks a log destination as not new. */
 const KNOWN = 0;
 
 export interface LogDestinationSender {
@@ -149,7 +149,7 @@ export function createLogDestinationSender(options: LogSenderOptions): LogDestin
     look: work,
     pauseMs: LOOK_MS,
     retryMs: RETRY_MS_MAX,
-    // The history reports by itself when its disk is full or damaged.
+    // The log history itself reports a full disk or a damaged file, so the sender logs the failure only at debug level.
     failed: (error) => log.debug('sending waits', { to: name, why: errorMessageOf(error) }),
     log,
     problem: {

@@ -32,9 +32,12 @@ export function* copyLines(
   }
 }
 
-/** All runs are copied, also those without lines: if the next file gets damaged, reading continues from their positions. */
+/**
+ * Copies the rows of all container runs, even those without lines. If the next file gets damaged, reading resumes from
+ * their saved positions.
+ */
 function copyRuns(from: LogSegment, to: LogSegment): void {
-  // The ids of runs are the same in all files, but each file numbers its Pods itself.
+  // Container runs have the same ids in all history files, but each file assigns its own Pod ids.
   const addPod = to.sql(
     `INSERT INTO pods (uid, namespace, name, labels) VALUES (:uid, :namespace, :name, :labels)
     ON CONFLICT (uid) DO UPDATE SET labels = excluded.labels`,

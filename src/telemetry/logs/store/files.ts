@@ -9,10 +9,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import { type LogSegment, openLogSegment } from './segment.ts';
 import { copyLogSources } from './sources.ts';
 
-/**
- * The usual number of files if lines arrive at a steady rate. A file expires as a whole, which drops one such part of
- * the history.
- */
+/** The usual number of log history files if lines arrive at a steady rate. Lines expire one file at a time. */
 export const LOG_FILE_COUNT = 8;
 
 export interface LogHistoryLimits {
@@ -20,9 +17,13 @@ export interface LogHistoryLimits {
   ageMsMax: number;
 }
 
-/** Creates the next file, with the rows of the runs that continue. Faults: SQLite errors. */
+/**
+ * Creates the next log history file, and copies into it the rows of the container runs that are still active. Faults:
+ * SQLite errors.
+ */
 export function createNextLogSegment(before: LogSegment, directory: string, kept: ReadonlySet<number>): LogSegment {
-  // The file gets its final name only once it has those rows. Without them all logs would be read again.
+  // The file gets its final name only once the rows of the container runs are copied. Without their positions, all logs
+  // would be read again.
   const path = logFilePath(directory, (listLogFiles(directory).at(-1)?.number ?? 0) + 1);
   const begun = `${path}.new`;
   removeLogFile(begun);
@@ -94,7 +95,8 @@ const UNFINISHED = /^lines-\d{6,}\.db\.new$/;
  */
 export function replaceLogFiles(copy: string, file: LogHistoryFile, joined: LogHistoryFile | undefined): void {
   utimesSync(copy, file.atMs / 1000, file.atMs / 1000);
-  // This name commits the change: after a crash `finishLogFileReplacement` does the rest, so no line is lost or doubled.
+  // This rename commits the replacement. After a crash, `finishLogFileReplacement` completes it, so no line is lost or
+  // duplicated.
   renameSync(copy, `${file.path}.replaces-${(joined ?? file).number}`);
   finishLogFileReplacement(dirname(file.path));
 }

@@ -76,7 +76,7 @@ export interface LogHistory {
   tidy(): Promise<void>;
   /** Deletes all completed files to free disk space for other uses. */
   makeRoom(): void;
-  /** Call it when the newest file is damaged: nothing more is written, and the history must be opened again. */
+  /** Stops all writing. Call it when the newest file is damaged, and then open the log history again. */
   abandon(): void;
   current(): LogSegment;
   /** Prevents rotation while a caller reads in slices. Returns the function that releases the hold. */
@@ -153,7 +153,9 @@ class StoredHistory implements LogHistory {
     this.#ids.set(containerRunKey(source), source.id);
   }
 
-  /** Starts the next file with the runs that continue, and completes the previous file. */
+  /**
+   * Starts the next log history file with the container runs that are still active, and completes the previous file.
+   */
   #successorOf(before: LogSegment): LogSegment {
     // The run with the highest id is always kept, because the next id is derived from it and ids must not be reused.
     const last = Math.max(...this.sources.keys());

@@ -10,8 +10,8 @@ import type { TrigramIndexer } from './trigrams.ts';
 /** The time that an expression may take for the lines of one block. */
 const EXPRESSION_MS_MAX = 200;
 /**
- * The maximum number of attempts after a timeout. On a busy machine this process waits for the CPU, and only the time
- * that the expression itself used counts against it.
+ * The maximum number of attempts to run an expression that timed out. On a busy machine the process waits for the CPU,
+ * and that waiting time is not charged to the expression.
  */
 const TRIES_MAX = 20;
 

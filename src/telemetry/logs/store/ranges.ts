@@ -1,4 +1,7 @@
-/** Reads the lines of one run in order, whatever file they are in, for senders and other readers that need every line. */
+/**
+ * Reads the log lines of one container run in order, across all history files, for senders and other readers that need
+ * every line.
+ */
 import type { StoredLogLine } from '../line.ts';
 import { logBlockLines, unpackLogBlock } from './block.ts';
 import type { LogSegment } from './segment.ts';
@@ -15,7 +18,7 @@ export function readRunLines(history: LogHistory, source: Source, from: number, 
   let oldest: StoredLogLine[] = [];
   for (const segment of history.earlier()) {
     const found = linesIn(segment, source.id, from, linesMax);
-    // A run may have written nothing during the whole period of a file.
+    // A container may have written nothing during the period that a history file covers.
     if (found.length === 0) continue;
     oldest = found;
     if (found[0]?.number === from) break;

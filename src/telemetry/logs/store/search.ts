@@ -25,7 +25,7 @@ export interface LogSearchCriteria {
 export interface LogSearchResult {
   /** The lines that match, the oldest first. */
   lines: (StoredLogLine & { run: DescribedContainerRun })[];
-  /** The runs that were searched, whether or not they have matching lines. */
+  /** The container runs that were searched, whether or not they have matching lines. */
   runs: DescribedContainerRun[];
   /** True if there may be more, older matching lines. */
   isCut: boolean;

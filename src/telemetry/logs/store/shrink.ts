@@ -63,7 +63,7 @@ export function* shrinkLogHistory(options: ShrinkOptions): Generator<void> {
       yield;
     }
     const runsIn = ({ path }: { path: string }): RunLogUsage[] => usage.get(path) ?? [];
-    // The budget leaves room for one more file. Otherwise each new line would cost a copy of a file.
+    // The budget reserves space for one more file. Otherwise each new line would force a file to be rewritten.
     const users = findHeavyLogConsumers(
       [...files, current].flatMap(runsIn),
       limits.bytesMax * (1 - 1 / LOG_FILE_COUNT),
@@ -71,7 +71,7 @@ export function* shrinkLogHistory(options: ShrinkOptions): Generator<void> {
     const isLost = (run: RunLogUsage): boolean => users.some((user) => runBelongsToConsumer(run, user));
     const index = files.findIndex((file) => runsIn(file).length === 0 || runsIn(file).some(isLost));
     const file = files[index];
-    // The excess is in the current file, which cannot be rotated while a search is running.
+    // The excess lines are in the current file, which cannot be rotated while a log search is running.
     if (file === undefined) return;
     const loser = users.find((user) => runsIn(file).some((run) => runBelongsToConsumer(run, user)));
     if (loser !== undefined && nowMs - file.atMs < limits.ageMsMax * EARLY_PART)

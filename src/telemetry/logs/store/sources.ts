@@ -1,4 +1,7 @@
-/** The container runs, as the history files list them. Each file starts with a copy of the runs that continue. */
+/**
+ * Stores the list of container runs in the log history files. Each new file starts with a copy of the runs that are
+ * still active.
+ */
 import type { ContainerLogLine, ContainerRun, EpochMicros } from '../line.ts';
 import type { LogSegment } from './segment.ts';
 
@@ -11,7 +14,7 @@ export interface DescribedContainerRun extends ContainerRun {
   note?: string;
 }
 
-/** A run whose lines are numbered in this history. */
+/** A container run whose lines are stored and numbered in the log history. */
 export interface LogSource extends DescribedContainerRun {
   readonly id: number;
   /** The number of the next line. */
@@ -23,7 +26,7 @@ export interface LogSource extends DescribedContainerRun {
   /** True when no more lines are expected. */
   isGone: boolean;
   pending: ContainerLogLine[];
-  /** The number of lines and characters that have no block yet, including the pending ones. */
+  /** The number of lines and characters that are not yet compressed into a block, including unwritten lines. */
   loose: { lines: number; chars: number };
 }
 
@@ -57,7 +60,7 @@ export function readLogSources(segment: LogSegment): LogSource[] {
   }));
 }
 
-/** Adds the row of a new run. Its Pod has a row already. */
+/** Inserts the row of a new container run. The row of its Pod must already exist. */
 export function insertLogSource(segment: LogSegment, { id, container, attempt, begunUs, podUid }: LogSource): void {
   segment
     .sql(
@@ -67,7 +70,7 @@ export function insertLogSource(segment: LogSegment, { id, container, attempt, b
     .run(id, container, attempt, begunUs ?? null, podUid);
 }
 
-/** Copies the rows that the next file needs for these runs and their senders. */
+/** Copies to the next history file the rows of the given container runs and the senders' positions in them. */
 export function copyLogSources(from: LogSegment, to: LogSegment, ids: ReadonlySet<number>): void {
   const sources = from
     .sql('SELECT * FROM sources')
@@ -78,7 +81,7 @@ export function copyLogSources(from: LogSegment, to: LogSegment, ids: ReadonlySe
     for (const row of from.sql('SELECT * FROM pods').all()) if (pods.has(row['id'] ?? null)) insert(to, 'pods', row);
     for (const row of sources) insert(to, 'sources', row);
     for (const row of from.sql('SELECT * FROM sent').all())
-      // The row with source 0 marks the destination as already known.
+      // The row with source 0 is always copied, because it marks the log destination as not new.
       if (row['source'] === 0 || ids.has(Number(row['source']))) insert(to, 'sent', row);
   });
 }
@@ -90,7 +93,7 @@ function insert(into: LogSegment, table: string, row: Record<string, unknown>): 
     .run(...(Object.values(row) as (string | number | null)[]));
 }
 
-/** Reads the start time and the note from a row of `sources`. */
+/** Reads from a row of `sources` the start time of a container run and the note on how the previous run ended. */
 export const runStartFromRow = (row: Record<string, unknown>): Pick<DescribedContainerRun, 'begunUs' | 'note'> => ({
   ...(row['began_us'] === null ? {} : { begunUs: Number(row['began_us']) }),
   ...(typeof row['note'] === 'string' ? { note: row['note'] } : {}),

@@ -4,7 +4,7 @@
 import { fairShare } from '#src/telemetry/fair-share.ts';
 import type { LogSegment } from './segment.ts';
 
-/** The bytes of one run in one file. */
+/** The disk space that one container run uses in one log history file. */
 export interface RunLogUsage {
   source: number;
   namespace: string;

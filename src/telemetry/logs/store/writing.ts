@@ -5,7 +5,7 @@ import type { LogSegment } from './segment.ts';
 import type { TrigramIndexer } from './trigrams.ts';
 import type { LogSource } from './sources.ts';
 
-/** The number of new lines at which a run's lines are compressed into a block. */
+/** The number of new lines at which a container run's lines are compressed into a block. */
 const BLOCK_LINES = 500;
 const BLOCK_CHARS = 48 * 1024;
 
