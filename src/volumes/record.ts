@@ -39,13 +39,16 @@ export interface VolumeRecord {
   snapshots: VolumeSnapshotRecord[];
   /** True if the volume's claim was deleted. The volume is removed together with its last snapshot. */
   isDeleted?: boolean;
-  /** The cluster in which the record was last compared with the copies. Absent in records of earlier releases. */
+  /**
+   * The id of the cluster in which this record was last compared with the volume's copies. Absent in records of earlier
+   * releases.
+   */
   cluster?: string;
-  /** The volume's lineage. Absent if the volume has never continued from an older state. */
+  /** The volume's history of epochs. Absent if the volume has never been rolled back to an older state. */
   lineage?: VolumeLineage;
   /** The set-aside copies that their nodes must delete. */
   discarded?: { node: string; name: string }[];
-  /** True if the record was created from copies that a restored cluster had no record of. */
+  /** True if this record was created for volume copies that were found on disk but unknown to a restored cluster. */
   isFound?: boolean;
   /** The number of `kontiki volume verify` requests so far. */
   verifyRequest?: number;
@@ -104,7 +107,10 @@ export interface VolumeSnapshotRecord {
    * empty if it is lost.
    */
   nodes?: string[];
-  /** The snapshot's mark. It contains all writes with an older mark. */
+  /**
+   * The snapshot's mark (its position in the volume's write history). The snapshot contains all writes with an older
+   * mark.
+   */
   mark?: number;
 }
 
@@ -116,16 +122,19 @@ export interface VolumeCopy {
    */
   state: 'whole' | 'behind';
   /**
-   * The `even` mark that this copy had when it fell behind. It may differ in all later writes. If absent or 1, nothing
-   * is known about its files, and they are compared in full.
+   * The copy's in-sync watermark (`even`) when it fell behind. The copy may differ in all later writes. If absent or 1,
+   * nothing is known about its files, and they are compared in full.
    */
   since?: number;
   /**
-   * The `even` mark from which the volume continued while this copy was unreachable. If the copy turns out to be newer,
-   * the other copies had been rolled back.
+   * The in-sync watermark (`even`) from which the volume continued while this copy was unreachable. If this copy turns
+   * out to be newer, the other copies had been rolled back.
    */
   continuedFrom?: number;
-  /** Set if the copy is newer than the volume. Its node must set it aside if it still has this `even` mark. */
+  /**
+   * Set if the copy is newer than the volume. Its node must set it aside if its in-sync watermark (`even`) still has
+   * this value.
+   */
   setAsideAt?: number;
   /** True if the node found the files of this in-sync copy missing, but the copy cannot be marked as behind yet. */
   isEmpty?: boolean;
@@ -144,8 +153,8 @@ export const awaitsVerification = ({
 }: Pick<VolumeRecord, 'verifyRequest' | 'verified'>): boolean => verifyRequest > (verified?.request ?? 0);
 
 /**
- * Returns the recorded mismatch for the current copies. A copy that was added since may have been filled from either
- * side, so it is included.
+ * Returns the recorded mismatch between the volume's copies, adjusted to the current copies. A copy that was added
+ * later is included, because it may have been filled from any of the differing copies.
  */
 export function currentCopyMismatch({
   mismatch,
@@ -186,7 +195,7 @@ export interface VolumeView extends Pick<
   isUnmounted?: boolean;
   copies: VolumeCopyView[];
   setAside?: SetAsideCopyView[];
-  /** Nodes with a copy that may be newer than the record, and has not been compared or set aside yet. */
+  /** The nodes whose copy may be newer than the volume record, and has not been compared or set aside yet. */
   undecided?: string[];
   /** Snapshots that no copy has any more. */
   lostSnapshots?: string[];

@@ -1,7 +1,7 @@
 /**
  * Authorizes agents to open volumes on this node. An agent may open a volume that it writes, that it has a copy of, or
- * that is attached to it. The local records decide the first two cases. For the last, the cluster is queried, and the
- * agent's messages are queued meanwhile.
+ * that is attached to it. The local volume records decide the first two cases. For an attached volume, the cluster is
+ * queried, and the agent's messages are queued meanwhile.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -18,8 +18,8 @@ const RETRY_MS = 1000;
 /** How long to wait for the cluster's decision before queued messages are rejected. Their senders retry. */
 const DECIDE_MS = 60_000;
 /**
- * The per-agent limits on volumes awaiting a decision, and on queued messages for each. A sender sends `hello` and then
- * waits, so a well-behaved one has few.
+ * The per-agent limits on the volumes that await authorization, and on the queued messages for each volume. A
+ * well-behaved agent sends `hello` and then waits, so it queues few messages.
  */
 const VOLUMES_MAX = 256;
 const MESSAGES_MAX = 16;

@@ -39,7 +39,7 @@ export class BlockChecksumFile {
     await this.#file.close();
   }
 
-  /** Whether there are checksums for the region's content under this mark. */
+  /** Whether checksums are stored for the version of the region that this mark identifies. */
   has(region: number, mark: number): boolean {
     const entry = this.#entry;
     if (mark === 0) return false;
@@ -48,7 +48,7 @@ export class BlockChecksumFile {
       try {
         if (this.#file.readSync(entry, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
       } catch {
-        // A bad sector in this file must not crash the process. The scrub computes the checksums again.
+        // A bad sector in the checksum file must not crash the process. The scrub recomputes the checksums.
         return false;
       }
       // A power cut may have torn the entry.
@@ -58,7 +58,7 @@ export class BlockChecksumFile {
     return entry.readDoubleLE(0) === mark;
   }
 
-  /** The stored checksums of the region's content under this mark, if there are any. */
+  /** Returns the stored checksums for the version of the region that this mark identifies, if there are any. */
   get(region: number, mark: number): Buffer | undefined {
     return this.has(region, mark) ? Buffer.from(this.#entry.subarray(SUMS_AT, OWN_SUM_AT)) : undefined;
   }

@@ -19,7 +19,7 @@ export interface VolumeContentRequest {
   make?: { volume: string; name: string };
   /** Reads a snapshot. With `since`, only the differences from that older snapshot are returned. */
   read?: { volume: string; name: string; since?: string };
-  /** The given data becomes the content of a new volume. */
+  /** Fills a new volume with the data that the caller sends. */
   fill?: { volume: string };
   /** Fills a new volume from the source that its record names. */
   copy?: { volume: string };
@@ -51,8 +51,8 @@ export const createContentRequestHandler = (
   };
 
 /**
- * Rejects content requests that an agent may not make. An agent may read the snapshots of volumes that it hosts. It
- * gets others only to fill a volume, and only while no server can do that.
+ * Rejects content requests that an agent may not make. An agent may read the snapshots of volumes that it hosts. It may
+ * read other snapshots only to fill a new volume, and only while no server can fill it.
  */
 async function refuseAgent(process: VolumesProcess, agent: string, asked: VolumeContentRequest): Promise<void> {
   const { look, make: making, read: reading, into } = asked;
@@ -109,7 +109,7 @@ const findIn = ({ snapshots }: VolumeRecord, name: string): VolumeSnapshotRecord
 async function takeLocally(process: VolumesProcess, served: ServedVolume, name: string): Promise<VolumeSnapshotRecord> {
   const { id } = served;
   const others = ({ snapshots }: VolumeRecord): VolumeSnapshotRecord[] => snapshots.filter((one) => one.id !== name);
-  // Copies delete snapshots that no record names, so the name is recorded first.
+  // Volume copies delete snapshots that the volume record does not list, so the snapshot's name is recorded first.
   const record = await process.change(id, (now) => {
     if (findIn(now, name) !== undefined) return undefined;
     if (now.snapshots.length >= SNAPSHOTS_MAX)
@@ -178,7 +178,7 @@ async function* read(
       }
       return {};
     } catch (error) {
-      // Pieces that were already delivered cannot be retracted.
+      // The read cannot be retried once data has been delivered to the caller.
       if (hasBegun) throw error;
       failures.push(`${node}: ${errorMessageOf(error)}`);
     }
@@ -209,8 +209,8 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
     // An earlier attempt may have left data where this content has none.
     if (served.generation > 1) await clear(served, size);
     const bytes = await writeAll(served, content);
-    // Drop the temporary clone snapshot first. Once the volume is filled, no record shows that the snapshot was taken
-    // for it.
+    // Drop the temporary clone snapshot first. Once the new volume is filled, no volume record shows what the snapshot
+    // was taken for.
     if (from?.volume !== undefined && from.snapshot === undefined)
       await dropVolumeSnapshot(process, from.volume, cloneSnapshotName(volume));
     await process.change(volume, ({ source: _filled, ...record }) => {
@@ -279,7 +279,7 @@ export async function fillVolumeFromSource(process: VolumesProcess, volume: stri
   return {};
 }
 
-/** Removes a snapshot from the record. The copies then delete their files for it. */
+/** Removes a snapshot from the volume record. The volume's copies then delete the snapshot's files. */
 export async function dropVolumeSnapshot(process: VolumesProcess, volume: string, name: string): Promise<void> {
   await process
     .change(volume, (now) => findIn(now, name) && { ...now, snapshots: now.snapshots.filter(({ id }) => id !== name) })

@@ -41,8 +41,8 @@ export interface VolumeControlMessage {
 }
 
 /**
- * A request from the volume process to its node. Each returns the current record, except `remove`. A change based on a
- * stale revision is rejected.
+ * A request from the volume process to its node. Each returns the current volume record, except `remove`. A change
+ * based on a stale revision is rejected.
  */
 export type VolumeControlRequest =
   | { change: { id: string; revision: number; to: VolumeRecord } }

@@ -86,10 +86,10 @@ export class CopyFiles<Head extends object = object> {
   readonly #durable: VolumeFileHandle;
   /** Regions that are being zero-filled, with the writes that wait for them. */
   readonly #preparing = new Map<number, (() => void)[]>();
-  /** The number of upcoming calls that still run in other threads. */
+  /** The number of upcoming disk calls that will run in other threads because the disk was slow. */
   #slow = 0;
   #wasSlow = false;
-  /** How long the last syncs took, and the bytes that were written since. */
+  /** The durations of the most recent syncs, and the number of bytes written since the last sync. */
   readonly #syncsMs: number[] = [];
   #unsyncedBytes = 0;
 
@@ -119,7 +119,7 @@ export class CopyFiles<Head extends object = object> {
     const marks = join(folder, 'marks');
     const content = await contentOf(disk, folder);
     if (content === undefined) {
-      // `marks` is created last, and shows that the copy is complete.
+      // The `marks` file is created last, so its presence shows that the volume copy is complete.
       await disk.writeFile(data, '');
       await disk.truncate(data, bytes);
       await disk.writeFile(`${marks}.new`, Buffer.alloc(MARKS_AT + (bytes / REGION_BYTES) * MARK_BYTES), {
@@ -232,7 +232,7 @@ export class CopyFiles<Head extends object = object> {
   #prepareNext(): void {
     const [region] = this.#preparing.keys();
     if (region === undefined) return;
-    // If that fails, the next write reports the error.
+    // If preallocation fails, the next write reports the error.
     this.#durable.write(ZEROS, region * REGION_BYTES, () => {
       const waiting = this.#preparing.get(region)!;
       this.#preparing.delete(region);
@@ -346,7 +346,7 @@ function runsOf(marks: readonly (readonly [region: number, mark: number])[]): [a
 function writeAll(file: VolumeFileHandle, data: Uint8Array, at: number, finished: Finished): void {
   file.write(data, at, (error, count) => {
     if (error !== null) finished({ error: errorOf(error) });
-    // The next attempt reports why the write was short.
+    // After a short write, the remainder is written again, which also reports any error.
     else if (count < data.length) writeAll(file, data.subarray(count), at + count, finished);
     else finished({});
   });

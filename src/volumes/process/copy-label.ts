@@ -1,6 +1,6 @@
 /**
- * The JSON file `label` next to a copy's data, which records the volume and the lineage that the data belongs to
- * (../records/lineage.ts).
+ * The JSON file `label` next to a volume copy's data. It records which volume the data belongs to, and to which history
+ * of that volume (its lineage, ../records/lineage.ts).
  */
 import { join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
@@ -18,7 +18,8 @@ export interface CopyLabel {
 }
 
 /**
- * Builds the label for a record. Returns undefined if the record is from an earlier release and names no cluster yet.
+ * Builds a volume copy's label from the volume record. Returns undefined if the record is from an earlier release and
+ * names no cluster yet.
  */
 export function copyLabelForRecord({ id, cluster, lineage, shared }: VolumeRecord): CopyLabel | undefined {
   return cluster === undefined ? undefined : { volume: id, cluster, lineage, shared };

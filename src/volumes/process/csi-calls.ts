@@ -242,7 +242,7 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
       return {};
     },
     async ControllerUnpublishVolume({ volumeId, nodeId }) {
-      // After the release, the volume's copies reject that node if it is still running.
+      // Once the node is removed as the writer, the volume's copies reject its writes even if it is still running.
       await volumes.release(volumeId, nodeId);
       return {};
     },

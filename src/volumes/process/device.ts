@@ -217,8 +217,8 @@ export async function trim(path: string): Promise<void> {
 
 /**
  * Undoes `mountFuse` and `attach` once the device is unused. Containers without mount propagation that started while
- * the volume was mounted still hold its file system. It is taken from them, because otherwise no other node could use
- * the volume until they exit.
+ * the volume was mounted still hold its file system. The mount is removed from those containers, because otherwise no
+ * other node could use the volume until they exit.
  */
 export async function detach(folder: string): Promise<void> {
   for (const { device } of loopDevicesBelow(folder)) await detachLoop(device);

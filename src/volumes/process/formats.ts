@@ -22,13 +22,14 @@ const XFS_IN_PROGRESS_AT = 126;
 type Run = (program: string, args: string[]) => Promise<unknown>;
 
 export const FILE_SYSTEM_FORMATTERS: Record<string, (device: string, run: Run) => Promise<unknown>> = {
-  // The volume is new, so it is all zeros. Nothing is left to initialize later, so that an idle volume costs nothing.
+  // The volume is new and therefore all zeros. No initialization is deferred to mount time, so that an idle volume
+  // causes no I/O.
   async ext4(device, run) {
     const make = (options: string): Promise<unknown> =>
       run('mkfs.ext4', [...EXT4, '-E', `nodiscard,${options}`, device]);
     await make('assume_storage_prezeroed=1').catch(async (error: unknown) => {
-      // e2fsprogs before 1.47 lacks that option. The mount option noinit_itable then keeps the kernel from writing the
-      // zeros.
+      // e2fsprogs before 1.47 rejects the option that declares the device zeroed. The mount option noinit_itable then
+      // keeps the kernel from writing the zeros.
       if (!isFault(error, 'VOLUME_COMMAND') || !error.message.includes('Bad option')) throw error;
       await make('lazy_itable_init=1,lazy_journal_init=1');
     });

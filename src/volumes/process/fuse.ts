@@ -96,7 +96,7 @@ export class FuseRequestBuffers {
     return block.buffer.subarray(block.at, block.at + BUFFER_BYTES);
   }
 
-  /** Reserves the most recent buffer for this write. The next buffer starts after it. */
+  /** Reserves the most recently returned buffer for a write request's data. The next buffer starts after it. */
   lend(request: number, place: Buffer, length: number): void {
     const block = this.#block!;
     // Earlier writes may have been freed since the buffer was handed out, so `at` may be 0 again.
@@ -119,7 +119,10 @@ export class FuseRequestBuffers {
 type PipeHandle = { open(descriptor: number): number };
 type PipeClass = new (type: number) => PipeHandle;
 
-/** Node has no public way to poll a descriptor that is not a file, socket or terminal. Its internal pipe handle can. */
+/**
+ * Loads Node's internal pipe handle class. Node has no public way to poll a descriptor that is not a file, socket or
+ * terminal.
+ */
 export async function loadPipeHandleClass(): Promise<PipeClass> {
   const server = createServer().listen(`\0kontiki-volumes-${process.pid}-${performance.now()}`);
   await once(server, 'listening');

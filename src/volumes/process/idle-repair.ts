@@ -12,7 +12,7 @@ import type { ServedVolume } from './served-volume.ts';
 const CHECK_MS = 5000;
 /**
  * The node with the first in-sync copy attempts the repair first. Each further node waits this many more polls, and
- * starts only if no other has.
+ * starts only if no other node has started.
  */
 const POLLS_PER_RANK = 3;
 /** The number of polls between two attempts, if a copy did not get in sync. */
@@ -41,7 +41,10 @@ const inSyncNodes = ({ copies }: VolumeRecord): string[] =>
 
 export class IdleVolumeRepair {
   readonly #options: IdleVolumeRepairOptions;
-  /** The number of polls at which each volume needed a writer. It is negative during the pause after an attempt. */
+  /**
+   * For each volume, the number of polls that found it in need of a writer. The count is negative during the pause
+   * after a repair attempt.
+   */
   #polls = new Map<string, number>();
   #isPolling = false;
   /** Whether a repair is running. Only one volume is repaired at a time. */
@@ -102,7 +105,8 @@ export class IdleVolumeRepair {
       // A user is waiting on a new verify request, so it ends the pause after an attempt.
       if (verifyRequest !== this.#attempted.get(id)) polls = Math.max(0, polls);
       this.#polls.set(id, polls);
-      // The cluster never makes an agent a temporary writer, so nodes whose copies are not in sync also try, but last.
+      // The cluster never makes an agent a temporary writer, so nodes whose copies are not in sync also attempt the
+      // repair, after all others.
       const rank = [...new Set([...inSyncNodes(record), ...record.copies.map((copy) => copy.node)])].indexOf(node());
       if (this.#isRepairing || rank === -1 || polls < rank * POLLS_PER_RANK) continue;
       this.#polls.set(id, -POLLS_BETWEEN_ATTEMPTS);

@@ -20,8 +20,8 @@ export const isSharedFilesMessage = (message: AnyMessage): message is { type: st
   message.type === SHARED_FILES_MESSAGE_TYPE;
 
 /**
- * A frame kind: a message type and its numeric fields. If a type has several kinds, a message uses the last one whose
- * fields it all has.
+ * A frame kind: a message type and its numeric fields. If a type has several kinds, a message is encoded as the last
+ * kind for which it has all fields.
  */
 type Kind = readonly [type: string, ...numbers: string[]];
 const TO_COPY: readonly Kind[] = [

@@ -49,8 +49,8 @@ export interface VolumeLinkEvents {
   /** Called when an outgoing link has closed. */
   left(node: string): void;
   /**
-   * Called with a request for the file server (home) of a shared volume on this node. `filesAnswered` receives the
-   * responses of remote file servers.
+   * Called with a request for a shared volume's file server on this node. `filesAnswered` receives the responses of
+   * remote file servers.
    */
   asked(from: string, volume: string, data: Buffer, answer: (data: Uint8Array) => void, isAgent: boolean): void;
   filesAnswered(node: string, volume: string, data: Buffer): void;
@@ -141,7 +141,7 @@ export class VolumeLinks {
     return this.#network.askContent({ node, address, certificates: this.#certificates }, asked);
   }
 
-  /** Sends a request to the file server (home) of a shared volume. */
+  /** Sends a request to the file server of a shared volume. */
   ask(node: string, volume: string, data: Uint8Array): void {
     const link = this.#outgoing.get(node);
     if (link?.isOpen === true) link.send(encodeToCopy(volume, { type: SHARED_FILES_MESSAGE_TYPE, data }), false);
@@ -241,10 +241,10 @@ export class VolumeLinks {
 }
 
 /**
- * Deferrable messages are sent with the next one, or after this delay, so that a write and its flush need one packet and one
- * wake-up. Disks and busy machines take some milliseconds for a flush. No caller waits for this delay: a flush, and the
- * heartbeat for a request that must follow a write (../replication/operations.ts), are sent at once. Sockets that read into
- * their own buffer (`onread`) are no faster.
+ * The maximum delay of a deferrable message, which is normally sent together with the next message, so that a write and
+ * its flush need only one packet and one wake-up. Disks and busy machines take some milliseconds for a flush. No caller
+ * waits for this delay, because a flush, and the heartbeat for a request that must follow a write
+ * (../replication/operations.ts), are sent at once. Sockets that read into their own buffer (`onread`) are no faster.
  */
 const WAIT_MS = 5;
 const WAITING_BYTES_MAX = 64 * 1024;

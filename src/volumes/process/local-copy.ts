@@ -62,7 +62,7 @@ export class LocalVolumeCopy {
     });
   }
 
-  /** Opens a copy. `incarnation` is that of the node's data directory. */
+  /** Opens a volume copy. `incarnation` identifies the current incarnation of the node's data directory. */
   static async open(
     storage: VolumeStoragePorts,
     { folder, bytes, incarnation }: { folder: string; bytes: number; incarnation: string },
@@ -149,8 +149,8 @@ export class LocalVolumeCopy {
   }
 
   /**
-   * Runs the next step of a slow scrub: verifies a region that has checksums, or computes them for one that has none.
-   * Returns true in the latter case, because other regions may lack them too.
+   * Runs the next step of a slow scrub: verifies a region that has checksums, or computes them for a region that has
+   * none. Returns true if it computed checksums, because other regions may lack them too.
    */
   check(): boolean {
     const { marks } = this.#copy;

@@ -48,7 +48,7 @@ type Devices = Pick<
   | 'cleanUp'
 >;
 
-/** The kernel operations for FUSE, loop devices and mounts. */
+/** The nodes whose message version mismatch has already been logged. */
 export interface VolumeKernel extends Devices, Pick<typeof mountPoints, keyof typeof mountPoints> {
   openFuse(): number;
   /** Closes a FUSE descriptor that was not passed to `fileOf`. */

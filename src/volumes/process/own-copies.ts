@@ -33,9 +33,9 @@ import type { VolumeStoragePorts } from './machine.ts';
 import { RemovedCopies } from './removed-copies.ts';
 import { SetAsideCopies } from './set-aside.ts';
 
-/** A copy is removed when no record from the node has named it for this long. */
+/** A volume copy is removed when the volume records from the node have not listed it for this long. */
 const FORGOTTEN_MS = 60_000;
-/** How often all copies are compared with their records. */
+/** The interval at which all volume copies are compared with their volume records. */
 const COMPARE_MS = 10_000;
 const EARLY_MAX = 10_000;
 /** The intervals of a copy's scrub steps: while regions lack checksums, and afterwards. A step reads at most 1 MiB. */
@@ -45,15 +45,15 @@ const CHECK_MS = 5000;
 export interface NodeVolumeCopiesEvents {
   recordOf(id: string): VolumeRecord | undefined;
   /**
-   * Fetches the newest record from the cluster, which is also delivered through `learn`. Returns undefined if there is
-   * no such volume.
+   * Fetches the newest volume record from the cluster, and also passes it to `learn`. Returns undefined if there is no
+   * such volume.
    */
   newest(id: string): Promise<VolumeRecord | undefined>;
   /** Returns the cluster id, or undefined if the servers run an earlier release. */
   cluster(): string | undefined;
   /** Returns the node's incarnation, which changes when the node rejoins or is restored. */
   incarnation(): string;
-  /** Whether this process is currently receiving records from its node. */
+  /** Whether this process is currently receiving volume records from its node. */
   isKnowing(): boolean;
   opened(id: string): void;
   /** Called when the result of `states` may have changed. */
@@ -65,7 +65,7 @@ export interface NodeVolumeCopiesEvents {
 interface Held {
   copy: LocalVolumeCopy;
   label: CopyLabel | undefined;
-  /** The epoch of the record that the copy last agreed with. */
+  /** The epoch of the volume record that this copy was last found consistent with. */
   epoch?: string | undefined;
 }
 
@@ -78,9 +78,11 @@ export class NodeVolumeCopies {
   readonly #held = new Map<string, Held>();
   /** The copies that writers may use, a subset of those in `#held`. */
   readonly open = new Map<string, LocalVolumeCopy>();
-  /** The outcome of the last comparison, with the revision of the record. */
+  /**
+   * For each volume, the outcome of the last comparison of its copy with the volume record, and the record's revision.
+   */
   readonly #compared = new Map<string, { revision: number; trouble?: string }>();
-  /** The cached metadata of copies that no record names, whose files therefore do not change. */
+  /** The cached metadata of volume copies that no volume record lists. Their files do not change. */
   readonly #unnamed = new Map<string, VolumeCopyMetadata>();
   readonly #removed: RemovedCopies;
   readonly #setAside: SetAsideCopies;
@@ -88,7 +90,7 @@ export class NodeVolumeCopies {
   readonly #serialized = createKeyedSerializer();
   /** Messages from the writer of a volume whose record has not arrived yet. */
   readonly #early = new Map<string, () => void>();
-  /** For each copy that no record names, the time since which that has been so. */
+  /** For each volume copy that no volume record lists, the time since which it has been unlisted. */
   readonly #unnamedMs = new Map<string, number>();
   #node = '';
   #isClosed = false;
@@ -180,9 +182,9 @@ export class NodeVolumeCopies {
   }
 
   /**
-   * Called when the node no longer sends the record of a volume. If the volume was deleted, its copy is removed now, and not after
-   * FORGOTTEN_MS. Each restart of this process begins that wait anew, and a cluster that is recovered meanwhile would take the copy for
-   * a volume that its state has lost.
+   * Called when the node no longer sends the record of a volume. If the volume was deleted, its copy is removed now
+   * rather than after FORGOTTEN_MS. That delay restarts with every restart of this process, and a cluster that is
+   * recovered meanwhile would mistake the copy for a volume missing from its state.
    */
   async removeIfDeleted(id: string): Promise<void> {
     const cluster = this.#on.cluster();
@@ -201,15 +203,15 @@ export class NodeVolumeCopies {
   }
 
   /**
-   * Whether the cluster was restored and has not yet compared this record with the copies. Until it has, no copy is
-   * modified.
+   * Whether the cluster was restored and has not yet compared this volume record with the volume's copies. Until it
+   * has, no copy is modified.
    */
   #isUncompared(record: VolumeRecord, { label }: Pick<Held, 'label'>): boolean {
     const cluster = this.#on.cluster();
     return cluster !== undefined && (record.cluster ?? label?.cluster ?? cluster) !== cluster;
   }
 
-  /** Reconciles the copy with the newest record. Never rejects. */
+  /** Reconciles the volume copy with the newest volume record. Never rejects. */
   async #reconcile(id: string): Promise<void> {
     await this.#serialized(id, async () => {
       const record = this.#on.recordOf(id);
@@ -398,21 +400,22 @@ export class NodeVolumeCopies {
     const record = this.#on.recordOf(id);
     const copy = this.open.get(id);
     const { generation } = message;
-    // Reject a writer from an earlier epoch. The copy may not have learned that the epoch has ended.
+    // Reject a writer from an earlier epoch of the volume's history. The volume copy may not have learned that the
+    // epoch has ended.
     if (record?.lineage !== undefined && generation <= record.lineage.generation) {
       answer({ type: 'refused', generation: record.generation });
       return;
     }
-    // The copy itself rejects older writers. A newer writer must wait for its record, which may say that this copy must
-    // be set aside.
+    // The volume copy itself rejects older writers. A newer writer must wait until its volume record arrives, which may
+    // require this copy to be set aside.
     const isFromWriter = (newest: VolumeRecord): boolean =>
       generation < newest.generation ||
       (generation === newest.generation && (newest.writer === from || newest.copies.some(({ node }) => node === from)));
     if (record !== undefined && copy !== undefined && isFromWriter(record)) copy.receive(from, message, answer);
-    // The record has not arrived yet. The `hello` is kept, because a writer sends it only once per link.
+    // The volume record has not arrived yet. The `hello` is kept, because a writer sends it only once per link.
     else if (message.type === 'hello' && this.#early.size < EARLY_MAX) {
       this.#early.set(id, () => this.received(from, id, message, answer, false));
-      // If the node is down, it sends all records when it reconnects.
+      // A failed request needs no retry: if the node is down, it sends all volume records when it reconnects.
       if (mayAsk && record !== undefined && generation > record.generation) this.#on.newest(id).catch(() => undefined);
     }
   }

@@ -90,7 +90,7 @@ export class VolumesProcess {
   #isHandingOver = false;
   /** Set while a successor starts. Resolves if the handover fails and this process has to continue. */
   #failedHandover: Promise<void> | undefined;
-  /** Resolves when the next records arrive. */
+  /** Resolves when the next volume records arrive from the node. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: SharedVolumes;
   readonly #growth: SharedVolumeGrower;
@@ -105,7 +105,7 @@ export class VolumesProcess {
   #csi: ReturnType<VolumesProcessOptions['serveCsi']> | undefined;
   #inherited: readonly InheritedVolume[] = [];
   readonly #answerFor: VolumesProcessOptions['answerFor'];
-  /** Closes the socket for the node's requests about content. */
+  /** Closes the socket on which the node requests volume content. */
   #closePieces: (() => void) | undefined;
 
   constructor({ directory, program, machine, log, serveCsi, answerFor, gone }: VolumesProcessOptions) {
@@ -372,27 +372,27 @@ export class VolumesProcess {
     return ((await this.#control.ask({ mayOpen })) as { isAllowed?: boolean } | null)?.isAllowed !== false;
   }
 
-  /** Returns the locally cached record, fetching it if there is none. Faults: VOLUME_UNKNOWN. */
+  /** Returns the locally cached volume record, fetching it if there is none. Faults: VOLUME_UNKNOWN. */
   async record(id: string): Promise<VolumeRecord> {
     const record = this.#records.get(id) ?? (await this.ask({ record: id }));
     if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
     return record;
   }
 
-  /** Fetches the current record from the cluster. Faults: VOLUME_UNKNOWN. */
+  /** Fetches the current volume record from the cluster. Faults: VOLUME_UNKNOWN. */
   async newest(id: string): Promise<VolumeRecord> {
     const record = await this.ask({ record: id });
     if (!record) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
     return record;
   }
 
-  /** Updates the current record, retrying on a conflict. `to` returns undefined if there is nothing to do. */
+  /** Updates the volume record, retrying on a conflict. `to` returns undefined if there is nothing to do. */
   async change(id: string, to: (record: VolumeRecord) => VolumeRecord | undefined): Promise<VolumeRecord> {
     for (let attempt = 1; ; attempt += 1) {
       let record = await this.record(id);
       let wished = to(record);
-      // The cluster rejects a change to an outdated record, but nothing would catch a change that is skipped because of
-      // one. So "nothing to do" is rechecked against the newest record.
+      // The cluster rejects a change based on an outdated volume record, but it cannot detect a change that was wrongly
+      // skipped. So a result of "nothing to do" is rechecked against the newest record.
       if (wished === undefined) {
         record = await this.newest(id);
         wished = to(record);
@@ -436,7 +436,7 @@ export class VolumesProcess {
   }
 
   async unstage(id: string, path: string): Promise<void> {
-    // The file server (home) keeps running while other nodes use the files.
+    // The shared volume's file server keeps running while other nodes use the files.
     if (this.#shares.has(id)) await this.#serialized(`${id}/files`, () => this.#shares.unstage(id, path));
     else await this.#writers.unstage(id, path);
   }
@@ -453,7 +453,8 @@ export class VolumesProcess {
   async expand(id: string, bytes: number): Promise<number> {
     return await this.#serialized(id, async () => {
       const until = this.clock.monotonicMs() + VOLUME_SERVE_TIMEOUT_MS;
-      // The file server (home) may be on another node, where the volume grows as soon as its record does.
+      // The shared volume's file server may be on another node, which grows the volume as soon as the size in the
+      // volume record changes.
       if (this.#shares.has(id)) await this.ask({ record: id });
       while ((this.#records.get(id)?.bytes ?? 0) < bytes) {
         if (this.clock.monotonicMs() > until)
@@ -542,10 +543,11 @@ export class VolumesProcess {
     }
     if (peers !== undefined) this.#links.addresses = peers;
     if (records === undefined) return;
-    // The records of a restored cluster have older revisions.
+    // The volume records of a restored cluster have older revisions than the cached ones.
     if (cluster !== undefined && (this.#cluster ?? cluster) !== cluster) {
       this.#records.clear();
-      // These writers are abandoned, because no record will ever tell them that they were replaced.
+      // Writers of volumes that no longer have a record are abandoned, because no record update would ever notify them
+      // that they were replaced.
       for (const [id, { volume }] of this.#writers.served) if (!records.some((one) => one.id === id)) volume.abandon();
     }
     this.#cluster = cluster ?? this.#cluster;

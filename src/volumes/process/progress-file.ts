@@ -50,7 +50,8 @@ export class ProgressFile {
     try {
       this.#file.writeSync(bytes, 0);
     } catch {
-      // An older count costs at most a full comparison after a restart of this process, so it is no reason to fail a write.
+      // An outdated progress file costs at most a full comparison after a restart of this process, so an error here
+      // does not fail the write.
     }
   }
 

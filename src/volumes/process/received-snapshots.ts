@@ -27,8 +27,8 @@ export interface SnapshotToReceive {
   mark: number;
   bytes: number;
   /**
-   * The revision of a record that names the snapshot. Its absence from an older record does not mean that it was
-   * deleted.
+   * The revision of a volume record that lists the snapshot. If an older record does not list the snapshot, that does
+   * not mean that it was deleted.
    */
   revision: number;
 }
@@ -163,7 +163,7 @@ export class ReceivedSnapshots {
     }
   }
 
-  /** Deletes the snapshots that the record no longer names. */
+  /** Deletes the snapshots that the volume record no longer lists. */
   learn({ snapshots, revision = 0 }: VolumeRecord): void {
     for (const head of this.#heads.values()) {
       if (revision < head.revision || snapshots.some(({ id }) => id === head.name)) continue;

@@ -53,7 +53,8 @@ export class RemovedCopies {
     const to = join(this.#copies, id);
     const head = await headOf(this.#disk, from);
     if (head === undefined || !(await isIncomplete(this.#disk, to))) return false;
-    // A new writer may have started already. It relies on this copy as long as the record lists it as in sync.
+    // A new writer may have started already. It relies on this copy as long as the volume record lists the copy as in
+    // sync.
     const isWhole = copies.some((copy) => copy.node === node && copy.state === 'whole');
     if (this.#disk.exists(join(from, OUTDATED))) return false;
     if (generation > head.generation && !isWhole) {
@@ -114,7 +115,8 @@ const headOf = async (disk: VolumeDisk, folder: string): Promise<VolumeCopyHeade
   await unlessDamaged(CopyFiles.headIn<VolumeCopyHeader>(disk, folder));
 
 /**
- * Whether the files are missing or were never filled. Damaged files do not count, because they may still hold the data.
+ * Whether a volume copy's files are missing or were never filled. Returns false for damaged files, because they may
+ * still hold the data.
  */
 const isIncomplete = async (disk: VolumeDisk, folder: string): Promise<boolean> =>
   await CopyFiles.headIn<VolumeCopyHeader>(disk, folder).then(

@@ -23,10 +23,10 @@ export interface ServedVolumeOptions {
   clock: Clock;
   kernel: Pick<VolumeKernel, 'fileOf'>;
   node: string;
-  /** The committed record, with this node as the writer and a new generation. */
+  /** The committed volume record, with this node as the writer and a new generation. */
   record: VolumeRecord;
   send(to: string, message: MessageToCopy): void;
-  /** Requests a change of the record; the outcome arrives through `learn`. */
+  /** Requests a change of the volume record. The outcome arrives through `learn`. */
   change(revision: number, to: VolumeRecord): void;
   /** Called when the writer has stopped. All requests fail from then on. */
   ended(reason: string): void;
@@ -207,7 +207,8 @@ export class ServedVolume {
       const { messages, answers, freed, change } = this.#writer.take();
       if (messages.length + answers.length + freed.length === 0 && change === undefined) break;
       for (const answer of answers) this.#answer(answer);
-      // The local disk may block this process briefly, so the kernel and the other nodes get their work first.
+      // The local disk may block this process briefly, so responses to the kernel and messages to other nodes are sent
+      // first.
       const { node } = this.#options;
       for (const { to, message } of messages) if (to !== node) this.#options.send(to, message);
       for (const { to, message } of messages) if (to === node) this.#options.send(to, message);

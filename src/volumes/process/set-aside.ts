@@ -10,7 +10,7 @@ import { readCopyLabel, readCopyMetadata } from './copy-label.ts';
 import { deleteCopyFolder, listFolderIfExists, unlessDamaged } from './folders.ts';
 import type { VolumeStoragePorts } from './machine.ts';
 
-/** The separator between the time and the cluster in a name. */
+/** The separator between the time and the cluster id in the name of a set-aside copy. */
 const BY = '_';
 
 export class SetAsideCopies {
@@ -50,8 +50,8 @@ export class SetAsideCopies {
   async discard(id: string, name: string): Promise<void> {
     if (!this.has(id, name)) return;
     await deleteCopyFolder(this.#disk, join(this.#folder, id, name));
-    // The deletion must be durable. The record drops the discard request once the copy is gone, so the copy must not
-    // reappear.
+    // The deletion must be durable. The discard request is removed from the volume record once the copy is deleted, so
+    // the copy must not reappear after a power cut.
     await this.#disk.syncFolder(join(this.#folder, id));
     await this.#disk.removeEmptyFolder(join(this.#folder, id)).catch(() => undefined); // The volume has other set-aside copies.
   }
@@ -63,7 +63,8 @@ export class SetAsideCopies {
   async discardAll(id: string, cluster: string): Promise<void> {
     for (const name of await listFolderIfExists(this.#disk, join(this.#folder, id))) {
       if (!name.endsWith(BY + cluster)) continue;
-      // Files that were put into the wrong folder belong to a volume that may still exist.
+      // Check the copy's label, because files that were put into the wrong folder belong to another volume, which may
+      // still exist.
       const label = await unlessDamaged(readCopyLabel(this.#disk, join(this.#folder, id, name)));
       if ((label?.volume ?? id) === id) await this.discard(id, name);
     }

@@ -27,8 +27,8 @@ const SAVED_AT_ONCE = 4;
 export interface NewSnapshotInfo {
   name: string;
   /**
-   * The revision of the first record that names the snapshot. Its absence from an older record does not mean that it
-   * was deleted.
+   * The revision of the first volume record that lists the snapshot. If an older record does not list the snapshot,
+   * that does not mean that it was deleted.
    */
   revision: number;
 }
@@ -166,7 +166,7 @@ export class CopySnapshotFiles {
     for (const path of [folder, this.#folder, join(this.#folder, '..')]) await this.#disk.syncFolder(path);
     const data = await this.#disk.open(join(folder, 'data'), 'existing');
     this.#chain.add({ name, revision, mark, marks, isDropped: false, folder, data });
-    // An earlier dropped snapshot may only have been waiting for this one to be removable.
+    // An earlier dropped snapshot may have become removable now.
     this.#removeDropped();
   }
 
@@ -245,11 +245,12 @@ export class CopySnapshotFiles {
 
   // ── removal ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Drops the snapshots that the record no longer names. */
+  /** Drops the snapshots that the volume record no longer lists. */
   learn(record: VolumeRecord): void {
     const { snapshots, revision = 0 } = record;
     this.received.learn(record);
-    // A failed attempt may have left different content under the same name, with an older mark.
+    // Marks are compared too, because a failed attempt may have left a snapshot with the same name but different
+    // content and an older mark.
     const isNamed = ({ name, mark }: ChainedSnapshot): boolean =>
       snapshots.some((one) => one.id === name && (one.mark ?? 0) <= mark);
     const gone = this.#chain.all.filter(

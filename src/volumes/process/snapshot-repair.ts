@@ -11,7 +11,7 @@ import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { CopySnapshotFiles } from './snapshot-files.ts';
 
-/** The delays after a change of a record, and after a failure. */
+/** The delays before a snapshot repair: after a volume record has changed, and after a failure. */
 const SOON_MS = 500;
 const RETRY_MS = 10_000;
 
@@ -63,8 +63,8 @@ export class SnapshotRepair {
   }
 
   /**
-   * Fetches a volume's missing snapshots, oldest first, so that only the differences are sent for the next. A failure
-   * does not block the others.
+   * Fetches a volume's missing snapshots, oldest first, so that each later snapshot needs only its differences. One
+   * snapshot's failure does not block the remaining snapshots.
    */
   async #repair(volume: string): Promise<void> {
     const { records, snapshotsOf, read, changed } = this.#options;

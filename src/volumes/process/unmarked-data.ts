@@ -1,6 +1,7 @@
 /**
- * Repairs the marks of a copy whose files come from elsewhere. A backup may have read `marks` before `data`, and a
- * region without a mark counts as zeros, so its data would be neither compared nor sent to a new copy.
+ * Repairs the region marks (version numbers) of a volume copy whose files come from elsewhere, such as a backup. A
+ * backup may have read `marks` before `data`. A region without a mark is treated as zeros, so its data would be neither
+ * compared nor sent to a new copy.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';

@@ -21,17 +21,22 @@ import type { SharedVolumeManager } from '#src/volumes/shared/shares.ts';
 import type { InheritedVolume } from './handover.ts';
 
 /**
- * The maximum number of generations that one call tries, until no copy has seen a newer one. The kubelet retries the
- * call.
+ * The maximum number of writer generations that one call tries in order to exceed those that the copies have seen. The
+ * kubelet retries the call.
  */
 const GENERATIONS_MAX = 50;
 /** How often the space of deleted files is trimmed. */
 const TRIM_MS = 60 * 60 * 1000;
 /** How often file systems that have had errors are probed. */
 const PROBE_MS = 3000;
-/** A volume that is recorded as written here is released when nothing here has used it for this long. */
+/**
+ * How long a volume may be unused on this node, while its record names this node as the writer, before it is released.
+ */
 const UNUSED_MS = 30_000;
-/** The timeout for a closing writer to reach its copies. After that, they detect by themselves that it is gone. */
+/**
+ * The timeout for a closing writer to notify the volume's copies. After that, the copies detect the writer's absence by
+ * themselves.
+ */
 export const WRITER_CLOSE_TIMEOUT_MS = 5000;
 /** A file system's superblock lies within these first bytes. */
 const FIRST_BYTES = 4096;
@@ -202,7 +207,9 @@ export class VolumeWriters {
     });
   }
 
-  /** Returns the size in the record, if the volume is mounted here and may not have been grown to it yet. */
+  /**
+   * Returns the size in the volume record, if the volume is mounted here and may not have been grown to that size yet.
+   */
   missingSize(id: string): number | undefined {
     const [served, bytes = 0] = [this.served.get(id), this.#host.records.get(id)?.bytes];
     const isMountedHere = served?.device !== undefined && !served.volume.hasEnded && this.mounts.of(id) !== undefined;
@@ -219,7 +226,7 @@ export class VolumeWriters {
   }
 
   async #trim(): Promise<void> {
-    // Trimming would only move the data into a snapshot.
+    // Volumes with a snapshot are not trimmed, because trimming would only move the data into the snapshot.
     const hasSnapshot = (id: string): boolean => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0;
     for (const { id, path, type } of this.mounts.all)
       if (type !== '' && this.served.get(id)?.device !== undefined && !hasSnapshot(id))
@@ -501,7 +508,7 @@ export class VolumeWriters {
 
   /** Remounts the volumes of a previous process that was killed. The kubelet restarts their containers. */
   async mountAgain(): Promise<void> {
-    // The file servers (homes) of shared volumes are skipped, because they restart on the next request for their files.
+    // The file servers of shared volumes are skipped, because they restart on the next request for their files.
     for (const { id } of this.mounts.all.filter(({ path }) => !this.#host.shares.isHomePath(path)))
       await this.#host
         .inTurn(id, async () => {

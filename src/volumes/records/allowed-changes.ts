@@ -18,8 +18,8 @@ export function checkVolumeRecordChange(before: VolumeRecord, to: VolumeRecord):
   if (!isCount(to.generation, before.generation) || to.generation > before.generation + 1)
     return `the generation does not follow ${before.generation}`;
   const isNewWriter = to.writer !== undefined && to.writer !== before.writer;
-  // A shared volume's writer may be replaced, because its file server (home) moves. The copies then reject the previous
-  // writer.
+  // A shared volume's writer may be replaced, because its file server can move to another node. The copies then reject
+  // the previous writer.
   const isHeld = before.writer !== undefined && before.isLent !== true && before.shared !== true;
   if (isNewWriter && isHeld) return `${before.writer} writes it`;
   if (isNewWriter && to.generation === before.generation) return 'a new writer needs a new generation';

@@ -20,11 +20,11 @@ import type { VolumeRecords } from './records.ts';
 import { COPY_REPLACE_DELAY_MS } from './placement.ts';
 import { reportedCopyMetadata, nodesYetToReport, listSetAsideCopies, type NodeStorageReports } from './reports.ts';
 
-/** Replaces the cluster id in a record that the copies have shown to be outdated. */
+/** The placeholder that replaces the cluster id in a volume record that is older than the volume's copies. */
 const OUTDATED = 'outdated';
 
 export interface VolumeRecordAudit {
-  /** Corrects all records; runs on the leader. Returns the nodes' reports. */
+  /** Corrects all volume records, and returns the nodes' storage reports. Runs on the leader. */
   audit(awayMs: (node: string) => number): Promise<NodeStorageReports>;
   /**
    * Checks a record change that a volume process requests, before a new writer may start. Faults: VOLUME_UNCOMPARED
@@ -90,7 +90,7 @@ export function createVolumeRecordAudit(options: {
       const isOld =
         record.cluster !== undefined || isRecordOlderThanCopies(record, reportedCopyMetadata(record, rooms), cluster);
       if (!isOld) return;
-      // The record has changed, so the process retries its request with the new record.
+      // The volume record has changed, so the volume process retries its request with the new record.
       if (await store(record, correctVolumeRecord(record, rooms, cluster))) return;
       throw new Fault('VOLUME_UNCOMPARED', whyUncompared(record, rooms), 'later');
     },
@@ -137,7 +137,10 @@ const noneOn = (node: string, all: readonly { node: string }[]): string =>
 const isOfEarlierRelease = (node: string, rooms: NodeStorageReports): boolean =>
   rooms.has(node) && rooms.get(node)!.reportsCopies !== true;
 
-/** Returns the record as corrected by the nodes' reports, or undefined if the reports are not sufficient yet. Pure. */
+/**
+ * Returns the volume record as corrected by the nodes' storage reports, or undefined if the reports are not sufficient
+ * yet. Pure.
+ */
 export function correctVolumeRecord(
   record: VolumeRecord,
   rooms: NodeStorageReports,
@@ -146,7 +149,7 @@ export function correctVolumeRecord(
 ): VolumeRecord | undefined {
   const facts = reportedCopyMetadata(record, rooms);
   const isLate = nodesYetToReport(record, rooms).length > 0;
-  // A node of an earlier release would not follow a new epoch.
+  // A node that runs an earlier release would not switch its volume copy to a new epoch.
   const isMixed = record.copies.some(({ node }) => isOfEarlierRelease(node, rooms));
   if (isOfEarlierCluster(record, cluster) && !isMixed)
     return isLate ? undefined : reconcileRestoredRecord(record, facts, cluster, safe);
@@ -159,7 +162,7 @@ export function correctVolumeRecord(
     return state === undefined ? !rooms.has(node) : state.setAside?.some((one) => one.name === name) === true;
   };
   const to = { ...rest, cluster, ...(discarded.some(isLeft) && { discarded: discarded.filter(isLeft) }) };
-  // The order of the fields must not count as a change.
+  // The comparison ignores the order of fields.
   return isSame(to, record) ? record : to;
 }
 

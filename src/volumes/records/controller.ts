@@ -158,8 +158,8 @@ export function createVolumesController(options: {
   }
 
   /**
-   * Rejects the takeover of a shared volume whose file server (home) is still serving. The requesting node cannot reach
-   * that server, but other nodes may.
+   * Rejects the takeover of a shared volume whose file server is still serving. The requesting node cannot reach that
+   * server, but other nodes may.
    */
   async function checkHome({ id, to }: Extract<VolumeClusterRequest, { change: object }>['change']): Promise<void> {
     const before = records.localRecord(id);
@@ -252,8 +252,8 @@ export function createVolumesController(options: {
 }
 
 /**
- * Applies an administrator's command to add or remove a copy. A copy is removed only if another one has been confirmed
- * by its node. Faults: VOLUME_COPIES.
+ * Applies an administrator's command to add or remove a volume copy. A copy is removed only if the node of another copy
+ * has confirmed that copy. Faults: VOLUME_COPIES.
  */
 export function applyCopyCommand(
   stored: VolumeRecord,

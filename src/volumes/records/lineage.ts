@@ -16,9 +16,12 @@ import { isCopyInStepWithSource, UNKNOWN_SINCE_MARK } from '#src/volumes/replica
 import { VOLUME_SAFEGUARDS, type VolumeSafeguards } from '#src/volumes/replication/safeguards.ts';
 
 export const VOLUME_COPIES_MAX = 3;
-/** The maximum number of epochs in a lineage. Older ones are forgotten, and a copy from one of them is set aside. */
+/**
+ * The maximum number of epochs in a volume's history (lineage). Older epochs are dropped, and a volume copy from a
+ * dropped epoch is set aside.
+ */
 const EPOCHS_MAX = 32;
-/** The lineage of a volume that has never continued from an older state. */
+/** The initial lineage, for a volume that has never been rolled back to an older state. */
 const FIRST: VolumeLineage = { epoch: '', generation: 0, earlier: [] };
 
 /** The state stored in a copy's files. */
@@ -26,13 +29,19 @@ export interface VolumeCopyMetadata {
   bytes: number;
   /** The newest writer generation that the copy has accepted. */
   generation: number;
-  /** The copy's `even` mark, or 0 if it has never been complete. */
+  /** The copy's in-sync watermark (`even`), or 0 if the copy has never been complete. */
   even: number;
-  /** The `floor` mark in the copy's header (../replication/copy.ts). Absent in copies of earlier releases. */
+  /**
+   * The watermark that all in-sync copies had reached when this copy got its own (`floor` in ../replication/copy.ts).
+   * Absent in copies of earlier releases.
+   */
   floor?: number | undefined;
   /** True if the copy's files or its node have a different identity than when it was last in sync. */
   isMoved?: boolean;
-  /** The cluster whose record the copy last agreed with. Absent in copies of earlier releases. */
+  /**
+   * The id of the cluster whose volume record this copy was last found consistent with. Absent in copies of earlier
+   * releases.
+   */
   cluster?: string | undefined;
   lineage?: VolumeLineage | undefined;
   shared?: boolean | undefined;
@@ -43,7 +52,10 @@ export interface VolumeCopyMetadata {
 /** The metadata of a volume's copies, keyed by node. Nodes that do not respond are missing. */
 export type CopyMetadataByNode = ReadonlyMap<string, VolumeCopyMetadata>;
 
-/** Whether the record is from before a recovery or restore, and has not been compared with the copies yet. */
+/**
+ * Whether a volume record predates a cluster recovery or restore, and has not been compared with the volume's copies
+ * yet.
+ */
 export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undefined): boolean =>
   cluster !== undefined && (record.cluster ?? cluster) !== cluster;
 
@@ -52,7 +64,7 @@ const epochsOf = ({ epoch, earlier }: VolumeLineage): VolumeLineage['earlier'] =
   { epoch, even: Infinity },
 ];
 
-/** Returns the epochs whose writes the copy has, with the mark up to which it has those of the last one. */
+/** Returns the epochs whose writes a volume copy contains, including how far the copy got in its last epoch. */
 function historyOf({ lineage = FIRST, even }: VolumeCopyMetadata): VolumeLineage['earlier'] {
   const epochs = epochsOf(lineage);
   const last = epochs.findIndex((one) => even <= one.even);
@@ -79,16 +91,13 @@ export function isCopyWithinLineage(
   if (record.copies.some((copy) => copy.node === node && copy.state === 'whole'))
     return facts.cluster === undefined || epochs.some((one) => one.epoch === last.epoch);
   const isContained = epochs.some((one) => one.epoch === last.epoch && last.even <= one.even);
-  // A copy with a generation from the future is rejected, because its marks would be mistaken for that generation's
-  // writes.
+  // A copy with a higher generation than its epoch has reached is rejected, because its marks would be mistaken for
+  // that generation's writes.
   const newest = epoch === lineage.epoch ? record.generation : lineage.generation;
   return safe.isKnown(isContained && facts.generation <= newest);
 }
 
-/**
- * Whether the copies show that a record is older than they are, although it claims to belong to the current cluster or
- * to none.
- */
+/** Whether a volume's copies are newer than its record, although the record names the current cluster or no cluster. */
 export function isRecordOlderThanCopies(record: VolumeRecord, facts: CopyMetadataByNode, cluster: string): boolean {
   return [...facts].some(([node, copy]) => {
     if (copy.even === 0) return false;
@@ -116,7 +125,7 @@ export function reconcileRestoredRecord(
   const { epoch } = record.lineage ?? FIRST;
   // A volume that still has to be filled is cleared first, so the current content of its copies is ignored.
   const written = record.source === undefined ? [...facts].filter(([, { even }]) => even > 0) : [];
-  // Copies from a history that was abandoned before this record come last.
+  // Volume copies from a history that was abandoned before this volume record was written are sorted last.
   const isInLine = ([node, copy]: [string, VolumeCopyMetadata]): number =>
     Number(
       epochsOf(copy.lineage ?? FIRST).some((one) => one.epoch === epoch) || isCopyWithinLineage(copy, record, node),
@@ -175,8 +184,8 @@ function nextEpoch(record: VolumeRecord, basis: VolumeCopyMetadata | undefined):
 }
 
 /**
- * Lists the nodes in `whole` as in sync. The record's other copies are kept, up to the desired number, and are compared
- * in full.
+ * Builds a copy list in which the nodes in `whole` are in sync. The volume's other copies are kept, up to the desired
+ * number, and will be compared in full.
  */
 function copiesWith(record: VolumeRecord, whole: readonly string[]): VolumeCopy[] {
   const others = record.copies.filter(({ node }) => !whole.includes(node));

@@ -24,7 +24,7 @@ export type VolumeClusterRequest =
     }
   | { remove: string }
   | { record: string }
-  /** Requests all records and peer addresses that concern the calling node. */
+  /** Requests all volume records and peer addresses that concern the calling node. */
   | { look: true }
   | { place: VolumeProcessEndpoint }
   /** Checks an agent's permission. The response is `{ isAllowed }`. */
@@ -54,12 +54,14 @@ export interface VolumeCopyReport {
   receivedMiB?: number;
   /** The metadata in the copy's files. */
   copy?: VolumeCopyMetadata;
-  /** The revision of the record with which the copy was last compared. Absent if no record names the copy. */
+  /**
+   * The revision of the volume record with which the copy was last compared. Absent if no volume record lists the copy.
+   */
   revision?: number;
   /** Why the copy cannot be opened. */
   trouble?: string;
   setAside?: SetAsideCopyReport[];
-  /** The bytes used by a removed copy, which are freed when they are needed. */
+  /** The bytes used by a removed volume copy, which are freed when the space is needed. */
   removed?: number;
   /** Reported by the writer: the number of 1 MiB regions that each copy lacks. */
   missing?: Record<string, number>;

@@ -50,7 +50,7 @@ export function replaceLostCopies(
 ): VolumeCopy[] | undefined {
   const { copies, wanted, writer, bytes } = record;
   const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= COPY_REPLACE_DELAY_MS;
-  // If only lost copies have the data, wait for them.
+  // If only copies on lost nodes have the data, nothing is replaced until one of those nodes returns.
   if (!copies.some((copy) => copy.state === 'whole' && copy.isEmpty !== true && !isLost(copy))) return undefined;
   // An in-sync copy is not removed while there is a writer, because the writer waits for it until the writer itself has
   // marked it as behind.
@@ -155,7 +155,7 @@ export function addOrRemoveCopy(
   return { ...record, copies: next, wanted: Math.max(wanted, next.length) };
 }
 
-/** Describes for users what the loss of a node would cost. `isThere` tells whether a node has confirmed its copy. */
+/** Describes for users what the loss of a node would cost. `isThere` returns whether a node has confirmed its copy. */
 export function describeNodeLossCost(record: VolumeRecord, isThere: (node: string) => boolean): string {
   const { copies, wanted } = record;
   const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);

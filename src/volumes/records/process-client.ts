@@ -47,7 +47,7 @@ const PING_MS = 5000;
  * node that was itself paused has not read the responses.
  */
 const UNANSWERED_MAX = 3;
-/** The polling interval for `mark`, which is very cheap. */
+/** The interval at which the cluster's change token for volumes (`mark`) is polled. Reading it is very cheap. */
 const POLL_MS = 500;
 /**
  * The polling interval while the cluster has no volumes. Most nodes wake up every second anyway, and polling twice as
@@ -101,10 +101,13 @@ export function createVolumeProcessSupervisor(options: {
   let link: VolumeProcessLink | undefined;
   let retryMs = 0;
   const backoff = new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX });
-  /** The mark and the certificate that were last sent to the process. */
+  /** The change token (`mark`) and the certificate that were last sent to the volume process. */
   let lastSent: { mark?: string | undefined; certificate?: string } = {};
   let portTimer: Timer | undefined;
-  /** The programs that were asked to hand over. If one is still running, its handover failed. */
+  /**
+   * The program versions whose volume process was asked to hand over. If such a process is still running, its handover
+   * failed.
+   */
   const replaced = new Set<string | undefined>();
   let isGivingWay = false;
   /** Whether the process runs this release. A process of an earlier release does not report the files of its copies. */
@@ -140,7 +143,7 @@ export function createVolumeProcessSupervisor(options: {
         PROCESS_HANGS,
         `the volume process has not answered for ${((unanswered - 1) * PING_MS) / 1000} s`,
       );
-    // A hung process has enough unanswered pings already.
+    // A hung volume process gets no more pings, because it has enough unanswered ones already.
     else link.send({ ping: true });
   }
 
@@ -178,7 +181,7 @@ export function createVolumeProcessSupervisor(options: {
     setPlace({ address: `${options.host}:${message.port}` }).catch((error: unknown) => {
       log.debug('the others do not know the process yet', { error: errorMessageOf(error) });
       link?.close();
-      link = undefined; // Reconnecting sends everything again.
+      link = undefined; // After reconnecting, the node sends all of its state to the volume process again.
     });
   }
 

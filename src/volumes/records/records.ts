@@ -36,7 +36,7 @@ export interface VolumeRecords {
   confirmed(): Promise<VolumesState>;
   local(): VolumesState;
   localRecord(id: string): VolumeRecord | undefined;
-  /** Creates a record. Faults: VOLUME_TAKEN if it already exists. */
+  /** Creates a volume record. Faults: VOLUME_TAKEN if it already exists. */
   create(record: VolumeRecord): Promise<VolumeRecord>;
   /**
    * Changes a record. A deleted volume without snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED on a

@@ -52,8 +52,8 @@ export function nodesYetToReport(record: VolumeRecord, rooms: NodeStorageReports
 }
 
 /**
- * Returns the in-sync copies that their nodes have confirmed. Nodes of earlier releases cannot confirm, and count if
- * they respond.
+ * Returns the in-sync copies that their nodes have confirmed. Nodes of earlier releases cannot confirm, so their copies
+ * are included if the node responds.
  */
 export function confirmedCopies(record: VolumeRecord, rooms: NodeStorageReports): string[] {
   return record.copies.flatMap(({ node, state, from, isEmpty }) => {
@@ -133,7 +133,10 @@ export function buildVolumeView(
   };
 }
 
-/** A new machine may have the name of a lost one. The record of a restored cluster then names a copy that has no data. */
+/**
+ * Flags the copies that have no data. A new machine may have the name of a lost one, and the volume record of a
+ * restored cluster then lists a copy that is empty.
+ */
 function withEmptyCopies(record: VolumeRecord, facts: CopyMetadataByNode): VolumeRecord {
   const isEmpty = ({ node, state, from }: VolumeCopy): boolean =>
     record.formatted === true && state === 'whole' && from === undefined && facts.get(node)?.even === 0;

@@ -127,7 +127,8 @@ export function handleReturnedCopy(core: WriterCore, peer: CopyPeer, welcome: Co
     return;
   }
   const { todo } = peer;
-  // Regions that were already resynced to the copy have a mark there, unless its files were lost since.
+  // Regions that were already resynced have a mark on the copy, so a missing mark means that the copy has lost its
+  // files since.
   const isGone = (mark: number, region: number): boolean =>
     mark > 0 && !(welcome.marks[region]! > 0) && todo?.has(region) === false;
   const hasLost = welcome.lost || peer.isUnproven || (isEmpty && core.marks.some(isGone));
@@ -137,8 +138,8 @@ export function handleReturnedCopy(core: WriterCore, peer: CopyPeer, welcome: Co
   }
   if (!peer.isWhole && (hasLost || todo === undefined)) planResync(core, peer, welcome);
   sendCopyHeartbeat(core, peer, nowMs);
-  // A copy that was about to rejoin must not receive the `even` mark that is in flight, because that mark would vouch
-  // for data that it has lost.
+  // A copy that lost data just before rejoining must not receive the in-sync watermark (`even`) that is in flight,
+  // because the watermark would claim that it has that data.
   if (hasLost && !peer.isWhole) stopWaitingForCopy(core, peer, nowMs);
   else
     for (const operation of core.operations.values())
@@ -294,8 +295,8 @@ export function confirmInSyncCopies(core: WriterCore, nowMs: number): void {
 }
 
 /**
- * Whether a copy's files are new although the volume is not. Until it serves, a writer has only the copies' reports to
- * go by.
+ * Whether a copy's files are new although the volume is not. Until the writer serves requests, it can judge this only
+ * from the copies' reports.
  */
 export function mayHaveLostAllData(core: WriterCore, { welcome }: CopyPeer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;
@@ -344,8 +345,8 @@ export function desiredCopies(
       isOther ||= corrected !== copy;
       return corrected;
     }
-    // If this copy has failed since it was requested to be marked as in sync, a change that keeps it behind replaces
-    // that request.
+    // If the writer asked to mark this copy as in sync and the copy has failed since, a new change that keeps it behind
+    // replaces that request.
     isOther = true;
     if (core.isGone(peer)) return copy;
     joined.push(peer);
@@ -364,15 +365,15 @@ function excludedEntry(
   if (isKnownOlder && (isUnproven === true || core.safe.isEmpty(welcome!.even)))
     return { node, state: 'behind', since: UNKNOWN_SINCE_MARK };
   if (source === undefined) return { node, state: 'behind', since: Math.max(UNKNOWN_SINCE_MARK, core.durableMark) };
-  // The copy may have missed the source's last `even` mark, but not the one before it.
+  // The copy may have missed the source's latest in-sync watermark (`even`), but not the preceding watermark.
   const since =
     source.isMoved === true ? UNKNOWN_SINCE_MARK : Math.max(UNKNOWN_SINCE_MARK, source.floor ?? source.even);
   return { node, state: 'behind', since, continuedFrom: source.even };
 }
 
 /**
- * Reconciles the peers with the record. Returns the peers that were removed, that are no longer in sync, and that are
- * new.
+ * Reconciles the writer's peers (volume copies) with the volume record. Returns the peers that were removed, those no
+ * longer in sync, and the new peers.
  */
 export function reconcilePeersWithRecord(
   core: WriterCore,
@@ -394,7 +395,7 @@ export function reconcilePeersWithRecord(
       peer.hasReturned = false;
       left.push(peer);
     } else if (joining === 'asked') {
-      // Another change to the record was committed first.
+      // Another change to the volume record was committed first.
       peer.joining = 'ready';
       if (core.isGone(peer)) left.push(peer);
     }

@@ -22,8 +22,8 @@ export interface VolumeCopyHeader {
   /** The nodes whose writers may still hold a lease, and so believe that they are the only writer. */
   writers: string[];
   /**
-   * The `even` mark that all in-sync copies had when this copy got its own. Absent if the last writer was of an earlier
-   * release.
+   * The in-sync watermark (`even`) that all in-sync copies had reached when this copy received its current watermark.
+   * Absent if the last writer ran an earlier release.
    */
   floor?: number | undefined;
   /** The identity of the copy's files and node when it was last in sync. Absent in copies of earlier releases. */
@@ -31,8 +31,8 @@ export interface VolumeCopyHeader {
 }
 
 /**
- * A copy's progress since its `even` mark (proof.ts). It is written before each response, and never synced. It is
- * therefore exact within one boot, but may be outdated after a power cut.
+ * A volume copy's progress since its in-sync watermark (`even`, see proof.ts). It is written before each response, and
+ * never synced. It is therefore exact within one boot, but may be outdated after a power cut.
  */
 export interface CopyProgress {
   /** The boot id under which the progress was written, or SYNC_FAILED. */
@@ -45,8 +45,8 @@ export interface CopyProgress {
 }
 
 /**
- * Replaces the boot id after a failed sync: acknowledged writes may be lost although the machine kept running. It lasts
- * until the next `even` mark.
+ * The value that replaces the boot id after a failed sync, because acknowledged writes may be lost although the machine
+ * kept running. It stays until the next in-sync watermark (`even`).
  */
 const SYNC_FAILED = 'sync failed';
 
@@ -134,8 +134,8 @@ export class CopyProtocol {
   >();
   #writing = 0;
   /**
-   * The messages that wait for a `note` (a header and mark write), and for a sync. Only one of each runs at a time, as
-   * a batch for all waiters.
+   * The messages that wait for a write of the header and marks (`note`), and those that wait for a sync. Only one
+   * operation of each kind runs at a time, and it serves all waiting messages.
    */
   #unnoted: Noted[] = [];
   #unsynced: { message: SessionMessage; after: number }[] = [];
@@ -227,7 +227,7 @@ export class CopyProtocol {
     const isWrite = work.type === 'write' || work.type === 'zero';
     const isVoid = this.#isUnreliable && !isWrite && work.type !== 'note';
     const { data, error }: typeof result = isVoid ? { error: 'failed' } : result;
-    // It is unknown what a failed sync dropped.
+    // After a failed sync, it is unknown which writes were lost.
     if (error !== undefined && work.type === 'sync') {
       this.#lost = this.#isUnreliable = true;
       this.#toRewrite = this.#unsettledRegions();
@@ -309,14 +309,15 @@ export class CopyProtocol {
     return this.#safe.isCurrent(generation === this.#head.generation && session === this.#session);
   }
 
-  /** The regions that were written since the `even` mark. */
+  /** Returns the regions that were written since the copy's in-sync watermark (`even`). */
   #unsettledRegions(): number[] {
     const marks = this.#marks;
     return [...marks.keys()].filter((region) => marks[region]! > 0 && marks[region]! >= this.#head.even);
   }
 
   /**
-   * Completes the rewrite of a region. After an error the handshake is dropped, and the writer's next one starts over.
+   * Completes the rewrite of a region. After an error the current handshake is dropped, and the rewrite starts over
+   * with the writer's next handshake.
    */
   #rewritten(error: DiskError | undefined): void {
     this.#writing -= 1;
@@ -471,8 +472,8 @@ export class CopyProtocol {
   }
 
   /**
-   * Gives the new mark in advance to regions written under the previous one, so that further writes to them need not
-   * wait for it.
+   * Assigns the new mark in advance to recently written regions, so that further writes to them need not wait for the
+   * mark to be written.
    */
   #keepHot({ even, hot }: Extract<MessageToCopy, { type: 'even' }>, marks: Map<number, number>): void {
     for (let region = 0; region < this.#marks.length && marks.size < hot; region += 1)
@@ -481,7 +482,7 @@ export class CopyProtocol {
 
   #sync(): void {
     if (this.#isSyncing || this.#unsynced.length === 0) return;
-    // Flushes arrived in order, so the first one that still waits for a write ends the search.
+    // Flushes are queued in arrival order, so the loop stops at the first flush that still waits for a write.
     const [oldest = Infinity] = this.#unwritten.values();
     const waiting = this.#unsynced.findIndex(({ after }) => !this.#safe.mustWrite(after < oldest));
     const ready = this.#unsynced.splice(0, waiting === -1 ? this.#unsynced.length : waiting);

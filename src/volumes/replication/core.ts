@@ -20,7 +20,7 @@ import {
 import type { ExpectedCopyState } from './proof.ts';
 import type { VolumeSafeguards } from './safeguards.ts';
 
-/** The part of the record (`src/volumes/record.ts`) that the protocol uses. */
+/** The part of the volume record (`src/volumes/record.ts`) that the replication protocol uses. */
 export interface WriterRecord extends Pick<VolumeRecord, 'verifyRequest' | 'verified' | 'mismatch'> {
   bytes: number;
   generation: number;
@@ -49,7 +49,7 @@ export interface WriterOutput<R extends WriterRecord> {
   /** Writes whose buffers can be freed. */
   freed: number[];
   /**
-   * A record change to commit if the record still has this revision. Whatever the outcome, the caller passes the newest
+   * A change to commit if the volume record still has this revision. Whatever the outcome, the caller passes the newest
    * record to `learn`.
    */
   change?: { revision: number; to: R };
@@ -68,13 +68,13 @@ export interface CopyPeer {
   /** The copy's bit in bit sets of copies. */
   readonly bit: number;
   session: number;
-  /** The handshake state. `here` means that the copy has accepted this session and takes writes. */
+  /** The handshake state. `here` means that the copy has accepted this session and accepts writes. */
   link: 'none' | 'greeted' | 'here';
-  /** Whether the record lists the copy as in sync. */
+  /** Whether the volume record lists the copy as in sync. */
   isWhole: boolean;
   /**
-   * The rejoin state of a resynced copy. From `marking` on, all writes wait for it. After `asked`, the record may list
-   * it as in sync.
+   * The rejoin state of a resynced copy. From the state `marking` on, all writes wait for the copy. In the state
+   * `asked`, the volume record may already list it as in sync.
    */
   joining?: 'marking' | 'ready' | 'asked' | undefined;
   /**
@@ -93,15 +93,18 @@ export interface CopyPeer {
   welcome?: CopyWelcome;
   /** The state that the copy must prove at its next handshake. */
   expected?: ExpectedCopyState | undefined;
-  /** True if `welcome` comes from a handshake made while the writer was serving and after the copy fell behind. */
+  /**
+   * True if the copy's handshake response (`welcome`) was received after the copy fell behind, while the writer was
+   * serving.
+   */
   hasReturned?: boolean;
   /** True if the copy has failed to prove its state, and its full comparison has not begun yet. */
   isUnproven?: boolean;
   /** The regions in which the copy may differ. Undefined until it has accepted the writer. */
   todo?: Set<number> | undefined;
   /**
-   * The regions of `todo` that are compared by checksum first. `differences` holds the differing ranges of those
-   * already compared. All other regions are sent in full.
+   * The regions of `todo` that are compared by checksum before they are sent. `differences` holds the differing ranges
+   * of the regions already compared. All other regions are sent in full.
    */
   readonly toCompare: Set<number>;
   readonly differences: Map<number, ByteRange[]>;
@@ -112,7 +115,10 @@ export interface ByteRange {
   length: number;
 }
 
-/** A request for the checksums of one region on several copies, between the same two writes. */
+/**
+ * A request for the checksums of one region on several volume copies, all taken at the same point in the sequence of
+ * writes.
+ */
 export interface RegionComparison {
   readonly purpose: 'resync' | 'verification';
   readonly region: number;
@@ -179,7 +185,7 @@ export class WriterCore {
   readonly operations = new Map<number, WriterOperation>();
   /** The operations that wait for the takeover or for overlapping operations, in order. */
   held: WriterOperation[] = [];
-  /** Finished reads that wait for a valid lease. */
+  /** Finished reads whose responses are held back until the writer has a valid lease. */
   unleased: WriterOperation[] = [];
   /**
    * Flushes that all disks have finished, but that wait for an earlier acknowledged write to reach a disk, or for
@@ -192,14 +198,14 @@ export class WriterCore {
   nextId = 1;
 
   /**
-   * The mark of new writes. `syncedMark` is the mark below which all regions are equal and durable on all in-sync
-   * copies.
+   * `mark` is the version number that new writes get. `syncedMark` is the mark below which all regions are equal and
+   * durable on all in-sync copies.
    */
   mark: number;
   syncedMark = 0;
   /**
-   * The `syncedMark` (`even` in messages) that all counting copies have on disk. A flush may be answered only once it
-   * reaches `durableMarkNeeded`.
+   * The `syncedMark` (`even` in messages) that is on disk at all copies that must have every write. A flush may be
+   * answered only once this value reaches `durableMarkNeeded`.
    */
   durableMark = 0;
   durableMarkNeeded = 0;
@@ -209,8 +215,8 @@ export class WriterCore {
   /** Whether anything was written under the current mark. */
   isDirty = false;
   /**
-   * The phase of a new mark, which waits for older writes, then for the disks to flush, and then for the copies'
-   * acknowledgement.
+   * The phase of the switch to a new mark. The writer waits for older writes, then for the disks to flush, and then for
+   * the copies' acknowledgement.
    */
   markPhase: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
   /**
@@ -249,7 +255,7 @@ export class WriterCore {
     return { at, length: Math.min(REGION_BYTES, this.record.bytes - at) };
   }
 
-  /** The copy's entry in the record. */
+  /** Returns a copy's entry in the volume record. */
   entryOf({ node }: CopyPeer): VolumeCopy {
     return this.record.copies.find((copy) => copy.node === node)!;
   }

@@ -41,8 +41,9 @@ export function beginMark(core: WriterCore, nowMs: number): void {
 }
 
 /**
- * Whether a resynced copy may rejoin with the next mark. `continuedFrom` must first have been removed from its record
- * entry. Otherwise, with the new mark, the next writer would consider the copy newer than the volume.
+ * Whether a resynced copy may rejoin with the next mark. `continuedFrom` must first have been removed from the copy's
+ * entry in the volume record. Otherwise the new mark would make the next writer consider the copy newer than the
+ * volume.
  */
 function mayJoin(core: WriterCore, peer: CopyPeer): boolean {
   const { isWhole, link, joining, todo, trouble } = peer;
@@ -117,7 +118,8 @@ function endSnapshot(
 function isOlderDone(core: WriterCore): boolean {
   for (const { type, mark } of core.operations.values())
     if (mark < core.mark && (type === 'write' || type === 'fill')) return false;
-  // Regions that still differ must keep a mark that shows it, so the `even` mark waits until they are resynced.
+  // The in-sync watermark (`even`) is not advanced until all differing regions are resynced, because their marks must
+  // keep showing that they may differ.
   for (const { bit, todo } of core.peers.values())
     if ((core.counting & bit) !== 0 && todo !== undefined && todo.size > 0) return false;
   return true;
@@ -155,8 +157,8 @@ export function resyncRegions(core: WriterCore, nowMs: number): void {
 }
 
 /**
- * Narrows what a copy lacks of a region to the blocks that differ. Without both checksums, the copy gets the whole
- * region.
+ * Narrows the resync of a region to the blocks that differ. If the checksums of either side are missing, the entire
+ * region is sent.
  */
 function narrow(core: WriterCore, { region, sides }: RegionComparison): void {
   core.filling.delete(region);

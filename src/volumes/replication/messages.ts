@@ -73,9 +73,12 @@ export type MessageFromCopy =
       lost: boolean;
       /** How much longer another writer may still believe that it is the only one. */
       busyMs: number;
-      /** The `floor` that the copy received with its `even` mark. */
+      /**
+       * The watermark that all in-sync copies had reached (`floor`) when this copy received its own in-sync watermark
+       * (`even`).
+       */
       floor?: number;
-      /** True if the copy's files are not the ones that it wrote, or its node has a new identity. */
+      /** True if the copy's files were replaced since it wrote them, or its node has a new identity. */
       isMoved?: boolean;
       /**
        * The fields of the copy's `Progress` (copy.ts). A copy of an earlier release sends none, and cannot send

@@ -14,7 +14,10 @@ import type {
 import { type DiskError, REGION_BYTES, regionsOfByteRange } from './messages.ts';
 import { copySupportsComparison } from './proof.ts';
 
-/** While Pods write, copies mark this many regions in advance. After a crash the next writer compares them too. */
+/**
+ * The number of regions that copies mark as written in advance while Pods are writing. After a crash, the next writer
+ * compares these regions too.
+ */
 const HOT_REGIONS = 256;
 /**
  * The delay before an unreadable region is retried. The damage may persist, and the other regions must be copied
@@ -63,8 +66,8 @@ export function beginComparison(
 }
 
 /**
- * Queues an operation behind those that it must follow. These may be acknowledged writes that are still batched in the
- * links (`mayWait`), so a heartbeat is sent to push them and their responses through.
+ * Queues an operation behind the operations that must precede it. Those may be acknowledged writes that are still
+ * batched in the links (`mayWait`), so a heartbeat is sent to flush the batches in both directions.
  */
 function hold(core: WriterCore, operation: WriterOperation, nowMs: number): void {
   core.held.push(operation);
@@ -102,7 +105,7 @@ function mustFollow(core: WriterCore, operation: WriterOperation, other: WriterO
   return overlaps && core.safe.mustFollow();
 }
 
-/** Starts operations that were waiting for others. */
+/** Starts the queued operations whose preceding operations have finished. */
 export function releaseHeldOperations(core: WriterCore, nowMs: number): void {
   const { held } = core;
   core.held = [];
@@ -356,7 +359,7 @@ export function answerOperation(core: WriterCore, operation: WriterOperation, er
   else core.out.answers.push(type === 'read' ? { request, data: data! } : { request });
 }
 
-/** Fails a read of a range that no copy can read. No copy can be repaired there either. */
+/** Fails a read of a range that no copy can read. That range cannot be repaired on any copy either. */
 function fail(core: WriterCore, operation: WriterOperation, error: DiskError, nowMs: number): void {
   const [first, last] = regionsOfByteRange(operation.at, operation.length);
   for (const { isWhole, todo } of core.peers.values())

@@ -22,7 +22,9 @@ import type { VolumeCopy } from '#src/volumes/record.ts';
 import type { CopyWelcome } from './messages.ts';
 import type { VolumeSafeguards } from './safeguards.ts';
 
-/** The `since` value of a copy whose state is unknown. It is below all marks. */
+/**
+ * The `since` mark (from which a resync starts) of a volume copy whose state is unknown. It is below all real marks.
+ */
 export const UNKNOWN_SINCE_MARK = 1;
 
 /** The state that a copy has shown to this writer, in its last handshake and in its responses since. */
@@ -48,15 +50,15 @@ export function expectedStateFromWelcome(welcome: CopyWelcome): ExpectedCopyStat
 const highestMark = ({ marks }: CopyWelcome): number => marks.reduce((highest, mark) => Math.max(highest, mark), 0);
 
 /**
- * Returns the copy's count if it is comparable with the writer's. After a power cut it is not, and `lost` then
- * indicates that writes may be missing.
+ * Returns the copy's count of acknowledged operations if it is comparable with the writer's count. After a power cut
+ * the counts are not comparable, and `lost` indicates that writes may be missing.
  */
 const exactCount = ({ acknowledged, isRebooted }: CopyWelcome, { isCounted }: ExpectedCopyState): number | undefined =>
   isCounted && isRebooted !== true ? acknowledged : undefined;
 
 /**
- * Whether a returning copy lacks something that it has acknowledged to this writer, and that a power cut could not have
- * lost.
+ * Whether a returning volume copy was rolled back: it lacks a write that it acknowledged to this writer, and a power
+ * cut cannot explain the loss.
  */
 export function isCopyRolledBack(welcome: CopyWelcome, expected: ExpectedCopyState | undefined): boolean {
   if (welcome.isMoved === true) return true;
@@ -75,7 +77,7 @@ export function isAheadOfWriter(
   return expected !== undefined && (exactCount(welcome, expected) ?? 0) > expected.acknowledgedAtMost;
 }
 
-/** Returns the mark from which a copy that is behind may differ, as far as its files prove it. */
+/** Returns the mark from which an out-of-sync copy must be resynced, based on the state that its files prove. */
 export function provenSince(entry: VolumeCopy, welcome: CopyWelcome, safe: VolumeSafeguards): number {
   const { since = UNKNOWN_SINCE_MARK, continuedFrom = Infinity } = entry;
   return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN_SINCE_MARK;
@@ -88,8 +90,8 @@ interface CopyMarks {
 }
 
 /**
- * Whether an in-sync copy is in the source's state or in the previous one. A writer may have died while it was sending
- * a new mark.
+ * Whether an in-sync copy has the same watermark as the resync source, or the preceding watermark. Both are valid,
+ * because a writer may have died while it was sending a new mark.
  */
 export function isCopyInStepWithSource(copy: CopyMarks, source: CopyMarks): boolean {
   if (copy.isMoved === true || source.isMoved === true) return false;
@@ -114,8 +116,9 @@ export function newestCopy<C extends { node: string; welcome?: CopyWelcome }>(co
 }
 
 /**
- * Corrects a copy's record entry for a takeover from `source`. Returns the same object if it is already correct. If the
- * copy fell behind at a later mark than the source has now, the source must have been rolled back.
+ * Corrects a copy's entry in the volume record when a new writer takes over from `source`. Returns the same object if
+ * it is already correct. If the copy fell behind at a later mark than the source has now, the source must have been
+ * rolled back.
  */
 export function copyEntryAfterTakeover(entry: VolumeCopy, source: CopyWelcome): VolumeCopy {
   const { state, since = UNKNOWN_SINCE_MARK, continuedFrom = UNKNOWN_SINCE_MARK } = entry;
@@ -125,13 +128,16 @@ export function copyEntryAfterTakeover(entry: VolumeCopy, source: CopyWelcome): 
   return source.isMoved === true && since !== UNKNOWN_SINCE_MARK ? { ...entry, since: UNKNOWN_SINCE_MARK } : entry;
 }
 
-/** Whether the copy has seen all in-sync copies reach a later mark than the one from which the volume continued. */
+/**
+ * Whether a copy is newer than the volume: it saw all in-sync copies reach a later mark than the mark from which the
+ * volume continued.
+ */
 export const isAheadOfVolume = ({ continuedFrom = Infinity }: VolumeCopy, { floor = 0 }: CopyWelcome): boolean =>
   floor > continuedFrom;
 
 /**
- * Corrects the record entry of a copy that was unreachable during a takeover, using its handshake. Returns the same
- * object if it is already correct.
+ * Corrects the volume record's entry for a copy that was unreachable when the writer took over, using the copy's
+ * handshake. Returns the same object if it is already correct.
  */
 export function copyEntryAfterReturn(entry: VolumeCopy, welcome: CopyWelcome): VolumeCopy {
   const { continuedFrom, setAsideAt, ...rest } = entry;

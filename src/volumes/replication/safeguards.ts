@@ -51,8 +51,8 @@ export const VOLUME_SAFEGUARDS = {
   /** A returning copy may have writes that no other copy has. */
   marksOfReturned: (marks: Float64Array): Float64Array => marks,
   /**
-   * Every copy that was ever complete has an `even` mark. A copy without one has new files and lacks all data,
-   * regardless of the record.
+   * Every copy that was ever complete has an in-sync watermark (`even`). A copy without a watermark has new files and
+   * lacks all data, whatever the volume record says.
    */
   isEmpty: (even: number): boolean => even === 0,
   /**
@@ -63,18 +63,21 @@ export const VOLUME_SAFEGUARDS = {
   /** While a resynced copy is rejoining, all writes must wait for it, even before the record lists it as in sync. */
   countsWhileJoining: (): boolean => true,
   /**
-   * After a copy is excluded, a flush is answered only under a new mark. Otherwise nothing on the disks would show
-   * which copies have it.
+   * After a copy is excluded, a flush is answered only once a new mark is durable. Otherwise nothing on the disks would
+   * show which copies have the flushed writes.
    */
   mustHaveDurableMark: (hasDurableMark: boolean): boolean => hasDurableMark,
 
   // ── the record and the bytes (../records/lineage.ts) ────────────────────────────────────────
 
-  /** A copy with writes outside the record's history is never overwritten. */
+  /** A copy with writes that are not part of the volume's recorded history is never overwritten. */
   isKnown: (isKnown: boolean): boolean => isKnown,
-  /** The volume may have grown since the record was written. */
+  /** The volume may have grown since its record was written, so the larger size is used. */
   sizeOf: (recorded: number, found: number): number => Math.max(recorded, found),
-  /** No writer notices a replaced disk while the volume is idle. */
+  /**
+   * A copy that its node finds empty must be flagged, because no writer notices a replaced disk while the volume is
+   * idle.
+   */
   isFoundEmpty: (isEmpty: boolean): boolean => isEmpty,
   /** A copy counts as in sync only when its node has confirmed that. */
   confirmed: (nodes: string[], _record: { copies: { node: string; state: string }[] }): string[] => nodes,
@@ -89,19 +92,19 @@ export const VOLUME_SAFEGUARDS = {
 export type VolumeSafeguards = typeof VOLUME_SAFEGUARDS;
 
 const MISTAKES = {
-  /** A copy obeys a writer that was replaced. */
+  /** Planted bug: a volume copy accepts requests from a writer that was replaced. */
   'old-writer-obeyed': { isOld: () => false, isCurrent: () => true },
-  /** Messages from an older link are executed when they finally arrive. */
+  /** Planted bug: messages from an older link are executed when they finally arrive. */
   'late-messages-obeyed': { isCurrent: () => true },
-  /** Data may reach the disk before the mark of its region. */
+  /** Planted bug: data may reach the disk before the mark of its region. */
   'data-before-mark': { isMarked: () => true },
   'flush-without-sync': { mustSync: () => false },
   'flush-before-write': { mustWrite: () => true },
-  /** A new writer is accepted while the old one's writes are still in flight. */
+  /** Planted bug: a new writer is accepted while the old writer's writes are still in flight. */
   'welcome-before-last-write': { mustWaitFor: () => 0 },
   'power-cut-not-told': { hasLost: () => false },
   'promise-forgotten-at-start': { leaseAfterStartMs: () => 0 },
-  /** Writes continue without an unresponsive copy before the record marks it as behind. */
+  /** Planted bug: writes continue without an unresponsive copy before the volume record marks it as behind. */
   'silent-copy-left-out-early': { mustHave: (waiting, silent) => waiting & ~silent },
   'flush-without-refused-write': { mustFinish: () => false },
   'refused-write-not-told': { mustEnd: () => false },
@@ -110,9 +113,9 @@ const MISTAKES = {
   'takeover-without-evening-out': { toResync: () => [] },
   'overlapping-at-once': { mustFollow: () => false },
   'own-writes-of-returned-copy-kept': { marksOfReturned: (marks) => new Float64Array(marks.length) },
-  /** A copy whose files are missing is treated as intact. */
+  /** Planted bug: a volume copy whose files are missing is treated as intact. */
   'empty-copy-trusted': { isEmpty: () => false },
-  /** A returning copy is assumed to be in the state in which it left, regardless of its files. */
+  /** Planted bug: a returning volume copy is assumed to be in the state in which it left, regardless of its files. */
   'rolled-back-copy-trusted': { isProven: () => true },
   'joining-copy-not-waited-for': { countsWhileJoining: () => false },
   'cut-amid-writes': { mustWaitForSnapshot: () => false },

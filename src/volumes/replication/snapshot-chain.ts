@@ -108,9 +108,9 @@ export class SnapshotChain<C extends ChainedSnapshot = ChainedSnapshot> {
   }
 
   /**
-   * Returns a dropped snapshot that can be deleted, and the older snapshot that must first receive the regions that
-   * only the dropped one holds. The newest snapshot is kept while there are older ones, because it still receives
-   * regions.
+   * Returns a dropped snapshot that can be deleted, and the older snapshot that must first receive the regions stored
+   * only in the dropped snapshot. The newest snapshot is kept while older snapshots exist, because overwritten regions
+   * are still saved to it.
    */
   nextToGo(): { snapshot: C; into?: C; regions: number[] } | undefined {
     for (const [at, snapshot] of this.#snapshots.entries()) {

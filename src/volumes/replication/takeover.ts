@@ -15,8 +15,8 @@ import { sendHelloToCopy, sendCopyHeartbeat, mayHaveLostAllData } from './copies
 import { copyEntryAfterTakeover, expectedStateFromWelcome, isCopyInStepWithSource, newestCopy } from './proof.ts';
 
 /**
- * Whether a copy already has marks of this generation. The record is then older than the copies, as after a restore of
- * the cluster.
+ * Whether a copy already has marks of this writer's generation. If so, the volume record is older than the copies, as
+ * after a restore of the cluster.
  */
 const isNewer = (core: WriterCore, { welcome }: CopyPeer): boolean => {
   const first = firstMarkOfGeneration(core.record.generation);
@@ -25,7 +25,10 @@ const isNewer = (core: WriterCore, { welcome }: CopyPeer): boolean => {
 
 export class WriterTakeover {
   readonly #core: WriterCore;
-  /** The earliest time to serve. Before it, another writer may still believe that it is the only one. */
+  /**
+   * The earliest time at which this writer may serve requests. Until then, an earlier writer may still believe that it
+   * is the only writer.
+   */
   #serveMs = 0;
   /** Whether a resync has begun, so that copies may already have marks of this writer. */
   #hasResynced = false;
@@ -94,14 +97,15 @@ export class WriterTakeover {
       peer.trouble = 'lost';
       peer.isUnproven = true;
     }
-    // The record must be corrected before the source gets a new mark, which would hide that it was rolled back.
+    // The volume record must be corrected before the source copy gets a new mark, which would hide that the source was
+    // rolled back.
     const isRecordRight = core.record.copies.every((copy) => copyEntryAfterTakeover(copy, source.welcome!) === copy);
     if (whole.some(({ trouble }) => trouble === 'lost') || !isRecordRight) return;
     this.#hasResynced = true;
     core.state = 'evening';
     core.isDue = true;
-    // Resync from the lowest `even` mark. A record from an older backup may list a copy as in sync that has missed
-    // writes since, and those writes are newer than its `even` mark.
+    // Resync from the lowest in-sync watermark (`even`). A volume record from an older backup may list a copy as in
+    // sync although it has missed writes since, and those writes are newer than that copy's watermark.
     core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.even));
     core.durableMark = core.syncedMark;
     const regions: number[] = [];

@@ -33,7 +33,7 @@ interface Pass {
   /** The `kontiki volume verify` request that this pass serves, if any. */
   readonly request: number | undefined;
   readonly peers: readonly CopyPeer[];
-  /** The remaining regions. The last one is compared next. */
+  /** The regions that this verification pass has not compared yet. They are taken from the end of the array. */
   readonly regions: number[];
   readonly total: number;
   /** The regions whose stored checksums differ, and whose data must therefore be compared. */
@@ -61,7 +61,10 @@ export class CopyVerifier {
   #inFlight = 0;
   /** The number of in-sync copies at the last step. */
   #inSync = Infinity;
-  /** The findings to be written to the record. A `mismatch` that is present but undefined must be removed from it. */
+  /**
+   * The verification results to be written to the volume record. If `mismatch` is present but undefined, the recorded
+   * mismatch must be removed.
+   */
   #findings: { mismatch?: VolumeCopyMismatch | undefined; verified?: VolumeVerifyResult } | undefined;
 
   constructor(core: WriterCore, nowMs: number) {
@@ -78,7 +81,7 @@ export class CopyVerifier {
     return this.#isHurried || this.#findings !== undefined;
   }
 
-  /** Starts the next pass now, without throttling. */
+  /** Starts the next verification pass now, without throttling. */
   hurry(): void {
     this.#isHurried = true;
   }
@@ -87,7 +90,7 @@ export class CopyVerifier {
     this.#allowance = REGIONS_PER_TICK;
   }
 
-  /** Returns the record with the findings added, or undefined if it already has them all. */
+  /** Returns the volume record with the verification results added, or undefined if it already has them all. */
   unrecorded(): WriterRecord | undefined {
     if (this.#findings === undefined) return undefined;
     const { record } = this.#core;
@@ -123,8 +126,8 @@ export class CopyVerifier {
   }
 
   /**
-   * Whether a pass may continue. It restarts if the set of in-sync copies has changed, and a background pass gives way
-   * to a verify request.
+   * Whether a verification pass may continue. It restarts if the set of in-sync copies has changed, and a `kontiki
+   * volume verify` request preempts a background pass.
    */
   #isValid(pass: Pass, peers: readonly CopyPeer[]): boolean {
     const hasSamePeers = peers.length === pass.peers.length && peers.every((peer) => pass.peers.includes(peer));
@@ -190,8 +193,8 @@ export class CopyVerifier {
       }
       return;
     }
-    // The result is inconclusive if a copy has reconnected, because it may have failed its proof, or is under repair,
-    // because it is known to differ.
+    // The comparison is inconclusive if a copy has reconnected, since its state may now be unproven. It is also
+    // inconclusive if a copy is under repair, since that copy is known to differ.
     const isConclusive = sides.every(
       ({ peer, session, checksums }) =>
         checksums !== undefined && peer.session === session && peer.isWhole && peer.todo?.has(region) === false,

@@ -62,7 +62,7 @@ export const WRITER_BYTES_MAX = 16 * REGION_BYTES;
  * no file system becomes read-only.
  */
 export const WRITER_REQUEST_TIMEOUT_MS = 60_000;
-/** The retry delay for an unanswered change of the record. */
+/** The retry delay for a change of the volume record that got no response. */
 const RETRY_MS = 2000;
 
 export class VolumeWriter<R extends WriterRecord = WriterRecord> {
@@ -179,7 +179,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     this.#advance(nowMs, true);
   }
 
-  /** Stops the writer at once, because its record is no longer valid. */
+  /** Stops the writer at once, because its volume record is no longer valid. */
   abandon(): void {
     endWriter(this.#core, 'replaced');
   }
@@ -201,7 +201,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     this.#advance(nowMs);
   }
 
-  /** Receives the newest record, after any change. */
+  /** Receives the newest volume record after any change. */
   learn(record: R, nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended' || (record.revision ?? 0) <= (core.record.revision ?? 0)) return;
@@ -250,7 +250,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
       else handleCopyDiskFailure(core, { peer, operation, error }, nowMs);
     } else if (message.type === 'damaged') scheduleRegionRepair(core, peer, message.region);
     else {
-      // A change of the record may have been waiting for this heartbeat response.
+      // A change of the volume record may have been waiting for this heartbeat response.
       core.isDue ||= !hasRecentHeartbeatAck(peer, nowMs);
       peer.confirmedMs = message.sentMs;
       peer.leaseMs = message.sentMs + WRITER_LEASE_MS - WRITER_LEASE_MARGIN_MS;
@@ -314,7 +314,7 @@ export class VolumeWriter<R extends WriterRecord = WriterRecord> {
     }
   }
 
-  /** Requests a change of the record: which copies are in sync, and what their comparison has found. */
+  /** Requests a change of the volume record: which copies are in sync, and the results of comparing them. */
   #requestRecordChange(nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended') return;

@@ -1,6 +1,6 @@
 /**
  * A machine's cache of a shared volume: names, attributes, and the content of small files. Entries are valid until the
- * volume's home server recalls them (leases.ts). mount.ts consults the cache before it sends a request. Pure.
+ * volume's file server recalls them (leases.ts). mount.ts consults the cache before it sends a request. Pure.
  */
 import { assert } from '#src/base/fault.ts';
 import { SHARED_VOLUME_LIMITS, type SharedVolumeLimits } from './limits.ts';
@@ -49,7 +49,7 @@ interface Folder {
   misses: number;
   /** The index in ORDERS of the order in which the program seems to read, or an index past the end if none fits. */
   order: number;
-  /** The files that follow the prefetched ones. */
+  /** An iterator over the folder's files that come after the already prefetched files. */
   rest: Iterator<bigint> | undefined;
 }
 
@@ -106,8 +106,8 @@ function copyOf(data: Buffer): Buffer {
 const halvesSwapped = (node: bigint): bigint => (BigInt.asUintN(32, node) << 32n) | (node >> 32n);
 
 /**
- * Programs read a folder in listing order (tar, cp), by name (a shell's `*`), or in creation order, which inode numbers show.
- * Sorted without comparator functions, so that a large folder does not block this process.
+ * The orders in which programs read a folder: listing order (tar, cp), by name (a shell's `*`), or creation order,
+ * which inode numbers show. The sorts use no comparator functions, so that a large folder does not block this process.
  */
 const ORDERS: ((names: ReadonlyMap<string, bigint>) => Iterable<bigint>)[] = [
   (names) => names.values(),
@@ -168,7 +168,8 @@ export class SharedVolumeCache {
   /** Returns the number of the file with this name, or 0n if it is known not to exist. */
   child(folder: bigint, name: string): bigint | undefined {
     const known = this.#folders.get(folder);
-    // For a longer name, the home server must return ENAMETOOLONG.
+    // A name that is too long is not answered from the cache, because the shared volume's file server must return
+    // ENAMETOOLONG.
     const isMissing = known?.isWhole === true && name.length <= NAME_BYTES_MAX;
     const node = known?.names.get(name) ?? (isMissing ? 0n : undefined);
     return node === UNKNOWN ? undefined : node;

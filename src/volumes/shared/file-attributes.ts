@@ -1,4 +1,7 @@
-/** Reads and changes the attributes of a home's files (size, owner, mode and times), and writes them in the layout of FUSE. */
+/**
+ * Reads and changes the attributes (size, owner, mode and times) of files on a shared volume's file server, and encodes
+ * them for FUSE.
+ */
 import type { SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import {
   AT_EMPTY_PATH,
@@ -31,7 +34,10 @@ const SET = {
 const UTIME_NOW = 0x3fffffffn;
 const UTIME_OMIT = 0x3ffffffen;
 const UNCHANGED = 0xffffffff;
-/** A file's time that is at most this far ahead of the kernel's clock was put there by `modify`. */
+/**
+ * A file's modification time that is at most this far ahead of the kernel's clock is assumed to have been set by
+ * `modify`.
+ */
 const AHEAD_NS_MAX = 1_000_000n;
 const SECOND_NS = 1_000_000_000n;
 
@@ -60,7 +66,7 @@ export class FileAttributes {
     this.#putAttributes(entry, from + 40);
   }
 
-  /** Of the last `statx`. */
+  /** Encodes the file attributes that the last `statx` call returned. */
   #putAttributes(to: Buffer, at: number): void {
     const status = this.#status;
     status.copy(to, at, 32, 40); // ino

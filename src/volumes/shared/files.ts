@@ -319,7 +319,7 @@ export class HomeFileOperations {
         this.retain(node);
         found.push({ node, head, size });
         bytes += head.length + size;
-        // All reads are started before the first is awaited.
+        // Read-ahead is started for all files before any of them is read.
         this.#libc.posix_fadvise(this.#inodes.descriptorOf(node), 0n, BigInt(size), WILL_NEED);
       } catch {
         // The file was deleted, or is not a regular file.

@@ -1,4 +1,7 @@
-/** Sends the frames of a mount to its home in the order of the calls, and joins those that can wait into one. */
+/**
+ * Sends the frames of a shared volume's mount to its file server in call order, and batches the frames that can be
+ * delayed.
+ */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { batchSharedFrames } from './protocol.ts';
 
@@ -18,14 +21,14 @@ export class FrameBatcher {
     this.#write = write;
   }
 
-  /** Sends the frame now, after those that wait. */
+  /** Sends a frame immediately, after any delayed frames. */
   send(bytes: Buffer): void {
     if (this.#delayed.length === 0) return this.#write(bytes);
     this.#delayed.push(bytes);
     this.flush();
   }
 
-  /** For a frame that nothing waits for. */
+  /** Queues a frame that no caller waits for, to be sent with the next frame or after a short delay. */
   sendSoon(bytes: Buffer): void {
     if (this.#delayedBytes + bytes.length >= DELAYED_BYTES_MAX) return this.send(bytes);
     this.#delayed.push(bytes);

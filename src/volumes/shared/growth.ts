@@ -1,5 +1,5 @@
 /**
- * Grows the file system of a shared volume on its home server, whose kubelet may have no Pod that would request that.
+ * Grows the file system of a shared volume on its file server, whose kubelet may have no Pod that would request that.
  * It compares sizes rather than reacting to single changes, so a change that arrived during a mount or an upgrade is
  * not missed.
  * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/device.ts.
@@ -17,7 +17,7 @@ export interface SharedVolumeGrowerHost {
   problems: VolumeProcessProblems;
   /**
    * Returns the size that the file system must still grow to. Undefined if it has that size, or if this node is not the
-   * volume's home server.
+   * volume's file server.
    */
   missingSize(id: string): number | undefined;
   growMounted(id: string, bytes: number): Promise<unknown>;
@@ -36,7 +36,7 @@ export class SharedVolumeGrower {
     this.#host = host;
   }
 
-  /** Starts growing a volume if needed. Called when its record changes, and when its home server starts. */
+  /** Starts growing a volume if needed. Called when its record changes, and when its file server starts. */
   check(id: string): void {
     const waiting = this.#attempts.get(id);
     const isOver = waiting !== undefined && this.#host.missingSize(id) === undefined;

@@ -1,4 +1,4 @@
-/** The pipe between the volume process and the process of a shared volume's home server. */
+/** The pipe between the volume process and the process of a shared volume's file server. */
 import type { HomePipe } from './ports.ts';
 
 /**

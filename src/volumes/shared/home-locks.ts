@@ -1,6 +1,6 @@
 /**
- * The home server's side of file locks. It handles GETLK, SETLK and SETLKW with a lock table (locks.ts), and restores
- * the locks that machines held before. After the home server has changed, it grants no new lock until all machines have
+ * The file server's side of file locks. It handles GETLK, SETLK and SETLKW with a lock table (locks.ts), and restores
+ * the locks that machines held before. After the file server has changed, it grants no new lock until all machines have
  * had time to reclaim theirs. Pure.
  */
 import { evictOldestEntries } from './cache.ts';

@@ -1,9 +1,10 @@
 /**
- * The homes of shared volumes on this node: mounts their file systems, starts and stops their processes, and passes frames between
- * them and the machines that use them. shares.ts decides when this node becomes a home.
+ * Manages the file servers (called homes in the code) of shared volumes on this node. It mounts their file systems,
+ * starts and stops their processes, and passes frames between them and the machines that use them. shares.ts decides
+ * when this node becomes a volume's file server.
  *
- * The home runs in a separate process (`kontiki volumes --home`), since reading the file system blocks on the volume's bytes,
- * which this process serves.
+ * A file server runs in a separate process (`kontiki volumes --home`), because reading the file system blocks on the
+ * volume's data, which this process serves.
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -23,15 +24,15 @@ import { within } from './within.ts';
 
 const START_MS = 20_000;
 const UNSTAGE_RETRY_MS = 5000;
-/** The time that a home has to answer its running requests before it stops. */
+/** The time that a shared volume's file server gets to answer its running requests before it stops. */
 const FINISH_MS = 5000;
 
-/** What the homes need to know of this node's own mounts of the volumes. */
+/** The information that this node's file servers need about the node's own mounts of shared volumes. */
 interface OwnMounts {
-  /** This process is ending, or is handing its volumes over. */
+  /** Whether this process is exiting, or is handing its volumes over to a successor. */
   isStopped(): boolean;
   isUsed(id: string): boolean;
-  /** A mount on this node has reached a home of the volume before. */
+  /** Whether a mount on this node has connected to a file server of the shared volume before. */
   hadHome(id: string): boolean;
   flagsOf(id: string): readonly string[];
 }
@@ -43,7 +44,8 @@ interface RunningHome {
   /** The function that sends responses to each machine. */
   clients: Map<string, (frame: Buffer) => void>;
   /**
-   * Set during a clean stop, when the home server accepts no more requests. Called when all running ones are answered.
+   * Set during a clean stop, when the shared volume's file server accepts no more requests. Called when all running
+   * ones are answered.
    */
   finished?: () => void;
 }
@@ -56,7 +58,7 @@ export class HomeProcesses {
   readonly #mounts: OwnMounts;
   readonly #homes = new Map<string, Promise<RunningHome>>();
   readonly #running = new Set<string>();
-  /** The home servers that are stopping. They can be restarted afterwards. */
+  /** The shared volume's file servers that are stopping. They can be restarted afterwards. */
   readonly #ending = new Map<string, Promise<void>>();
   /** The volumes that are being remounted here, with the machines that wait for that. */
   readonly #renewed = new Map<string, RunningHome['clients']>();
@@ -73,7 +75,10 @@ export class HomeProcesses {
     this.#mounts = mounts;
   }
 
-  /** The home is here, also while its file system is not mounted. */
+  /**
+   * The shared volumes that are being remounted here. This node remains their file server while the file system is
+   * unmounted.
+   */
   get renewed(): string[] {
     return [...this.#renewed.keys()];
   }
@@ -86,7 +91,7 @@ export class HomeProcesses {
     return this.#running.has(id);
   }
 
-  /** Identifies the mount of a file system that has stayed mounted without a home. */
+  /** Returns the mount token of a shared volume's file system that stayed mounted while no file server was running. */
   mountedBefore(id: string): string | undefined {
     return this.#mountedBefore.get(id);
   }
@@ -96,7 +101,7 @@ export class HomeProcesses {
     this.#mountedBefore.set(id, mounted);
   }
 
-  /** Ends all homes, and leaves their file systems mounted for a successor. */
+  /** Stops all file servers of shared volumes, and leaves their file systems mounted for a successor process. */
   async letGo(): Promise<void> {
     for (const [id, home] of this.#homes) {
       const running = await home.catch(() => undefined);
@@ -110,16 +115,16 @@ export class HomeProcesses {
     }
   }
 
-  /** Ends all homes, and unmounts their file systems. */
+  /** Stops all file servers of shared volumes, and unmounts their file systems. */
   async stop(): Promise<void> {
     for (const id of this.#homes.keys()) await this.#endHome(id);
   }
 
-  /** From a machine that uses a volume. */
+  /** Handles a frame from a machine that uses a shared volume. */
   received(from: string, id: string, bytes: Buffer, answer: (frame: Buffer) => void): void {
     const waiting = this.#renewed.get(id);
     if (waiting !== undefined) {
-      // All other requests are retried afterwards.
+      // Only a hello is kept during the remount. The machine retries all other requests afterwards.
       if (bytes[0] === SHARED_FRAME.HELLO) waiting.set(from, answer);
       else if (bytes[0] === SHARED_FRAME.BEAT) answer(bytes);
       else return;
@@ -129,7 +134,7 @@ export class HomeProcesses {
     const home = this.#ending.has(id) ? undefined : this.#homes.get(id);
     if (home === undefined) {
       answer(encodeSharedFrame(SHARED_FRAME.ELSEWHERE));
-      // If the home server was killed but the record still names this node, restart it.
+      // If the shared volume's file server was killed but the volume record still names this node, restart the server.
       if (bytes[0] === SHARED_FRAME.HELLO)
         void this.#host
           .newest(id)
@@ -139,7 +144,7 @@ export class HomeProcesses {
     }
     void home.then(
       ({ clients, child, finished }) => {
-        // The home server is stopping, so machines will repeat the request with the next one.
+        // The shared volume's file server is stopping, so machines will repeat the request with its successor.
         if (finished !== undefined) return;
         if (bytes[0] === SHARED_FRAME.HELLO) clients.set(from, answer);
         if (bytes[0] === SHARED_FRAME.BEAT || !clients.has(from)) {
@@ -153,7 +158,7 @@ export class HomeProcesses {
     );
   }
 
-  /** The link from a node that may use volumes of this home. */
+  /** Called when a link has closed from a node that may use shared volumes served here. */
   closed(from: string): void {
     for (const waiting of this.#renewed.values()) waiting.delete(from);
     for (const home of this.#homes.values())
@@ -181,14 +186,14 @@ export class HomeProcesses {
 
   async #openHome(id: string, { writer }: VolumeRecord): Promise<RunningHome> {
     const path = this.#pathOf(id);
-    // The atime options apply to the home server's mount, because it updates the access times.
+    // The atime options apply to the file server's mount, because it updates the access times.
     const flags = this.#mounts.flagsOf(id).filter((flag) => flag.endsWith('atime'));
     if (!this.#host.isWriter(id)) this.#mountedBefore.delete(id);
     await this.#host.stage({ id, path, type: 'ext4', flags });
     const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
     this.#mountedBefore.delete(id);
-    // If there was an earlier home server, machines may hold locks. One that stopped cleanly is no longer recorded as
-    // the writer.
+    // If the volume had an earlier file server, machines may hold locks. A server that stopped cleanly is no longer
+    // recorded as the writer.
     const hadHome = writer !== undefined || this.#mounts.hadHome(id);
     const { node } = this.#host;
     const child = this.#machine.startHome({
@@ -228,17 +233,19 @@ export class HomeProcesses {
       late.cancel();
     }
     this.#running.add(id);
-    // If the start took long, another node may have become the home meanwhile.
+    // If the start took long, another node may have become the shared volume's file server meanwhile.
     if (!this.#host.isWriter(id)) this.diskEnded(id);
     return running;
   }
 
-  /** Stops an idle home server, unless the volume is used on this node. */
+  /** Stops an idle file server, unless the volume is used on this node. */
   async #leave(id: string): Promise<void> {
     if (!this.#mounts.isUsed(id)) await this.#endHome(id);
   }
 
-  /** The copies refuse this node, since another one is the home. */
+  /**
+   * Called when the volume's copies reject this node, because another node has become the shared volume's file server.
+   */
   diskEnded(id: string): void {
     // Unsynced data is lost, so a later mount must get a different mount token.
     const wasKept = this.#mountedBefore.delete(id);
@@ -252,8 +259,8 @@ export class HomeProcesses {
   }
 
   /**
-   * Stops the home server cleanly and restarts it here, so that nothing is lost. Programs that use the files wait
-   * meanwhile.
+   * Stops the shared volume's file server cleanly and restarts it here, so that nothing is lost. Programs that use the
+   * files wait meanwhile.
    */
   async mountAnew(id: string): Promise<void> {
     const running = await this.#homes.get(id)?.catch(() => undefined);
@@ -288,7 +295,7 @@ export class HomeProcesses {
     });
   }
 
-  /** Runs a shutdown step. No home server for the volume starts here until `end` is done. */
+  /** Runs a shutdown step. No file server for the volume starts here until `end` is done. */
   async #end(id: string, end: () => Promise<void>): Promise<void> {
     if (this.#ending.has(id)) return;
     const ending = end().catch((error: unknown) => {
@@ -302,8 +309,8 @@ export class HomeProcesses {
   }
 
   /**
-   * Retries an unmount, which fails if this node is replaced while it syncs. Without a home server, nothing else would
-   * ever retry it.
+   * Retries an unmount, which fails if this node is replaced while it syncs. Without a shared volume's file server,
+   * nothing else would ever retry it.
    */
   #unstageAgain(id: string): void {
     if (this.#mounts.isStopped() || this.#homes.has(id)) return;
@@ -313,8 +320,8 @@ export class HomeProcesses {
 }
 
 /**
- * Lets a home server finish its running requests. A request that was executed but not answered would be retried, which
- * would duplicate an append.
+ * Lets a shared volume's file server finish its running requests. A request that was executed but not answered would be
+ * retried, which would duplicate an append.
  */
 async function finish(clock: Clock, running: RunningHome): Promise<void> {
   const { child } = running;

@@ -1,17 +1,18 @@
 /**
- * The home server of a shared volume: the file server on the node that has the only ext4 mount. It handles the
- * machines' file requests, and keeps their open files and locks (session.ts, home-locks.ts) until their sessions end.
+ * The file server of a shared volume (called its home in the code). It runs on the node that has the only ext4 mount,
+ * handles the machines' file requests, and keeps their open files and locks (session.ts, home-locks.ts) until their
+ * sessions end.
  * Pure, except for the `Files` that it is given.
  *
  * A machine whose link broke reconnects with its session and repeats its unanswered requests. None is executed twice,
  * or a retry would append twice.
  *
- * After the home server has changed, machines reclaim their state. Until all have had time for that, no lock that may
- * be theirs is granted. Data that their programs wrote and closed may not have arrived yet, so no file is opened until
- * all machines that the others know of have reconnected. Otherwise the new server could give away a held lock, or hide
- * a closed file's data.
+ * After the file server has changed, machines reclaim their state. Until all have had time for that, no lock that one
+ * of them may still hold is granted. Data that their programs wrote and closed may not have arrived yet, so no file is
+ * opened until all machines that the others know of have reconnected. Otherwise the new server could give away a held
+ * lock, or hide a closed file's data.
  *
- * Machines cache responses (leases.ts). A request that changes something waits until the other machines have given up
+ * Machines cache responses (leases.ts). A request that changes something waits until the other machines have released
  * their leases.
  */
 import { assert, AssertionFailure } from '#src/base/fault.ts';
@@ -45,13 +46,13 @@ import { MountSession, type RetainedFiles } from './session.ts';
 /** A machine without a link loses its locks after this time. */
 export const HOME_SESSION_TIMEOUT_MS = 30_000;
 /**
- * After the home server has changed, machines have this long to reclaim their locks. They notice the change within a
- * few seconds.
+ * After the shared volume's file server has changed, machines have this long to reclaim their locks. They notice the
+ * change within a few seconds.
  */
 export const LOCK_RECLAIM_GRACE_MS = 10_000;
 /**
- * How long disk errors are held back. An error may mean that another node is now the home server, so machines should
- * learn that first and retry there.
+ * How long disk errors are held back. An error may mean that another node is now the shared volume's file server, so
+ * machines should learn that first and retry there.
  */
 const ERROR_DELAY_MS = 3000;
 
@@ -71,9 +72,9 @@ export interface SharedVolumeHomeOptions {
   files: HomeFiles;
   /** A token that changes whenever the file system is remounted. */
   mounted: string;
-  /** True if there was an earlier home server, so that machines may hold locks. */
+  /** True if there was an earlier file server, so that machines may hold locks. */
   hasGrace: boolean;
-  /** The name of the machine that the home server runs on. */
+  /** The name of the machine that the shared volume's file server runs on. */
   node?: string;
   /** True if programs on this machine also use the volume. */
   isUsedHere?: boolean;
@@ -86,7 +87,7 @@ const EMPTY = Buffer.alloc(0);
 
 /**
  * Returns the errno of an error. A broken invariant is rethrown and ends the process, and machines continue with the
- * next home server.
+ * next file server.
  */
 function errnoOf(error: unknown): number {
   if (error instanceof AssertionFailure) throw error;
@@ -370,7 +371,7 @@ export class SharedVolumeHome {
     }
   }
 
-  /** True if other machines must first give up their leases on these files. */
+  /** Whether a request must wait for other machines to release their leases on these files. */
   #waits(session: MountSession, request: FuseRequest, changed: bigint[], read: bigint[]): boolean {
     if (this.#sessions.size === 1) return false;
     let resume: () => void;
@@ -399,7 +400,7 @@ export class SharedVolumeHome {
       void this.#answerLater(session, request, answer);
       return;
     }
-    // The files that the request found are known only from its response.
+    // The files that a request looked up by name are known only from its response.
     const others = isShared ? filesFoundInResponse(operation, answer) : [];
     if (others.some((other) => this.#leases.isAloneElsewhere(client, other)))
       if (this.#waits(session, request, [], others)) return;
@@ -476,7 +477,7 @@ export class SharedVolumeHome {
       case FUSE_OP.RMDIR:
       case FUSE_OP.RENAME:
       case FUSE_OP.RENAME2:
-        // The machine may not know which files had these names, so they are included.
+        // The response includes the files that had the affected names, because the machine may not know them.
         this.#answer(
           session,
           request,

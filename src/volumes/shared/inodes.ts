@@ -1,9 +1,9 @@
 /**
- * Opens the files of a home's file system by their numbers, and owns the descriptors: those of retained files, and those of the
- * folders that were used last.
+ * Opens files on a shared volume's file server by their numbers. It owns the descriptors of retained files and of the
+ * most recently used folders.
  *
- * A file's number is its inode number with the generation in the upper bits, as in an ext4 file handle (linux/exportfs.h,
- * FILEID_INO32_GEN).
+ * A file's number is its inode number with the generation in the upper bits, as in an ext4 file handle
+ * (linux/exportfs.h, FILEID_INO32_GEN).
  */
 import type { SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import type { SharedVolumeLimits } from './limits.ts';
@@ -60,7 +60,7 @@ export class Inodes {
     this.#libc.close(known.descriptor);
   }
 
-  /** The file must be retained. */
+  /** Returns the descriptor of a file, which must have been retained. */
   descriptorOf(node: bigint): number {
     return this.#open.get(node)!.descriptor;
   }
@@ -96,7 +96,7 @@ export class Inodes {
     return descriptor;
   }
 
-  /** `at` is open only as a path; reading and writing need `withData`. */
+  /** Calls `use` with a path-only descriptor of the file. To read or write the file, use `withData`. */
   withNode(node: bigint, use: (at: number) => Buffer): Buffer {
     const known = this.#open.get(node)?.descriptor ?? this.#folders.get(node);
     if (known !== undefined) return use(known);

@@ -1,4 +1,4 @@
-/** Converts the home server's responses into responses for this machine's kernel. Pure. */
+/** Converts the file server's responses into responses for this machine's kernel. Pure. */
 import { FUSE_OP, FUSE_OUT_HEADER_BYTES, type FuseRequest, readdirPlusEntries } from './protocol.ts';
 
 export const NAME_CREATING_OPCODES: ReadonlySet<number> = new Set([

@@ -1,12 +1,12 @@
 /**
- * Leases on the home server's responses that machines have cached. Pure: `recall` sends to a machine.
+ * Leases on the file server's responses that machines have cached. Pure: `recall` sends to a machine.
  *
- * No file changes while another machine has a lease on it. The home server first recalls those leases, and the change
+ * No file changes while another machine has a lease on it. The file server first recalls those leases, and the change
  * waits for their confirmation. A program therefore sees what others have written, and each machine can answer for an
  * unchanged folder by itself (cache.ts).
  *
  * A machine that has a file open for writing, and holds the only lease on it, is *alone* with it. This is a write
- * delegation: the machine acknowledges writes before the home server has them. Any other request for the file waits
+ * delegation: the machine acknowledges writes before the file server has them. Any other request for the file waits
  * until these writes have arrived, which is ensured because the machine confirms the recall only after sending them.
  * Otherwise a reader would miss an acknowledged write. If the machine was unresponsive for too long, its writes may
  * arrive after those of others, and are then rejected.
@@ -41,16 +41,17 @@ export class FileLeaseTable {
   /** The files that a request is waiting for. No leases are granted on them. */
   readonly #wanted = new Map<bigint, number>();
   /**
-   * Files that changed recently while others had leases. Only the machine that changed them gets a lease, or none ('') if
-   * there are several.
+   * Files that changed recently while other machines had leases on them, each with the only machine that may now get a
+   * lease: the machine that changed the file, or '' if several did.
    */
   readonly #contended = new Map<bigint, string>();
   readonly #single = new Map<string, readonly string[]>();
   /** When each machine last renewed its leases. */
   readonly #renewedMs = new Map<string, number>();
   /**
-   * The recalls that each machine has not confirmed yet. There is at most one per file. The confirmation of a second
-   * one could arrive after a new lease was granted, and would end that lease without the machine knowing.
+   * The lease recalls that each machine has not confirmed yet. There is at most one per file, because the confirmation
+   * of a second recall could arrive after a new lease was granted, and would end that lease without the machine
+   * knowing.
    */
   readonly #unconfirmed = new Map<string, Set<bigint>>();
   /** The files that were recalled since the last tick, and those of the tick before. */
@@ -169,7 +170,7 @@ export class FileLeaseTable {
     return true;
   }
 
-  /** Records that a machine has given up its leases on these files. */
+  /** Records that a machine has released its leases on these files. */
   confirmed(client: string, confirmed: readonly bigint[]): void {
     const nodes = confirmed.filter((node) => this.#unconfirmed.get(client)?.delete(node));
     for (const node of nodes) this.#drop(client, node);

@@ -1,4 +1,4 @@
-/** The flags, modes and paths with which a home calls libc. */
+/** The flags, modes and paths with which a shared volume's file server calls libc. */
 
 export const AT_SYMLINK_NOFOLLOW = 0x100;
 export const AT_EMPTY_PATH = 0x1000;

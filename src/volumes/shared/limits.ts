@@ -19,13 +19,13 @@ export const SHARED_VOLUME_LIMITS = {
   requests: 256,
   requestBytes: 16 * 1024 * 1024,
   /**
-   * Above this number of unsynced files, the home server syncs everything at once, because a sync per file would take
-   * longer than writing it.
+   * Above this number of unsynced files, the shared volume's file server syncs everything at once, because a sync per
+   * file would take longer than writing it.
    */
   unsyncedFiles: 10_000,
-  /** The number of files with leases above which the home server recalls the oldest. */
+  /** The number of files with leases above which the shared volume's file server recalls the oldest. */
   leases: 300_000,
-  /** The number of folders that the home server keeps open. It must be at least two, for a rename. */
+  /** The number of folders that the shared volume's file server keeps open. It must be at least two, for a rename. */
   openFolders: 256,
   /** The content of a file up to this size comes with the response to OPEN. */
   smallFileBytes: 128 * 1024,

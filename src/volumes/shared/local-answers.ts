@@ -1,5 +1,5 @@
 /**
- * Answers this machine's kernel without contacting the home server, from the responses in cache.ts whose leases have
+ * Answers this machine's kernel without contacting the file server, from the responses in cache.ts whose leases have
  * not been recalled. It also tracks which file contents the kernel still has, so that they need not be sent again.
  */
 import type { SharedVolumeLimits } from './limits.ts';
@@ -38,7 +38,7 @@ const NAME_AT: Partial<Record<number, number>> = {
 export interface LocalFuseResponderOptions {
   held: OpenFilesAndLocks;
   limits: SharedVolumeLimits;
-  /** Requests a prefetch of these files of a folder from the home server. */
+  /** Requests a prefetch of these files of a folder from the shared volume's file server. */
   bring(folder: bigint, files: Buffer): void;
 }
 
@@ -52,12 +52,12 @@ export class LocalFuseResponder {
     this.memory = new SharedVolumeCache(options.limits);
   }
 
-  /** Forgets all file versions, because the home server's file system is not the same as before. */
+  /** Forgets all file versions, because the file server's file system is not the same as before. */
   forgetVersions(): void {
     this.#versions.clear();
   }
 
-  /** Forgets a file's version, because the kernel has data for it that the home server lacks. */
+  /** Forgets a file's version, because the kernel has data for it that the shared volume's file server lacks. */
   forgetVersion(node: bigint): void {
     this.#versions.delete(node);
   }
@@ -67,7 +67,7 @@ export class LocalFuseResponder {
     return this.#versions.get(node);
   }
 
-  /** Returns the complete response, or undefined if only the home server can answer. */
+  /** Returns the complete response, or undefined if only the shared volume's file server can answer. */
   answer({ operation, unique, node, body }: FuseRequest): Buffer | undefined {
     const { memory } = this;
     switch (operation) {
@@ -139,15 +139,15 @@ export class LocalFuseResponder {
   // ── what the home says ──────────────────────────────────────────────────────────────────────
 
   /**
-   * Processes the home server's response to an open. `at` is the offset of fuse_open_out in the response. Attributes
+   * Processes the file server's response to an open. `at` is the offset of fuse_open_out in the response. Attributes
    * follow it, which the kernel does not expect.
    */
   opened(node: bigint, flags: number, answer: Buffer, at: number): void {
     const version = fileContentVersion(answer.subarray(at + 16, at + 16 + FUSE_ATTR_BYTES));
     const isSame = this.#versions.get(node) === version;
     this.#keeps(node, version);
-    // The home server determines the end of the file, so the kernel must not cache appended data at the offset that it
-    // believes to be the end.
+    // The shared volume's file server determines the end of the file, so the kernel must not cache appended data at the
+    // offset that it believes to be the end.
     const isAppended = (flags & OPEN_FLAG.APPEND) !== 0 && (flags & OPEN_FLAG.ACCMODE) !== 0;
     answer.writeUInt32LE(isAppended ? DIRECT_IO : isSame ? KEEP_CACHE : 0, at + 8);
   }

@@ -1,8 +1,8 @@
 /**
- * A shared volume as a file system on this machine. It forwards the kernel's requests (kernel.ts) to the volume's home
- * server, and returns the responses. It keeps what is needed to continue with the next home server: unanswered
+ * A shared volume as a file system on this machine. It forwards the kernel's requests (kernel.ts) to the volume's file
+ * server, and returns the responses. It keeps what is needed to continue with the next file server: unanswered
  * requests, open files and locks (open-state.ts), and the files with unsynced changes (unsynced.ts). shares.ts finds
- * the home server and connects to it.
+ * the file server and connects to it.
  *
  * The kernel caches names, attributes and data for a second. Opening a file or taking a lock always reaches this
  * process, so that a program sees everything that was written before the file was closed elsewhere. Many requests are
@@ -56,9 +56,9 @@ import {
 } from './kernel-answers.ts';
 
 const LOCK_WAITS_MAX = 10_000;
-/** After this long without a home server, all pending and new requests fail until there is one. */
+/** After this long without a shared volume's file server, all pending and new requests fail until there is one. */
 const HOME_MS = 60_000;
-/** The timeout for a home server that is connected but does not respond. */
+/** The timeout for a shared volume's file server that is connected but does not respond. */
 const ANSWER_MS = 180_000;
 /** How long the kernel caches attributes, plus a margin. */
 const KERNEL_CACHE_MS = 1100;
@@ -69,7 +69,7 @@ const CAPABILITIES = 'security.capability\0';
  */
 const OWN_FROM = 2n ** 62n;
 
-/** The operations that the home server handles. The kernel stops sending the others after ENOSYS. */
+/** The operations that the shared volume's file server handles. The kernel stops sending the others after ENOSYS. */
 const FORWARDED: ReadonlySet<number> = new Set(Object.values(FUSE_OP));
 
 export interface SharedMountState {
@@ -104,38 +104,41 @@ export class SharedMount {
   readonly #held: OpenFilesAndLocks;
   readonly #unsynced: UnsyncedFileTracker;
   readonly #known: LocalFuseResponder;
-  /** The time until which the cache may be used, or 0 if the home server sends no recalls. */
+  /** The time until which the cache may be used, or 0 if the shared volume's file server sends no recalls. */
   #trustedUntilMs = 0;
   /** The time until which the kernel may still cache attributes whose leases have ended. */
   #unleasedUntilMs: number;
-  /** The files that the home server has delegated to this machine. Writes to them are acknowledged locally. */
+  /**
+   * The files that the shared volume's file server has delegated to this machine. Writes to them are acknowledged
+   * locally.
+   */
   readonly #alone = new Set<bigint>();
   /**
    * The number of bytes that may still be acknowledged locally. The volume has space for them regardless of what others
    * write.
    */
   #writableBytes = 0;
-  /** The other machines that use the volume, which the next home server must wait for. */
+  /** The other machines that use the volume, which the next file server must wait for. */
   #others: readonly string[] = [];
   /** The files that were recently created here, and that have no capabilities as long as their leases last. */
   readonly #made = new Set<bigint>();
   /**
-   * The number of this process's latest own request. It starts at a random value, because the home server may still
-   * have cached responses to a previous process's requests.
+   * The number of this process's latest own request. It starts at a random value, because the shared volume's file
+   * server may still have cached responses to a previous process's requests.
    */
   #nextOwn: bigint;
-  /** Sends a frame to the home server. Undefined while there is no link. */
+  /** Sends a frame to the shared volume's file server. Undefined while there is no link. */
   #send: ((frame: Buffer) => void) | undefined;
   readonly #frames: FrameBatcher;
   #isWelcome = false;
   /**
-   * True if a request was abandoned since the last hello, so that the home server may have recorded an open file or a
-   * lock that no program has.
+   * True if a request was abandoned since the last hello, so that the shared volume's file server may have recorded an
+   * open file or a lock that no program has.
    */
   #needsHello = false;
   /**
-   * Whether the home server can sync all files at once. False for an earlier release, which syncs only single files,
-   * and after such a sync has failed.
+   * Whether the shared volume's file server can sync all files at once. False for an earlier release, which syncs only
+   * single files, and after such a sync has failed.
    */
   #syncsAll = true;
   #mounted: string | undefined;
@@ -222,7 +225,7 @@ export class SharedMount {
 
   // ── the home ────────────────────────────────────────────────────────────────────────────────
 
-  /** Called when a link to the home server opens, or is replaced. */
+  /** Called when a link to the shared volume's file server opens, or is replaced. */
   connect(send: (frame: Buffer) => void): void {
     this.#leaveHome();
     this.#needsHello = false;
@@ -251,8 +254,8 @@ export class SharedMount {
     const content = bytes.subarray(1);
     switch (bytes[0]) {
       case SHARED_FRAME.WELCOME:
-        // The welcome may respond to a hello from before the link was abandoned. It is then ignored, because nothing
-        // could be sent to this home server.
+        // The welcome frame may respond to a hello that was sent before the link was abandoned. It is then ignored,
+        // because nothing could be sent to this file server.
         if (this.#send !== undefined) this.#welcome(JSON.parse(content.toString()) as HomeWelcome);
         return;
       case SHARED_FRAME.MANY:
@@ -260,14 +263,15 @@ export class SharedMount {
         return;
       case SHARED_FRAME.ANSWER:
       case SHARED_FRAME.KNOWN:
-        // A new mount may get responses to the previous one's requests, which had the same numbers.
+        // A new mount may receive responses to requests of the previous mount, which used the same request numbers.
         if (this.hadHome) this.#answered(content, bytes[0] === SHARED_FRAME.KNOWN && this.#isTrusting);
         return;
       case SHARED_FRAME.RECALL:
         this.#recalled(decodeFileNumbers(content));
         return;
       case SHARED_FRAME.TRUST:
-        // This responds to a renewal from before the last hello, which has ended those leases.
+        // This frame responds to a lease renewal from before the last hello. That hello has ended those leases, so the
+        // frame is ignored.
         if (!this.#isWelcome) return;
         if (!this.#isTrusting) this.#dropLeases();
         this.#trustedUntilMs = content.readDoubleLE(0) + CACHE_LEASE_MS;
@@ -337,8 +341,8 @@ export class SharedMount {
   /**
    * Handles a recall: another machine wants to change these files.
    *
-   * This machine may have acknowledged writes to them that the home server does not have yet, and may have opened them
-   * without telling it. Both are sent before the confirmation, over the same ordered link. The home server lets the
+   * This machine may have acknowledged writes to them that the file server does not have yet, and may have opened them
+   * without telling it. Both are sent before the confirmation, over the same ordered link. The file server lets the
    * other request proceed as soon as the confirmation arrives. If the confirmation came first, a reader elsewhere would
    * miss an acknowledged write, or a file that a program has open here could be deleted under it.
    */
@@ -376,7 +380,8 @@ export class SharedMount {
     for (const [unique, { bytes }] of this.#pending.all)
       if (this.#isLockLost(parseFuseRequest(bytes))) this.#fail(unique, SHARED_ERRNO.EIO);
       else this.#send?.(encodeSharedFrame(SHARED_FRAME.REQUEST, bytes));
-    // The renewal is sent after the repeated requests, so that the home server knows that it has them all.
+    // The renewal is sent after the repeated requests, so that the shared volume's file server knows that it has them
+    // all.
     this.#renewLeases();
   }
 
@@ -388,7 +393,8 @@ export class SharedMount {
       this.#kernel.answer(unique, SHARED_ERRNO.EIO);
       return;
     }
-    // The home server must know of each open file before it deletes one, or the file vanishes under its program.
+    // The shared volume's file server must know of each open file before it deletes one, or the file vanishes under its
+    // program.
     const isLocal = this.#isTrusting && (operation !== FUSE_OP.OPEN || this.#pending.removals === 0);
     if (mayDeleteFile(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
     const known = isLocal ? this.#known.answer(request) : undefined;
@@ -442,7 +448,8 @@ export class SharedMount {
       this.#kernel.answer(unique, SHARED_ERRNO.ENOLCK);
       return;
     }
-    // Append the cached version, so that the home server need not send content that the kernel already has.
+    // Append the cached version, so that the shared volume's file server need not send content that the kernel already
+    // has.
     const version = operation === FUSE_OP.OPEN ? this.#known.versionOf(node) : undefined;
     const copy = version === undefined ? Buffer.from(bytes) : Buffer.concat([bytes, Buffer.from(version, 'latin1')]);
     if (this.#mayWrite(request)) copy.writeUInt32LE(1, FUSE_IN_HEADER_BYTES + EARLY_ACK_FLAG_OFFSET);
@@ -462,7 +469,7 @@ export class SharedMount {
     return (uses ? [node] : filesWrittenBy(request, filesChangedBy(request))).some((file) => this.#held.isLost(file));
   }
 
-  /** Sends a request of this process's own to the home server. */
+  /** Sends a request of this process's own to the shared volume's file server. */
   #ask(operation: number, node: bigint, body: Buffer): void {
     const bytes = Buffer.concat([Buffer.alloc(FUSE_IN_HEADER_BYTES), body]);
     bytes.writeUInt32LE(bytes.length, 0);
@@ -518,7 +525,7 @@ export class SharedMount {
       this.#unsynced.mustWait;
   }
 
-  /** Abandons a request. The home server may have executed it, or may still do so. */
+  /** Abandons a request. The shared volume's file server may have executed it, or may still do so. */
   #fail(unique: bigint, errno: number): void {
     const pending = this.#settle(unique, errno)!;
     this.#needsHello ||= SESSION_CHANGING_OPCODES.has(pending.operation);
@@ -560,7 +567,7 @@ export class SharedMount {
 
   /**
    * Handles FLUSH locally if possible. Writes are already acknowledged, so closing a file without locks needs no
-   * request to the home server.
+   * request to the shared volume's file server.
    */
   #flushHere(request: FuseRequest): boolean {
     const hadLocks = this.#held.flushed(request);
@@ -578,24 +585,25 @@ export class SharedMount {
   }
 
   /**
-   * Whether a write may be acknowledged locally. That requires a delegated file and reserved space, and the home server
+   * Whether a write may be acknowledged locally. That requires a delegated file and reserved space, and the file server
    * then gets the write before any other machine can read the file.
    */
   #mayWrite({ operation, node, body }: FuseRequest): boolean {
     if (operation !== FUSE_OP.WRITE || !this.#alone.has(node) || !this.#isTrusting) return false;
     const size = body.readUInt32LE(16);
-    // An append could be applied twice if the home server's process died in between.
+    // An append could be applied twice if the file server's process died in between.
     if ((body.readUInt32LE(32) & (OPEN_FLAG.APPEND | OPEN_FLAG.DSYNC)) !== 0 || size > this.#writableBytes)
       return false;
     this.#writableBytes -= size;
     return true;
   }
 
-  /** Handles RELEASE. Returns true if the home server need not be notified. */
+  /** Handles RELEASE. Returns true if the shared volume's file server need not be notified. */
   #closed(request: FuseRequest): boolean {
     const locks = this.#held.released(request);
     const isQuiet = this.#held.closed(request);
-    // A RELEASE that is sent to the home server ends the flock there. All other locks are released explicitly.
+    // A RELEASE that is sent to the shared volume's file server ends the flock there. All other locks are released
+    // explicitly.
     for (const lock of locks)
       if (isQuiet || lock.kind === 'fcntl') this.#ask(FUSE_OP.SETLK, request.node, encodeUnlockRequest(lock));
     if (!this.#held.isOpenThere(request.node)) this.#alone.delete(request.node);
@@ -605,7 +613,10 @@ export class SharedMount {
 
   // ── answers ─────────────────────────────────────────────────────────────────────────────────
 
-  /** Handles a response from the home server. `isKnown` means that it may be cached until it is recalled. */
+  /**
+   * Handles a response from the shared volume's file server. `isKnown` means that it may be cached until it is
+   * recalled.
+   */
   #answered(answer: Buffer, isKnown: boolean): void {
     const unique = answer.readBigUInt64LE(8);
     const errno = -answer.readInt32LE(4);
@@ -624,14 +635,14 @@ export class SharedMount {
     if (operation === FUSE_OP.SYNCFS) this.#syncsAll = errno !== SHARED_ERRNO.ENOSYS;
     const noted = errno === 0 ? this.#noted(pending, answer, isKnown) : answer;
     if (!isKnown && errno === 0) disableKernelCaching(operation, noted);
-    // Earlier writes may have been acknowledged here, and then failed at the home server.
+    // Earlier writes may have been acknowledged here, and then failed at the shared volume's file server.
     const isSync = operation === FUSE_OP.FSYNC || operation === FUSE_OP.FSYNCDIR;
     const lost = isSync && errno === 0 && unique < OWN_FROM ? this.#unsynced.takeLost(node) : undefined;
     if (lost !== undefined) this.#kernel.answer(unique, lost);
     else if (!this.#isHeard(pending, unique, errno)) this.#kernel.write(noted);
   }
 
-  /** Records the effect of a request for the next home server. Returns the response for the kernel. */
+  /** Records the effect of a request for the next file server. Returns the response for the kernel. */
   #noted({ operation, node, bytes, changes, isAnswered }: PendingRequest, answer: Buffer, isKnown: boolean): Buffer {
     // A new hard link counts only as a change of its folder.
     for (const changed of operation === FUSE_OP.LINK ? [node] : changes) this.#changed(changed);
@@ -670,8 +681,8 @@ export class SharedMount {
   }
 
   /**
-   * Drops the files that had the affected names from the cache. The home server lists them in its response, after the
-   * attributes of their folder.
+   * Drops the files that had the affected names from the cache. The shared volume's file server lists them in its
+   * response, after the attributes of their folder.
    */
   #withoutNames(answer: Buffer): Buffer {
     for (const node of decodeFileNumbers(answer.subarray(FUSE_OUT_HEADER_BYTES + FUSE_ATTR_BYTES)))

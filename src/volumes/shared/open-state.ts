@@ -1,5 +1,5 @@
 /**
- * The open files and locks that this machine's programs hold on a shared volume. A new home server learns them in the
+ * The open files and locks that this machine's programs hold on a shared volume. A new file server learns them in the
  * handshake.
  * Pure; mount.ts reports the events.
  */
@@ -19,7 +19,7 @@ const listOf = (files: ReadonlyMap<bigint, number>): OpenFileCount[] =>
 
 export class OpenFilesAndLocks {
   readonly #open = new Map<bigint, number>();
-  /** The open counts that have not been reported to the home server. */
+  /** The open counts that have not been reported to the shared volume's file server. */
   readonly #unreported = new Map<bigint, number>();
   readonly #locks = new LockTable(() => undefined);
   /** For each file and owner of fcntl locks, the handle of the open file through which the owner took its last lock. */
@@ -57,13 +57,13 @@ export class OpenFilesAndLocks {
 
   // ── files ───────────────────────────────────────────────────────────────────────────────────
 
-  /** Records an open. `isQuiet` means that it was answered locally, without the home server. */
+  /** Records an open. `isQuiet` means that it was answered locally, without the shared volume's file server. */
   opened(node: bigint, isQuiet: boolean): void {
     this.#open.set(node, (this.#open.get(node) ?? 0) + 1);
     if (isQuiet) this.#unreported.set(node, (this.#unreported.get(node) ?? 0) + 1);
   }
 
-  /** Records a RELEASE. Returns true if the home server need not be notified. */
+  /** Records a RELEASE. Returns true if the shared volume's file server need not be notified. */
   closed({ node, body }: FuseRequest): boolean {
     const count = this.#open.get(node) ?? 0;
     const quiet = this.#unreported.get(node) ?? 0;
@@ -82,7 +82,7 @@ export class OpenFilesAndLocks {
     return this.#unreported.size > 0;
   }
 
-  /** Whether the home server knows that a program here has the file open. */
+  /** Whether the shared volume's file server knows that a program here has the file open. */
   isOpenThere(node: bigint): boolean {
     return (this.#open.get(node) ?? 0) > (this.#unreported.get(node) ?? 0);
   }
@@ -101,9 +101,9 @@ export class OpenFilesAndLocks {
   // ── locks ───────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Records a SETLK or SETLKW before it is sent. Any lock that the request gives up counts as released from now on. The
-   * home server may grant that range to another machine and die before it responds. If this machine still claimed the
-   * lock, the next home server would see two conflicting locks and treat one of them as lost.
+   * Records a SETLK or SETLKW before it is sent. Any lock that the request releases is treated as released from now on.
+   * The file server may grant that range to another machine and die before it responds. If this machine still claimed
+   * the lock, the next file server would see two conflicting locks and treat one of them as lost.
    */
   locking(node: bigint, body: Buffer): void {
     const lock = parseLockRequest('', node, body);
@@ -112,7 +112,9 @@ export class OpenFilesAndLocks {
     else if (lock.kind === 'flock') this.#locks.free(lock);
   }
 
-  /** Records a SETLK or SETLKW that the home server has answered. Returns whether a lock was acquired. */
+  /**
+   * Records a SETLK or SETLKW that the shared volume's file server has answered. Returns whether a lock was acquired.
+   */
   locked(node: bigint, body: Buffer): boolean {
     if (isUnlock(body)) return false;
     const lock = parseLockRequest('', node, body);
@@ -140,9 +142,9 @@ export class OpenFilesAndLocks {
   }
 
   /**
-   * On RELEASE, frees and returns the locks that belong to the open file itself: flock and F_OFD_SETLK. FUSE neither
-   * marks the latter nor unlocks them. But a process has already lost its own locks through FLUSH, so any owner that
-   * remains for this handle is the open file.
+   * On RELEASE, frees and returns the locks that belong to the open file itself: flock and F_OFD_SETLK locks. FUSE
+   * neither identifies F_OFD_SETLK locks nor unlocks them. But FLUSH has already released the locks owned by a process,
+   * so any owner that remains for this handle is the open file.
    */
   released({ node, body }: FuseRequest): SharedFileLock[] {
     const handle = body.readBigUInt64LE(0);

@@ -36,7 +36,10 @@ export const mustExecuteOnce = (operation: number): boolean => ONCE.has(operatio
 export const mayDeleteFile = (operation: number): boolean =>
   operation === FUSE_OP.UNLINK || operation === FUSE_OP.RENAME || operation === FUSE_OP.RENAME2;
 
-/** The operations that change what the home server records about a machine: its open files and its locks. */
+/**
+ * The operations that change what the shared volume's file server records about a machine: its open files and its
+ * locks.
+ */
 export const SESSION_CHANGING_OPCODES: ReadonlySet<number> = new Set([
   FUSE_OP.OPEN,
   FUSE_OP.CREATE,
@@ -64,7 +67,7 @@ export function responseForRetry(operation: number, answer: Buffer): Buffer {
   return again;
 }
 
-/** Returns those of the files changed by a request whose content changes. */
+/** Of the files that a request changes, returns those whose content changes. */
 export function filesWrittenBy({ operation, body }: FuseRequest, changed: readonly bigint[]): readonly bigint[] {
   switch (operation) {
     case FUSE_OP.WRITE:

@@ -1,4 +1,7 @@
-/** The requests of a mount that its home has not answered, with the counts by which the mount limits them. */
+/**
+ * The requests of a shared volume's mount that the file server has not answered yet, with the counters that the mount
+ * uses to limit them.
+ */
 import { assert } from '#src/base/fault.ts';
 import { mayDeleteFile } from './operations.ts';
 import { FUSE_OP } from './protocol.ts';
@@ -22,7 +25,7 @@ export class PendingRequests {
   #lockWaits = 0;
   #removals = 0;
 
-  /** By their numbers, in the order in which they were made. */
+  /** All pending requests, keyed by request number, oldest first. */
   get all(): ReadonlyMap<bigint, PendingRequest> {
     return this.#requests;
   }

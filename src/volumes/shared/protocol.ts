@@ -1,7 +1,7 @@
 /**
- * The FUSE requests (linux/fuse.h, 7.31), and the protocol that carries them to a shared volume's home server. Requests
+ * The FUSE requests (linux/fuse.h, 7.31), and the protocol that carries them to a shared volume's file server. Requests
  * and responses keep the kernel's format. Files are identified by their numbers in the volume's file system, so that
- * the numbers stay valid at the next home server.
+ * the numbers stay valid at the next file server.
  */
 
 import { LOCK_END_OF_FILE, type SharedFileLock } from './locks.ts';
@@ -171,16 +171,19 @@ export function encodeUnlockRequest({ owner, kind }: Pick<SharedFileLock, 'owner
 export const isUnlock = (body: Buffer): boolean => body.readUInt32LE(32) === FUSE_LOCK_TYPE.NONE;
 
 /**
- * The kinds of frames between a machine and the home server. A frame is its kind (u8), followed by a request, a
- * response or JSON.
+ * The kinds of frames between a machine and the shared volume's file server. A frame is its kind (u8), followed by a
+ * request, a response or JSON.
  */
 export const SHARED_FRAME = {
-  /** A machine's `SharedMountHello`. It is the first frame on every link, and the first after the home server has changed. */
+  /**
+   * A machine's `SharedMountHello`. It is the first frame on every link, and the first after the shared volume's file
+   * server has changed.
+   */
   HELLO: 1,
   REQUEST: 2,
   /** The machine has unmounted the volume. */
   BYE: 3,
-  /** A heartbeat that the home server must answer. */
+  /** A heartbeat that the shared volume's file server must answer. */
   BEAT: 4,
   /**
    * A lease renewal. It carries a reading of the machine's clock, and the response adds the number of bytes that the
@@ -189,22 +192,25 @@ export const SHARED_FRAME = {
   TRUST: 5,
   /** Reports files that the machine has opened without a request, as `OpenFileCount`[]. */
   OPENED: 6,
-  /** The machine has given up its leases on these files. */
+  /** A machine confirms that it has released its leases on these files. */
   RECALLED: 7,
   /** A batch of frames, in either direction, each preceded by its length (u32). */
   MANY: 8,
-  /** The home server's `HomeWelcome`. */
+  /** The file server's `HomeWelcome`. */
   WELCOME: 11,
   ANSWER: 12,
   /** The volume is not, or no longer, served by this node. The machine must look it up in the cluster. */
   ELSEWHERE: 13,
-  /** A response that may be cached until the home server recalls it. */
+  /** A response that may be cached until the shared volume's file server recalls it. */
   KNOWN: 14,
   /** Another machine wants to change these files, and waits for RECALLED. */
   RECALL: 15,
-  /** The names of the machines that use the volume, other than the home server's own, as string[]. */
+  /** The names of the machines that use the volume, other than the file server's own, as string[]. */
   OTHERS: 16,
-  /** The home server is remounting the file system. Machines should wait instead of looking for another home server. */
+  /**
+   * The shared volume's file server is remounting the file system. Machines should wait instead of looking for another
+   * file server.
+   */
   WAIT: 17,
 } as const;
 
@@ -277,9 +283,9 @@ export interface HeldLock {
 /**
  * A machine's state for a volume, sent first on each link.
  *
- * It replaces the open files and locks that the home server has recorded for the session, except for what the still
+ * It replaces the open files and locks that the file server has recorded for the session, except for what the still
  * pending requests have done. Requests and responses may have been lost with the last link, and the machine may have
- * abandoned some. If the home server kept its own view, a lost frame could leave a lock that no program holds and that
+ * abandoned some. If the file server kept its own view, a lost frame could leave a lock that no program holds and that
  * nobody would ever release.
  */
 export interface SharedMountHello {
@@ -287,8 +293,8 @@ export interface SharedMountHello {
   session: string;
   open: OpenFileCount[];
   /**
-   * The open files that no home server has been told about. This is for the machine's next process, not for the home
-   * server.
+   * The open files that no file server has been told about. This is for the machine's next process, not for the shared
+   * volume's file server.
    */
   quiet?: OpenFileCount[];
   /** The files that are not in `open`, but whose RELEASE is still pending. */
@@ -300,7 +306,7 @@ export interface SharedMountHello {
   lost?: string[];
   /**
    * The open file through which each owner has taken fcntl locks. This is for the machine's next process, not for the
-   * home server.
+   * shared volume's file server.
    */
   lockers?: { node: string; owner: string; handle: string }[];
   /** True if the machine responds to recalls, and so can be granted leases. */

@@ -1,5 +1,5 @@
 /**
- * A home server's session for one machine's mount: its open files, and as much of its requests as retries need. Pure.
+ * A file server's session for one machine's mount: its open files, and as much of its requests as retries need. Pure.
  */
 import { assert } from '#src/base/fault.ts';
 import type { SharedFileLock } from './locks.ts';
@@ -109,7 +109,7 @@ export class MountSession {
       this.#files.retain(node, count);
       this.#open.set(node, (this.#open.get(node) ?? 0) + count);
     } catch {
-      // The file was deleted while open, and vanished with the last home server. Programs that have it open get ESTALE.
+      // The file was deleted while open, and vanished with the last file server. Programs that have it open get ESTALE.
     }
   }
 

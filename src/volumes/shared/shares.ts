@@ -1,12 +1,12 @@
 /**
- * Volumes that Pods on several nodes use at once. One node, the home, mounts the file system as the replicated volume's
- * writer. All nodes with such Pods, including the home, reach it through a FUSE mount (mount.ts), so that locks and caches
- * behave alike everywhere.
- * Owns: these mounts, and the choice of the home: the first node that uses the volume, and after its loss the first to
- * replace it.
+ * Shared volumes, which Pods on several nodes use at once. One node is the volume's file server (called its home in the
+ * code), and mounts the file system as the replicated volume's writer. All nodes with such Pods, including the file
+ * server's node, reach it through a FUSE mount (mount.ts), so that locks and caches behave alike everywhere.
+ * Owns: these mounts, and the choice of the file server. It is the first node that uses the volume or, after that node
+ * is lost, the first node to replace it.
  *
- * Read next: home-processes.ts (the homes on this node), protocol.ts (the messages), home.ts with leases.ts and files.ts,
- * mount.ts with cache.ts; src/volumes/process/process.ts (the caller).
+ * Read next: home-processes.ts (the file servers on this node), protocol.ts (the messages), home.ts with leases.ts and
+ * files.ts, mount.ts with cache.ts; src/volumes/process/process.ts (the caller).
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -20,12 +20,12 @@ import { encodeSharedFrame, SHARED_FRAME } from './protocol.ts';
 import { within } from './within.ts';
 
 const TICK_MS = 1000;
-/** A home server that is unresponsive for this long is considered dead. */
+/** A shared volume's file server that is unresponsive for this long is considered dead. */
 const SILENT_MS = 5000;
-/** The time between two attempts to reach the home server. */
+/** The time between two attempts to reach the shared volume's file server. */
 const RECONNECT_MS = 200;
 /**
- * How long to wait for a disconnected home server to return before asking the cluster to replace it. A node without a
+ * How long to wait for a disconnected file server to return before asking the cluster to replace it. A node without a
  * copy waits longer.
  */
 const PATIENCE_MS = 2000;
@@ -54,11 +54,11 @@ export const SHARED_MOUNT_OPTIONS: readonly string[] = [
 interface Used {
   id: string;
   mount: SharedMount;
-  /** The node that is, or last was, the volume's home. */
+  /** The node that is, or last was, the shared volume's file server. */
   home: string | undefined;
-  /** The time since which that node has been the home, as far as this node knows. */
+  /** The time since which the node `home` has been the shared volume's file server, as far as this node knows. */
   homeSinceMs: number;
-  /** The time of the last message from the home server. */
+  /** The time of the last message from the shared volume's file server. */
   heardMs: number;
   isSeeking: boolean;
   hasEnded: boolean;
@@ -67,14 +67,14 @@ interface Used {
 /** The state of a shared volume that a successor process needs. */
 export interface InheritedSharedVolume {
   mount?: SharedMountState | undefined;
-  /** The mount token, if this node is the home and its file system stays mounted. */
+  /** The mount token, if this node is the shared volume's file server and its file system stays mounted. */
   mounted?: string | undefined;
 }
 
 interface Held {
   id: string;
   descriptor: number;
-  /** '' for a shared volume's FUSE mount. Otherwise a block device, on which a home server's file system may be. */
+  /** '' for a shared volume's FUSE mount. Otherwise a block device, on which a file server's file system may be. */
   device: string;
   files?: InheritedSharedVolume;
 }
@@ -121,13 +121,14 @@ export class SharedVolumeManager {
     return this.#used.has(id) || this.#mounts.of(id) !== undefined;
   }
 
-  /** The home nodes of the volumes in use here, to which this node needs links. */
+  /** The nodes that serve the shared volumes in use here, to which this node needs links. */
   get homes(): string[] {
     return [...this.#used.values()].flatMap(({ home }) => home ?? []);
   }
 
   /**
-   * The volumes that are being remounted here. This node remains their home, even while the file system is not mounted.
+   * The shared volumes that are being remounted here. This node remains their file server, even while the file system
+   * is not mounted.
    */
   get renewed(): string[] {
     return this.#homes.renewed;
@@ -159,7 +160,7 @@ export class SharedVolumeManager {
           `no node serves the files of ${id} yet; its last home was ${used.home}`,
           'later',
         );
-    // Read ahead more than FUSE's default, because each request is a round trip to the home server.
+    // Read ahead more than FUSE's default, because each request is a round trip to the shared volume's file server.
     await this.#machine.setReadAhead(path, READ_AHEAD_KB);
   }
 
@@ -261,7 +262,7 @@ export class SharedVolumeManager {
       for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
       await this.#machine.unmount(path, { isLazy: true }).catch(failed);
     }
-    // Wait first, because data written by local programs may still be on its way to a local home server.
+    // Wait first, because data written by local programs may still be on its way to a local file server.
     await settled(this.#clock, [...this.#used.values()], STOP_MS);
     for (const { mount } of this.#used.values()) mount.close();
     await this.#homes.stop();
@@ -313,7 +314,7 @@ export class SharedVolumeManager {
     void this.#findHome(used);
   }
 
-  /** Handles a frame from a volume's home server. */
+  /** Handles a frame from a volume's file server. */
   answered(node: string, id: string, bytes: Buffer): void {
     const used = this.#used.get(id);
     if (used === undefined || used.home !== node) return;
@@ -344,8 +345,8 @@ export class SharedVolumeManager {
       try {
         await this.#check(used, sinceMs);
       } catch (error) {
-        // The caller is told that the volume has no home. Either another node was faster, or the cluster does not
-        // respond.
+        // Report to the caller that the shared volume has no file server. Either another node claimed the volume first,
+        // or the cluster does not respond.
         if (this.#clock.monotonicMs() - sinceMs > STAGE_MS)
           this.#host.log(`${used.id} has no home: ${errorMessageOf(error)}`);
       }
@@ -359,8 +360,8 @@ export class SharedVolumeManager {
     const record = await this.#host.newest(used.id);
     const { writer } = record;
     if (writer !== undefined && writer !== used.home) {
-      // Another node became the home first, and gets the same timeout as the previous home. A link to it is requested,
-      // because otherwise this node would consider it unresponsive forever.
+      // Another node became the shared volume's file server first, and gets the same timeout as the previous server. A
+      // link to it is requested, because otherwise this node would consider it unresponsive forever.
       [used.home, used.homeSinceMs] = [writer, this.#clock.monotonicMs()];
       this.#host.wantLinks();
     }
@@ -371,8 +372,8 @@ export class SharedVolumeManager {
     const lostMs = this.#clock.monotonicMs() - Math.max(sinceMs, used.homeSinceMs);
     if (writer !== node && lostMs < patienceMs) return;
     used.homeSinceMs = this.#clock.monotonicMs();
-    // The cluster rejects this while other nodes still reach the current home. This node may be replaced before the
-    // volume is mounted.
+    // The cluster rejects this takeover while other nodes still reach the shared volume's current file server. This
+    // node may itself be replaced before the volume is mounted.
     await within(this.#clock, SILENT_MS, this.#homes.start(used.id, record));
     if (!this.#homes.isRunning(used.id)) return;
     used.home = node;
@@ -391,7 +392,9 @@ export class SharedVolumeManager {
     this.#homes.closed(from);
   }
 
-  /** Called when the volume's copies reject this node, because another node has become the home. */
+  /**
+   * Called when the volume's copies reject this node, because another node has become the shared volume's file server.
+   */
   diskEnded(id: string): void {
     this.#homes.diskEnded(id);
   }

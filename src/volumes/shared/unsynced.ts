@@ -1,9 +1,9 @@
 /**
- * Tracks the files with changes that the home server has acknowledged but not synced. Pure; mount.ts reports the
+ * Tracks the files with changes that the file server has acknowledged but not synced. Pure; mount.ts reports the
  * events.
  *
- * Each change is tracked until a sync covers it. If the home server's file system is remounted before that, for example
- * after a power cut or a failover, those changes may be lost. The next home server has no record of them, so only this
+ * Each change is tracked until a sync covers it. If the file server's file system is remounted before that, for example
+ * after a power cut or a failover, those changes may be lost. The next file server has no record of them, so only this
  * machine can tell. It marks all tracked files as lost, and the next sync or close of such a file returns an error.
  * Without this, a later `fsync` would succeed for data that no longer exists.
  */
@@ -15,8 +15,8 @@ const WAITING_FACTOR = 4;
 /** Changes are synced after this time, like ext4's journal commit interval. */
 const AGE_MS = 5000;
 /**
- * The longest pause after a slow sync. A sync that took longer has probably waited for a link or a home server, not for
- * the disk.
+ * The longest pause after a slow sync. A sync that took longer has probably waited for a link or a shared volume's file
+ * server, not for the disk.
  */
 const REST_MS_MAX = 30_000;
 
@@ -29,7 +29,7 @@ export class UnsyncedFileTracker {
   #whole: { request: bigint; sinceMs: number } | undefined;
   /** The time until which periodic syncs are paused, so that the disk can do other work. */
   #pausedUntilMs = 0;
-  /** The errors of writes that failed after being acknowledged locally, or that were lost with their home server. */
+  /** The errors of writes that failed after being acknowledged locally, or that were lost with their file server. */
   readonly #lost: Map<bigint, number>;
 
   readonly #filesMax: number;
@@ -56,7 +56,7 @@ export class UnsyncedFileTracker {
     if (!this.#files.has(node)) this.#files.set(node, this.nowMs);
   }
 
-  /** Whether there are so many unsynced files that the home server should sync them. */
+  /** Whether there are so many unsynced files that the shared volume's file server should sync them. */
   get isFull(): boolean {
     return this.#whole === undefined && this.#files.size > this.#filesMax;
   }
@@ -106,7 +106,10 @@ export class UnsyncedFileTracker {
     return this.#lost;
   }
 
-  /** Marks all unsynced changes as lost, because the home server has stopped and its file system was remounted. */
+  /**
+   * Marks all unsynced changes as lost, because the shared volume's file server has stopped and its file system was
+   * remounted.
+   */
   loseAll(): void {
     for (const node of this.all) this.#lost.set(node, SHARED_ERRNO.EIO);
     this.#files.clear();
