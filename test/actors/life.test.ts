@@ -58,7 +58,7 @@ for (const [kind, source] of FOR_GOOD) {
   });
 }
 
-test('in a state table without `next`, any state may follow any other', (t) => {
+test('in a lifecycle state table without a `next` list, any state may follow any other', (t) => {
   const { machine, states, canFollow } = buildLifecycle({
     acting: { waitsFor: 'an answer' },
     settled: { isSettled: true },

@@ -121,7 +121,7 @@ test('container: a failed image pull is retried with backoff without counting as
   ]);
 });
 
-test('container: STOP leads from every state to done, and nothing restarts afterwards', (t) => {
+test('container state machine: STOP leads from every state to done, and the container is not restarted afterwards', (t) => {
   const restful = ['waiting', 'backoff', 'failing'];
   for (const value of ['waiting', 'creating', 'running', 'killing', 'backoff', 'failing', 'stopping', 'done']) {
     const base = deriveContainerState(spec('Always'), running(2));
@@ -192,7 +192,7 @@ test('pod: a failed preparation is retried with a growing backoff, and derivePod
   t.deepEqual(delays, [1000, 2000, 4000, 8000, 16_000, 32_000, 60_000, 60_000, 60_000]);
 });
 
-test('pod: no event leads out of termination back to an earlier state', (t) => {
+test('Pod state machine: no event leads from termination back to an earlier state', (t) => {
   const events: PodEvent['type'][] = [
     'PREPARED',
     'FAILED',

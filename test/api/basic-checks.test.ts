@@ -1,4 +1,7 @@
-/** The basic checks that the rules of kinds and the tables by type share. The messages are those of Kubernetes. */
+/**
+ * Tests the basic validation checks that the per-kind rules and the per-type rule tables share. The messages are those
+ * of Kubernetes.
+ */
 import test from 'ava';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { valueAtPath } from '#src/api/validation/field-path.ts';
@@ -67,7 +70,7 @@ for (const [title, check, messages] of CASES)
     );
   });
 
-test('a field path finds members, list items and map keys with dots, and nothing inherited', (t) => {
+test('a validation field path resolves members, list items and map keys with dots, but no inherited properties', (t) => {
   const object = { spec: { containers: [{ image: 'web' }] }, data: { 'a.b': 'c' } };
   const paths = ['spec.containers[0].image', 'data[a.b]', 'spec.containers[1].image', 'data[constructor]'];
   t.deepEqual(

@@ -25,7 +25,10 @@ const metadata = { name: 'web', ...place };
 const labels = { app: 'web' };
 const WRITTEN = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'ScheduleAnyway' };
 const STORED = { ...WRITTEN, nodeAffinityPolicy: 'Honor', nodeTaintsPolicy: 'Ignore' };
-/** With the stored policies goes the quantity as earlier releases stored it. */
+/**
+ * Builds a Pod spec. With the topology spread policies that earlier releases stored, it also has the quantity in the
+ * form that they stored.
+ */
 const podSpec = (constraint: typeof WRITTEN) => ({
   containers: [
     { name: 'c', image: 'web:1', resources: { limits: { cpu: constraint === WRITTEN ? '1.125' : '1125m' } } },
@@ -45,7 +48,7 @@ test("a topology spread constraint and a claim's dataSource are stored without a
   t.deepEqual({ ...claim.spec?.dataSource }, dataSource);
 });
 
-// What kube-apiserver 1.34 answers.
+// The quantities whose spelling kube-apiserver 1.34 keeps unchanged.
 const KEPT = ['1.125', '1.500M', '+1Gi', '01Gi', '1E3', '1.', '+5m', '12e3', '1.234e3'];
 const RESPELLED = { '1.5': '1500m', '0.250': '250m', '1024Mi': '1Gi', '1.250Gi': '1280Mi', '1000m': '1' };
 
@@ -104,7 +107,7 @@ test('a Pod and a Job stored by an earlier release accept their original manifes
   }
 });
 
-test('a Pod of an earlier release accepts its quantity as it was written, but no other amount', async (t) => {
+test("an update of a Pod stored by an earlier release may use a quantity's original spelling, but may not change its amount", async (t) => {
   const { admin, run } = await apiFixture();
   await run(admin.create<Pod>(PODS, { metadata, spec: podSpec(STORED) }));
   const write = (cpu: string) => {

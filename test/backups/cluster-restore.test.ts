@@ -92,7 +92,7 @@ test('a cluster restore plan names each volume without data, moves the others to
   });
 });
 
-test('the plan names a replicated volume without a PersistentVolume, and drops its record', async (t) => {
+test('a cluster restore plan reports a replicated volume that has no PersistentVolume, and drops its volume record', async (t) => {
   const { world, plan } = await lostCluster();
   t.regex(plan.notes.join('\n'), /had no PersistentVolume, and are not restored: pvc-found$/m);
   await propose(world, plan.operations);

@@ -58,7 +58,7 @@ const contentOf = async (world: RestoreWorld, claim: string): Promise<string | u
 const fatesOf = ({ volumes }: RestorePlan): string[] =>
   volumes.map(({ claim, fate, volume = '' }) => `${claim} ${fate} ${volume}`.trim());
 
-test("a restore keeps a claim that its preview keeps, even if the StatefulSet's retention policy is Delete", async (t) => {
+test("a namespace restore keeps a claim that its preview promised to keep, even if the StatefulSet's retention policy is Delete", async (t) => {
   const world = await worldWith(
     setText('s', 'persistentVolumeClaimRetentionPolicy: { whenDeleted: Delete, whenScaled: Delete }'),
   );
@@ -80,7 +80,7 @@ test("a restore keeps a claim that its preview keeps, even if the StatefulSet's 
   );
 });
 
-test('a restore rebinds claims to their static PersistentVolumes, a copy uses none of them, and VolumeSnapshots are not re-created', async (t) => {
+test('a namespace restore rebinds claims to their static PersistentVolumes unless it creates a copy, and does not re-create VolumeSnapshots', async (t) => {
   const world = await worldWith(
     ...[handMadeText('one'), handMadeText('two'), snapshotText('monday', 'orders')],
     ...[claimText('orders', 'hand', 'volumeName: one'), claimText('cache', 'hand', 'volumeName: two')],
@@ -174,7 +174,7 @@ async function frozen(world: RestoreWorld, saved: Backup): Promise<{ wake: () =>
   return { wake, end };
 }
 
-test('a running restore blocks any other restore, undo or forget of the namespace, however long it takes', async (t) => {
+test('a running restore blocks any other restore, --undo or --forget of the namespace, however long it takes', async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const { run, pass, clock } = world.plane;
   const saved = await world.backUp();
@@ -191,7 +191,7 @@ test('a running restore blocks any other restore, undo or forget of the namespac
   t.deepEqual((await done(world, planForgetSavedStates(localOf(world)))).forgets?.saved, [1, 2]);
 });
 
-test('while a restore waits for its Pods, a forget is rejected and an undo is allowed', async (t) => {
+test('while a namespace restore waits for its Pods, `restore --forget` is rejected and `restore --undo` is allowed', async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const { run, pass, clock } = world.plane;
   const saved = await world.backUp();
@@ -223,7 +223,7 @@ test('a restore on a frozen node is taken over by another, and writes nothing wh
   t.is(await contentOf(world, 'data'), 'data friday');
 });
 
-test('a stale forget plan does not delete a newer saved state that has the same number', async (t) => {
+test('a stale plan of `restore --forget` does not delete a newer undo state that has the same number', async (t) => {
   const world = await worldWith('{ apiVersion: v1, kind: ConfigMap, metadata: { name: c } }');
   const saved = await world.backUp();
   const restoreOver = async (word: string): Promise<void> => {
@@ -305,7 +305,7 @@ test("a restore rehearsal writes nothing in the original namespace, and its Pods
     spec: { persistentVolumeReclaimPolicy: 'Retain' },
   });
   const saved = await world.backUp();
-  // Frees the original's volume, which would then match the copy's claim.
+  // Frees the original namespace's volume, which would then match the claim of the rehearsal's copy.
   await world.delete('Deployment', 'web');
   await world.delete('VolumeSnapshot', 'monday');
   await world.delete('PersistentVolumeClaim', 'orders');

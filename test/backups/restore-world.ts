@@ -88,8 +88,8 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
   }
 
   /**
-   * Creates the world on a control plane whose controllers are running. The cluster must have a Node n1, unless
-   * `manifests` creates it.
+   * Creates the restore test cluster on a control plane whose controllers are running. The cluster must have a Node n1,
+   * unless `manifests` creates it.
    */
   static async on<P extends Plane>(plane: P, manifests: readonly string[] = []): Promise<RestoreWorld<P>> {
     const world = new RestoreWorld(plane);

@@ -24,7 +24,7 @@ test('backoffMs with jitter spreads delays over the upper half of the full delay
   t.deepEqual([Math.min(...delays), Math.max(...delays)], [100, 199]);
 });
 
-test('the next delay follows from the last one alone', (t) => {
+test('the next backoff delay is computed from the previous delay alone', (t) => {
   t.deepEqual(
     [0, 100, 200, 400, 500].map((lastMs) => nextBackoffMs(POLICY, lastMs)),
     [100, 200, 400, 500, 500],

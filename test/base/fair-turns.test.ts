@@ -1,10 +1,16 @@
-/** Callers share the time of a turn, on the real event loop with a clock that only their work advances. */
+/**
+ * Tests how callers fairly share the time of an event-loop turn. The event loop is real, but only the callers' work
+ * advances the clock.
+ */
 import test from 'ava';
 import { FairTurns } from '#src/base/fair-turns.ts';
 import { TIME_SLICE_MS } from '#src/base/slices.ts';
 import { createClock } from '#src/drivers/clock.ts';
 
-/** All callers arrive in one turn, one after the other. Returns their flows, grouped by the turn in which they worked. */
+/**
+ * Starts all callers in one event-loop turn, in order. Returns their flow names, grouped by the turn in which each
+ * caller ran.
+ */
 async function play(flows: string[], workMs: number, perTurn: number): Promise<string[]> {
   let nowMs = 0;
   const turns = new FairTurns({ ...createClock(), monotonicMs: () => nowMs }, perTurn);
@@ -25,15 +31,15 @@ async function play(flows: string[], workMs: number, perTurn: number): Promise<s
   return worked;
 }
 
-test('callers that fit into one slice do not wait', async (t) => {
+test('fair queuing does not delay callers whose work fits into one time slice', async (t) => {
   t.deepEqual(await play(['a', 'a', 'b', 'a'], TIME_SLICE_MS / 4, 1), ['aaba']);
 });
 
-test('a flood gets one slice in each turn, and another flow overtakes it', async (t) => {
+test('fair queuing gives a flooding flow one time slice per event-loop turn, and lets another flow overtake it', async (t) => {
   const flood = Array.from({ length: 7 }, () => 'a');
   t.deepEqual(await play([...flood, 'b'], TIME_SLICE_MS / 2, 8), ['aa', 'ab', 'aa', 'aa']);
 });
 
-test('no more than the given number of waiting callers continue in one turn', async (t) => {
+test('fair queuing resumes at most the configured number of waiting callers in one event-loop turn', async (t) => {
   t.deepEqual(await play(['a', 'a', 'a', 'a'], TIME_SLICE_MS / 2, 1), ['aa', 'a', 'a']);
 });

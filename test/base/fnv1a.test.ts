@@ -23,7 +23,7 @@ for (const [text, bits32, bits64] of [
     t.is(fnvBytes64(bytes), bits64);
   });
 
-test('a hash can be continued with more input', (t) => {
+test('an FNV-1a hash can be continued with more input', (t) => {
   t.is(fnvText('bar', fnvBytes(Buffer.from('foo'))), fnvText('foobar'));
   t.is(fnvBytes(Buffer.from('bar'), fnvText('foo')), fnvText('foobar'));
 });
@@ -40,14 +40,14 @@ test('the hash in the names of ReplicaSets and ControllerRevisions is unchanged'
   t.deepEqual([templateHash(template), templateHash(template, 1)], ['6d97d8869b', '64bb69f54d']);
 });
 
-test('the machine that announces an address is unchanged', (t) => {
+test('the hash-based choice of the machine that announces an address is the same as in earlier releases', (t) => {
   t.is(
     [1, 2, 3, 4, 5, 6].map((host) => chooseAnnouncingMachine(`192.0.2.${host}`, ['a', 'b', 'c'])).join(''),
     'bcbaac',
   );
 });
 
-test("the order that breaks ties between a federation's clusters is unchanged", (t) => {
+test("the hash-based order that breaks ties between a federation's clusters is the same as in earlier releases", (t) => {
   t.deepEqual(
     ['a', 'b', 'ö', 'uid-4'].map((uid) => clusterTieBreaker(uid)('x', 'y')),
     [-1, 1, -1, -1],
@@ -59,11 +59,11 @@ test('the hashes in the uids of built-in FlowSchemas and in the ETags of API doc
   t.is(documentHashOf(Buffer.from('kontiki')), 'DA3AE51548474085');
 });
 
-test("the hash of a series' labels is unchanged", (t) => {
+test("the hash of a series' labels is the same as in earlier releases", (t) => {
   t.is(hashLabelsWithoutName(seriesKeyOf({ __name__: 'up', job: 'a' })), 4_377_886_051_796_266);
 });
 
-test("the hash of a simulation's trace is unchanged", (t) => {
+test("the hash of a simulation's trace is the same as in earlier releases", (t) => {
   const trace = createEventTraceHash();
   trace.text('größe');
   trace.number(1.5);

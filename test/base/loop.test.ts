@@ -5,7 +5,7 @@ import { byHand } from '../support/hand-clock.ts';
 import { drained } from '../support/virtual.ts';
 import { memoryLog } from '../support/memory-log.ts';
 
-/** Creates a loop that records the start time of each round. */
+/** Creates a polling loop that records the start time of each iteration. */
 function lab(options: Partial<Pick<LoopOptions, 'look' | 'pauseMs' | 'retryMs' | 'retryMsMax' | 'clock'>> = {}) {
   const { clock, move } = byHand();
   const rounds: number[] = [];
@@ -23,7 +23,7 @@ function lab(options: Partial<Pick<LoopOptions, 'look' | 'pauseMs' | 'retryMs' |
       return options.look?.();
     },
   });
-  /** Moves the clock in small steps, so that a round can end before the next is due. */
+  /** Advances the clock in small steps, so that a loop iteration can end before the next is due. */
   const run = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 5) {
       await drained();
@@ -34,7 +34,7 @@ function lab(options: Partial<Pick<LoopOptions, 'look' | 'pauseMs' | 'retryMs' |
   return { clock, loop, rounds, told, run, problems: log.problems };
 }
 
-test('a loop runs a round after each pause until it is stopped', async (t) => {
+test('a polling loop runs an iteration after each pause until it is stopped', async (t) => {
   const { loop, rounds, run } = lab();
   loop.start();
   await run(350);
@@ -47,7 +47,7 @@ test('a loop runs a round after each pause until it is stopped', async (t) => {
   t.deepEqual(rounds.slice(3), [850, 950]);
 });
 
-test('a loop round can return the next pause, and can stop the loop', async (t) => {
+test('an iteration of a polling loop can return the next pause, and can stop the loop', async (t) => {
   const pauses = [30, 5, undefined];
   const { loop, rounds, run } = lab({
     look: () => (pauses.length === 0 ? loop.stop() : pauses.shift()),
@@ -73,7 +73,7 @@ test('a loop doubles its pause after each failure up to the maximum, and resets 
   t.is(told.length, 6);
 });
 
-test('a round still running when its loop is stopped neither reschedules nor reports its failure after a restart', async (t) => {
+test('an iteration still running when its polling loop is stopped neither reschedules nor reports its failure after a restart', async (t) => {
   const ends: PromiseWithResolvers<void>[] = [];
   const { loop, rounds, told, run } = lab({
     look() {
@@ -95,7 +95,7 @@ test('a round still running when its loop is stopped neither reschedules nor rep
   t.deepEqual(told, []);
 });
 
-test('loop.soon() brings the next round forward, and repeated calls do not postpone it', async (t) => {
+test('loop.soon() brings the next iteration forward, and repeated calls do not postpone it', async (t) => {
   let busyMs = 0;
   const { clock, loop, rounds, run } = lab({ look: () => (busyMs === 0 ? undefined : pause(clock, busyMs)) });
   loop.soon();
@@ -117,7 +117,7 @@ test('loop.soon() brings the next round forward, and repeated calls do not postp
   t.deepEqual(rounds.slice(1), [40, 95], 'what is asked for during a round comes after it');
 });
 
-test('loops started at different times align their rounds on a shared pause and keep their interval', async (t) => {
+test('polling loops with the same pause that start at different times align their iterations and keep their interval', async (t) => {
   const { clock, move } = byHand();
   const shared = { ...clock, shared: (pauseMs: number) => alignDelayMs(pauseMs, clock.monotonicMs()) };
   const rounds = { second: [] as number[], five: [] as number[], short: [] as number[] };
@@ -145,7 +145,7 @@ test('loops started at different times align their rounds on a shared pause and 
   t.deepEqual(rounds.short.slice(0, 2), [330, 530], 'what is short waits for something, and is not moved');
 });
 
-test("a loop reports repeated failures as a Problem with the first failure's time and the last error, until a round succeeds", async (t) => {
+test("a polling loop reports repeated failures as a Problem with the first failure's time and the last error, until an iteration succeeds", async (t) => {
   let isBroken = true;
   const { clock, loop, rounds, run, problems } = lab({
     pauseMs: 1000,

@@ -20,7 +20,7 @@ function setUp(keepsTimer = false) {
   return { hand, calls, call };
 }
 
-test('answers reach their calls in any order, and a second answer is ignored', async (t) => {
+test('pending calls: responses reach their calls in any order, and a duplicate response is ignored', async (t) => {
   const { calls, call } = setUp();
   const first = call();
   const second = call();
@@ -33,7 +33,7 @@ test('answers reach their calls in any order, and a second answer is ignored', a
   t.is(calls.size, 0);
 });
 
-test('each call fails at its own deadline, and answered calls wake nobody', async (t) => {
+test('pending calls: each call fails at its own deadline, and an answered call causes no timer wake-up', async (t) => {
   const { hand, calls, call } = setUp();
   const slow = call(1000);
   const quick = call(100);
@@ -53,14 +53,14 @@ test('each call fails at its own deadline, and answered calls wake nobody', asyn
 });
 
 for (const keepsTimer of [false, true]) {
-  test(`with keepsTimer ${keepsTimer}, the timer ${keepsTimer ? 'outlives' : 'ends with'} the last call`, (t) => {
+  test(`pending calls: with keepsTimer ${keepsTimer}, the timer ${keepsTimer ? 'outlives' : 'ends with'} the last call`, (t) => {
     const { hand, calls, call } = setUp(keepsTimer);
     calls.resolve(call(100).id, 'ok');
     hand.move(1000);
     t.is(hand.wakes(), keepsTimer ? 1 : 0);
   });
 
-  test(`with keepsTimer ${keepsTimer}, rejectAll fails all calls and leaves no timer, and later calls still time out`, async (t) => {
+  test(`pending calls: with keepsTimer ${keepsTimer}, rejectAll fails all calls and leaves no timer, and later calls still time out`, async (t) => {
     const { hand, calls, call } = setUp(keepsTimer);
     const lost = [call(100), call(100)];
     calls.rejectAll(new Error('lost'));
@@ -74,7 +74,7 @@ for (const keepsTimer of [false, true]) {
   });
 }
 
-test('a call that cannot be sent fails with that error and does not wait', async (t) => {
+test('pending calls: a call that cannot be sent fails at once with the send error', async (t) => {
   const calls = new PendingCalls();
   const answer = calls.call(() => {
     throw new Error('cannot be encoded');
@@ -83,7 +83,7 @@ test('a call that cannot be sent fails with that error and does not wait', async
   t.is(calls.size, 0);
 });
 
-test('an answer that arrives while the call is being sent reaches it', async (t) => {
+test('pending calls: a response that arrives while its call is still being sent is delivered', async (t) => {
   const calls = new PendingCalls<string>();
   t.is(await calls.call((id) => calls.resolve(id, 'at once')), 'at once');
 });

@@ -10,14 +10,14 @@ function folder() {
   return { files, move, list: () => Object.fromEntries(files) };
 }
 
-test('with synchronous steps the log is rotated before the call returns, and replaces the earlier file', (t) => {
+test('log rotation with synchronous file operations finishes before the call returns, and replaces the earlier rotated file', (t) => {
   const { files, move, list } = folder();
   files.set('log.1', 'earlier');
   rotateLog('log', { move, reopen: () => void files.set('log', '') });
   t.deepEqual(list(), { log: '', 'log.1': 'full' });
 });
 
-test('an asynchronous move ends before the log is reopened, and may name the target', async (t) => {
+test('log rotation waits for an asynchronous move before it reopens the log, and the move may choose the target name', async (t) => {
   const { files, move, list } = folder();
   await rotateLog('log', {
     to: 'log-monday',
@@ -27,7 +27,7 @@ test('an asynchronous move ends before the log is reopened, and may name the tar
   t.deepEqual(list(), { log: '', 'log-monday': 'full' });
 });
 
-test('a log that cannot be reopened is moved back, and the error is passed on', async (t) => {
+test('log rotation moves the log back and rethrows the error if the log cannot be reopened', async (t) => {
   const { move, list } = folder();
   const full = new Error('no space left');
   const reopen = (): void => {

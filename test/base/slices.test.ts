@@ -15,7 +15,7 @@ function setUp() {
   return { clock, move: hand.move, turn };
 }
 
-test('a slice is over after its units or its time, and the next one has both again', (t) => {
+test('a time slice ends when its work units or its time are used up, and the next slice gets a fresh budget of both', (t) => {
   const { clock, move } = setUp();
   const slices = new TimeSlicer(clock, 10);
   t.deepEqual([slices.isOver(9), slices.isOver(1)], [false, true]);
@@ -26,7 +26,7 @@ test('a slice is over after its units or its time, and the next one has both aga
   t.true(slices.isOver(1));
 });
 
-test('slices may have another length', (t) => {
+test('the length of a time slice is configurable', (t) => {
   const { clock, move } = setUp();
   const slices = new TimeSlicer(clock, Infinity, { lengthMs: 15 });
   for (const _ of ['first', 'second']) {
@@ -38,7 +38,7 @@ test('slices may have another length', (t) => {
   }
 });
 
-test('runInTimeSlices does one slice of the work in each turn, and returns its result', async (t) => {
+test("runInTimeSlices runs one time slice of the work per event-loop turn, and returns the work's result", async (t) => {
   const { clock, turn } = setUp();
   let steps = 0;
   function* work(): Generator<void, string> {
@@ -53,7 +53,7 @@ test('runInTimeSlices does one slice of the work in each turn, and returns its r
   t.is(await result, 'done');
 });
 
-test('shared slices begin with a short one, and later ones are whole', (t) => {
+test('work in shared time slices starts with a short slice, and later slices have the full length', (t) => {
   const { clock, move } = setUp();
   const slices = new SharedTimeSlicer(clock, Infinity);
   move(1);
@@ -63,7 +63,7 @@ test('shared slices begin with a short one, and later ones are whole', (t) => {
   t.false(slices.isOver(1));
 });
 
-test('of many shared slices on one thread, four continue in each turn', async (t) => {
+test('of many tasks in shared time slices on one thread, four continue in each event-loop turn', async (t) => {
   const { clock, turn } = setUp();
   let continued = 0;
   for (let i = 0; i < 10; i += 1) void new SharedTimeSlicer(clock, 1).next().then(() => (continued += 1));

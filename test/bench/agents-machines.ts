@@ -33,7 +33,7 @@ export class Machine {
   readonly #isAgent: boolean;
   #node: ChildProcess | undefined;
 
-  /** `number` begins at 1. */
+  /** Creates a simulated machine. `number` is its index, starting at 1. */
   constructor(directory: string, role: 'server' | 'agent', number: number) {
     this.#isAgent = role === 'agent';
     this.name = `${role}-${number}`;

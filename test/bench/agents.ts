@@ -14,7 +14,10 @@ const BUILT = fileURLToPath(new URL(`../../build/kontiki-linux-${process.arch}`,
 const RUN = fileURLToPath(new URL('./agents-run.ts', import.meta.url));
 /** The default Pod range has 256 node subnets, and the servers use three. */
 const AGENTS_MAX = 253;
-/** An idle agent takes over 1 % of a core, and more while others join. With 55 on two cores, links began to time out. */
+/**
+ * The maximum number of agents per CPU core. An idle agent takes over 1 % of a core, and more while others join. With
+ * 55 agents on two cores, links began to time out.
+ */
 const AGENTS_PER_CORE = 20;
 /** Kernel limits that all namespaces of a machine share, and how much of each one agent uses. */
 const SHARED_LIMITS = { 'net.ipv4.neigh.default.gc_thresh3': 12, 'fs.inotify.max_user_instances': 3 };
@@ -26,7 +29,9 @@ export interface AgentsOptions {
   count: number;
   /** The executable to run. Defaults to the file that `npm run build` produces. */
   file?: string | undefined;
-  /** After this time no further agent is started, and the run goes on with those that have joined. */
+  /**
+   * The time after which no further agent is started. The benchmark then continues with the agents that have joined.
+   */
   joinSeconds?: number | undefined;
 }
 

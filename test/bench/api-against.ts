@@ -19,7 +19,10 @@ const CLIENTS = [1, 20, 100];
 const ROUNDS = { quick: 8, whole: 20 };
 /** Rounds are short, so that background load affects both checkouts alike. */
 const ROUND_MS = 400;
-/** The percentile of the rounds that is shown. It is low because background load can only add to the cost. */
+/**
+ * The percentile of the measurement rounds that is reported. It is low because background load can only add to the
+ * cost.
+ */
 const QUIET_PART = 0.25;
 const WARM_UP_MS = 3000;
 const OBJECTS = 100;

@@ -18,7 +18,7 @@ import { configMap, CONFIG_MAPS } from './api-cluster.ts';
 import { percentile, row, titles } from './load.ts';
 
 const ROUNDS = 45;
-/** The first rounds, in which V8 compiles, do not count. */
+/** The number of initial rounds that are not measured, because V8 is still compiling. */
 const WARM_UP_ROUNDS = 15;
 const REQUESTS_A_ROUND = 200;
 const AT_ONCE = 20;

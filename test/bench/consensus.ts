@@ -33,7 +33,9 @@ const WARM_UP_MS = 3000;
 const NEVER_MS = 30_000;
 /** How long the baseline without any disturbance is measured. */
 const CALM_MS = 1500;
-/** The number of connections that the clients share on each side. Each connection multiplexes its requests. */
+/**
+ * The number of connections that the clients of each compared system share. Each connection multiplexes its requests.
+ */
 const CONNECTIONS_MAX = 1;
 
 export interface Sizes {
@@ -515,7 +517,7 @@ export async function consensusBench(options: ConsensusOptions): Promise<void> {
       ['memory', () => memory(kontiki, peer, sides, sizes)],
     ];
     for (const [name, run] of parts) {
-      // The hand-over is already the last row of the failover part.
+      // The leadership transfer is not run again if the failover part runs, because it is that part's last row.
       if (!wants(name) || (name === 'handover' && wants('failover'))) continue;
       try {
         await run();

@@ -213,8 +213,8 @@ function told({ data }: Lab): number {
 interface Loss {
   seconds: number;
   /**
-   * The phases of the outage: until the cluster gave up on the node, then until PostgreSQL was started, then until it
-   * responded.
+   * The durations of the outage's phases: until the cluster declared the node lost, then until PostgreSQL was started,
+   * then until it responded.
    */
   parts: [number, number, number];
   rate: number;

@@ -11,7 +11,7 @@ export type EtcdSecurity = { tls?: boolean };
 export interface EtcdCluster {
   members: { name: string; port: number; pid: number; process: ChildProcess }[];
   leader: () => Promise<number>;
-  /** One connection to a member, its calls multiplexed. */
+  /** Opens one connection to an etcd member, on which all calls are multiplexed. */
   client: (index: number) => Promise<EtcdClient>;
   /** Start a member that was killed; does not wait. */
   launch: (index: number) => void;
@@ -22,7 +22,7 @@ export interface EtcdCluster {
 
 export interface EtcdClient {
   put: (key: string, value: Uint8Array) => Promise<void>;
-  /** Linearizable unless `serializable`; rejects when the key is absent. */
+  /** Reads a key, linearizably unless `serializable` is set. Rejects if the key is absent. */
   get: (key: string, options?: { serializable: boolean }) => Promise<void>;
   close: () => void;
 }

@@ -1,7 +1,7 @@
 /**
  * Measures what 1,000 objects that run in ten clusters cost the leader node of the federation's leading cluster: a
- * round without changes, a round after one object changed, and the longest event-loop turn. The other clusters exist
- * only as records.
+ * federation sync round without changes, a round after one object changed, and the longest event-loop turn. The other
+ * clusters exist only as records.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
@@ -91,7 +91,8 @@ async function answer(placements: Iterable<[string, PlacementRecord]>, generatio
         return { conditions: [], operations: [putClusterRecord(`${SHARED_SHARES_PREFIX}${cluster}/${key}`, share)] };
       }),
     );
-    // Yields, because this is the other clusters' work and must not count as a long turn.
+    // Yields to the event loop, because this is the other clusters' work and must not be measured as a long event-loop
+    // turn.
     await new Promise<void>((resolve) => void setImmediate(resolve));
   }
 }

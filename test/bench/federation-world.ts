@@ -213,7 +213,7 @@ async function leaderBut(one: PlayedCluster, other: PlayedCluster): Promise<stri
   }
 }
 
-/** The part in which two of the three clusters are powered off. */
+/** Runs the part of the benchmark in which two of the three clusters are powered off. */
 async function alone(a: PlayedCluster, others: PlayedCluster[]): Promise<void> {
   const before = await ready(a);
   const beganMs = Date.now();

@@ -24,7 +24,7 @@ export class Http1Connection {
   readonly #socket: TLSSocket;
   #waiting: Waiting | undefined;
   #head: Buffer | undefined;
-  /** Bytes of the body still to come. */
+  /** The number of response body bytes that have not arrived yet. */
   #left = 0;
   /** The most recent bytes of a chunked body, or undefined if none is being read. */
   #chunked: string | undefined;

@@ -45,7 +45,8 @@ export async function startAll(world: World): Promise<Contender[]> {
 }
 
 async function kontiki(world: World): Promise<Contender> {
-  // The first process of an installation compiles the program, and saves the result for all that follow.
+  // Starts the proxy once in advance, because the first process of an installation compiles the program and saves the
+  // result for later processes.
   const { child } = await startKontiki(world);
   child.disconnect();
   await once(child, 'exit');

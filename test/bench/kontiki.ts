@@ -39,7 +39,7 @@ export interface KontikiCluster {
   pids: () => number[];
   pidOf: (node: string) => number;
   leader: () => Promise<string>;
-  /** One connection to a node, its requests multiplexed. */
+  /** Opens one connection to a node, on which all requests are multiplexed. */
   client: (node: string) => Promise<StoreClient>;
   /** Start a node that was killed; does not wait. */
   launch: (node: string) => void;

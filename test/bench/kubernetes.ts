@@ -41,7 +41,10 @@ interface Load {
 /** The cells of one column, keyed by row title. */
 type Figures = Map<string, string | number>;
 
-/** Runs the benchmark. `only` selects control planes and rows. If it names none of either, all of those are run. */
+/**
+ * Runs the benchmark. `only` selects control planes and rows. If it names no control plane, all control planes are run,
+ * and likewise for rows.
+ */
 export async function kubernetesBench({ only, ...size }: Omit<Load, 'rows'> & { only: string[] }): Promise<void> {
   const { nodes, pods } = size;
   if (!(pods > 0 && pods % PODS_A_DEPLOYMENT === 0))

@@ -1,5 +1,5 @@
 /**
- * The log history of one node: a million lines written and searched, and what 100 quiet Pods cost.
+ * Benchmarks the log history of one node: writing and searching a million lines, and the cost of 100 quiet Pods.
  *   npm run bench -- logs [--quick]
  */
 import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
@@ -88,7 +88,7 @@ async function million(directory: string, count: number): Promise<void> {
   console.log(`\ndisk: ${(bytesIn(directory) / count).toFixed(1)} bytes a line`);
 }
 
-/** Reads the logs of quiet containers as the process of a node does, in this process. */
+/** Reads the logs of quiet containers in this process, in the same way as a node's telemetry process. */
 async function quiet(data: string, durationMs: number): Promise<void> {
   const folder = join(data, 'logs');
   const directory = join(data, 'telemetry', 'logs');
@@ -123,7 +123,7 @@ async function quiet(data: string, durationMs: number): Promise<void> {
   console.log(`processor: ${share.toFixed(2)} % of a core`);
 }
 
-/** Processor time of this process while the containers write, in percent of a core. */
+/** Returns the CPU use of this process while the containers write logs, in percent of a core. */
 async function shareOf(files: readonly string[], durationMs: number): Promise<number> {
   const cpu = cpuMs();
   const begun = performance.now();

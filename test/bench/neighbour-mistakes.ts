@@ -1,4 +1,7 @@
-/** What one tenant does wrong in `npm run bench -- neighbours`. Mistakes inside a container are not among them. */
+/**
+ * The kinds of API misuse by one tenant (the noisy neighbour) in `npm run bench -- neighbours`. Misbehavior inside a
+ * container is not covered.
+ */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -11,11 +14,11 @@ import { helmRelease } from '#test/support/helm-release.ts';
 export interface Neighbour {
   namespace: string;
   admin: ApiCaller;
-  /** How the tenant reaches the API. */
+  /** The API address and token with which the noisy tenant sends its requests. */
   caller: Caller & { as: { token: string } };
   /** Sends a request as the tenant, and pauses briefly if it is rejected. */
   ask: (method: string, path: string, body?: object) => Promise<void>;
-  /** True until the time for the mistake is over. */
+  /** Returns true while the noisy tenant should keep misbehaving. */
   isOn: () => boolean;
   /** The fraction of the usual number of objects to create. */
   scale: number;
@@ -140,7 +143,7 @@ function deployOversized(n: Neighbour, replicas: number, nodeName?: string): Pro
   return n.ask('POST', pathOf(n, 'deployments', '/apis/apps/v1'), { metadata: { name: 'app' }, spec });
 }
 
-/** Stands in for the kubelet of a node that has no room for the Pods that are bound to it. */
+/** Simulates the kubelet of a node that has no capacity for the Pods that are bound to it. */
 function rejectPods(n: Neighbour): Promise<unknown> {
   const pods = pathOf(n, 'pods');
   const status = { phase: 'Failed', reason: 'OutOfcpu' };

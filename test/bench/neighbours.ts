@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- neighbours`: one tenant makes a mistake, while another writes and reads and nodes renew their
- * Leases. Each mistake runs on a new real Kubernetes control plane and on three new Kontiki servers. It prints results
- * and asserts nothing.
+ * `npm run bench -- neighbours` lets one tenant misuse the API, while another tenant writes and reads and nodes renew
+ * their Leases. Each kind of misuse runs on a new real Kubernetes control plane and on three new Kontiki servers. It
+ * prints results and asserts nothing.
  * Read next: neighbour-mistakes.ts, bystander.ts.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -31,7 +31,10 @@ const COLUMNS = [
   'peak memory, MB',
 ];
 
-/** Runs the benchmark. `only` selects control planes and mistakes. If it names none of either, all of those are run. */
+/**
+ * Runs the benchmark. `only` selects control planes and kinds of misuse. If it names no control plane, all control
+ * planes are run, and likewise for the kinds of misuse.
+ */
 export async function neighboursBench({ quick, only }: { quick: boolean; only: string[] }): Promise<void> {
   const sides = SIDES.map((side) => side.toLowerCase());
   const known = [...sides, ...Object.keys(MISTAKES)];

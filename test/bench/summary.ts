@@ -39,10 +39,10 @@ const KEPT = new URL('summary.json', import.meta.url);
 const project = fileURLToPath(new URL('../../', import.meta.url));
 const run = promisify(execFile);
 
-/** The result of one round of a row, for Kontiki and for the peer. */
+/** The result of one measurement round, for Kontiki and for the program that it is compared with. */
 type Round = [ours: number, theirs: number];
 
-/** A row's goal: either a ratio to the peer, or an absolute figure in the row's unit. */
+/** The goal of a benchmark row: either a ratio to the compared program, or an absolute figure in the row's unit. */
 type Goal = { times: number } | { figure: number };
 
 interface Line {
@@ -64,7 +64,7 @@ type Program = keyof typeof INSTALLED;
 /** One measurement, and the table lines that it produces. */
 interface Play<World> {
   lines: Line[];
-  /** A program that this measurement needs in addition to that of its stage. */
+  /** A program that this measurement needs in addition to the program that its group of rows needs. */
   needs?: Program;
   /** The number of rounds. Defaults to 5. */
   rounds?: number;
@@ -251,7 +251,7 @@ interface Collector {
   args: (node: { kubeconfig: string; logs: string; directory: string }) => string[];
   /** The port of the metrics page that Prometheus scrapes. */
   port?: number;
-  /** The series that the page has. */
+  /** The series that the collector's metrics page is expected to contain. */
   series?: string;
 }
 
@@ -264,7 +264,7 @@ const KNOWN: Collector[] = [
     args: () => [`--web.listen-address=127.0.0.1:${PORT + 90}`],
   },
   {
-    // go install k8s.io/kube-state-metrics/v2@latest
+    // Install this collector with `go install k8s.io/kube-state-metrics/v2@latest`.
     name: 'kube-state-metrics',
     program: 'kube-state-metrics',
     port: PORT + 91,
@@ -515,7 +515,7 @@ async function within<T>(ms: number, work: () => Promise<T>): Promise<T> {
   return await Promise.race([work(), late.promise]).finally(() => clearTimeout(timer));
 }
 
-/** A stage that has been set up. */
+/** A group of benchmark rows whose shared setup is complete. */
 interface Ready {
   play: (which: 'idle' | 'others') => Promise<void>;
   close: () => Promise<void>;
@@ -634,7 +634,7 @@ interface Release {
   rows: Record<string, Round[]>;
 }
 
-/** Returns the ratio to the peer for each round, oriented so that higher is better. */
+/** Returns the ratio of Kontiki to the compared program for each round, oriented so that higher is better. */
 const ratiosOf = ({ isRate = false }: Line, rounds: Round[]): number[] =>
   rounds.map(([ours, theirs]) => (isRate ? ours / theirs : theirs / ours));
 

@@ -111,9 +111,9 @@ interface QueryCost {
   medianMs: number;
 }
 
-/** The number of rounds after the first. */
+/** The number of times that a query is measured after its first run. */
 const ROUNDS = 4;
-/** No further round begins after so much processor time. */
+/** The total CPU time after which a query is not measured again. */
 const SPENT_MS_MAX = 5000;
 
 /** Measures a query by the CPU time that `spentMs` returns, because the machine may have background load. */

@@ -52,7 +52,7 @@ test('a test file depends on what it imports or names, at any depth, but not on 
   t.deepEqual(noticing(imports, 'src/main.ts'), { 'test/program.test.ts': 1 });
 });
 
-test('test:near runs the nearest tests that fit the time budget, longest first, and gives a reason for each skipped one', (t) => {
+test('test:near runs the tests most closely related to a change that fit the time budget, longest first, and explains each skipped test', (t) => {
   const imports = tree(t);
   const chosen = (changed: string, seconds: Record<string, number> = {}): unknown => {
     const { run, left } = choose({

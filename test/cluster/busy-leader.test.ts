@@ -122,7 +122,7 @@ for (const [what, workMs, syncMs] of [
     t.regex(stage.reasons.join('\n'), new RegExp(`instead of ${name}, whose disk is slow`));
   });
 
-test('under load a write that takes four seconds does not count as a hanging disk', async (t) => {
+test('under load, a leader does not treat a write that takes four seconds as a hanging disk', async (t) => {
   const { stage, name, leader, terms } = await loaded(11);
   leader.disk.faults.syncDelayMs = 4000;
   await write(stage, name, 1);
@@ -154,7 +154,7 @@ test('under load, a leader that stalls for most of a second keeps its leadership
   t.is(stage.cluster.leaders.size, terms);
 });
 
-test('a leader that alone was recently busy also keeps its leadership through a stall', async (t) => {
+test('a leader keeps its leadership through a stall even if it was the only node that was recently busy', async (t) => {
   const { stage, leader, terms } = await started(9);
   const rest = keepBusy(leader, 5);
   await stage.pass(6000);

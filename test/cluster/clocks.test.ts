@@ -60,7 +60,7 @@ for (const [aheadMs, words] of [
   [10 * MINUTE_MS, '10 min ahead of'],
   [-10 * MINUTE_MS, '10 min behind'],
 ] as const)
-  test(`a node whose clock is ${words} the others' is refused at join, with the difference in the error`, async (t) => {
+  test(`a node whose clock is ${words} the cluster's clocks is rejected when it joins, with the difference in the error`, async (t) => {
     const stage = new Stage({ seed: 32, nodes: 2, late: 1 });
     const { cluster } = stage;
     await cluster.up();

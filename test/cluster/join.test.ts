@@ -58,7 +58,7 @@ test('joining at the peer port fails with an error that suggests the API port', 
   });
 });
 
-test('a join retries a closed port, but not a server without TLS or another program', async (t) => {
+test('joining a cluster is retried if the port is closed, but not if a server without TLS or another program responds', async (t) => {
   const gone = createServer();
   const port = await portOf(t, gone);
   gone.close();

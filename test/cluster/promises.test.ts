@@ -1,7 +1,7 @@
 /**
- * Verifies the cluster's survival statements in random states of real replicas. For "survives the loss of N", N voters
- * are crashed and a write must still be acknowledged. For "writes wait", a write must get no response. The test prints
- * the seed of any false statement.
+ * Verifies the fault tolerance that the cluster reports, in random states of real replicas. For "survives the loss of
+ * N", N voters are crashed and a write must still be acknowledged. For "writes wait", a write must get no response. The
+ * test prints the seed of any false statement.
  */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -208,7 +208,10 @@ class State {
   }
 }
 
-/** Checks the survival statement for this seed's state. Returns what is wrong with it, or undefined if it was true. */
+/**
+ * Checks the reported fault tolerance in this seed's cluster state. Returns what is wrong with the report, or undefined
+ * if it was true.
+ */
 function untrue(seed: number, host: SimHost, seen: Map<string, number>): string | undefined {
   const state = new State(seed, host);
   const { group, told } = state;

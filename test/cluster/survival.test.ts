@@ -43,7 +43,7 @@ function told(
   );
 }
 
-/** The number of losses that a sentence promises. */
+/** Returns the number of node losses that a status sentence claims the cluster survives. */
 function promised(sentence: string): number {
   return Number(/survives the loss of (\d+)/.exec(sentence)?.[1] ?? 0);
 }

@@ -18,7 +18,8 @@ const PYTHON = '/usr/bin/python3';
 const SCRIPTS = fileURLToPath(new URL('clients/', import.meta.url));
 const PREPARED = fileURLToPath(new URL('../../.cache/clients/', import.meta.url));
 /**
- * The wait for the clients' download. It is a fifth of what .ci/run allows, because `eventually` extends its timeout.
+ * The timeout for downloading the clients. It is a fifth of what .ci/run allows, because `eventually` extends its
+ * timeout.
  */
 const PREPARED_WITHIN_MS = 100_000;
 const canRun = isRoot && canMakeNetns();

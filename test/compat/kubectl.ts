@@ -17,8 +17,7 @@ const DIRECTORY = fileURLToPath(new URL('transcripts/', import.meta.url));
 const OLDEST = 27;
 /**
  * The transcripts that the oldest kubectl runs, because it uses different server documents to validate, apply and
- * print. In a normal run only the oldest runs the second one, since other transcripts cover most of its verbs for the
- * newest.
+ * print. In a normal run the newest kubectl skips newcomer.txt, since other transcripts cover most of its verbs.
  */
 const FOR_THE_OLDEST = ['apply.txt', 'newcomer.txt'];
 const BY_THE_OLDEST_ALONE = 'newcomer.txt';

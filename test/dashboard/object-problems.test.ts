@@ -256,7 +256,7 @@ test('the overview lists the rollouts and restarts of the last hour, but not old
   ]);
 });
 
-test("a node's long problem is shown whole, with the command at its end", (t) => {
+test("the overview shows a node's long problem message in full, including the suggested command at its end", (t) => {
   const cause = `${'a long cause; '.repeat(40)}its Pods: 'kubectl get pods -n shop'`;
   const problems = JSON.stringify([{ part: 'elections', sinceMs: NOW, cause, effect: 'Requests wait.' }]);
   const node = {

@@ -149,7 +149,7 @@ test('signing out with a session token ends only that session; signing out every
   t.is((await open(logins[2])).status, 401);
 });
 
-test('records of expired tokens are deleted when the next token is spent', async (t) => {
+test('the dashboard deletes its records of expired tokens when the next token is used', async (t) => {
   const f = await fixture();
   const spent = () => f.replica.store.range({ from: '/kontiki/spent', to: '/kontiki/spent~', ...WHOLE_RANGE }).count;
   const spend = (id: string) => {

@@ -47,7 +47,8 @@ function settingsAt(path: readonly string[]): string[] {
 }
 
 test('node-settings.md has every setting of a node, and no other', (t) => {
-  // `.count` after `hostShare.index` is `hostShare.count`.
+  // An entry that starts with a dot continues the previous entry's prefix: `.count` after `hostShare.index` means
+  // `hostShare.count`.
   const listed = [...firstColumn('node-settings', 'Node settings'), ...firstColumn('node-settings', 'Times')].map(
     (name, at, names) =>
       name.startsWith('.') ? names.findLast((one, i) => i < at && one[0] !== '.')!.replace(/\.\w+$/, name) : name,
@@ -91,7 +92,8 @@ test('checks.md lists every check of kontiki doctor, every test of kontiki check
 
 test('ingress.md lists every annotation that the Ingress proxy reads, and no other', (t) => {
   const listed = spans(section('ingress', 'Annotations')).map((span) => span.split(':')[0]!);
-  // `-methods` after `cors-allow-origin` is `cors-allow-methods`.
+  // An entry that starts with a hyphen continues the previous entry's prefix: `-methods` after `cors-allow-origin`
+  // means `cors-allow-methods`.
   const isListed = (name: string): boolean =>
     listed.some((one) => one === name || (one.startsWith('-') && name.endsWith(one)));
   const readers = /const READERS\b.*?\n\};/s.exec(read('src/network/ingress/annotations.ts'))?.[0] ?? '';
@@ -121,7 +123,7 @@ test('metrics.md lists the built-in alerts with the correct waiting time of each
   }
 });
 
-test('simulation.md lists the simulated worlds of the search, and every fault that it names exists', (t) => {
+test("simulation.md lists the environments that the simulator's search runs, and every fault that it names exists", (t) => {
   t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(SEARCH_WORLDS)));
   const faults = firstColumn('simulation', 'Faults').filter((name) => name !== 'nodes');
   t.true(faults.length >= 5);

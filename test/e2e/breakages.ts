@@ -36,9 +36,9 @@ export interface Breakage {
   serves?: true;
   /** If set, the problem remains until the end of the test. */
   stays?: true;
-  /** The node must get no new Pods. */
+  /** If set, the broken node must accept no new Pods. */
   blocks?: true;
-  /** If set, `why svc/hello` and `net why` must also name the cause. */
+  /** If set, `kontiki why svc/hello` and `kontiki net why` must also name the cause. */
   concernsServices?: true;
 }
 

@@ -1,6 +1,6 @@
 /**
- * "All machines are lost" of docs/repair.md, with the commands of that page, on real nodes: the files of a replicated and a local-path
- * volume are compared afterwards. It takes minutes, so only `test:long` runs it.
+ * Runs the section "All machines are lost" of docs/repair.md on real nodes, and then compares the files of a replicated
+ * and a local-path volume. It takes minutes, so only `test:long` runs it.
  */
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';

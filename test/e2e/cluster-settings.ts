@@ -27,7 +27,7 @@ export async function clusterSettings(t: ExecutionContext, lab: Lab): Promise<vo
   const old = `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"backups","namespace":"kube-system"},"data":{"backups.yaml":"schedule: '@daily'\\ndirectory: /mnt"}}`;
   const sentence = /spec\.backups of the Settings cluster counts, and backups\.yaml of the ConfigMap backups/;
   t.regex((await lab.apply(old)).stderr, sentence);
-  // A field that is no section.
+  // Patch a field that is not a section of the Settings object.
   await lab.kubectl('patch', 'settings', 'cluster', '--type=merge', '-p', '{"spec":{"omitDefinitions":[]}}');
   t.regex((await lab.tool('status', '--data', lab.data)).stdout, sentence);
   t.is((await lab.kubectl('delete', 'configmap', 'backups', '-n', 'kube-system')).code, 0);

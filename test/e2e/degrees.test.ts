@@ -20,7 +20,7 @@ const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
 
 interface Degree {
   lab: LabOptions;
-  /** Further flags of `up`. */
+  /** Additional flags for `kontiki up`. */
   flags?: string[];
   /** The pattern that Pod IPs must match. */
   podIp: RegExp;
@@ -61,7 +61,7 @@ async function loseLeader(t: ExecutionContext, lab: Lab, answers: () => Promise<
     'jsonpath={.items[*].status.containerStatuses[*].restartCount}',
   );
   t.is(restarts.stdout, '0 0 0');
-  // A killed node cannot clean up after itself: it is started again, so that `down` finds all of them.
+  // A killed node cannot clean up after itself, so it is started again. `kontiki down` then finds all nodes running.
   const dead = (await lab.status()).nodes.find((node) => node.pid === null)?.name ?? '';
   t.is((await lab.kontiki('start', dead)).code, 0);
 }
@@ -124,7 +124,7 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
 }
 
 needs('root (to become nobody), network namespaces and kubectl', canRun, { serial: true })(
-  'without root or an engine, the tour works with loopback addresses, a userspace proxy and an announced high port',
+  'without root or a container engine, the README tour works with loopback addresses, a userspace proxy and an announced high port',
   (t) =>
     core(t, {
       // Only long runs kill a leader here. test/dashboard/pages.test.ts does that to unprivileged nodes in every run.
@@ -140,7 +140,7 @@ needs('root (to become nobody), network namespaces and kubectl', canRun, { seria
 );
 
 needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') !== undefined, { serial: true })(
-  "as root without nft, the tour works with loopback addresses and the Service's real port",
+  "as root without nft, the README tour works with loopback addresses and the Service's real port",
   (t) =>
     core(t, {
       lab: { runtime: 'process', nodes: 1, hide: [findProgram('nft') ?? ''] },
@@ -155,7 +155,7 @@ needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') 
 );
 
 needs('root, network namespaces, kubectl and a Docker engine', canRun && hasEngine(), { serial: true })(
-  'with Docker but without root, the tour works with a bridge network and a userspace proxy',
+  'with Docker but without root, the README tour works with a bridge network and a userspace proxy',
   (t) =>
     core(t, {
       lab: { runtime: 'docker', nodes: 1, user: 'nobody', hostNetwork: true },

@@ -122,7 +122,7 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
       await severalMachines(t, place);
       // In a normal run, test/lab/sim/command.test.ts checks the simulator's flags, and test/docs/pages.test.ts checks
       // the flags on all pages.
-      const simulated = linesOf('docs/developers/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // test/lab covers these.
+      const simulated = linesOf('docs/developers/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // The `kontiki lab` commands are skipped because test/lab covers them.
       if (isLong) for (const line of simulated) await type(t, place, line);
       t.pass();
     } finally {
@@ -203,7 +203,7 @@ async function firstWeek(t: ExecutionContext, place: Place, a: string): Promise<
   mkdirSync(backups);
   const [, certificate = ''] = /^```sh\n(openssl .*?)^```$/ms.exec(page) ?? [];
   t.is((await lab.exec('bash', '-c', `cd ${clone} && ${certificate}`)).code, 0);
-  const lines = linesOf('docs/first-week.md').filter((line) => !/^kontiki (up --host|join) /.test(line)); // These were already run.
+  const lines = linesOf('docs/first-week.md').filter((line) => !/^kontiki (up --host|join) /.test(line)); // The `kontiki up --host` and `kontiki join` commands are skipped because they were already run.
   t.true(lines.length > 9);
   for (const line of lines) {
     const kubeconfig = line.includes(' -n shop ') ? join(clone, 'jane.kubeconfig') : place.kubeconfig;

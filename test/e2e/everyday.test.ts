@@ -1,4 +1,7 @@
-/** One node as an operator starts it: from a hardened shell, in a git work tree, with settings that were edited by hand. */
+/**
+ * Tests one node as an operator starts it: from a hardened shell, in a git work tree, with settings that were edited by
+ * hand.
+ */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Node } from '#src/api/objects/node.ts';

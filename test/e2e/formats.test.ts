@@ -48,7 +48,8 @@ for (const fixture of readdirSync(FIXTURES).filter((name) => /^format-\d+\.tgz$/
           const isBackup = directory.endsWith('restored');
           t.is(all.includes('configmap/last'), !isBackup);
           t.deepEqual(kept('secret'), isBackup ? ['secret/s'] : []);
-          // The node soon adds the default objects of new clusters. The fixture's release had neither of these two.
+          // The node soon adds the default objects of new clusters. The fixture's release had neither of the two
+          // objects listed here.
           const added = ['storageclass/local-path', 'clusterrole/system:auth-delegator'];
           await eventually(
             'the first objects of this release',

@@ -24,7 +24,9 @@ function succeeded(t: ExecutionContext, { code, stdout, stderr }: Output): strin
 const containerOf = (lab: Lab): string => readContainerRecord(clusterFileLayoutOf(lab.data)).name;
 const fileOf = (lab: Lab, name: string): string => join(dirname(lab.data), name);
 
-/** The running containers that use the cluster's volume: that of the nodes, and those of Pods. */
+/**
+ * Returns the running containers that use the cluster's Docker volume: the nodes' container and the Pods' containers.
+ */
 async function containersOf(lab: Lab): Promise<string[]> {
   const { stdout } = await lab.exec('docker', 'ps', '--format', '{{.Names}} {{.Label "kontiki.directory"}}');
   return stdout.split('\n').filter((line) => line.includes(containerOf(lab)));
@@ -35,7 +37,7 @@ const untilIngressAnswers = (lab: Lab): Promise<boolean> =>
     (await lab.exec('curl', '-s', '-m', '5', 'http://localhost:8880')).stdout.startsWith('hello from'),
   );
 
-/** Returns what `up` has printed. */
+/** Runs the README tour, and returns what `kontiki up` printed. */
 async function tour(t: ExecutionContext, lab: Lab): Promise<string> {
   const started = succeeded(t, await lab.up());
   t.regex(started, /✔ container +the nodes run in kontiki-\w+ on the engine at/);

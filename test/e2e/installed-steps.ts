@@ -128,8 +128,8 @@ export const STEPS: Step[] = [
         'pod NAME': 'pod db-0',
         'node NAME': 'node b',
       };
-      // `kontiki check` already ran in the Tuesday step. `doctor` exits with 1 on this busy host whenever a disk or a
-      // link is slow.
+      // `kontiki check` already ran in the step for Tuesday of docs/first-week.md. `kontiki doctor` exits with 1 on
+      // this busy host whenever a disk or a link is slow.
       for (const line of manual.commands(REPAIR, 'Repair and upgrade').filter((one) => one !== 'kontiki check')) {
         const typed = line.replace(/\w+[ /]NAME/, (words) => names[words] ?? words);
         if (line === 'kontiki doctor') site.t.regex((await site.b.shell(typed)).stdout, /^b\n/);
@@ -295,7 +295,7 @@ export const STEPS: Step[] = [
     async run(site, manual) {
       const { a, b, c } = site;
       const [restore = '', token = '', join = ''] = manual.commands(REPAIR, 'All machines are lost');
-      // Those of Tuesday's check stay deleted, also after a recovery.
+      // The scratch volumes of the earlier `kontiki check` stay deleted, even after a recovery.
       site.t.notRegex(await site.type(a, 'kontiki volume'), /scratch/);
       await site.type(a, 'kontiki backup now');
       for (const machine of [a, b, c]) await machine.cutPower();

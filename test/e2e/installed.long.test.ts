@@ -12,7 +12,7 @@ import { Manual } from './manual-lines.ts';
 const missing = whyNoSystemdMachines();
 
 needs(missing ?? 'machines with systemd', missing === undefined)(
-  'installed nodes keep one owner, one cluster and all data through every step of first-week.md and repair.md',
+  'nodes installed with systemd keep one supervisor, one cluster and all data through every step of first-week.md and repair.md',
   async (t) => {
     t.timeout(3_600_000);
     const site = await Site.create(t);

@@ -31,7 +31,7 @@ export class Manual {
     return found;
   }
 
-  /** The commands of a page that `commands` has not returned. */
+  /** Returns the commands of a manual page that no test has fetched with `commands`. */
   untaken = (page: string): string[] =>
     commandsIn(pageOf(page)).filter((command) => !this.#taken.has(`${page}: ${command}`));
 

@@ -26,7 +26,7 @@ async function must(lab: Lab, program: string, ...args: string[]): Promise<strin
   return stdout;
 }
 
-/** `a` is at 192.0.2.1, and `b` at 192.0.2.2. */
+/** Creates two machines: `a` at 192.0.2.1, and `b` at 192.0.2.2. */
 async function twoMachines(t: ExecutionContext): Promise<[a: Lab, b: Lab]> {
   t.timeout(1_800_000);
   await turn;
@@ -45,7 +45,7 @@ async function twoMachines(t: ExecutionContext): Promise<[a: Lab, b: Lab]> {
   return [a, b];
 }
 
-/** Returns what `up` and `join` have printed. */
+/** Starts both machines, and returns what `kontiki up` and `kontiki join` printed. */
 async function startBoth(t: ExecutionContext, [a, b]: [Lab, Lab], flags: { up?: string[]; join?: string[] } = {}) {
   const up = await a.kontiki('up', '--host', '192.0.2.1', '--name', 'a', '--runtime', 'process', ...(flags.up ?? []));
   t.is(up.code, 0, up.stderr);

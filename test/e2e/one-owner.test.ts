@@ -1,6 +1,6 @@
 /**
- * Tests of the safeguards that keep a node with one owner and in one cluster, as far as they work without systemd.
- * installed.long.test.ts covers the rest.
+ * Tests of the safeguards that keep a node under one supervisor and in one cluster, as far as they work without
+ * systemd. installed.long.test.ts covers the rest.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * The second test ring runs the simulator's checkers against real processes. TCP proxies cut, delay and corrupt
- * traffic, processes get kill -9 and SIGSTOP, and disks fill up. See test/ring/ring.ts.
+ * Runs the simulator's consistency checkers against real processes (the second test ring). TCP proxies cut, delay and
+ * corrupt traffic, processes get kill -9 and SIGSTOP, and disks fill up. See test/ring/ring.ts.
  */
 import test from 'ava';
 import type { Limits } from '#test/ring/limits.ts';

@@ -41,7 +41,7 @@ async function clusterOf(t: ExecutionContext, options: ClusterOptions) {
   return { cluster, api, get };
 }
 
-test.serial('two clusters run at once, each with its own manifests and controllers', async (t) => {
+test.serial('two temporary test clusters run at once, each with its own manifests and controllers', async (t) => {
   const claim = {
     metadata: { name: 'data' },
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },

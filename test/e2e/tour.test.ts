@@ -1,4 +1,4 @@
-/** The tour of the README, with the stock kubectl, real processes and real containers. */
+/** Runs the README's tour with the stock kubectl, real processes and real containers. */
 import type { ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';

@@ -1,4 +1,4 @@
-/** `up --port 0 --json`, as a script uses it. */
+/** Tests `kontiki up --port 0 --json` as a script would use it. */
 import test from 'ava';
 import { createLab } from '#test/support/lab.ts';
 

@@ -8,7 +8,7 @@ import { stopExperiment } from '#src/cli/lab/local-cluster.ts';
 import { restartUnlessStopped } from '#src/cli/lab/restarts.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 
-test('an inherited experiment variable does not enrol a node that this experiment did not start', async (t) => {
+test("a node that inherits a lab experiment's environment variable does not join the experiment unless the experiment started it", async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-door-'));
   t.teardown(() => {
     delete process.env[EXPERIMENT_ENV_VARIABLE];

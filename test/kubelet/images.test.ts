@@ -255,7 +255,7 @@ test('a load reports the architecture of the images in the archive', async (t) =
   t.deepEqual(architectures, [process.arch === 'arm64' ? 'arm64' : 'amd64']);
 });
 
-test('a tag that is pulled after a load is not set back to the loaded image', async (t) => {
+test('an image tag that is pulled after an image was loaded under that tag is not reset to the loaded image', async (t) => {
   const { a, registry } = cluster();
   await a.images.load(chunked(await v1.docker('app:latest')));
   registry.image = v2;
@@ -279,7 +279,7 @@ test("an image loaded for a namespace is used only by that namespace's Pods, wha
   await t.throwsAsync(a.images.remove('app:1', 'shop'), { message: /the namespace shop has no image app:1/ });
 });
 
-test('a load that cannot be recorded fails, and the earlier image keeps its name', async (t) => {
+test('an image load that cannot be recorded fails, and the earlier image keeps its name', async (t) => {
   const { a, away, api } = cluster();
   away.add('b').add('c');
   await a.images.load(chunked(await v1.docker('app:1')));
@@ -288,7 +288,7 @@ test('a load that cannot be recorded fails, and the earlier image keeps its name
   t.is(await a.start('app:1'), v1.digest);
 });
 
-test('image push distributes the image of the node it is run on, and refuses to choose between differing images of other nodes', async (t) => {
+test("`kontiki image push` distributes the image of the node that it runs on, and refuses to choose between other nodes' differing images", async (t) => {
   const { a, b, c } = cluster();
   b.tag('app:1', v2.digest);
   c.tag('app:1', v1.digest);

@@ -144,7 +144,7 @@ for (const [policy, exitCode, phase] of [
     t.is(host.containers.size, 1, 'the container stays for its log');
   });
 
-test('finished Pods do not use up the addresses of the node', async (t) => {
+test("finished Pods do not use up the node's Pod IP addresses", async (t) => {
   const { create, pass, pod } = await bench(t, (host) => host.programs.set('job', { runMs: 10 }), '10.244.1.0/29');
   for (let i = 0; i < 12; i += 1) {
     await create({ restartPolicy: 'Never', containers: [app({ image: 'job' })] }, `j${i}`);

@@ -27,7 +27,7 @@ for (const [what, resource, hangsMax] of [
   ['every request for the Node', 'nodes', Infinity],
   ['one renewal', 'leases', 1],
 ] as const)
-  test(`the Lease is renewed within the grace time while ${what} hangs`, async (t) => {
+  test(`the node's Lease is renewed within the grace period while ${what} hangs`, async (t) => {
     const node = await bench(t);
     const client = node.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes'] });
     let hangs = 0;

@@ -116,7 +116,7 @@ test("a liveness probe's own terminationGracePeriodSeconds applies when that pro
 });
 
 for (const kind of ['livenessProbe', 'startupProbe'] as const)
-  test(`under OnFailure a container that its ${kind} stopped is restarted, also after exit code 0`, async (t) => {
+  test(`under restartPolicy OnFailure, a container that was stopped by its ${kind} is restarted, even after exit code 0`, async (t) => {
     let exitCode = 1;
     const { create, pass, pod } = await bench(t, (h) =>
       h.programs.set('app', { exitCode: 0, exec: () => ({ exitCode }) }),

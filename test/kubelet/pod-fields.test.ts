@@ -311,7 +311,7 @@ test('unreadable pull Secrets do not block a container whose image is already on
   t.is((await b.pod()).status?.phase, 'Running');
 });
 
-test('volumes from objects are read-only, a subPathExpr is expanded, and limits.cpu without a limit is the node’s', async (t) => {
+test("volumes from API objects are read-only, a subPathExpr is expanded, and limits.cpu defaults to the node's CPU if there is no limit", async (t) => {
   const b = await bench(t);
   const limit = { resourceFieldRef: { resource: 'limits.cpu' } };
   await b.create({

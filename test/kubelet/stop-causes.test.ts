@@ -32,7 +32,7 @@ for (const [when, awayMs] of [
   ['during its grace period', 100],
   ['after its exit', 20_000],
 ] as const) {
-  test(`a container that its probe stopped is restarted under OnFailure if the node restarts ${when}`, async (t) => {
+  test(`a container that its probe stopped is restarted under restartPolicy OnFailure if the node restarts ${when}`, async (t) => {
     let exitCode = 1;
     const b = await bench(t, (h) => h.programs.set('app', { termMs: 10_000, exitCode: 0, exec: () => ({ exitCode }) }));
     const livenessProbe = { exec: { command: ['x'] }, failureThreshold: 1 };
@@ -48,7 +48,7 @@ for (const [when, awayMs] of [
     t.is(first(await b.pod())?.restartCount, 1);
   });
 
-  test(`a container with a new image is replaced under Never if the node restarts ${when}`, async (t) => {
+  test(`a container with a new image is replaced under restartPolicy Never if the node restarts ${when}`, async (t) => {
     const b = await bench(t, (h) => h.programs.set('app', { termMs: 10_000, exitCode: 0 }));
     await b.create({ restartPolicy: 'Never', containers: [app()] });
     await b.pass(2000);

@@ -1,4 +1,4 @@
-/** JSON requests and watches to an API server. */
+/** Sends JSON requests to an API server, and opens watches on it. */
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import https from 'node:https';
@@ -17,7 +17,7 @@ export interface Answer {
 }
 
 export interface Connection {
-  /** Never throws. */
+  /** Sends a request. Never throws: a missing response is returned with status code 0. */
   send(method: string, path: string, body?: unknown, contentType?: string): Promise<Answer>;
   /** Yields the lines of a watch until the server closes it. */
   lines(path: string): AsyncIterable<string>;

@@ -175,7 +175,7 @@ const CONTROLLER_FLAGS = {
   'cluster-signing-key-file': 'ca.key',
 };
 
-/** Returns the path of the kubeconfig. */
+/** Writes the control plane's credentials, and returns the path of the kubeconfig. */
 async function writeCredentials(directory: string, port: number, nodeAddress: string): Promise<string> {
   const crypto = createCrypto();
   const write = (name: string, text: string) => writeFileSync(join(directory, name), text, { mode: 0o600 });

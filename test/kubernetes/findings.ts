@@ -1,6 +1,6 @@
 /**
- * Helpers for the comparison programs that compare single responses: they connect to both servers and find the
- * differences that count.
+ * Helpers for the programs that compare single responses of Kubernetes and Kontiki. They connect to both servers and
+ * find the relevant differences.
  */
 import { readFileSync } from 'node:fs';
 import type { Answer } from './requests/case.ts';

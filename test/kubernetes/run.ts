@@ -26,7 +26,7 @@ const PARTS: Record<string, string> = {
   stories: 'stories/play.ts',
   node: 'node/compare.ts',
 };
-/** The part that starts its own clusters, after the shared ones have stopped. */
+/** The comparison program that starts its own clusters, after the shared clusters have stopped. */
 const OWN_CLUSTERS = 'node';
 const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;
 /** Kubernetes' default timings, which a local Kontiki cluster would otherwise shorten. */

@@ -145,7 +145,7 @@ test('an unsafe variant is reported with a verdict and a replay command instead 
   t.regex(rows.find((row) => row.startsWith('wrong')) ?? '', /,unsafe,w,1,+$/);
 });
 
-test('the verdict reports missed faults and unanswered writes, which the measurements leave out', (t) => {
+test("an experiment's verdict reports missed faults and unanswered writes, which the measurements leave out", (t) => {
   const results = resultsOf(experimentOf('measures: [writeMs]'));
   for (const { values } of results.outcomes) Object.assign(values, { writes: 10, unknownWrites: 1, missedFaults: 2 });
   const lines = experimentVerdictLines(results).join('\n');
@@ -329,7 +329,7 @@ for (const [what, account, wanted] of ACCOUNTS)
     t.like(deriveLeadershipHistory({ ...account, fromMs: 0, toMs: 5000 }), wanted);
   });
 
-test("a campaign's results do not depend on the number of workers or on the order in which runs finish", (t) => {
+test("the results of a lab experiment's runs do not depend on the number of workers or on the order in which the runs finish", (t) => {
   /** Keeps `workers` runs in progress at all times; the run that started last finishes first. */
   const played = (workers: number): Campaign => {
     const experiment = experimentOf(`
@@ -371,7 +371,7 @@ measures: [failoverMs]
   }
 });
 
-test('merged pairs the results from before and after a change, and rejects results from different worlds', (t) => {
+test('merging lab results pairs those from before and after a change, and rejects results from different simulated environments', (t) => {
   const results = resultsOf(experimentOf('variants: [{ name: today }]'));
   const both = mergeResults([
     { name: 'before', results },
@@ -394,7 +394,7 @@ test('merged pairs the results from before and after a change, and rejects resul
   );
 });
 
-test('a trace shows each message both where it is sent and where it arrives', (t) => {
+test('a lab trace shows each message both where it is sent and where it arrives', (t) => {
   const trace: RunTrace = {
     format: 'kontiki-trace-1',
     title: 'a </script> title',

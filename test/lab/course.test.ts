@@ -71,7 +71,8 @@ test.serial(
   },
 );
 
-// The starter of `raft` is checked above. The starter of `elections` takes 28 runs, so only long test runs check it.
+// The starter file of the exercise `raft` is checked above. That of `elections` takes 28 runs, so only long test runs
+// check it.
 for (const name of ['programs', ...(isLong ? ['elections'] : [])])
   test.serial(`the unchanged starter file of the exercise ${name} earns no points`, async (t) => {
     const exercise = EXERCISES.find((one) => one.name === name)!;

@@ -79,7 +79,7 @@ test('frames sent over a cut link arrive in order once the cut ends', async (t) 
   t.deepEqual(arrived, [1, 2, 3]);
 });
 
-test('a node records each fault that affected it exactly once', async (t) => {
+test('a node records each injected fault that affected it exactly once', async (t) => {
   const { data, leases, give } = room(t);
   give({ kind: 'full-disk', id: 7 }, 60_000);
   await until(() => leases.find('full-disk') !== undefined);

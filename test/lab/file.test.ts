@@ -53,7 +53,7 @@ test('a repeating fault without a duration lasts half its period by default', (t
   );
 });
 
-test('`vary` accepts any world field or dotted subfield, and a map gives names to its values', (t) => {
+test("an experiment's `vary` accepts any field of its `world` or a dotted subfield, and a map gives names to the values", (t) => {
   const { variants, world } = read(`
 vary:
   members: [3, 5]

@@ -42,7 +42,7 @@ test.serial(
   },
 );
 
-test('an experiment with a lifecycle is rejected unless its tier is `nodes`', (t) => {
+test('an experiment that replaces a controller lifecycle is rejected unless its tier is `nodes`', (t) => {
   t.throws(() => parseExperimentText(path, 'lifecycle: ./rules/slow-start.ts#never'), {
     message: /belongs to 'tier: nodes'/,
   });

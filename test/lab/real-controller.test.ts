@@ -134,15 +134,18 @@ if (isLong) {
     t.deepEqual(processesOf(place.directory), []);
   });
 
-  test.serial('a controller that listens on a fixed port is tested one run at a time, without a finding', async (t) => {
-    const place = await placeOf(t);
-    const listens = `data:text/javascript,import net from 'node:net'; net.createServer().listen(${place.lab.port + 8}, '127.0.0.1')`;
-    const controller = { run: [process.execPath, '--import', listens, ...OPERATOR.slice(1)] };
-    const path = place.file({ ...SHORT, controller, faults: ['crash'] });
-    const { code, stdout, stderr } = await place.lab.tool(...place.command(path), '--workers', '2');
-    t.is(code, 0, stdout + stderr);
-    t.regex(stderr, /listens on a fixed port, so runs are played one at a time/);
-  });
+  test.serial(
+    'a controller that listens on a fixed port is tested one run at a time, and no failure is reported',
+    async (t) => {
+      const place = await placeOf(t);
+      const listens = `data:text/javascript,import net from 'node:net'; net.createServer().listen(${place.lab.port + 8}, '127.0.0.1')`;
+      const controller = { run: [process.execPath, '--import', listens, ...OPERATOR.slice(1)] };
+      const path = place.file({ ...SHORT, controller, faults: ['crash'] });
+      const { code, stdout, stderr } = await place.lab.tool(...place.command(path), '--workers', '2');
+      t.is(code, 0, stdout + stderr);
+      t.regex(stderr, /listens on a fixed port, so runs are played one at a time/);
+    },
+  );
 
   test.serial('a controller that cannot start is reported with its output', async (t) => {
     const { lab, file, command } = await placeOf(t);
@@ -194,18 +197,21 @@ if (isLong) {
     );
   });
 
-  test.serial('a Pod that starts only after a delay is not reported as a finding', async (t) => {
-    const place = await placeOf(t);
-    const spec = { containers: [{ name: 'web', image: 'none' }] };
-    const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec };
-    const story = [{ apply: [join(EXAMPLES, 'database.yaml'), pod] }];
-    const [verdict] = await verdictsOf(
-      t,
-      place,
-      place.file({ ...SHORT, quiet: undefined, story, faults: ['leader-change'] }),
-    );
-    t.is(verdict?.played.length, 4);
-  });
+  test.serial(
+    'a controller experiment does not report a Pod that starts only after a delay as a failure',
+    async (t) => {
+      const place = await placeOf(t);
+      const spec = { containers: [{ name: 'web', image: 'none' }] };
+      const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec };
+      const story = [{ apply: [join(EXAMPLES, 'database.yaml'), pod] }];
+      const [verdict] = await verdictsOf(
+        t,
+        place,
+        place.file({ ...SHORT, quiet: undefined, story, faults: ['leader-change'] }),
+      );
+      t.is(verdict?.played.length, 4);
+    },
+  );
 
   const example = (name: string) => async (t: ExecutionContext) => {
     t.timeout(3_600_000);
@@ -214,7 +220,7 @@ if (isLong) {
     t.true((verdicts[0]?.played.length ?? 0) >= 20);
   };
   test.serial(
-    'each planted bug of the TypeScript operator is found, with no other findings',
+    'controller experiments find each planted bug of the TypeScript operator, and report nothing else',
     example('typescript.yaml'),
   );
   needs("kopf, which 'test/compat/clients/prepare python' brings", existsSync(`${PYTHON}.ready`), { serial: true })(

@@ -109,7 +109,7 @@ test.serial(
   },
 );
 
-test.serial('a fault whose target is already down is counted as idle, not as missed', async (t) => {
+test.serial('an injected fault whose target is already down is counted as idle, not as missed', async (t) => {
   const { world: twice } = experimentOf(`
 duration: 2s
 faults: [{ at: 500ms, kill: n1, for: 1s }, { at: 700ms, kill: n1, for: 100ms }]
@@ -167,7 +167,7 @@ seeds: 2
   );
 });
 
-test('a deliberately unsafe rule is detected, and its failing case is shrunk', async (t) => {
+test('a deliberately unsafe Raft rule is detected, and its failing run is shrunk', async (t) => {
   const trusting = fileURLToPath(new URL('../../cluster-config/experiments/rules/trusting-leader.ts', import.meta.url));
   const player = new ExperimentRunner();
   const run: Run = {

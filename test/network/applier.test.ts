@@ -9,7 +9,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { runFor } from '#test/support/virtual.ts';
 
-test('the applier retries a failed apply with back-off, and at once after a change', async (t) => {
+test('the data plane applier retries a failed update with back-off, and at once after a change', async (t) => {
   const { clock, move } = byHand();
   let attempts = 0;
   const apply = (): Promise<void> => {
@@ -37,7 +37,7 @@ test('the applier retries a failed apply with back-off, and at once after a chan
   applier.stop();
 });
 
-test('the applier throttles constant changes while the event loop is busy, and applies a change after an idle period at once', async (t) => {
+test('the data plane applier throttles constant changes while the event loop is busy, and applies a change after an idle period at once', async (t) => {
   const world = createSimWorld();
   const { clock, setBusy } = busyClock(world.clock());
   let applied = 0;

@@ -1,4 +1,4 @@
-/** Tests of `net why`, which explains what allows or blocks a network flow. */
+/** Tests of `kontiki net why`, which explains what allows or blocks a network flow. */
 import test from 'ava';
 import type { NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -110,13 +110,13 @@ const cases: [string, FlowVerdict, boolean, RegExp][] = [
   ['nobody of that name', ask(facts(), 'nobody'), false, /no Service and no Pod default\/nobody/],
 ];
 for (const [title, verdict, passes, why] of cases) {
-  test(`net why: ${title}`, (t) => {
+  test(`kontiki net why: ${title}`, (t) => {
     t.is(verdict.passes, passes, verdict.decides);
     t.regex(verdict.decides, why);
   });
 }
 
-test('net why: the kube-dns Service is served by the node itself', (t) => {
+test('`kontiki net why` reports that the kube-dns Service is served by the node itself', (t) => {
   const flow = { from: { namespace: 'default', name: 'web' }, to: { namespace: 'kube-system', name: 'kube-dns' } };
   const verdict = explainFlow({ ...facts(), services: [names] }, flow);
   t.deepEqual(verdict, {
@@ -126,7 +126,7 @@ test('net why: the kube-dns Service is served by the node itself', (t) => {
   });
 });
 
-test('net why: a dual-stack Pod counts as one endpoint', (t) => {
+test('`kontiki net why` counts a dual-stack Pod as one endpoint', (t) => {
   const policy = { ...db, ingress: [{ from: [{ podSelector: {} }] }] };
   const both = {
     ...facts({ policy }),
@@ -135,7 +135,7 @@ test('net why: a dual-stack Pod counts as one endpoint', (t) => {
   t.deepEqual(ask(both), ask(facts({ policy })));
 });
 
-test('net why: the steps name the Service, the route and the Pod', (t) => {
+test('`kontiki net why` names the Service, the route and the Pod in its steps', (t) => {
   t.deepEqual(ask(facts()).steps, [
     'Service default/sql: 10.2.0.9:5432, 1 of 1 endpoints ready',
     'Pod default/db 10.1.1.2:5432: route 10.1.1.0/24 via 192.0.2.2, node b; no NetworkPolicy limits the ingress of db',

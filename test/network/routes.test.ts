@@ -93,7 +93,7 @@ test('with the tunnel setting `always`, machines in the same subnet are also rea
   t.is(plan.tunnelMtu, 8950);
 });
 
-test('when the self-test tries the alternative route (direct or tunnel), only its own address is rerouted', (t) => {
+test("when the network self-test tries the alternative route (direct or tunnel), only the self-test's own address is rerouted", (t) => {
   const direct = 'via 192.0.2.2 dev eth0 src 10.1.0.1 mtu 9000';
   const tunnelled = `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`;
   const routesOf = (way: Partial<PodRoute>, settings: Partial<NodeNetwork> = {}): object =>

@@ -22,7 +22,7 @@ const RESULTS = join(ROOT, '.cache/near.json');
  */
 const SECONDS = join(ROOT, '.cache/test-seconds.json');
 
-/** When tests still run after this time, they are stopped. */
+/** The time after which tests that are still running are stopped. */
 const STOP_AFTER_SECONDS = 110;
 /** The time budget for choosing tests. It is below the stop time, because the estimates are inexact. */
 const TEST_SECONDS = 70;

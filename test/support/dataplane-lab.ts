@@ -229,7 +229,7 @@ async function policies(
   await runSystemCommand(ip, ['route', 'add', '10.210.9.0/24', 'via', '198.51.100.7']);
   const outsideToItsPod = await meets('10.210.9.9');
   const loopbackToAnotherMachine = [await ask('http://127.0.0.1:30080/', undefined, 1, 2000)];
-  // `outsideToItself` is the case of a Pod that uses its node's host network.
+  // The result `outsideToItself` corresponds to a Pod that uses its node's host network.
   return { ...found, outsideToItsPod, loopbackToAnotherMachine, outsideToItself: await meets('198.51.100.7') };
 }
 

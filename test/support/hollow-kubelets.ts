@@ -18,7 +18,7 @@ import type { KeyValueStore } from '#src/consensus/store/store.ts';
 const START_MS = 1_000;
 const STOP_MS = 500;
 const LEASE_MS = 10_000;
-/** The interval in which one node's status writes are batched into a wave, as in the real status writer. */
+/** The interval in which one node's status writes are collected into a batch (a wave), as in the real status writer. */
 const WAVE_MS = 20;
 const PROPOSAL_MS = 10_000;
 const POD = kindOf(PODS);
@@ -33,7 +33,7 @@ export class HollowKubelets {
   readonly #clock: Clock;
   readonly #proposer: Proposer;
   readonly #store: KeyValueStore;
-  /** The changes that each node's next wave writes, keyed by node and then by object key. */
+  /** The changes that each node's next batch of status writes contains, keyed by node and then by object key. */
   readonly #waves = new Map<string, Map<string, Change>>();
   #addresses = 0;
 

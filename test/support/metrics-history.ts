@@ -22,7 +22,7 @@ export function recentSeries(
 export function metricsHistory(
   clock: Clock,
   series: () => readonly TimeSeries[],
-  /** The nodes that do not answer. */
+  /** The nodes that are treated as unresponsive. */
   away: NodeTelemetryResponses['away'] = [],
 ): Pick<Telemetry, 'ask'> {
   const api = createPrometheusApi({

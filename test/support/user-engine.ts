@@ -12,8 +12,8 @@ import { removeCgroups } from './reap.ts';
 const NOBODY = 65_534;
 const ROOTLESS = '/usr/share/docker.io/contrib/dockerd-rootless.sh';
 /**
- * The command with which that script re-executes itself, but with an empty network in place of slirp4netns. The test
- * needs no outside connection, and on machines without udev only root may open /dev/net/tun.
+ * The command with which Docker's rootless startup script re-executes itself, but with an empty network in place of
+ * slirp4netns. The test needs no outside connection, and on machines without udev only root may open /dev/net/tun.
  */
 const ROOTLESSKIT =
   'rootlesskit --copy-up=/etc --copy-up=/run --propagation=rslave unshare --net env _DOCKERD_ROOTLESS_CHILD=1'.split(

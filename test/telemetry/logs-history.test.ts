@@ -202,7 +202,7 @@ test('the oldest log file is deleted by size or age, and all remaining lines are
   history.close();
 });
 
-test("a container's lines are read in order across log files in which it has no lines", async (t) => {
+test("a container's log lines are read in order across log history files, even past files that have none of its lines", async (t) => {
   const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 80 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history, 'a');

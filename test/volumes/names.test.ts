@@ -1,4 +1,4 @@
-/** Tests of the names of volumes that refer to the same PersistentVolumeClaim. */
+/** Tests how replicated volumes are named when several refer to the same PersistentVolumeClaim. */
 import test from 'ava';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
 

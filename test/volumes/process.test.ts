@@ -362,7 +362,7 @@ real(
   },
 );
 
-real('a volume with two copies moves to another node, also when the first one is gone', (t) =>
+real('a volume with two copies moves to another node, even when its first node is lost', (t) =>
   inWorld(t, ['n1', 'n2'], async (first, second) => {
     await create(first!, 'moved', 2);
     const path = await first!.publish('moved');
@@ -719,7 +719,7 @@ test('a read buffer stays intact until the kernel has received it, and buffers t
   return t.true(memories.size < 100, `${memories.size} memories for 300 reads`);
 });
 
-test('a volume copy that was removed from the record is kept for a day, and is reused when the record lists it again', async (t) => {
+test('a volume copy that was removed from the volume record is kept for a day, and is reused when the record lists it again', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-removed-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const removed = new RemovedCopies(machine.disk, folder);

@@ -233,7 +233,7 @@ test('file server: a successor restores earlier locks, and grants new ones only 
   );
 });
 
-test('file server: a change waits until other clients have given up their cache leases, or those leases have expired', (t) => {
+test('file server: a change waits until other clients have released their cache leases, or those leases have expired', (t) => {
   const { home, ask, hello, heard } = createHome();
   const recalled = (client: string): void =>
     home.receive(client, encodeSharedFrame(SHARED_FRAME.RECALLED, encodeFileNumbers([5n])), 0);
@@ -350,7 +350,7 @@ test('file server: a successor also waits for the writes of a client that connec
   t.deepEqual(ask('n2', 2, FUSE_OP.OPEN), [0]);
 });
 
-test('file server: a lock that is taken again during the grace period does not make clients that reconnect later lose theirs', (t) => {
+test('file server: a lock that is taken again during the grace period does not cost clients that reconnect later their locks', (t) => {
   const { ask, hello } = createHome(true);
   const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: false, start: 0, pid: 1 };
   hello('n1', 's', { locks: [lock] });
@@ -358,7 +358,7 @@ test('file server: a lock that is taken again during the grace period does not m
   t.like(hello('n2', 'other', { locks: [{ ...lock, kind: 'flock', isExclusive: true }] }), { lost: [] });
 });
 
-test('a client records a lock that is granted before the response to the downgrade that made it possible', (t) => {
+test("a shared volume's client records a lock that is granted before the response to the lock downgrade that made it possible", (t) => {
   const held = new OpenFilesAndLocks();
   held.locked(5n, lockOf(1, FUSE_LOCK_TYPE.EXCLUSIVE));
   held.locked(5n, lockOf(2, FUSE_LOCK_TYPE.SHARED));
@@ -366,7 +366,7 @@ test('a client records a lock that is granted before the response to the downgra
   t.deepEqual(held.all.locks.map(({ owner }) => owner).toSorted(), ['1', '2']);
 });
 
-test('a mount that has given up its link keeps looking for a file server when a late welcome arrives', (t) => {
+test("a shared volume's mount that has abandoned its link keeps looking for a file server when a late welcome frame arrives", (t) => {
   const clock = createSimWorld().clock();
   const device = new SimFuseDevice({
     forget: () => undefined,
@@ -409,7 +409,7 @@ test('many changed files are synced together, and a file changed during that syn
   );
 });
 
-test('a background sync is due five seconds after a change, runs one at a time, and pauses as long as a slow sync took', (t) => {
+test("a shared volume's background sync is due five seconds after a change, never overlaps another, and pauses as long as a slow sync took", (t) => {
   const unsynced = new UnsyncedFileTracker();
   const isDue = (nowMs: number): boolean => {
     unsynced.nowMs = nowMs;

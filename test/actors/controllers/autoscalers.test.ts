@@ -1,4 +1,4 @@
-/** HorizontalPodAutoscalers against the real registry, with load that rises and falls in virtual time. */
+/** Tests HorizontalPodAutoscalers against the real registry, with load that rises and falls in virtual time. */
 import test from 'ava';
 
 import type { KubeObject } from '#src/api/object.ts';
@@ -175,7 +175,7 @@ test('without a metrics adapter, an HPA reads Pods, Object and External metrics 
   const pods = async (): Promise<string[]> =>
     (await admin.list<Pod>(PODS, AT)).items.map(({ metadata }) => metadata.name ?? '');
   let names: string[] = [];
-  // 90 requests a second, whatever the number of Pods.
+  // The total load is 90 requests a second, regardless of the number of Pods.
   const history = metricsHistory(clock, () => [
     ...names.map((pod) =>
       recentSeries(

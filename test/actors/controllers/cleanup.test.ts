@@ -1,4 +1,4 @@
-/** Garbage collection, namespaces and housekeeping against the real registry, in virtual time. */
+/** Tests garbage collection, Namespace deletion and housekeeping against the real registry, in virtual time. */
 import test from 'ava';
 import { EVENTS_PER_SWEEP } from '#actors/controllers/event-expiry.ts';
 import { deleteNamespaceContent } from '#actors/namespace/namespace-content.ts';

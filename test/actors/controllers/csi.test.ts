@@ -32,7 +32,9 @@ const listed = (name: string, sidecars: string): Created => [
 ];
 const lease = (namespace: string, name: string): Created => [LEASES, { metadata: { name, namespace } }];
 
-/** `before`: objects that exist when the claim is created. */
+/**
+ * Creates a test cluster with a CSI driver. `before` lists the objects that already exist when the claim is created.
+ */
 async function lab(before: readonly Created[] = [], driverName = 'disk.example.com') {
   const driver = new TestDriver(driverName);
   const asked: string[] = [];
@@ -189,7 +191,7 @@ for (const [how, before] of [
   ['its CSIDriver lists csi-provisioner', [listed('disk.example.com', 'csi-attacher, csi-provisioner')]],
   ['its csi-provisioner has a Lease in kube-system', [lease('kube-system', 'disk-example-com')]],
 ] as const)
-  test(`a claim is left to the driver's own provisioner if ${how}, and is provisioned by Kontiki once that no longer holds`, async (t) => {
+  test(`a claim is left to the CSI driver's own provisioner if ${how}, and Kontiki provisions it once that condition ends`, async (t) => {
     const l = await lab(before);
     await l.pass(20_000);
     t.deepEqual(l.asked, []);
@@ -221,7 +223,7 @@ for (const [what, before, driver] of [
     REPLICATED_VOLUME_DRIVER,
   ],
 ] as const)
-  test(`a claim is provisioned despite ${what}`, async (t) => {
+  test(`the CSI controller provisions a PersistentVolumeClaim despite ${what}`, async (t) => {
     t.is((await (await lab(before, driver)).claim()).status?.phase, 'Bound');
   });
 

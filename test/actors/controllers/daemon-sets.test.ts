@@ -1,4 +1,4 @@
-/** DaemonSets against the real registry and the real scheduler, in virtual time. */
+/** Tests DaemonSets against the real registry and the real scheduler, in virtual time. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { DAEMON_SETS, NODES, PODS } from '#src/api/resources.ts';

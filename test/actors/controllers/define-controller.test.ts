@@ -44,7 +44,7 @@ const classOf = (name: string, value: number): PriorityClass => ({
   value,
 });
 
-test('a defined controller reconciles when its objects or their named dependents change, and batches writes into few proposals', async (t) => {
+test('a controller made with defineController reconciles when its objects or their dependents change, and batches writes into few Raft proposals', async (t) => {
   const plane = await controlPlane({}, { more: [defineController(trial)] });
   const { admin, replica, controllers } = plane;
   const told = async (name: string) =>
@@ -64,7 +64,7 @@ test('a defined controller reconciles when its objects or their named dependents
   t.is(await told('c7'), '7');
 });
 
-test('a defined controller retries a rejected write after a backoff, and `kontiki actors` shows the reason', async (t) => {
+test('a controller made with defineController retries a rejected write after a backoff, and `kontiki actors` shows the reason', async (t) => {
   const plane = await controlPlane({}, { more: [defineController(trial)] });
   plane.controllers.start(1);
   await plane.pass(500);

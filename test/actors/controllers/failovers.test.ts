@@ -1,7 +1,7 @@
 /**
- * Checks that the end state is the same whichever transition of whichever kind the leader crashes at. By default the
- * leader crashes at the first occurrence of each distinct transition, many times in one run. With KONTIKI_SEEDS (`npm
- * run test:long`) it crashes at every single transition, once per run.
+ * Checks that the cluster reaches the same end state no matter at which lifecycle transition the leader crashes. By
+ * default the leader crashes at the first occurrence of each distinct transition, many times in one run. With
+ * KONTIKI_SEEDS (`npm run test:long`) it crashes at every single transition, once per run.
  */
 import test from 'ava';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -28,14 +28,14 @@ test.before('without a failover', async () => {
   undisturbed = end;
 });
 
-test('the failover scenario causes at least one transition for every kind', (t) => {
+test("the failover test's workload causes at least one lifecycle transition for every kind", (t) => {
   t.deepEqual(
     KINDS.filter((kind) => !kinds.has(kind)),
     [],
   );
 });
 
-test('the end state is unchanged when the leader crashes at the first occurrence of each distinct transition', async (t) => {
+test('the controllers reach the same end state when the leader crashes at the first occurrence of each distinct lifecycle transition', async (t) => {
   const survived = new Set<string>();
   for (let run = 1, before = -1; run <= RUNS_MAX && survived.size > before; run += 1) {
     before = survived.size;
@@ -63,7 +63,7 @@ const LATE = [
 /** How long the test delays caches. Work that starts near the end of this period still needs time to finish. */
 const LATE_MS = 45_000;
 
-test('the end state is unchanged when informer caches stall for seconds, each at a different time', async (t) => {
+test('the controllers reach the same end state when informer caches stall for seconds, each at a different time', async (t) => {
   for (let seed = 1; seed <= (isLong ? RUNS_MAX : 1); seed += 1) {
     const random = createSimRandom(createPrng(seed));
     const { end } = await liveThrough(
@@ -87,7 +87,7 @@ test('the end state is unchanged when informer caches stall for seconds, each at
 });
 
 if (isLong) {
-  test('the end state is unchanged when the leader crashes once, for every single transition', async (t) => {
+  test('the controllers reach the same end state when the leader crashes once, at any one lifecycle transition', async (t) => {
     for (let at = 1; at <= transitions; at += 1) {
       let count = 0;
       let where = '';

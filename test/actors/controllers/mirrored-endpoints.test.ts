@@ -1,4 +1,4 @@
-/** Endpoints of a Service without a selector, against the real registry, in virtual time. */
+/** Tests the Endpoints of a Service without a selector against the real registry, in virtual time. */
 import test from 'ava';
 import { MIRRORED_ADDRESSES_MAX, planEndpointsMirror } from '#actors/mirrored-endpoints/plan.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';

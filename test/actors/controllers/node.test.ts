@@ -422,7 +422,7 @@ test('a zone that is completely down is evicted one node at a time, and a mostly
   t.true((await executed(c)).includes('a3'), 'most of its zone is back');
 });
 
-test('a NoExecute taint evicts a Pod without a toleration at once with DisruptionTarget; removing it in time spares the others', async (t) => {
+test('a NoExecute taint evicts a Pod without a toleration at once with DisruptionTarget; removing the taint in time spares tolerating Pods', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   const waits = { tolerations: [{ key: 'off', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 30 }] };

@@ -1,4 +1,4 @@
-/** EndpointSlices against the real registry, in virtual time. */
+/** Tests EndpointSlices against the real registry, in virtual time. */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';

@@ -1,4 +1,4 @@
-/** StatefulSets against the real registry, in virtual time. */
+/** Tests StatefulSets against the real registry, in virtual time. */
 import test, { type ExecutionContext } from 'ava';
 import { POD_INDEX_LABEL, STATEFUL_POD_NAME_LABEL } from '#actors/statefulset/identity.ts';
 import type { KubeObject } from '#src/api/object.ts';

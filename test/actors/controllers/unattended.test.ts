@@ -7,7 +7,10 @@ import type { KubeObject } from '#src/api/object.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 
-/** Longer than any controller needs to react to a new object, and long enough for an every-minute CronJob to run. */
+/**
+ * A wait that is longer than any controller needs to react to a new object, and long enough for an every-minute CronJob
+ * to run.
+ */
 const PATIENCE_MS = 65_000;
 /**
  * The kinds whose status is maintained by something other than the controllers, or needs no maintenance, each with the
@@ -72,7 +75,7 @@ test('the UNATTENDED table names only existing kinds, and creating such a kind r
   t.deepEqual(missingControllerWarnings({ group: 'apps', resource: 'deployments', kind: 'Deployment' }), []);
 });
 
-test('the controllers act on every kind with a status that is not in the UNATTENDED table, and on none that is', async (t) => {
+test('the controllers act on every kind that has a status, except exactly the kinds listed in the UNATTENDED table', async (t) => {
   const plane = await controlPlane({}, { checkApiService: async () => await Promise.resolve('nobody answers') });
   const { admin } = plane;
   plane.replica.setTerm(1);

@@ -1,4 +1,4 @@
-/** Claims and volumes against the real registry, in virtual time. */
+/** Tests PersistentVolumeClaims and PersistentVolumes against the real registry, in virtual time. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';

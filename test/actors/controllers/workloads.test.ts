@@ -1,4 +1,4 @@
-/** Deployments and ReplicaSets against the real registry, in virtual time. */
+/** Tests Deployments and ReplicaSets against the real registry, in virtual time. */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';

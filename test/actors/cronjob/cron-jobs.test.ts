@@ -1,4 +1,4 @@
-/** CronJobs against the real registry, in virtual time. */
+/** Tests CronJobs against the real registry, in virtual time. */
 import test from 'ava';
 import { planCronJob, SCHEDULED_AT_ANNOTATION } from '#actors/cronjob/cron-jobs.ts';
 import { nextCronTime } from '#src/api/cron-times.ts';

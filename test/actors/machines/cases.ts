@@ -17,7 +17,7 @@ import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
 export interface Case {
   title: string;
   facts: ActorObservation;
-  /** The intent that was refused before this observation. */
+  /** The controller action (intent) whose write was rejected before this observation. */
   refused?: string;
   state: string;
   /** The expected intents of all steps that follow the observation, each with only the fields to compare. */

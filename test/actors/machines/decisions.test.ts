@@ -19,7 +19,7 @@ const refusal = (intent: string, isStale = false): LifecycleEvent => ({
 });
 const RETRY: LifecycleEvent = { type: 'TIMER.retry' };
 
-/** Runs a row as the actor host would, with every intent succeeding. */
+/** Runs one row of cases.ts as the actor host would, with every requested action (intent) succeeding. */
 function play(machine: AnyStateMachine, { facts, refused, intents: wanted }: Case): object {
   const stepper = new MachineStepper(machine);
   let snapshot = stepper.initial;
@@ -101,11 +101,11 @@ for (const [kind, cases] of Object.entries(CASES)) {
 
   for (const row of cases) test(`${kind}: ${row.title}`, (t) => void t.deepEqual(play(machine, row), outcomeOf(row)));
 
-  test(`${kind}: the backoff grows with each failure, only the status is written meanwhile, and a success resets it`, (t) => {
+  test(`${kind} state machine: the backoff grows with each failure, only the status is written meanwhile, and a success resets the backoff`, (t) => {
     t.deepEqual(playBackoff(machine, cases[0]!), BACKOFF);
   });
 
-  test(`${kind}: removing any one transition fails one of these tests`, (t) => {
+  test(`${kind} state machine: removing any one transition makes a decision test fail`, (t) => {
     const passes = (changed: AnyStateMachine): boolean =>
       cases.every((row) => isDeepStrictEqual(play(changed, row), outcomeOf(row))) &&
       isDeepStrictEqual(playBackoff(changed, cases[0]!), BACKOFF);
@@ -138,7 +138,7 @@ for (const [kind, cases] of Object.entries(CASES)) {
     t.deepEqual([...reached].toSorted(), states.map(({ key }) => key).toSorted());
   });
 
-  test(`${kind}: without failures, the machine makes the same decision from every state as from the initial state`, (t) => {
+  test(`${kind} state machine: without failures, the decision is the same from every state as from the initial state`, (t) => {
     const stepper = new MachineStepper(machine);
     const decide = (from: AnyMachineSnapshot, event: LifecycleEvent): unknown => {
       const { snapshot, intents, wakeAfterMs } = stepper.step(from, event);

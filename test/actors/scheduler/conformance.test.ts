@@ -350,7 +350,7 @@ test('an unschedulable Pod is retried only after a cluster change that could mak
   t.is(await l.nodeOf('picky'), 'c');
 });
 
-test('a gang is bound only when its PodGroup exists and all of its Pods fit', async (t) => {
+test('the scheduler binds a gang of Pods only when its PodGroup exists and all of the Pods fit', async (t) => {
   const l = await lab({ a: {}, b: {} });
   const member = ask('3', undefined, { schedulingGroup: { podGroupName: 'training' } });
   for (const name of ['w0', 'w1']) await l.addPod(name, member);

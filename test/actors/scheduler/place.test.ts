@@ -308,7 +308,7 @@ test('schedulePodGroupInSteps yields after each Pod of a gang, and reserves no c
   }
 });
 
-test('a policy with `choose` sees every node, and other profiles see the share set by percentageOfNodesToScore', (t) => {
+test('a scheduling policy with `choose` sees every node, and other profiles see only the share set by percentageOfNodesToScore', (t) => {
   const nodes = Array.from({ length: 400 }, (_, i) => on(node(`n${i}`)));
   const seenBy = (profile: SchedulerProfile, percentageOfNodesToScore?: number): number => {
     let seen = 0;
@@ -320,7 +320,7 @@ test('a policy with `choose` sees every node, and other profiles see the share s
   };
   const common = profileOf(undefined);
   if (common === undefined) throw new Error('no default profile');
-  // The default is 50% minus one point for every 125 nodes, as in Kubernetes.
+  // The default percentageOfNodesToScore is 50% minus one point for every 125 nodes, as in Kubernetes.
   t.is(seenBy(common), 188);
   t.is(seenBy(common, 60), 240);
   t.is(seenBy(common, 100), 400);

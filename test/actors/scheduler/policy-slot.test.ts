@@ -48,7 +48,7 @@ function slotOf(policy: unknown) {
   return { slot, counts, told, pass, snapshot };
 }
 
-test('a policy that fails to load is retried with a growing backoff', async (t) => {
+test('a scheduling policy that fails to load is retried with a growing backoff', async (t) => {
   const { slot, counts, pass } = slotOf({ name: 'x', filter: [] });
   slot.start();
   await drained();
@@ -57,7 +57,7 @@ test('a policy that fails to load is retried with a growing backoff', async (t) 
   t.is(counts.opened, 3, 'at once, after 10 s and after 20 s');
 });
 
-test('stopping and starting a policy slot during a file check leaves one polling loop, not two', async (t) => {
+test('stopping and restarting the scheduling policy loader during a file check leaves one polling loop, not two', async (t) => {
   const { slot, counts, pass } = slotOf({ name: 'x' });
   slot.start();
   slot.stop();
@@ -72,7 +72,7 @@ test('stopping and starting a policy slot during a file check leaves one polling
   t.is(counts.looked, 5);
 });
 
-test('a policy receives the initial state of a large cluster in batches before it becomes active', async (t) => {
+test('a scheduling policy receives the initial state of a large cluster in batches before it becomes active', async (t) => {
   const { slot, told, snapshot } = slotOf({ name: 'x' });
   for (let i = 0; i < 1_200; i += 1) snapshot.setNode({ metadata: { name: `n${i}` } });
   slot.start();

@@ -24,7 +24,7 @@ test('an event that arrives while a Pod is being scheduled requeues the Pod only
   }
 });
 
-test("a higher-priority Pod's backoff ends early when that of a lower-priority Pod ends", (t) => {
+test("the scheduling queue ends a higher-priority Pod's backoff early when a lower-priority Pod's backoff ends", (t) => {
   const podOf = (name: string, priority: number) =>
     buildPodInfo({ metadata: { name, namespace: 'default' }, spec: { containers: [], priority } });
   const { clock, move } = byHand();

@@ -1,4 +1,4 @@
-/** The scheduler's loop against the real registry, in virtual time. */
+/** Tests the scheduler's loop against the real registry, in virtual time. */
 import test from 'ava';
 import type { Client } from '#src/client/client.ts';
 import { findCondition, type KubeObject } from '#src/api/object.ts';

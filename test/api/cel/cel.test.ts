@@ -291,7 +291,7 @@ test('CEL rejects an expression that is too long or nested too deeply instead of
   t.regex(String(run(`${'-'.repeat(5000)}x`)), /^(?:-?5|5)$/);
 });
 
-test('a CEL createLazyCelMap evaluates each accessed entry once, and propagates its error', (t) => {
+test("a lazy CEL map evaluates each accessed entry once, and propagates the entry's error", (t) => {
   let asked = 0;
   const variables = createLazyCelMap(['good', 'bad'], (name) => {
     asked += 1;

@@ -1,4 +1,6 @@
-/** The contracts of Clock, Random, Disk, Crypto and Datagrams, on the real drivers and on the simulated ones. */
+/**
+ * Runs the contract tests of the Clock, Random, Disk, Crypto and Datagrams ports on the real and the simulated drivers.
+ */
 import { X509Certificate } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';

@@ -127,7 +127,7 @@ needs('root and namespaces', canMakeNetns())('a node can start repeatedly on a f
   t.is(await text(child.stdout), `5 lives; with space again the room has ${2 ** 20}\n`);
 });
 
-test('the start reserve is complete when lock() returns, so no write races with a removal of the directory', async (t) => {
+test('the disk space reserved for the next start is fully written when lock() returns, so no write races with a removal of the directory', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   t.teardown(() => rm(root, { recursive: true }));
   const disk = createDisk(root);

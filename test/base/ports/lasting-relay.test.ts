@@ -1,4 +1,7 @@
-/** An agent's Ingress ports across its restart, with the real stand-in process. */
+/**
+ * Tests that an agent's Ingress ports stay open across its restart, using the real helper process that holds them
+ * meanwhile.
+ */
 import { createHash, hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -12,12 +15,15 @@ import { createLastingRelay } from '#src/drivers/lasting-relay.ts';
 import { dismissProxy } from '#src/host/waiting-proxy.ts';
 
 const BLOCK_BYTES = 256 * 1024;
-/** Longer than a delayed acknowledgement. */
+/**
+ * The time without progress after which a transfer is considered stalled. It is longer than a delayed TCP
+ * acknowledgement.
+ */
 const STALLED_MS = 500;
 const PORT = 18_180;
 let hosts = 0;
 
-/** Returns HOST:PORT. */
+/** Starts a TCP server, and returns its HOST:PORT. */
 async function target(t: ExecutionContext, serve: (socket: Socket) => void): Promise<string> {
   const server = createServer({ allowHalfOpen: true }, (socket) => serve(socket.on('error', () => socket.destroy())));
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -56,7 +62,7 @@ async function answerTo(socket: Socket): Promise<string> {
   return String(await once(socket, 'data'));
 }
 
-test('while an agent restarts, no connection is refused or cut, and the next agent gets the new ones', async (t) => {
+test('while an agent restarts, no Ingress connection is refused or dropped, and the restarted agent gets the new connections', async (t) => {
   const { startAgent, dial } = machine(t);
   const old = await startAgent([await targetNamed(t, 'old')]);
   const kept = dial();
@@ -76,7 +82,7 @@ test('while an agent restarts, no connection is refused or cut, and the next age
   t.is(await early, 'new');
 });
 
-test('a transfer whose receiver has stalled continues in the stand-in without a lost or repeated byte', async (t) => {
+test('an Ingress transfer whose receiver has stalled continues in the relay helper process without a lost or repeated byte', async (t) => {
   const { startAgent, dial } = machine(t);
   const old = await startAgent([await target(t, (socket) => socket.pipe(socket))]);
   const client = dial();
@@ -93,7 +99,7 @@ test('a transfer whose receiver has stalled continues in the stand-in without a 
   t.is(hash('sha1', await buffer(client)), sent.digest('hex'));
 });
 
-test('the ports close when the stand-in is dismissed, and at once if the cluster has no Ingress', async (t) => {
+test("an agent's Ingress ports close when the relay helper process is dismissed, and at once if the cluster has no Ingress", async (t) => {
   const { directory, startAgent, dial } = machine(t);
   await (await startAgent([await targetNamed(t, 'old')])).leaveToStandIn();
   t.is(await answerTo(dial()), 'old');

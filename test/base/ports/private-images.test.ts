@@ -104,7 +104,7 @@ for (const [name, isHere, make] of ENGINES) {
     },
   );
 
-  onEngine(`${name}: a missing tag is reported as missing if one of the logins is good`, async (t) => {
+  onEngine(`${name}: pulling a missing tag reports it as missing if one of the registry logins is valid`, async (t) => {
     const logins = [login('a', 'ann', 'wrong'), login('b', 'bob'), login('c', 'eve')];
     await t.throwsAsync(make(clusterOf(t)('n1')).ensureImage(`${BASIC}/private/app:absent`, 'Always', logins), {
       code: 'RUNTIME_IMAGE_PULL',
@@ -195,7 +195,7 @@ for (const [name, isHere, make] of ENGINES) {
   );
 
   onEngine(
-    `${name}: an image that has lost its tag is removed as unused, and one with a load receipt is kept`,
+    `${name}: an image that has lost its tag is removed as unused, but an image recorded as loaded from a file is kept`,
     async (t) => {
       const directory = clusterOf(t)('n1');
       const tag = 'a.test/replaced:1';

@@ -188,14 +188,17 @@ onDocker(
   },
 );
 
-onDocker("docker: a memory limit below the engine's minimum is raised to that minimum, with a note", async (t) => {
-  const runtime = open(t);
-  const { id: sandboxId } = await runtime.runSandbox(sandboxSpec());
-  const spec = containerSpec({ ...shell('true'), resources: { memoryBytes: 1024 * 1024 } });
-  const { id, notes } = await runtime.createContainer(sandboxId, spec);
-  t.regex(notes?.[0] ?? '', /memory limit of 1048576 bytes is below .* 6 MiB/);
-  t.is((await engine.calls.getContainer(id).inspect()).HostConfig.Memory, 6 * 1024 * 1024);
-});
+onDocker(
+  "docker: a memory limit below the engine's minimum is raised to that minimum, and the change is reported",
+  async (t) => {
+    const runtime = open(t);
+    const { id: sandboxId } = await runtime.runSandbox(sandboxSpec());
+    const spec = containerSpec({ ...shell('true'), resources: { memoryBytes: 1024 * 1024 } });
+    const { id, notes } = await runtime.createContainer(sandboxId, spec);
+    t.regex(notes?.[0] ?? '', /memory limit of 1048576 bytes is below .* 6 MiB/);
+    t.is((await engine.calls.getContainer(id).inspect()).HostConfig.Memory, 6 * 1024 * 1024);
+  },
+);
 
 onDocker("docker: a Pod's sysctls are applied, and an unknown runtime handler is rejected", async (t) => {
   const runtime = open(t);

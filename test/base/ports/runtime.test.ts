@@ -392,7 +392,7 @@ onDocker('docker: nodes that start at the same time build the kontiki/demo image
   t.true((await first.runtime.listImages()).some(({ names }) => names.includes(engineImageReference('kontiki/demo'))));
 });
 
-onDocker('docker: nodes on one engine see their own Pods only', async (t) => {
+onDocker('docker: nodes that share one engine each see only their own Pods', async (t) => {
   const one = openDocker(t);
   const two = openDocker(t);
   await one.runtime.runSandbox(sandboxSpec());

@@ -117,7 +117,7 @@ test(`simulated network: ${GUESTS}`, async (t) => {
   await guestsOf(t, { crypto: createSimCrypto({ clock, prng }), transport, run: (promise) => settle(world, promise) });
 });
 
-test("a TLS session from a port's guest server cannot be resumed to enter the node's server on the same port", async (t) => {
+test("a TLS session from a second (guest) server that shares a port cannot be resumed to reach the node's own server on that port", async (t) => {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'one', validityDays: 1 });
   const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();

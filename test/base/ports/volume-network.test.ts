@@ -1,4 +1,7 @@
-/** The contract of the port VolumeNetwork, on the real driver and on the simulated one. Its failures are in failures.test.ts. */
+/**
+ * Runs the VolumeNetwork contract tests on the real driver and the simulated one. The port's failures are tested in
+ * failures.test.ts.
+ */
 import test from 'ava';
 import { Fault } from '#src/base/fault.ts';
 import type { ContentRequestHandler, VolumeConnection, VolumePeerIdentity } from '#src/base/ports/volume-network.ts';
@@ -58,7 +61,7 @@ for (const [side, makePair] of [
     t.false(wasOpened);
   });
 
-  test(`${side} volume network: a content request yields the pieces, and then the result or the fault`, async (t) => {
+  test(`${side} volume network: a volume content request yields the data chunks, and then the result or the Fault`, async (t) => {
     const pair = await makePair(t);
     const piece = { offset: 4096, bytes: Buffer.alloc(4096, 7) };
     const answerer: ContentRequestHandler = async function* (request) {

@@ -5,8 +5,8 @@ import { runCheckPod } from '#src/cli/check/pods.ts';
 import type { ClusterCheckRun } from '#src/cli/check/run.ts';
 
 /**
- * Builds a run whose Pod is Running from the start. `answer` handles the requests for its log and those through the
- * proxy.
+ * Builds a `kontiki check` run whose Pod is Running from the start. `answer` handles the requests for the Pod's log and
+ * the requests through the API proxy.
  */
 function runWith(timeoutMs: number, answer: (path: string) => string | undefined): ClusterCheckRun {
   const api = {

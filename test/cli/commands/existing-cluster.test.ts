@@ -76,7 +76,7 @@ for (const [range, message] of [
   ['127.0.0.0/16', /--pod-range is 127.0.0.0\/16; .* outside 127.0.0.0\/8/],
   ['172.16.0.0/12', /--pod-range is 172.16.0.0\/12, which overlaps the nodes' network 172.17.0.0\/16/],
 ] as const)
-  test(`up --fresh with the range ${range}, which nodes in a container cannot use, deletes nothing`, async (t) => {
+  test(`\`kontiki up --fresh\` deletes nothing when given the range ${range}, which nodes in a container cannot use`, async (t) => {
     const { kontiki, startEngine, file, port } = await clusterOf(t, 'container');
     const changes = await startEngine({ hasVolume: true });
     const flags = ['--nodes-in', 'container', '--port', String(port), '--pod-range', range];
@@ -89,7 +89,7 @@ for (const [what, runtime, message] of [
   ['a port that is in use', 'process', /port \d+ \(API shared by all nodes\) is in use/],
   ['a runtime that does not answer', 'docker', /--runtime docker: no engine answers/],
 ] as const)
-  test(`up --fresh on the machine with ${what} deletes nothing`, async (t) => {
+  test(`\`kontiki up --fresh\` for nodes on the host with ${what} deletes nothing`, async (t) => {
     const { kontiki, file, port } = await clusterOf(t, 'machine');
     t.regex((await kontiki('up', '--fresh', '--port', String(port), '--runtime', runtime)).text, message);
     t.true(existsSync(file));

@@ -1,4 +1,4 @@
-/** Which commands run in the nodes' container, and with which paths. */
+/** Tests which CLI commands run inside the nodes' container, and how their paths are translated. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** What `up` and `join` print about self-tests. */
+/** Tests what `kontiki up` and `kontiki join` print about network self-tests. */
 import test from 'ava';
 import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import { healthLines } from '#src/cli/local/health-lines.ts';
@@ -24,7 +24,7 @@ test('a self-test that only one node runs gets its own line, and a failure on on
   ]);
 });
 
-test("a self-test passed from the host is shown as not measured for Pods on the engine's bridge, but a failure is shown", (t) => {
+test("a network self-test that passed only from the host is shown as not measured for Pods on the engine's bridge, but a failure is shown", (t) => {
   const seen = (services: NetworkCheckResult): object =>
     resultsValidForPods({ services, dns: PASSED }, { podNetwork: 'bridge', hasResolver: true });
   t.regex(

@@ -24,7 +24,8 @@ test('the preflight check names a port in use, and suggests a base port whose wh
   const { port } = server.address() as AddressInfo;
   try {
     const needed = (from: number): { port: number }[] => [{ port: from }, { port: from + 1 }];
-    // The search goes in steps of ten, and its candidate just below `port` would need the taken port.
+    // The search for a free base port goes in steps of ten, and its candidate just below `port` would need the occupied
+    // port.
     const free = (await freePortFrom(port - 11, 65_000, needed)) ?? 0;
     t.true(free > port && (free - port + 11) % 10 === 0, `${free} instead of ${port}`);
     const instead = (): Promise<string> => Promise.resolve(`or use --port ${free}`);

@@ -1,4 +1,7 @@
-/** How a stopped node is found from unit files. test/e2e/installed.long.test.ts gives the same files to a real systemd. */
+/**
+ * Tests how a stopped node is found from its systemd unit files. test/e2e/installed.long.test.ts gives the same files
+ * to a real systemd.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';

@@ -1,4 +1,4 @@
-/** What commands change in the settings file of a node. */
+/** Tests what CLI commands change in a node's settings file. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ test("a first start fills in the package's comment-only settings file with mode 
   t.is(readFileSync(file, 'utf8'), '# name: sample\n');
 });
 
-test("a new cluster keeps the operator's settings, and drops the old role and join", async (t) => {
+test("creating a new cluster keeps the operator's settings in the settings file, and drops the old `role` and `join`", async (t) => {
   const earlier =
     'name: b\nrole: agent\napi: { host: 192.0.2.9, workers: 0 }\njoin: { token: used }\nlabels: { rack: one }\n';
   const file = fileWith(t, earlier);
@@ -32,7 +32,7 @@ test("a new cluster keeps the operator's settings, and drops the old role and jo
   t.deepEqual(readNodeSettingsFile(file), { ...FIRST, api: { ...FIRST.api, workers: 0 }, labels: { rack: 'one' } });
 });
 
-test('undoing the first settings removes a file that did not exist', async (t) => {
+test("undoing a node's initial settings removes the settings file if it did not exist before", async (t) => {
   const file = fileWith(t);
   const undo = await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
   t.deepEqual(readNodeSettingsFile(file), FIRST);

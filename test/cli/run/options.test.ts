@@ -1,4 +1,4 @@
-/** The options of a throw-away cluster: what they select, and how wrong ones are refused. */
+/** Tests the options of a temporary test cluster: what they select, and how invalid options are rejected. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -31,7 +31,7 @@ for (const [voters, silent, risk] of cases)
     else t.regex(found ?? '', risk);
   });
 
-test('only the node that the backup schedule names risks the backups', (t) => {
+test('uninstalling a node is reported as a risk to backups only if the backup schedule names that node', (t) => {
   t.regex(backupRisk('{"node":"b","directory":"/mnt/b"}', 'b') ?? '', /^b writes the scheduled backups to \/mnt\/b, /);
   t.regex(backupRisk('node: b\ns3: { bucket: one }\n', 'b') ?? '', /^b writes the scheduled backups, /);
   for (const settings of ['', 'node: a', 'directory: /mnt/b', '{ node: b']) t.is(backupRisk(settings, 'b'), undefined);

@@ -223,9 +223,9 @@ async function removed(c: RealCluster, h: Hooked, propagationPolicy: string): Pr
 }
 
 /**
- * The webhook cases that a normal run tests with a Pod as the backend: a request about a running Pod, one about a new
- * Pod, and one whose Service does not respond. That is enough because the server treats a response the same wherever it
- * comes from, and webhooks.test.ts runs all cases.
+ * The webhook cases that a normal run tests with a Pod as the backend: a request about a running Pod, a request about a
+ * new Pod, and a webhook whose Service does not respond. These suffice because the server treats all webhook responses
+ * alike, and webhooks.test.ts runs all cases.
  */
 const BY_A_POD: readonly Case['row'][] = ['denyAttach', 'mutateDefaults', 'failClosed'];
 

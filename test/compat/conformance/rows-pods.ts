@@ -4,7 +4,7 @@
  */
 import type { Row } from './table.ts';
 
-/** For each e2e case, the upstream test names as a map from prefix to endings. */
+/** For each e2e test case, the upstream test names, as a map from a common prefix to the remainders of the names. */
 const BY_CASE: [string, Record<string, string[]>][] = [
   [
     'environment',

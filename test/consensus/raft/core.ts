@@ -39,7 +39,7 @@ export class Core {
   readonly raft: Raft;
   /** The Ready batches that are not yet synced, for tests that delay the disk. */
   held: RaftReady[] = [];
-  /** When false, readies stay in `held` until `sync`. */
+  /** When false, Ready batches are queued in `held` until `sync` is called. */
   syncs = true;
   committed: RaftEntry[] = [];
   reads: RaftReady['reads'] = [];
@@ -161,7 +161,7 @@ export function core(options?: CoreOptions): Core {
   return new Core(options);
 }
 
-/** A leader whose no-op is committed by `n2`. */
+/** Creates a leader whose no-op entry is committed, because `n2` has acknowledged it. */
 export function leader(options?: CoreOptions): Core {
   const one = core(options);
   const granting = (options?.voters ?? ['n1', 'n2', 'n3']).filter((id) => id !== one.raft.id);

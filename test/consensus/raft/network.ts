@@ -11,7 +11,7 @@ import { plantedMutations } from './plant.ts';
 import { Member } from './member.ts';
 import type { Surroundings, Transfer } from './member.ts';
 
-/** The maximum number of messages that `settle` delivers before it reports that the cluster does not go quiet. */
+/** The maximum number of messages that `settle` delivers before it reports that the cluster never becomes idle. */
 const SETTLE_STEPS_MAX = 100_000;
 
 export type Envelope = { from: NodeId; to: NodeId } & (
@@ -154,7 +154,10 @@ export class Network {
     this.loses = () => false;
   }
 
-  /** Delivers one envelope from `bag`. If `repeated` is set, a copy stays there. */
+  /**
+   * Delivers one message from the pool of undelivered messages (`bag`). If `repeated` is set, a duplicate stays in the
+   * pool.
+   */
   deliver(at: number, repeated = false): void {
     const envelope = this.bag[at];
     if (!envelope) return;

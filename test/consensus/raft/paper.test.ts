@@ -154,7 +154,7 @@ test('raft §5.2: a duplicated vote reply counts only once', (t) => {
   t.is(one.raft.role, 'candidate');
 });
 
-test('raft §5.2: votes of an older election do not count', (t) => {
+test('raft §5.2: a candidate does not count votes from an earlier election', (t) => {
   const one = core();
   one.campaign('n2');
   const old = one.vote(true);

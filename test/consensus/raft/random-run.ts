@@ -90,7 +90,7 @@ class RandomRun {
     this.#marks = marks;
     const { prng } = network;
     const { lease } = options;
-    // Each run draws which faults it has, and how often.
+    // Each run randomly chooses which faults it injects, and how often.
     const sometimes = (weight: number): number => (prng.chance(0.6) ? weight * (0.2 + prng.below(100) / 50) : 0);
     this.#rates = [
       { name: 'deliver', weight: 40, act: () => this.#deliver(false) },
@@ -263,8 +263,8 @@ class RandomRun {
   }
 
   /**
-   * Returns the damaged members. A repaired member counts until it clears its damage marker, because a restart would
-   * make it impaired again.
+   * Returns the damaged members. A repaired member is included until it clears its damage marker, because a restart
+   * would make it impaired again.
    */
   #damaged(): unknown[] {
     return [...this.#network.members.values()].filter((one) => one.disk.repairTo > 0);
@@ -338,7 +338,7 @@ class RandomRun {
   }
 }
 
-/** Every configuration that may still come into force through this member's log. */
+/** Returns every Raft configuration that may still take effect through this member's log. */
 function configurationsOf({ raft, disk }: Member): RaftConfiguration[] {
   const logged = disk.entries
     .filter(({ type }) => type === 'configuration')

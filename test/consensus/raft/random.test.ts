@@ -90,7 +90,7 @@ test('two random Raft runs with the same seed apply the same entries', (t) => {
   t.deepEqual(one.checks.truth, two.checks.truth);
 });
 
-test("mutation 'ack-before-sync' is found by random runs", (t) => {
+test("random Raft runs find the planted bug 'ack-before-sync'", (t) => {
   for (let seed = 0; seed < MUTANT_SEEDS; seed += 1) {
     try {
       randomRun({ seed, steps: STEPS, mutations: ['ack-before-sync'] });
@@ -101,17 +101,17 @@ test("mutation 'ack-before-sync' is found by random runs", (t) => {
   return t.fail(`${MUTANT_SEEDS} seeds did not find it`);
 });
 
-test("mutation 'commit-old-term-by-counting' is found by figure 8", (t) => {
+test("the scenario of the Raft paper's figure 8 finds the planted bug 'commit-old-term-by-counting'", (t) => {
   t.notThrows(() => figureEight([]));
   t.throws(() => figureEight(['commit-old-term-by-counting']), { message: /Leader Completeness|State Machine Safety/ });
 });
 
-test("mutation 'vote-not-durable' is found when the voter crashes between two candidates", (t) => {
+test("the planted bug 'vote-not-durable' is found when a voter crashes between the requests of two candidates", (t) => {
   t.notThrows(() => crashedVoter([]));
   t.throws(() => crashedVoter(['vote-not-durable']), { message: /n3 voted for n1 and for n2 in term 2/ });
 });
 
-test("mutation 'leads-before-own-vote' is found when a transferee crashes and is told to start an election again", (t) => {
+test("the planted bug 'leads-before-own-vote' is found when a leadership transferee crashes and is asked to start an election again", (t) => {
   t.notThrows(() => crashedHeir([]));
   t.throws(() => crashedHeir(['leads-before-own-vote']), { message: /State Machine Safety: entry 4/ });
 });
@@ -127,7 +127,7 @@ function figureEight(mutations: RaftMutation[]): void {
   network.propose('n1', 'old');
   network.settle();
   network.crash('n1');
-  // (b) n5 leads, with the votes of n3 and n4, and reaches nobody.
+  // (b) n5 becomes leader with the votes of n3 and n4, but replicates to no other node.
   network.loses = (envelope) =>
     envelope.from === 'n5' && envelope.kind === 'message' && envelope.message.type === 'append';
   network.isolate('n2');

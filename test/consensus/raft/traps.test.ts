@@ -428,7 +428,7 @@ test('A3.9: after a dead voter is removed, entries commit with a majority of the
   t.is(network.raft('n1').commitIndex, network.raft('n1').log.lastIndex);
 });
 
-test('joint consensus: a change that its leader did not finish is finished by the next one', (t) => {
+test('joint consensus: a configuration change that one leader left unfinished is completed by the next leader', (t) => {
   const network = new Network({ voters: three });
   network.addEmpty('n4');
   network.elect('n1');
@@ -1032,7 +1032,7 @@ trap(
   },
 );
 
-test('A3.18: of two voters, the damaged one votes for the other, which has all the lost entries, and is then repaired', (t) => {
+test('A3.18: of two voters, the damaged voter votes for the intact voter, which has all the lost entries, and is then repaired', (t) => {
   const network = new Network({ voters: ['n1', 'n2'] });
   network.elect('n1');
   t.true(network.propose('n1', 'acknowledged'));

@@ -57,7 +57,7 @@ test('raft §5.2: granting a vote resets the election timer', (t) => {
   t.is(only(voter.tick(), 'vote').length, 2);
 });
 
-test('vote replies that arrive after the election change nothing', (t) => {
+test("vote replies that arrive after the election do not change the Raft node's state", (t) => {
   const follower = core({ term: 1 });
   follower.campaign('n2');
   follower.deliver('n2', heartbeat({ term: 2 }));
@@ -136,7 +136,7 @@ test('A3.15: after a truncation, an earlier write marks no more entries as persi
   t.is(follower.raft.log.persistedIndex, 2);
 });
 
-test('entries that one leader appends and another truncates in the same turn are not written to disk', (t) => {
+test('entries that one leader appends and another truncates in the same event-loop turn are not written to disk', (t) => {
   const follower = core({ term: 1 });
   follower.syncs = false;
   follower.deliver(
@@ -153,7 +153,7 @@ test('entries that one leader appends and another truncates in the same turn are
   );
 });
 
-test('entries that a snapshot replaces in the same turn are not written to disk', (t) => {
+test('entries that a snapshot replaces in the same event-loop turn are not written to disk', (t) => {
   for (const [term, left] of [
     [1, [3]],
     [2, []],

@@ -53,7 +53,7 @@ function slicesOf(count: number, bytes: number): number[] {
   return slices;
 }
 
-test('the applier ends a slice when its time is up, so large entries are applied one per slice and small ones in batches', (t) => {
+test('the applier ends a time slice when its time is up, so it applies large entries one per slice and small entries in batches', (t) => {
   // Each entry takes 16 ms, and a slice is 8 ms.
   t.deepEqual(slicesOf(4, 256 * 1024), [1, 1, 1, 1]);
   // Each entry takes 5 ms, so the second one ends the slice.
@@ -110,7 +110,7 @@ function idle() {
   return { world, applier: new CommittedEntryApplier(parts, 0) };
 }
 
-test('the applier still applies a new entry after a backlog that took many slices', async (t) => {
+test('the applier still applies a new entry after a backlog that took many time slices', async (t) => {
   const { world, applier } = idle();
   applier.enqueue(noops(1, 2000));
   t.true(applier.appliedIndex < 2000);
@@ -120,7 +120,7 @@ test('the applier still applies a new entry after a backlog that took many slice
   t.is(applier.appliedIndex, 2001);
 });
 
-test('the applier still applies the entries after a snapshot that was installed between two slices', async (t) => {
+test('the applier still applies the entries after a snapshot that was installed between two time slices', async (t) => {
   const { world, applier } = idle();
   applier.enqueue(noops(1, 2000));
   applier.skipTo(1900);

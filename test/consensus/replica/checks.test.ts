@@ -217,7 +217,7 @@ test('a leader finds memory corruption by checksum while taking a snapshot, neit
   t.deepEqual(alarms(cluster), []);
 });
 
-test("of two voters, the one with a corrupted byte detects that and takes the other's state", async (t) => {
+test("of two voters, the voter with a corrupted byte detects the corruption and copies the healthy voter's state", async (t) => {
   const cluster = await ready({ voters: ['n1', 'n2'] });
   await quiet(cluster);
   cluster.member('n1').replica.store.corrupt('still');

@@ -378,7 +378,7 @@ export class Cluster {
     return noted;
   }
 
-  /** The leader whose no-op all running members have applied. */
+  /** Waits for a leader whose no-op entry all running members have applied, and returns it. */
   async leader(): Promise<Member> {
     let found: Member | undefined;
     await this.until(() => {

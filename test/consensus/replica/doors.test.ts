@@ -71,7 +71,7 @@ function writer() {
   return { world, store, proposals, taken, here, commit, open };
 }
 
-test('proposals of one event-loop turn are sent as one item, and each gets its own result', async (t) => {
+test('a node sends the proposals of one event-loop turn as one batch, and each proposal gets its own result', async (t) => {
   const { world, store, proposals, taken, commit, open } = writer();
   await open();
   const results = Promise.all([

@@ -52,7 +52,7 @@ test('a member that may have lost an acknowledged write neither elects a leader 
   for (const id of [loser, third]) await cluster.start(id);
   await cluster.run(20_000);
   t.false(leads(cluster), 'the third machine may have it');
-  // The member still remembers this after another restart.
+  // The member still remembers after another restart that it may have lost a write.
   cluster.crash(loser);
   await cluster.start(loser);
   await cluster.run(5000);

@@ -46,7 +46,7 @@ test("a paused transferee delays the leader's stop by an election timeout, not b
   t.is((await cluster.leader()).id, other!.id);
 });
 
-test('when all members stop at once none of them waits for a successor', async (t) => {
+test('when all Raft members stop at once, none of them waits to transfer leadership', async (t) => {
   for (const seed of [1, 2, 3]) {
     const cluster = await new Cluster({ seed }).up();
     await cluster.leader();
@@ -63,7 +63,7 @@ test('when all members stop at once none of them waits for a successor', async (
   }
 });
 
-test('a leader that finds no successor accepts writes again at once', async (t) => {
+test('a stopping leader that finds no member to transfer leadership to accepts writes again at once', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const others = await cluster.followers();

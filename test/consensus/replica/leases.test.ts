@@ -90,7 +90,7 @@ test('a former leader that is elected again also restarts the full TTL of every 
   t.true(cluster.world.nowMs() - took > 2700, `gone after ${cluster.world.nowMs() - took} ms`);
 });
 
-test('leases with different TTLs each expire in turn', async (t) => {
+test('store leases with different TTLs each expire at their own time', async (t) => {
   const { cluster, leader } = await ready();
   await run(cluster, leader, grant('l', 1000), put('a', 'l'), grant('m', 2000), put('b', 'm'));
   await cluster.until(() => leader.replica.store.get('a') === undefined);

@@ -34,7 +34,7 @@ async function endOfReceiver(mutations: ReplicaMutation[]): Promise<string | und
   return receiver.fatal?.message;
 }
 
-test("a member ignores a voter's missing entries while it installs a snapshot", async (t) => {
+test('a Raft member that is installing a snapshot ignores the missing log entries that a voter sends it', async (t) => {
   t.is(await endOfReceiver([]), undefined);
   t.not(await endOfReceiver(['missing-during-snapshot']), undefined);
 });

@@ -26,8 +26,8 @@ export type Some<T> = T extends (...given: never[]) => unknown
     : T;
 
 /**
- * Completes the given dependencies, which are kept as they are, including getters. Calling anything else fails the
- * test.
+ * Completes a partial set of replica dependencies. The given dependencies are used unchanged, including getters, and
+ * calling any other fails the test.
  */
 export function partsOf(given: Some<Parts>): Parts {
   const parts = {

@@ -82,7 +82,7 @@ test('a member whose snapshot cannot be corrected receives a new one from the le
   t.is(restarted.replica.store.stateHash(), cluster.member(leader).replica.store.stateHash());
 });
 
-test('of two voters, the one with a damaged log elects the other and is repaired', async (t) => {
+test('of two voters, the voter with a damaged log elects the intact voter and is then repaired', async (t) => {
   const cluster = await new Cluster({ seed: 5, voters: ['n1', 'n2'], settings }).up();
   await cluster.until(() => leaderOf(cluster) !== undefined);
   const leader = leaderOf(cluster) ?? '';

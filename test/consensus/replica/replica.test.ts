@@ -246,7 +246,7 @@ test('transferLeadership returns the new leader, and fails if the old leader mer
   });
 });
 
-test('a leader whose links to all others have closed does not wait for a successor', async (t) => {
+test('a stopping leader whose links to all other members have closed does not wait to transfer leadership', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   for (const { id } of await cluster.followers()) cluster.crash(id);

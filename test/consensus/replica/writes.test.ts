@@ -176,7 +176,7 @@ test('a small write, such as a heartbeat, is accepted while large ones fill the 
   await t.throwsAsync(small, { code: 'REPLICA_STOPPED' });
 });
 
-test('writes of one event-loop turn share an item, up to ITEM_TRANSACTIONS_MAX transactions', async (t) => {
+test('the writes of one event-loop turn are sent as one batch, up to ITEM_TRANSACTIONS_MAX transactions', async (t) => {
   const { world, sent, proposals, call, applied } = await open();
   applied(1);
   await call;

@@ -1,6 +1,6 @@
 /**
- * Checks that the quick validation of an item accepts exactly what can be decoded, and that everything decodable can be
- * applied.
+ * Checks that the quick validation of a proposal batch (item) accepts exactly what can be decoded, and that everything
+ * decodable can be applied.
  */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
@@ -50,7 +50,7 @@ const succeeds = (act: () => unknown): boolean => {
   }
 };
 
-test('property: a corrupted item passes validation exactly when every replica can decode it', (t) => {
+test('property: a corrupted proposal batch passes validation exactly when every replica can decode it', (t) => {
   const change = fc.record({ at: fc.nat(), to: fc.nat(255) });
   let broken = 0;
   fc.assert(

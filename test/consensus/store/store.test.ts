@@ -354,7 +354,7 @@ test('after a snapshot install the history is scanned once, not once per watch',
   t.is(pieces.length, 2);
 });
 
-test('a page at a past revision examines only its own keys and later writes, not the whole key range', (t) => {
+test("reading a list page at a past revision examines only the page's keys and later writes, not the whole key range", (t) => {
   const KEYS = 5000;
   const name = (at: number): string => `c${String(at).padStart(4, '0')}`;
   const subject = new Subject();
@@ -431,7 +431,7 @@ test('property: WatchIndex finds exactly the ranges that contain a key, as range
   );
 });
 
-test('the mutation lost-watch-event drops an event now and then', async (t) => {
+test('the planted bug lost-watch-event makes the store occasionally drop a watch event', async (t) => {
   const subject = new Subject(['lost-watch-event']);
   const watch = subject.store.watch(all);
   const first = watch.next();

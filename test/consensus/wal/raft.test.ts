@@ -214,7 +214,7 @@ function complaint({ problems, truth, nodes }: Cluster): string | undefined {
   return problems[0] ?? (whole ? undefined : 'nobody has all that was applied');
 }
 
-test('three nodes agree on every index through crashes, lost messages and snapshots', async (t) => {
+test('three Raft nodes on the real write-ahead log agree on every log index through crashes, lost messages and snapshots', async (t) => {
   let committed = 0;
   for (let seed = 1; seed <= 8; seed += 1) {
     const cluster = await history(seed);
@@ -224,7 +224,7 @@ test('three nodes agree on every index through crashes, lost messages and snapsh
   t.true(committed > 100, `only ${committed} entries were committed`);
 });
 
-test('the three-node WAL histories detect the planted bug ack-before-sync', async (t) => {
+test('random three-node Raft runs on the write-ahead log detect the planted bug ack-before-sync', async (t) => {
   for (let seed = 1; seed <= 20; seed += 1) {
     if (complaint(await history(seed, new Set(['ack-before-sync']))) !== undefined) return t.pass();
   }

@@ -116,7 +116,7 @@ test('when a peer sends but never reads, the data buffered for it is bounded and
   a.onRequest('much', () => Promise.resolve(megabyte));
   network.fabric.setUnread('a', 'b', true);
   for (let i = 0; i < 200; i += 1) {
-    b.request('a', 'much', null, { timeoutMs: 60_000 }).catch(() => undefined); // a link on which one side receives nothing is reconnected, although the other direction still works
+    b.request('a', 'much', null, { timeoutMs: 60_000 }).catch(() => undefined); // The responses are never read, so these requests are expected to fail.
     await runFor(world, 10);
   }
   t.true(network.fabric.mostBuffered < 80 * 1024 * 1024, `${network.fabric.mostBuffered} bytes waited`);
@@ -125,7 +125,7 @@ test('when a peer sends but never reads, the data buffered for it is bounded and
   await works(t, pair);
 });
 
-test('a link of which one side hears nothing is begun anew, though the other side hears it', async (t) => {
+test('a peer link on which one side receives nothing is reconnected, although the other direction still works', async (t) => {
   const pair = await twoWires();
   const { world, network, a, b } = pair;
   network.fabric.setUnread('a', 'b', true);

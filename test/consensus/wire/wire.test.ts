@@ -176,7 +176,7 @@ test('a client that connects while a node is starting gets its response on the f
   early.close();
 });
 
-test('a client can call only the methods registered for clients, and is never treated as a cluster member', async (t) => {
+test('a client on the peer port can call only the methods registered for clients, and is never treated as a cluster member', async (t) => {
   const a = await node(t, 'a');
   const got: unknown[] = [];
   a.onMessage('raft', (from) => got.push(from));

@@ -55,7 +55,7 @@ test('when source range rules are rejected, the restricted address is closed rat
   t.deepEqual(applyTableReduction(services, reduction!), [serviceOf('a', { externalIps: ['192.0.2.2'] })]);
 });
 
-test('the search for rejected Services gives up when no table is accepted, or after a bounded number of checks', async (t) => {
+test('the search for Services that nft rejects stops when no table is accepted, or after a bounded number of checks', async (t) => {
   t.is(await findTableReduction(many(3), () => Promise.resolve(false)), undefined);
   t.is(
     await findTableReduction(

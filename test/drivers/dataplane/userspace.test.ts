@@ -159,7 +159,7 @@ function streamOver(socket: Socket): RemotePodStream {
   };
 }
 
-test('the userspace proxy reaches a Pod on another machine through the carrier, and skips a Pod that is unreachable', async (t) => {
+test('the userspace proxy reaches a Pod on another machine over the link between nodes, and skips a Pod that is unreachable', async (t) => {
   await serve(t, '127.78.1.2');
   const dataplane = await dataplaneOf(t, 'away');
   const asked: RemotePodRef[] = [];

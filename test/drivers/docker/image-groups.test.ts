@@ -1,4 +1,4 @@
-/** The groups of a container on Docker whose spec names a group, as `id` shows them. */
+/** Tests the groups of a Docker container whose spec names a group, as `id` shows them. */
 import { hash } from 'node:crypto';
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -68,7 +68,7 @@ test('docker: an image without /etc/passwd runs with the groups of its Pod', asy
   t.deepEqual(await run({ user: { uid: 1000, gid: 77 } }), { groups: '77', notes: [] });
 });
 
-test('docker: an image whose /etc/group is too large to read runs, and a note says what it lacks', async (t) => {
+test('docker: an image whose /etc/group is too large to read still runs, with a message that its groups are missing', async (t) => {
   const run = await imageWith(t, [file('etc/group', 'unused:x:5:\n'.repeat(100_000))]);
   const { groups, notes } = await run({ user: { uid: 1000, gid: 77 } });
   t.is(groups, '77');

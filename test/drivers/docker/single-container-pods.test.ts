@@ -153,7 +153,7 @@ asRoot(
     const [main, debug] = await Promise.all([begin('main'), begin('debug')]);
     const [first = ''] = connected;
     t.deepEqual([await networkOf(main), await networkOf(debug), ...connected], [first, first, first]);
-    // Whichever container started first, the other one keeps the network.
+    // Whichever container started first, the remaining container keeps the network after the other exits.
     await end(main);
     const second = await begin('main', 1);
     t.is(await networkOf(second), first);
@@ -305,7 +305,7 @@ asRoot(
 );
 
 onNetns(
-  "the gate program executes the container's command as the engine would, or reports why it cannot",
+  "the gate program, which waits for a Pod's network, executes the container's command as the engine would, or reports why it cannot",
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'kontiki-gate-'));
     const gate = (await installStartGate(directory)) ?? '';

@@ -1,4 +1,6 @@
-/** Connections that leave the cluster, on a machine whose environment names a proxy. All servers are on loopback. */
+/**
+ * Tests connections that leave the cluster, on a machine whose environment names a proxy. All servers are on loopback.
+ */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';

@@ -1,4 +1,4 @@
-/** Which destinations go through the machine's proxy. No connection is made. */
+/** Tests which destinations go through the machine's proxy. No connection is made. */
 import test from 'ava';
 import { machineProxyFor } from '#src/drivers/egress/machine-proxy.ts';
 

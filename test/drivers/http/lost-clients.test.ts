@@ -34,7 +34,7 @@ async function request(t: ExecutionContext, headers: string, handlers: Partial<H
   return tcp;
 }
 
-test('the response to a client that reset its connection right after the handshake is closed', async (t) => {
+test('the HTTP server closes its response when the client resets the connection right after the handshake', async (t) => {
   const closed = Promise.withResolvers<void>();
   const tcp = await request(t, '', {
     handle(_, response) {

@@ -23,7 +23,7 @@ test('a client certificate that expires while its connection is open no longer a
   t.is(requestFromHttp1(requestWith(new Date(Date.now() - 60_000))).client, undefined);
 });
 
-/** A body of three parts of 10 bytes, whose read pauses at 15 bytes until `wait` settles. */
+/** Creates a request body of three 10-byte parts. Reading it pauses at 15 bytes until `wait` settles. */
 async function pausedBody(wait: Promise<void>): Promise<{ stream: PassThrough; body: Promise<Uint8Array> }> {
   const stream = new PassThrough();
   const request = requestFromHttp1(Object.assign(stream, requestWith(new Date())));
@@ -36,7 +36,7 @@ async function pausedBody(wait: Promise<void>): Promise<{ stream: PassThrough; b
   return { stream, body };
 }
 
-test('a body is not read beyond its pause until the wait has ended', async (t) => {
+test('the HTTP server does not read a request body past its pause threshold until the awaited promise resolves', async (t) => {
   const wait = Promise.withResolvers<void>();
   const { stream, body } = await pausedBody(wait.promise);
   t.is(stream.readableLength, 10);
@@ -44,7 +44,7 @@ test('a body is not read beyond its pause until the wait has ended', async (t) =
   t.is((await body).length, 30);
 });
 
-test('a body whose wait fails rejects with that error', async (t) => {
+test('reading a paused HTTP request body rejects with the error of the promise that it waits for', async (t) => {
   const wait = Promise.withResolvers<void>();
   const { body } = await pausedBody(wait.promise);
   wait.reject(new Error('refused'));

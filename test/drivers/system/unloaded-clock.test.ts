@@ -1,4 +1,4 @@
-/** The clock for time limits that must not depend on the machine's load. */
+/** Tests `UnloadedClock`, the clock for time limits that must not depend on the machine's load. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';

@@ -17,7 +17,7 @@ function open(t: ExecutionContext) {
   return { root, files, volumes: commonVolumeCalls(files) };
 }
 
-test('a Pod without volumes keeps its folder and its saved note until the Pod is removed', async (t) => {
+test('a Pod without volumes keeps its folder and the data that the kubelet saved for it until the Pod is removed', async (t) => {
   const { root, files, volumes } = open(t);
   await volumes.makePodFolder({ podUid: 'u-1', isStatic: false });
   await volumes.makePodFolder({ podUid: 'u-2', isStatic: true });

@@ -18,7 +18,7 @@ diskContract(test, 'cluster disk', async () => ({ disk: await open(memoryReplica
   isDirectory: false,
 });
 
-test('when a new leader opens the cluster disk, it finds only the data that was synced', async (t) => {
+test("when a new leader opens the federation's store-backed disk, it finds only the data that was synced", async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster);
   await disk.makeDirectory('log');
@@ -31,7 +31,7 @@ test('when a new leader opens the cluster disk, it finds only the data that was 
   t.is(read(await (await again.open('log/a')).read(0, 99)), 'kept');
 });
 
-test('a deposed leader cannot write to the cluster disk', async (t) => {
+test("a deposed leader cannot write to the federation's store-backed disk", async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster);
   const file = await disk.open('vote', { create: true });
@@ -44,7 +44,7 @@ test('a deposed leader cannot write to the cluster disk', async (t) => {
   await t.throwsAsync(file.write(0, [text('x')]), { code: 'DISK_IO' }, 'the disk stays failed');
 });
 
-test('an earlier handle of the cluster disk cannot write after the disk is reopened in the same term', async (t) => {
+test("an earlier handle of the federation's store-backed disk cannot write after the disk is reopened in the same term", async (t) => {
   const cluster = memoryReplica();
   const former = await open(cluster);
   t.true(await former.isHeld());
@@ -60,7 +60,7 @@ test('an earlier handle of the cluster disk cannot write after the disk is reope
   t.is(read(await (await (await open(cluster)).open('a')).read(0, 99)), 'second');
 });
 
-test('after random writes, truncations, renames and reopenings, a cluster disk file matches a plain byte array', async (t) => {
+test("after random writes, truncations, renames and reopenings, a file on the federation's store-backed disk matches a plain byte array", async (t) => {
   const cluster = memoryReplica({ keepsLog: false });
   let disk = await open(cluster);
   let expected = new Uint8Array(0);
@@ -104,7 +104,7 @@ test('after random writes, truncations, renames and reopenings, a cluster disk f
   }
 });
 
-test('an append to the cluster disk proposes little more than its own bytes, and zeros are not stored', async (t) => {
+test("an append to the federation's store-backed disk proposes little more than its own bytes, and zeros are not stored", async (t) => {
   const cluster = memoryReplica();
   let bytes = 0;
   const proposer: MemoryReplica['proposer'] = {
@@ -129,7 +129,7 @@ test('an append to the cluster disk proposes little more than its own bytes, and
   }
 });
 
-test('on the cluster disk, a file whose sync may be deferred is committed with the next sync of another file', async (t) => {
+test("on the federation's store-backed disk, a file whose sync may be deferred is committed with the next sync of another file", async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster, 1, (path) => path === 'note');
   const note = await disk.open('note', { create: true });
@@ -144,7 +144,7 @@ test('on the cluster disk, a file whose sync may be deferred is committed with t
   t.is(read(await (await (await open(cluster)).open('note')).read(0, 99)), 'up to 1');
 });
 
-test('removing a file or the whole cluster disk leaves no keys of it in the store', async (t) => {
+test("removing a file or all of the federation's store-backed disk leaves none of its keys in the store", async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster);
   const keys = (): string[] =>
@@ -163,7 +163,7 @@ test('removing a file or the whole cluster disk leaves no keys of it in the stor
   t.deepEqual(keys(), []);
 });
 
-test('a full cluster disk rejects writes, and accepts them again after a file is removed', async (t) => {
+test("the federation's store-backed disk rejects writes when it is full, and accepts them again after a file is removed", async (t) => {
   const disk = await open(memoryReplica({ keepsLog: false }));
   const file = await disk.open('a', { create: true });
   const free = await disk.freeBytes();

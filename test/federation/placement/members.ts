@@ -1,4 +1,4 @@
-/** Clusters for the tests of placements. */
+/** Builders of member clusters for the federation placement tests. */
 import type { PlacementCluster } from '#src/federation/placement/member.ts';
 
 /** Builds a member cluster. `pods` is its capacity for Pods without resource requests. */

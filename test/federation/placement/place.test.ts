@@ -69,7 +69,7 @@ const weighted = (list: [string, number][]): PolicyPlacement => ({
   },
 });
 
-test('static weights give no replicas to an unlisted cluster and ignore free capacity', (t) => {
+test('federation placement with static weights gives no replicas to an unlisted cluster and ignores free capacity', (t) => {
   const members = [member('a', { pods: 0 }), member('b'), member('c')];
   t.deepEqual(
     sharesOf(
@@ -92,7 +92,7 @@ const dynamic = (more: PolicyPlacement = {}): PolicyPlacement => ({
 });
 const aggregated: PolicyPlacement = { replicaScheduling: { replicaDivisionPreference: 'Aggregated' } };
 
-test('dynamic weights leave running replicas in place and divide only the difference by free capacity', (t) => {
+test('federation placement with dynamic weights leaves running replicas in place and divides only the difference by free capacity', (t) => {
   const members = [member('a', { pods: 10 }), member('b', { pods: 20 })];
   t.deepEqual(sharesOf(placed(dynamic(), { members, replicas: 9 })), { a: 3, b: 6 });
   t.deepEqual(sharesOf(placed(dynamic(), { members, replicas: 9, current: new Map([['a', 6]]) })), { a: 7, b: 2 });
@@ -216,7 +216,7 @@ test('a spread constraint with maxGroups picks clusters that have capacity for a
   t.deepEqual(sharesOf(placed({ spreadConstraints: [{}] })), { a: 6, b: 6, c: 6 }, 'no maxGroups: no limit');
 });
 
-test('an object of a kind without replicas is placed in every cluster', (t) => {
+test('federation placement puts an object of a kind without replicas in every cluster', (t) => {
   const input = { workload: { ...workload, replicas: undefined, type: 'v1/ConfigMap' }, placement: dynamic() };
   t.deepEqual(sharesOf(placeOnClusters({ ...input, members: THREE, current: new Map() })), { a: 0, b: 0, c: 0 });
 });

@@ -1,4 +1,6 @@
-/** Tests of the node's outlet for UDP Services of other clusters, using real sockets on this machine. */
+/**
+ * Tests of the node's local relay port (outlet) for UDP Services of other clusters, using real sockets on this machine.
+ */
 import { once } from 'node:events';
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type AddressInfo } from 'node:net';

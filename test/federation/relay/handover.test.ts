@@ -38,7 +38,7 @@ async function open(port: number): Promise<Socket | undefined> {
   return answer === 'hello' ? socket : undefined;
 }
 
-test('a relay keeps serving after its node exits, hands its port to the next relay, and exits when its file is removed', async (t) => {
+test('a federation relay keeps serving after its node exits, hands its port to the next relay, and exits when its file is removed', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-relay-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const companions = createHelperProcesses({ directory });

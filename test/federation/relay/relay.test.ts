@@ -13,7 +13,7 @@ const host = '127.0.0.1';
 const KEY = '00'.repeat(32);
 const SERVICE = 'shop/web';
 
-/** A cluster with a relay; `exported` tells the port of its Service. */
+/** Creates a cluster with a relay. `exported` returns the port of the cluster's exported Service. */
 async function cluster() {
   const crypto = createCrypto();
   const authority = await createLinkAuthority(crypto, KEY);
@@ -48,7 +48,7 @@ async function ask(port: number, text: string): Promise<string> {
   return answer;
 }
 
-test('the relay avoids an unresponsive peer node, and takes over an outlet port once another process releases it', async (t) => {
+test('the federation relay avoids an unresponsive peer node, and takes over its local port once another process releases it', async (t) => {
   const web = await listen((socket) => socket.end('hello'));
   let dials = 0;
   const held: Socket[] = [];
@@ -161,7 +161,7 @@ test('the relay forwards UDP datagrams to a Service of another cluster and retur
   for (const one of [here.relay, there.relay]) one.close();
 });
 
-test('the relay serves every request from the next cluster when one cluster is unresponsive, and stops dialling that one first', async (t) => {
+test('when one cluster is unresponsive, the federation relay serves every request from the next cluster, and stops dialling the unresponsive one first', async (t) => {
   const web = await listen((socket) => socket.end('hello'));
   const held: Socket[] = [];
   const dark = await Promise.all([1, 2, 3].map(() => listen((socket) => void held.push(socket))));

@@ -333,7 +333,7 @@ test("a kind accepted from one cluster is rejected when another cluster sends it
   t.not(clusterUserName('b', 'the certificate of b'), clusterUserName('b', 'another'));
 });
 
-test('an edit from another cluster reaches the owner cluster unless it adds privileges, Secrets or host paths', async (t) => {
+test('an edit of a propagated object from another cluster reaches the owner cluster unless it adds privileges, Secrets or host paths', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const namespace = 'shop';

@@ -20,7 +20,7 @@ async function patch({ run, admin }: Cluster, resource: ResourceRef, name: strin
 const create = async ({ run, admin }: Cluster, resource: ResourceRef, object: object): Promise<unknown> =>
   await run(admin.create(resource, object as KubeObject));
 
-test('a field added to a copy can be removed again in the owner cluster, and a leader change does not restore it', async (t) => {
+test('a field added to a propagated copy can be removed again in the owner cluster, and a leader change does not restore it', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -42,7 +42,7 @@ test('a field added to a copy can be removed again in the owner cluster, and a l
   t.deepEqual([await envOf('a'), await envOf('b')], [[], []]);
 });
 
-test("an edit of a copy that the owner cluster rejects is reverted, and the owner's later edits still propagate", async (t) => {
+test("an edit of a propagated copy that the owner cluster rejects is reverted, and the owner's later edits still propagate", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;

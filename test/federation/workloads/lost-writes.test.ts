@@ -54,7 +54,7 @@ for (const [what, there, back] of [
   });
 }
 
-test('an edit in the owner cluster is not overwritten by an earlier edit of a copy that was already applied', async (t) => {
+test('an edit in the owner cluster is not overwritten by an earlier, already applied edit of a propagated copy', async (t) => {
   const [c, a, , home] = await spread(t);
   home.loseWrites(true);
   await change(a, scale(1));
@@ -67,7 +67,7 @@ test('an edit in the owner cluster is not overwritten by an earlier edit of a co
   t.deepEqual(await seen(c), ['3 one', '3 one', '3 one']);
 });
 
-test('a lagging cluster does not drop its own edit as a no-op when it has missed the latest change', async (t) => {
+test('a cluster with a stale view of the federation does not drop its own edit as a no-op when it has missed the latest change', async (t) => {
   const [c, , b, home] = await spread(t);
   b.lag(true);
   await change(home, scale(3));
@@ -79,7 +79,7 @@ test('a lagging cluster does not drop its own edit as a no-op when it has missed
   t.deepEqual(await seen(c), ['2 one', '2 one', '2 one']);
 });
 
-test('a field left in a copy by a leader that died between two writes is not propagated as an edit', async (t) => {
+test("a field left in a propagated copy by a leader that died between two writes is not treated as a user's edit", async (t) => {
   const [c, , b] = await spread(t);
   b.stop();
   await change(b, { metadata: { labels: { removed: 'at-home' } } }, { fieldManager: FEDERATION_MANAGER });
@@ -101,7 +101,7 @@ test("when the owner cluster rejects one cluster's edit, it still applies the ed
   t.notRegex(JSON.stringify((await c.deployment('c')).spec), /privileged/);
 });
 
-test('removing the last list item in a copy keeps an item that the owner cluster added concurrently', async (t) => {
+test('removing the last list item in a propagated copy keeps an item that the owner cluster added concurrently', async (t) => {
   const [c, a, , home] = await spread(t);
   const env = (item: object): object => ({
     spec: { template: { spec: { containers: [{ name: 'c', env: [item] }] } } },

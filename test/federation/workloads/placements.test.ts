@@ -75,7 +75,7 @@ class World {
   }
 }
 
-test('with random cluster outages, a move never stops a replica early, and the desired count runs after each recovery', (t) => {
+test('with random cluster outages, moving replicas between clusters never stops one early, and the desired count runs after each recovery', (t) => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const random = createPrng(seed);
     const world = new World();

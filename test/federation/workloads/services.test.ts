@@ -54,7 +54,7 @@ test('an exported Service is imported in every cluster, and the import is delete
 const namesIn = async ({ run, admin }: Cluster): Promise<unknown[]> =>
   (await run(admin.list(SERVICES, { namespace }))).items.map(({ metadata }) => metadata?.name);
 
-test('a manually deleted import is recreated, and imports are deleted when the exporting cluster is removed, even under a new leader', async (t) => {
+test('a manually deleted ServiceImport is recreated, and imports are deleted when the exporting cluster is removed, even under a new leader', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -135,7 +135,7 @@ test('an imported headless Service lists the endpoints of all clusters, each wit
   t.deepEqual(new Set(await namesIn(b)), new Set(['db', 'db-clusterset']));
 });
 
-test('each imported Service port gets its own relay outlet, even when many Services are exported at once', async (t) => {
+test('each imported Service port gets its own local relay port, even when many Services are exported at once', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -157,7 +157,7 @@ test('each imported Service port gets its own relay outlet, even when many Servi
     (b.tables.at(-1)?.outlets ?? []).map(({ port, service, servicePort }) => `${port} ${service} ${servicePort}`);
   const before = outletsNow();
   t.is(new Set(before.map((one) => one.split(' ')[0])).size, 2 * names.length);
-  // Give two ports the same outlet, as an earlier release could.
+  // Give two Service ports the same local relay port (outlet), as an earlier release could.
   const annotations = { 'kontiki/outlets': JSON.stringify({ 'TCP/80': 21_000, 'UDP/53': 21_000 }) };
   await b.run(
     b.admin.patch(SERVICES, 'two-clusterset', { type: 'merge', body: { metadata: { annotations } } }, { namespace }),

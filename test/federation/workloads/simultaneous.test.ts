@@ -72,7 +72,7 @@ test("an edit made in a disconnected cluster is merged with the other clusters' 
   t.is((await c.deployment('b')).spec?.template?.spec?.containers[0]?.image, 'three');
 });
 
-test('a cluster sends its pending edits to the owner cluster before its copy is deleted', async (t) => {
+test('a cluster sends its pending edits to the owner cluster before its propagated copy is deleted', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -91,7 +91,7 @@ test('a cluster sends its pending edits to the owner cluster before its copy is 
   await t.throwsAsync(c.deployment('b'), { message: /not found/ });
 });
 
-test('scaling a copy to its current local replica count sets the total replica count across all clusters', async (t) => {
+test('scaling a propagated copy to its current local replica count sets the total replica count across all clusters', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;

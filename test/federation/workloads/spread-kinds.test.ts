@@ -38,7 +38,7 @@ test('a Job that runs only outside its owner cluster is deleted everywhere when 
   t.deepEqual([await jobs(a), await jobs(b)], [0, 0]);
 });
 
-test("a failure of a copy's Pod is reported as an Event on the Deployment in the owner cluster", async (t) => {
+test("a Pod failure in another cluster's copy of a Deployment is reported as an Event on the Deployment in the owner cluster", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;

@@ -19,7 +19,7 @@ const DIVIDED = {
 const merge = (body: object) => ({ type: 'merge', body }) as const;
 const sum = (pods: Record<string, number>): number => Object.values(pods).reduce((all, one) => all + one, 0);
 
-test('a divided Deployment keeps its Pods spread through scaling and the loss and return of a cluster, and is deleted everywhere', async (t) => {
+test("a Deployment divided among clusters keeps its Pods spread through scaling and a cluster's loss and return, and is deleted everywhere", async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const b = c.by['b']!;
   const { items } = await b.run(b.admin.list(KARMADA_CLUSTERS));

@@ -43,7 +43,7 @@ test('a resize restarts a container only for a resource whose resizePolicy is Re
   t.like(specOf(b), { memoryBytes: 128 << 20 });
 });
 
-test('another spelling of the same amount restarts no container, also beside a real change', async (t) => {
+test('a Pod resize that only respells a quantity restarts no container, even together with a real change to another resource', async (t) => {
   const b = await bench(t);
   const resizePolicy = [{ resourceName: 'cpu', restartPolicy: 'RestartContainer' }];
   await b.create({ containers: [sized('1125m', '64Mi', { resizePolicy })] });

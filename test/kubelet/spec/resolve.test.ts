@@ -69,7 +69,7 @@ test('a Secret value keeps its byte order mark in an environment variable', asyn
   t.is((await variablesOf({ envFrom }, [0xef, 0xbb, 0xbf, 0x61])).get('K'), '\uFEFFa');
 });
 
-test('a Secret that is not UTF-8 is refused as a variable, unless a later entry replaces it', async (t) => {
+test('a Secret value that is not UTF-8 is rejected as an environment variable, unless a later entry overrides it', async (t) => {
   await t.throwsAsync(variablesOf({ envFrom }, [0x61, 0xe9]), {
     message: /variable K .* key K of Secret s is not valid UTF-8/,
   });
@@ -95,7 +95,7 @@ test('a missing volume blocks a Pod only if a container uses it', async (t) => {
   t.deepEqual([(await b.pod()).status?.phase, (await b.pod('user')).status?.phase], ['Running', 'Pending']);
 });
 
-test('an HTTP hook that is answered with an error status leaves its container running', async (t) => {
+test('an HTTP lifecycle hook that gets an error status leaves its container running', async (t) => {
   const b = await bench(t, (h) => h.programs.set('app', { probe: () => 404 }));
   await b.create({ containers: [app({ lifecycle: { postStart: { httpGet: { port: 80 } } } })] });
   await b.pass(5000);

@@ -9,7 +9,7 @@ const podOf = (spec: Partial<Pod['spec']>, of: Partial<Container> = {}): Pod => 
   spec: { containers: [{ ...container, ...of }], ...spec },
 });
 
-test('a Pod runs as a single container unless it has other containers or needs more access to the machine', (t) => {
+test('a Pod runs as one container without a sandbox, unless it has other containers or needs more access to the machine', (t) => {
   const mounted = (mountPath: string): Partial<Container> => ({ volumeMounts: [{ name: 'scratch', mountPath }] });
   const alone: [string, Pod][] = [
     ['plain', podOf({})],

@@ -75,7 +75,7 @@ test("while a backup agent runs, Pod volumes are mounted in Kubernetes' director
   t.is(mounts.size, 0);
 });
 
-test('the volumes of running Pods are mounted for a backup agent that arrives later, before it starts', async (t) => {
+test('the volumes of already running Pods are mounted for a backup agent that is scheduled later, before the agent starts', async (t) => {
   const pods: Pod[] = [];
   const { mounts, boot } = lab(pods);
   const shown = boot();

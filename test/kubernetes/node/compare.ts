@@ -101,7 +101,7 @@ async function compare(directory: string): Promise<number> {
     differing += report(real, ours, engine);
   };
   const engines = ENGINES.filter((engine) => (flags.engine ?? engine) === engine);
-  // No scenario of the sample measures time, so the sample's machines may run in parallel and share the CPUs.
+  // No scenario of the short sample run measures time, so its machines may run in parallel and share the CPUs.
   if (!flags.sample) for (const engine of engines) await judge(engine);
   else for (const one of await Promise.allSettled(engines.map(judge))) if (one.status === 'rejected') throw one.reason;
   return differing;

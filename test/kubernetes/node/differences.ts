@@ -1,4 +1,7 @@
-/** Compares the output of two nodes for one scene. Pure, apart from reading accepted.json. */
+/**
+ * Compares the output of a real Kubernetes node and a Kontiki node for one test scene (a file in scenes/). Pure, apart
+ * from reading accepted.json.
+ */
 import { readFileSync } from 'node:fs';
 import type { Stories } from './scenes.ts';
 

@@ -148,7 +148,7 @@ async function prepareReal(places: Places): Promise<Prepared> {
     failSwapOn: false,
     imageGCHighThresholdPercent: 100,
     evictionHard: { 'memory.available': '100Mi', 'nodefs.available': '10%' },
-    // Both default to one minute. Shortening them only reduces the waiting time.
+    // Both intervals default to one minute. Shortening them only reduces the waiting time.
     syncFrequency: '10s',
     volumeStatsAggPeriod: '10s',
     // These gates are on by default in 1.36, the version that Kontiki follows.

@@ -57,7 +57,7 @@ const differs = ({ name }: Scene): boolean =>
 
 const together = scenes.filter(({ alone }) => !alone);
 await playAll(together, atOnce);
-// Timing and ordering depend on the load, so a difference counts only if it appears again under less load.
+// Timing and ordering depend on the load, so a difference is reported only if it appears again under less load.
 const again = together.filter(differs);
 if (again.length > 0) console.log(`${kind}: once more: ${again.map(({ name }) => name).join('; ')}`);
 await playAll(again, Math.ceil(atOnce / 3));

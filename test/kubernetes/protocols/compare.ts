@@ -41,7 +41,7 @@ if ('protobuf'.includes(options.only)) {
   for (const to of servers)
     for (const [name, answers] of await playProtobuf(to, namespace)) compare(`${name} at ${to.name}`, answers);
 }
-// The sample skips the cases that must wait for a server.
+// A `--sample` run skips the cases that must wait for a server.
 if (!options.sample && 'expired'.includes(options.only)) await compareBoth(playWatches);
 if ('webhooks'.includes(options.only)) await compareBoth(playWebhooks);
 for (const { agent } of servers) agent.destroy();

@@ -125,7 +125,7 @@ export async function playWebhooks(to: Server, namespace: string): Promise<Map<s
       const answer = await play(step);
       // Other cases compare list and scale responses; here only their reviews are compared.
       const body = step.only || name === 'scale' ? answer.body.kind : answer.body;
-      // A write that races with the controller is retried, so only the last reviews count.
+      // A write that races with the controller is retried, so only the last admission reviews are compared.
       if (name === 'scale') reviews = reviews.slice(-2);
       answers.set(`webhook: ${name}`, { ...answer, body });
       answers.set(`webhook: ${name}: reviews`, {

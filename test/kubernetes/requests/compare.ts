@@ -17,8 +17,8 @@ const CASES_AT_ONCE = 8;
 /** The number of namespaces created in advance, because creating one takes seconds on a busy machine. */
 const NAMESPACES_AHEAD = 4;
 /**
- * The fraction of each case set's variations that the sample runs. The sample has only dry runs, which wait for no
- * controller.
+ * The fraction of each case set's variations that a `--sample` run sends. Such a run has only dry-run requests, which
+ * wait for no controller.
  */
 const SAMPLE: Record<string, number> = { defaults: 1, manifests: 1, 'wrong-values': 0.1 };
 

@@ -45,9 +45,9 @@ const STEPS_OF_A_CASE = 200;
 const last = (type: string) => type.split('.').pop()!;
 
 /**
- * Lists the fields that an object has or that its nested structures could have, each with the first path at which it
- * exists, or else its parent's path. Fields of absent structures are skipped, because both servers would reject the
- * structure whatever the field holds.
+ * Lists the fields that an object has or that its nested structures could have. Each comes with the first path at which
+ * it exists, or else with its parent's path. Fields of absent structures are skipped, because both servers would reject
+ * the structure whatever the field holds.
  */
 function fieldsOf(definitions: Json, name: string, object: Json) {
   const found = new Map<string, Field>();

@@ -55,8 +55,8 @@ export function resultsOf(example: Case & { steps: Step[] }, { real, ours }: { r
     return { case: [example.name, step.name].join(' ').trim(), step: index + 1, request, body: step.body, found };
   });
   if (!example.variations) return results;
-  // A difference that the unchanged object already has is counted once, with its defaults, and not again for each
-  // variation.
+  // A difference that the unmodified object already shows is reported once, in the comparison of defaults, and not
+  // again for each variation.
   const known = new Set(results[0]?.found.map(describe));
   return results
     .slice(1)

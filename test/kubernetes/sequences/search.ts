@@ -101,7 +101,8 @@ async function playSeed(seed: number): Promise<boolean> {
   if (!subject.kind.includes(options.only)) return true;
   const writes = generate(dice, subject);
   let first = await firstDifference(subject, writes);
-  // A request can time out on a busy machine. Only a request that gets no response twice counts as a finding.
+  // A request can time out on a busy machine, so a missing response is reported as a difference only if it happens
+  // twice.
   if (first?.found.some((text) => text.includes(' no answer: ')) === true) {
     console.log(`seed ${seed}: a request got no answer; the sequence is played again`);
     first = await firstDifference(subject, writes);

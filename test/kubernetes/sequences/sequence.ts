@@ -115,7 +115,7 @@ export async function shrink(
   for (let at = 0, tries = 0; tries < triesMax; tries += 1) {
     const candidate = smaller(smallest).drop(at).next().value;
     if (candidate === undefined) break;
-    // After a successful shrink, the next candidate is at the same index.
+    // After a successful shrink, the next candidate sequence is at the same index.
     if (await fails(candidate)) smallest = candidate;
     else at += 1;
   }

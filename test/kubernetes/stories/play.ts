@@ -12,8 +12,8 @@ import type { Recording, Story } from './steps.ts';
 import { addIdleNode, playStory, prepare, reportOf, STORIES } from './stories.ts';
 
 /**
- * The sample has one scenario per controller. Each reaches the same final state at any speed: no deadline, back-off or
- * event order matters.
+ * The scenarios of a `--sample` run, one per controller. Each reaches the same final state at any speed: no deadline,
+ * back-off or event order matters.
  */
 const SAMPLE = [
   'deployment-zero-replicas',

@@ -13,7 +13,10 @@ import { Side, type Measure, type View, type ViewOptions } from './side.ts';
 const POLL_MS = 250;
 /** A cluster has settled when nothing has changed for this long. */
 const QUIET_MS = 2_500;
-/** A new difference counts only after nothing has changed for this long, because one side may just be slower. */
+/**
+ * A new difference between the clusters is reported only after nothing has changed for this long, because one cluster
+ * may just be slower.
+ */
 const PATIENCE_MS = 14_000;
 const SETTLE_MS_MAX = 90_000;
 

@@ -92,7 +92,7 @@ test.serial('a scenario step that fails without any injected fault is an error t
 });
 
 test.serial(
-  "a finding names the fault, the write and the difference, and replays until the controller's bug is fixed",
+  "a controller experiment's failure report names the fault, the write and the difference, and replays until the bug is fixed",
   async (t) => {
     const whole = readFileSync(join(folder, 'teams.yaml'), 'utf8');
     const short = (mistake: string): string =>

@@ -55,7 +55,7 @@ const differencesOf = ({ findings }: ControllerVerdict): string[] =>
   findings.flatMap(({ differences }) => differences.map(describeDifference));
 
 test.serial(
-  'a correct controller has no findings, and the verdict lists the fields that were not compared',
+  'a controller experiment reports no failure for a correct controller, and lists the fields that were not compared',
   async (t) => {
     const verdict = await tryTeams('correct');
     t.deepEqual([verdict.writes, verdict.findings, verdict.notReached], [10, [], []]);
@@ -91,10 +91,13 @@ for (const [mistake, place, difference] of MISTAKES)
 
 if (isLong)
   for (const variant of teams.variants)
-    test.serial(`the variant ${variant.name} gives its expected result with 20 seeds`, async (t) => {
-      for (let seed = 1; seed <= 20; seed += 1)
-        t.is(describeUnexpectedVerdict(variant, await tryTeams(variant.name, { seed })), undefined);
-    });
+    test.serial(
+      `the controller experiment variant ${variant.name} gives its expected result with 20 seeds`,
+      async (t) => {
+        for (let seed = 1; seed <= 20; seed += 1)
+          t.is(describeUnexpectedVerdict(variant, await tryTeams(variant.name, { seed })), undefined);
+      },
+    );
 
 test.serial(
   'a field that is not compared because its value varies between runs is still reported when it is absent',
@@ -131,16 +134,19 @@ test.serial(
   },
 );
 
-test.serial('an ignored difference is excused only under the faults that its entry names', async (t) => {
-  const play = (faults: ControllerFaultKind[]) =>
-    tryTeams('generated-name', {
-      choose: at('leader-change', 'create secrets red-token-*'),
-      excuse: createDifferenceFilter([{ object: 'Secret/red-*', field: '*', faults }]),
-    });
-  const { findings, excused } = await play(['leader-change']);
-  t.deepEqual([findings, excused[0]?.found], [[], '2']);
-  t.is((await play(['crash'])).findings.length, 1);
-});
+test.serial(
+  'a controller experiment ignores a listed difference only under the faults that its entry names',
+  async (t) => {
+    const play = (faults: ControllerFaultKind[]) =>
+      tryTeams('generated-name', {
+        choose: at('leader-change', 'create secrets red-token-*'),
+        excuse: createDifferenceFilter([{ object: 'Secret/red-*', field: '*', faults }]),
+      });
+    const { findings, excused } = await play(['leader-change']);
+    t.deepEqual([findings, excused[0]?.found], [[], '2']);
+    t.is((await play(['crash'])).findings.length, 1);
+  },
+);
 
 test.serial("an experiment's invariant is checked after every change, even in runs without a fault", async (t) => {
   const count = (objects: readonly { kind: string }[], kind: string) =>
@@ -155,7 +161,7 @@ test.serial("an experiment's invariant is checked after every change, even in ru
   t.is(describeUnexpectedVerdict(teams.variants[0]!, verdict), 'it fails without any fault');
 });
 
-test.serial('an error that the controller does not handle is a finding', async (t) => {
+test.serial('a controller experiment reports an error that the controller does not handle as a failure', async (t) => {
   const careless: ControllerModule = ({ client, clock, informer }) =>
     informer({ group: 'example.com', version: 'v1', resource: 'teams' }, (type) => {
       const secret = { metadata: { name: 'token', namespace: 'default' } };
@@ -179,18 +185,21 @@ test.serial('an experiment does not pass when its controller writes nothing', as
   t.regex(describeUnexpectedVerdict(teams.variants[0]!, verdict) ?? '', /no fault was played/);
 });
 
-test.serial('with a nondeterministic target, a difference is a finding only if it appears twice', async (t) => {
-  const right = targetOf(start);
-  const wrong = targetOf(start, 'token-with-first-member');
-  let runs = 0;
-  const target: ControllerLabTarget = {
-    ...right,
-    isDeterministic: false,
-    withStage: (...all) => (++runs === 3 ? wrong : right).withStage(...all),
-  };
-  const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
-  t.deepEqual([verdict.findings.length, verdict.unconfirmed.length], [0, 1]);
-});
+test.serial(
+  'with a nondeterministic controller, an experiment reports a difference only if it appears twice',
+  async (t) => {
+    const right = targetOf(start);
+    const wrong = targetOf(start, 'token-with-first-member');
+    let runs = 0;
+    const target: ControllerLabTarget = {
+      ...right,
+      isDeterministic: false,
+      withStage: (...all) => (++runs === 3 ? wrong : right).withStage(...all),
+    };
+    const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
+    t.deepEqual([verdict.findings.length, verdict.unconfirmed.length], [0, 1]);
+  },
+);
 
 test.serial('an experiment with more injection points than runsMax is rejected', async (t) => {
   await t.throwsAsync(tryTeams('correct', { runsMax: 56 }), { message: /has 57 places for faults, and runsMax is 56/ });

@@ -113,7 +113,7 @@ test.serial('a controller that never stays idle for long is checked with the def
 });
 
 test.serial(
-  'a controller that retries after a minute has no finding, because the measured timeout is raised',
+  'a controller that retries after a minute passes the experiment, because the measured timeout is raised',
   async (t) => {
     const retrying = async ({ create, sleep }: Means): Promise<void> => {
       while (!((await create('first')) && (await create('second')))) await sleep(60_000);
@@ -142,7 +142,7 @@ test.serial(
 );
 
 test.serial(
-  'a value that only some fault-free runs share is a disagreement, but a value that is unique in each run is not',
+  'a value that only some fault-free runs share is treated as a disagreement between runs, but a value unique to each run is not',
   async (t) => {
     const target = targetOf(({ run, create }) =>
       create('first', { phase: run === 2 ? 'Pending' : 'Ready', password: `p${run}` }),
@@ -172,7 +172,7 @@ test.serial(
       /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/,
     );
     t.is(summarizeVerdict(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
-    // Run 4 is used for the other injection point, so run 7 is the third attempt at this one.
+    // Run 4 tests the other injection point, so run 7 is the third attempt at the injection point under test.
     t.is(decideControllerOutcome(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
   },
 );
@@ -197,19 +197,22 @@ test.serial(
   },
 );
 
-test.serial('a finding is reported at once, and an interrupted experiment keeps it', async (t) => {
-  const stop = new AbortController();
-  const inner = targetOf(forgetful(() => 0));
-  const target: ControllerLabTarget = {
-    ...inner,
-    withStage: async (...all) => (stop.signal.throwIfAborted(), await inner.withStage(...all)),
-  };
-  const verdict = await play(target, { signal: stop.signal, onFinding: async () => stop.abort() });
-  t.deepEqual([placesOf(verdict), verdict.notPlayed.length], [['create configmaps first'], 1]);
-  t.is(decideControllerOutcome(variant, verdict, 0), 'failed');
-  t.is(decideControllerOutcome({ expect: ['crash'] }, verdict, 0), 'not-judged');
-  t.regex(
-    formatJunitReport([{ title: 'a', variant, verdict, tookMs: 1 }], 0),
-    /<failure message="ConfigMap\/second: 0 existing, without faults 1">/,
-  );
-});
+test.serial(
+  'a controller experiment reports a failure at once, and keeps it when the experiment is interrupted',
+  async (t) => {
+    const stop = new AbortController();
+    const inner = targetOf(forgetful(() => 0));
+    const target: ControllerLabTarget = {
+      ...inner,
+      withStage: async (...all) => (stop.signal.throwIfAborted(), await inner.withStage(...all)),
+    };
+    const verdict = await play(target, { signal: stop.signal, onFinding: async () => stop.abort() });
+    t.deepEqual([placesOf(verdict), verdict.notPlayed.length], [['create configmaps first'], 1]);
+    t.is(decideControllerOutcome(variant, verdict, 0), 'failed');
+    t.is(decideControllerOutcome({ expect: ['crash'] }, verdict, 0), 'not-judged');
+    t.regex(
+      formatJunitReport([{ title: 'a', variant, verdict, tookMs: 1 }], 0),
+      /<failure message="ConfigMap\/second: 0 existing, without faults 1">/,
+    );
+  },
+);

@@ -32,7 +32,7 @@ for (const [profile, first, count] of isLong ? SEEDS : []) {
   });
 }
 
-test('it is not a violation when a candidate that crashed before persisting its own vote later votes for another', async (t) => {
+test('the simulator reports no violation when a candidate that crashed before persisting its own vote later votes for another', async (t) => {
   t.deepEqual((await run(700_007, 'hostile', 4800)).violations, []);
 });
 

@@ -52,7 +52,7 @@ const EXAMPLES: [string, () => Promise<CoreMaker | undefined>][] = [
 ];
 for (const [name, load] of EXAMPLES)
   test.serial(
-    `the example core ${name} runs without a violation and gives the same trace for the same seed`,
+    `the example consensus protocol ${name} runs without a violation and gives the same trace for the same seed`,
     async (t) => {
       const maker = await load();
       const seeds = isLong
@@ -109,41 +109,47 @@ test.serial('in Multi-Paxos a member that restarts under the same leader catches
   }
 });
 
-test.serial('the search finds the bug in a core that forgets its vote only on restart', async (t) => {
-  const make = (start: Start): Core =>
-    raft({ ...start, recovered: start.recovered.map((write) => ({ ...(write as object), votedFor: undefined })) });
-  const world = createReplicasSearchWorld({ createHost: createSimHost, core: { make } });
-  const drawSetup = (prng: Prng): ReplicasSetup => {
-    for (let tries = 0; tries < 100; tries += 1) {
-      const setup = world.drawSetup(prng);
-      if (setup.atElections === true && setup.knobs.voters === 3) return setup;
-    }
-    throw new Error('no setup has faults at elections');
-  };
-  const { finding } = await searchWorldsGuided([{ ...world, drawSetup }], {
-    seed: 1,
-    seconds: Infinity,
-    usedSeconds: usedCpuSeconds,
-    setups: 20,
-  });
-  t.regex(finding?.broken.message ?? '', /decided different commands in place/);
-});
+test.serial(
+  "the simulator's search finds the bug in a user-written consensus protocol that forgets its vote only on restart",
+  async (t) => {
+    const make = (start: Start): Core =>
+      raft({ ...start, recovered: start.recovered.map((write) => ({ ...(write as object), votedFor: undefined })) });
+    const world = createReplicasSearchWorld({ createHost: createSimHost, core: { make } });
+    const drawSetup = (prng: Prng): ReplicasSetup => {
+      for (let tries = 0; tries < 100; tries += 1) {
+        const setup = world.drawSetup(prng);
+        if (setup.atElections === true && setup.knobs.voters === 3) return setup;
+      }
+      throw new Error('no setup has faults at elections');
+    };
+    const { finding } = await searchWorldsGuided([{ ...world, drawSetup }], {
+      seed: 1,
+      seconds: Infinity,
+      usedSeconds: usedCpuSeconds,
+      setups: 20,
+    });
+    t.regex(finding?.broken.message ?? '', /decided different commands in place/);
+  },
+);
 
 /** Seeds known to expose the forgotten vote, quickest first. */
 const FORGETFUL = [28, 31, 25];
-test.serial('random runs find the bug in a core that never stores its vote', async (t) => {
-  const make = (start: Start): Core =>
-    Object.defineProperty(raft(start), 'votedFor', { get: () => undefined, set() {} });
-  for (const seed of FORGETFUL) {
-    const { violations } = await play({ make }, drawn(seed, 'hostile', 3000));
-    if (violations[0] === undefined) continue;
-    t.regex(violations[0].message, /decided different commands in place/);
-    return;
-  }
-  t.fail('no seed has shown it');
-});
+test.serial(
+  'random simulation runs find the bug in a user-written consensus protocol that never stores its vote',
+  async (t) => {
+    const make = (start: Start): Core =>
+      Object.defineProperty(raft(start), 'votedFor', { get: () => undefined, set() {} });
+    for (const seed of FORGETFUL) {
+      const { violations } = await play({ make }, drawn(seed, 'hostile', 3000));
+      if (violations[0] === undefined) continue;
+      t.regex(violations[0].message, /decided different commands in place/);
+      return;
+    }
+    t.fail('no seed has shown it');
+  },
+);
 
-/** Returns a core that does nothing except what `wrong` overrides. */
+/** Returns a consensus protocol (core) that does nothing except what `wrong` overrides. */
 const idle = (wrong: Partial<Core>): Core => ({
   tick: () => undefined,
   receive: () => undefined,
@@ -182,31 +188,34 @@ const WRONG: [string, Partial<Core>, RegExp][] = [
   ],
 ];
 for (const [name, wrong, message] of WRONG)
-  test.serial(`a core that ${name} fails with an error that says so`, async (t) => {
+  test.serial(`a user-written consensus protocol that ${name} fails with an error that names the cause`, async (t) => {
     const { violations } = await play({ make: () => idle(wrong) }, drawn(3, 'calm'));
     t.is(violations[0]?.kind, 'rule');
     t.regex(violations[0]?.message ?? '', message);
   });
 
-test.serial('a core whose messages multiply without bound ends the run with an error', async (t) => {
-  const make = ({ self, members }: Start): Core => {
-    const greetings = members.filter((to) => to !== self).map((to) => ({ to, message: 0 }));
-    const works = [{ sendNow: greetings }];
-    let left = 200_000;
-    const receive = (to: string): void => {
-      if ((left -= 1) > 0) works.push({ sendNow: [{ to, message: 0 }, ...(left % 500 === 0 ? greetings : [])] });
+test.serial(
+  'a user-written consensus protocol whose messages multiply without bound ends the run with an error',
+  async (t) => {
+    const make = ({ self, members }: Start): Core => {
+      const greetings = members.filter((to) => to !== self).map((to) => ({ to, message: 0 }));
+      const works = [{ sendNow: greetings }];
+      let left = 200_000;
+      const receive = (to: string): void => {
+        if ((left -= 1) > 0) works.push({ sendNow: [{ to, message: 0 }, ...(left % 500 === 0 ? greetings : [])] });
+      };
+      return idle({ receive, next: () => works.shift() });
     };
-    return idle({ receive, next: () => works.shift() });
-  };
-  const { violations } = await play(
-    { make, isTrusted: true },
-    drawConsensusCase({ seed: 3, profile: 'calm', nodes: 3 }),
-  );
-  t.regex(violations[0]?.message ?? '', /do not come to rest: \d+ events in \d+ ms/);
-});
+    const { violations } = await play(
+      { make, isTrusted: true },
+      drawConsensusCase({ seed: 3, profile: 'calm', nodes: 3 }),
+    );
+    t.regex(violations[0]?.message ?? '', /do not come to rest: \d+ events in \d+ ms/);
+  },
+);
 
 test.serial(
-  'an external core that exits, writes invalid output or cannot start is reported with its output',
+  'a consensus protocol in an external process that exits, writes invalid output or cannot start is reported with its output',
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'kt-cores-'));
     t.teardown(() => rmSync(folder, { recursive: true, force: true }));

@@ -11,8 +11,8 @@ import { isLong } from './seeds.ts';
 const safetyMs = 8000;
 
 /**
- * Yields the hostile cases whose settings satisfy `holds`: first the seeds known to show the most, then all seeds from
- * 1 on. `npm run test:long` runs all of them; otherwise the generator stops once `isSeen` returns true.
+ * Yields the hostile simulation cases whose settings satisfy `holds`: first the seeds known to be most revealing, then
+ * all seeds from 1 on. `npm run test:long` runs all of them; otherwise the generator stops once `isSeen` returns true.
  */
 function* casesWith(
   holds: (knobs: ConsensusKnobs) => boolean,

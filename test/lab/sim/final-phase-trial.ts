@@ -1,4 +1,7 @@
-/** `node final-phase-trial.ts FILE TEXT MISTAKE`: simulates Pods with TEXT of FILE replaced, and prints the first violation. */
+/**
+ * `node final-phase-trial.ts FILE TEXT MISTAKE` plants a bug by replacing TEXT in FILE with MISTAKE, simulates Pods,
+ * and prints the first violation.
+ */
 import { sourceOf } from '#test/scripts/mutate/judge.ts';
 import { plantMistake } from '#test/scripts/mutate/plant.ts';
 

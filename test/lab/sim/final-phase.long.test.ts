@@ -1,4 +1,4 @@
-/** The simulator's check that a deleted Pod gets a final phase finds mistakes that are planted in the kubelet. */
+/** Tests that the simulator's check that a deleted Pod reaches a terminal phase finds bugs planted in the kubelet. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

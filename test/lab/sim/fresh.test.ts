@@ -61,7 +61,7 @@ const RARE_MARKS = [
   'wal: snapshot file left by a save that did not finish',
 ];
 
-test(`seeds from ${first} on run without a violation, and with enough seeds reach every coverage mark that is not rare`, async (t) => {
+test(`simulation seeds from ${first} on run without a violation, and with enough seeds reach every coverage mark that is not rare`, async (t) => {
   const met = new Set<string>();
   for (const [profile, from, count] of LOTS) {
     for (let seed = from; seed < from + count; seed += 1) {

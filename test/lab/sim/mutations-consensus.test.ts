@@ -15,7 +15,7 @@ const SEEDS_MAX = 1500;
 const safetyMs = 6000;
 /**
  * A planted bug with the violation, profile and seed that last exposed it. Any change to the simulation changes which
- * seeds do.
+ * seeds expose a bug.
  */
 type Found = [ReplicaMutation, SimViolation['kind'], FaultProfile, number];
 /**
@@ -76,7 +76,10 @@ const OTHERS: Found[] = [
   ['vote-under-live-leader', 'consensus', 'hostile', 19],
   ['vote-within-lease', 'consensus', 'hostile', 17],
 ];
-/** Planted bugs that random runs are not known to find. The guided search finds them (search/worlds.test.ts). */
+/**
+ * Planted bugs that random runs are not known to find. The simulator's guided search finds them
+ * (search/worlds.test.ts).
+ */
 const NEVER: ReplicaMutation[] = [
   ...(['leads-before-own-vote', 'candidate-takes-older-log', 'candidate-cuts-within-term', 'cut-raises-term'] as const),
   ...(['candidate-takes-own-term', 'missing-repeats-batch', 'missing-during-snapshot'] as const),
@@ -84,7 +87,7 @@ const NEVER: ReplicaMutation[] = [
   ...(['doubt-asks-former-voters', 'learner-ahead-of-voters'] as const),
 ];
 
-test('every replica mutation is listed in this test file', (t) => {
+test('every bug that can be planted in a replica is listed in this test file', (t) => {
   const here = [...[...EACH_KIND, ...OTHERS].map(([mutation]) => mutation), ...NEVER];
   t.deepEqual(here.toSorted(), [...REPLICA_MUTATIONS].toSorted());
 });

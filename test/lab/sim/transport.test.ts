@@ -125,7 +125,7 @@ test('a paused process receives the frames that arrived in the meantime when it 
   t.deepEqual(got, [1]);
 });
 
-test('a frame over the limit closes the link', async (t) => {
+test('on the simulated network, a frame over the size limit closes the link', async (t) => {
   const { world, got, closed, dial } = await twoNodes();
   (await dial()).send(new Uint8Array(101));
   await runFor(world, 10);

@@ -109,7 +109,7 @@ test("the node's DNS server resolves Services and their Pods, and follows change
   t.is(await ask('db.default.svc.cluster.local'), 'DATAGRAM_UNREACHABLE');
 });
 
-test("the node's DNS server stands down while the kube-dns Service has a selector, and resumes when it is removed", async (t) => {
+test("the node's DNS server stops serving while the kube-dns Service has a selector, and resumes when the selector is removed", async (t) => {
   const { plane, ask } = await stage();
   const { admin, pass } = plane;
   const select = (selector: object | null): Promise<unknown> =>
@@ -226,7 +226,7 @@ test("when another cluster on the host serves the DNS address, Pods use their no
   t.is(await ask('kube-dns.kube-system.svc.cluster.local'), SERVER);
 });
 
-test('kube-dns gets a free ClusterIP when another Service already has the tenth address', async (t) => {
+test('kube-dns gets a free ClusterIP when another Service already has the tenth address of the Service range', async (t) => {
   const { admin } = await controlPlane();
   const other = {
     apiVersion: 'v1',

@@ -179,7 +179,7 @@ test("a Pod's first search-list query for an external name already returns the f
   const reply = await ask('example.com.shop.svc.cluster.local', { from: POD });
   t.deepEqual(dataOf(reply), ['example.com', '192.0.2.80']);
   t.deepEqual(asked, ['example.com.corp.example', 'example.com']);
-  // A client that is not a Pod of that namespace means exactly this name.
+  // For a client that is not a Pod of that namespace, the name is taken literally and not as a search-list expansion.
   t.is(codeOf(await ask('example.com.shop.svc.cluster.local')), 3);
   // A name that exists nowhere also gets NXDOMAIN, and the Pod continues through its search list by itself.
   t.is(codeOf(await ask('nowhere.shop.svc.cluster.local', { from: POD })), 3);

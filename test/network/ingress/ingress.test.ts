@@ -167,7 +167,7 @@ test('a node restart leaves the proxy running and its ports announced, while a n
   t.is(c.played[1]?.told.at(-1)?.type, 'end');
 });
 
-test('a proxy that dies is restarted with the latest routing table', async (t) => {
+test('an Ingress proxy that dies is restarted with the latest routing table', async (t) => {
   const c = await lab();
   await c.create(rules('web.example'));
   await c.pass(500);

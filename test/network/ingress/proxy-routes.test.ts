@@ -110,7 +110,7 @@ const PATHS: [from: string, value: string, path: string, want: string][] = [
   ['/foo', '/x y\r\nz', '/f%6fo/a%20b', '/x%20y%0D%0Az/a%20b'],
 ];
 for (const [from, value, path, want] of PATHS)
-  test(`prefix ${from} replaced by ${JSON.stringify(value)}: ${path} becomes ${want}`, async (t) => {
+  test(`ReplacePrefixMatch of ${from} with ${JSON.stringify(value)} rewrites ${path} to ${want}`, async (t) => {
     const { http, serve } = await lab(t);
     await serve({ handling: { pathChange: { type: 'prefix', from, value } } }, '/foo');
     t.is(seen(await say(http, get(path))).url, want);

@@ -246,7 +246,7 @@ for (const [given, message] of WRONG)
     t.regex(reports?.problems[0]?.message ?? '', message);
   });
 
-test('a path is closed when its access control annotation cannot be applied', (t) => {
+test('an Ingress path denies all requests when its access control annotation cannot be applied', (t) => {
   const protections: Record<string, string>[] = [
     { 'whitelist-source-range': 'home' },
     { 'auth-type': 'basic', 'auth-secret': 'gone' },
@@ -312,7 +312,7 @@ for (const [isClosing, snippet] of SNIPPETS)
     t.deepEqual([of('configuration-snippet'), of('server-snippet')], [isClosing, isClosing]);
   });
 
-test('a server-snippet that restricts individual locations closes only those locations', (t) => {
+test('an nginx server-snippet that restricts individual locations blocks only those locations', (t) => {
   const snippet = `
     location ~ /\\.git { deny all; return 404; }
     location = /metrics { allow 10.0.0.0/8; deny all; }
@@ -330,7 +330,7 @@ test('a server-snippet that restricts individual locations closes only those loc
   t.deepEqual([...closing, '/', '/a.git', '/metrics/a', '/x/admin', '/old'].filter(isClosed), closing);
 });
 
-test("a server-snippet that restricts the whole host also closes that host's paths in other Ingresses of the namespace", (t) => {
+test("an nginx server-snippet that restricts the whole host also blocks that host's paths in other Ingresses of the namespace", (t) => {
   const { table, reports } = made([
     ingress({ annotations: { 'server-snippet': 'deny all;' }, rules: ['x.example /a Prefix a'] }),
     ingress({ name: 'same', rules: ['x.example /b Prefix b', 'y.example / Prefix b'] }),

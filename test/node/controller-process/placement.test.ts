@@ -141,7 +141,7 @@ test('the controller process starts mid-rollout when the cluster becomes large, 
   t.deepEqual([cluster.problems, stage.cluster.violations], [[], []]);
 });
 
-test('with a controller process, Pods are scheduled, token Secrets are filled, and `why` and metrics respond', async (t) => {
+test('with a controller process, Pods are scheduled, token Secrets are filled, and `kontiki why` and metrics respond', async (t) => {
   const cluster = await new Cluster(3, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');

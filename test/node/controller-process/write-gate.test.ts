@@ -20,7 +20,7 @@ function gated() {
   return { gate, passed, write, move };
 }
 
-test('the write gate closes only after the writes in flight have finished, and rejects the writes that it held back', async (t) => {
+test("the controllers' write gate closes only after the writes in flight have finished, and rejects the writes that it held back", async (t) => {
   const { gate, passed, write } = gated();
   const number = gate.open(7);
   const first = write(number);
@@ -34,7 +34,7 @@ test('the write gate closes only after the writes in flight have finished, and r
   t.deepEqual([await first, ...(await Promise.all(held)), stops], ['written', 'fenced', 'fenced', 1]);
 });
 
-test('when a write does not finish in time, the write gate stays open and releases the held writes', async (t) => {
+test("when a write does not finish in time, the controllers' write gate stays open and releases the held writes", async (t) => {
   const { gate, passed, write, move } = gated();
   const number = gate.open(7);
   void write(number);
@@ -46,7 +46,7 @@ test('when a write does not finish in time, the write gate stays open and releas
   t.is(passed.length, 2);
 });
 
-test('after the write gate is opened twice in one term, writes of the first opening are fenced and the others carry the term', async (t) => {
+test("when the controllers' write gate is opened twice in one term, writes from the first opening are fenced and later writes carry the term", async (t) => {
   const { gate, passed, write } = gated();
   const first = gate.open(7);
   const second = gate.open(7);

@@ -82,7 +82,7 @@ test('the overview treats a member that lacks the RPC method as an older release
   });
 });
 
-test.serial("any node answers `why` by querying the leader and the Pod's node", async (t) => {
+test.serial("any node answers `kontiki why` by querying the leader and the Pod's node", async (t) => {
   const pod = {
     apiVersion: 'v1',
     kind: 'Pod',

@@ -103,7 +103,7 @@ test('the default store quota is an eighth of the memory above 256 MiB, clamped 
   t.deepEqual(quotas, [8, 32, 224, 1024]);
 });
 
-test("a restart with the same quota never raises the recorded store size that the quota's reserve is added to", (t) => {
+test("a restart with the same store quota never raises the recorded store size, on top of which the quota's reserve is granted", (t) => {
   const first = storeQuotaRecordOf(undefined, 100, 300);
   t.is(storeQuotaRecordOf(first, 100, 320).foundBytes, 300);
   t.is(storeQuotaRecordOf(first, 100, 200).foundBytes, 200);

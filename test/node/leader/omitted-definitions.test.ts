@@ -52,7 +52,7 @@ async function lab() {
   };
 }
 
-test("omitDefinitions removes the built-in snapshot CRDs, and a chart's CRDs are then kept and get the built-in class", async (t) => {
+test("omitDefinitions removes the built-in snapshot CRDs, and a chart's CRDs are then kept and get the built-in VolumeSnapshotClass", async (t) => {
   const l = await lab();
   await l.omit(SNAPSHOT_GROUP);
   t.is(await l.definitions(), 0);
@@ -62,7 +62,7 @@ test("omitDefinitions removes the built-in snapshot CRDs, and a chart's CRDs are
   t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
 });
 
-test('the built-in snapshot CRDs and their class are restored when omitDefinitions no longer lists them', async (t) => {
+test('the built-in snapshot CRDs and their VolumeSnapshotClass are restored when omitDefinitions no longer lists them', async (t) => {
   const l = await lab();
   await l.omit(SNAPSHOT_GROUP);
   await l.omit();
@@ -74,7 +74,7 @@ for (const order of [
   ['stop omitting', 'uninstall'],
   ['uninstall', 'install'],
 ] as const)
-  test(`the built-in class that went with a chart's definitions comes back after: ${order.join(', ')}`, async (t) => {
+  test(`the built-in VolumeSnapshotClass that was deleted with a chart's CRDs is restored after: ${order.join(', ')}`, async (t) => {
     const l = await lab();
     await l.omit(SNAPSHOT_GROUP);
     await l.installChart();

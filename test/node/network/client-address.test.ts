@@ -7,7 +7,7 @@ import { objectsFixture } from '#test/support/objects-fixture.ts';
 
 const place = (node: string, ip: string, port: number) => ({ node, ip, port, isReady: true });
 
-test("the client address's Service and EndpointSlices follow the servers' ports, and are deleted when the address is unset", async (t) => {
+test("the Service and EndpointSlices of the API's client address follow the servers' ports, and are deleted when the address is unset", async (t) => {
   const { admin, run, replica } = objectsFixture();
   replica.setTerm(1);
   const keep = (port: number | undefined, places: ReturnType<typeof place>[]): Promise<void> => {

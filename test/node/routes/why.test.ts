@@ -6,7 +6,7 @@ import type { ApiError } from '#src/api/api-error.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
-test('the request limit of `why` applies to each user separately', async (t) => {
+test('the request limit of `kontiki why` applies to each user separately', async (t) => {
   const f = await apiFixture();
   const why = createWhyService({
     registry: f.registry,

@@ -17,7 +17,7 @@ const VIEW: VolumeView = {
   lostSnapshots: ['monday'],
 };
 
-test('a lost snapshot is marked not ready, and set-aside and last volume copies get Events that are repeated as they age', async (t) => {
+test('a lost volume snapshot is marked not ready, and Events about set-aside and last remaining volume copies are repeated periodically', async (t) => {
   const { clock, move } = byHand();
   const items = ['monday', 'friday'].map((name) => ({
     metadata: { name },

@@ -14,7 +14,7 @@ const base = {
   },
 };
 
-test("merge keeps both users' changes to different fields, even within one container list", (t) => {
+test("the dashboard's merge keeps both users' changes to different fields, even within one container list", (t) => {
   const mine = { spec: { ...base.spec, containers: [{ name: 'a', image: 'a:2' }, base.spec.containers[1]] } };
   const theirs = {
     spec: { ...base.spec, replicas: 3, containers: [base.spec.containers[0], { name: 'b', image: 'b:2' }] },
@@ -34,7 +34,7 @@ test("merge keeps both users' changes to different fields, even within one conta
   });
 });
 
-test('merge reports different changes to the same field as a named conflict and proposes the local value', (t) => {
+test("the dashboard's merge reports different changes to the same field as a named conflict and proposes the local value", (t) => {
   const merged = mergeThreeWay<object>(
     base,
     { spec: { ...base.spec, replicas: 2 } },
@@ -49,7 +49,7 @@ test('merge reports different changes to the same field as a named conflict and 
   t.deepEqual(lists.conflicts, ['spec.args']);
 });
 
-test("merge applies a field's removal, but reports a conflict if the other side changed that field", (t) => {
+test("the dashboard's merge applies a field's removal, but reports a conflict if the other side changed that field", (t) => {
   const without = { spec: { replicas: 1, containers: base.spec.containers } };
   t.deepEqual(mergeThreeWay<object>(base, without, base), { object: without, conflicts: [] });
   t.deepEqual(mergeThreeWay<object>(base, without, { spec: { ...base.spec, args: ['z'] } }).conflicts, ['spec.args']);

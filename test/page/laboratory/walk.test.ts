@@ -48,7 +48,7 @@ test("an opened results file shows its verdict, each variant's values, and the s
   t.deepEqual(figures[1]?.slice(0, 4), ['today', 'failoverMs', 'ms', '200']);
 });
 
-test('two opened results files are compared seed by seed, and results from different worlds are rejected', (t) => {
+test('the dashboard compares two lab results files seed by seed, and rejects results from different simulated environments', (t) => {
   const before = file('before.json', resultsWith([100, 200, 300, 150]));
   const opened = parseLabFiles([before, file('after.json', resultsWith([90, 191, 289, 140]))]);
   const rows = opened.kind === 'results' ? opened.results.differences : [];

@@ -109,7 +109,7 @@ const STATE = record({ 'rules!': many(record({ 'aliasLabelName!': TEXT, 'jsonPat
 const APPLICATION = record(
   {
     'decisionConditions!': record({ tolerationSeconds: by(int(0), 300) }),
-    // The last two are the old names of the first two.
+    // `Immediately` and `Graciously` are the old names of `Directly` and `Gracefully`.
     purgeMode: by(oneOf('Directly', 'Gracefully', 'Never', 'Immediately', 'Graciously'), 'Gracefully'),
     gracePeriodSeconds: int(1),
     statePreservation: STATE,

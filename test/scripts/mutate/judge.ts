@@ -1,4 +1,7 @@
-/** Runs trials (trial.ts), and reports whether the search detects a mutant and which code its worlds execute. */
+/**
+ * Runs mutation trials (trial.ts), and reports whether the simulator's search detects a mutant and which code its
+ * simulated worlds execute.
+ */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -35,8 +38,8 @@ export const casePathOf = (name: string): string =>
   join(CACHE, `${name.split('#').at(-1)!.replace('/', '-')}.case.json`);
 
 /**
- * Searches for a violation with the mutant applied. Throws if the finding also occurs without the mutant, because then
- * the product or a world has a bug and the score is meaningless.
+ * Runs the simulator's search with the mutant applied. Throws if the violation also occurs without the mutant, because
+ * then the product or a simulated world has a bug and the score is meaningless.
  */
 export function judge(mistake: Mistake, worlds: readonly string[], effort: Effort): Verdict {
   const job = { ...effort, worlds, casePath: casePathOf(mistake.id) };
@@ -48,7 +51,10 @@ export function judge(mistake: Mistake, worlds: readonly string[], effort: Effor
   return { outcome: 'found', seconds, how: `${broken.rule}: ${broken.message.split('\n')[0]}` };
 }
 
-/** The code that each world executes. A world is measured on first use, and again after the sources have changed. */
+/**
+ * The code that each simulated world executes. A world is measured on first use, and again after the sources have
+ * changed.
+ */
 export class Execution {
   readonly #effort: Effort;
   readonly #byWorld = new Map<string, Record<string, Ranges>>();

@@ -1,4 +1,4 @@
-/** Makes a mistake in memory, for the modules that this process loads afterwards. */
+/** Applies a mutant in memory to the modules that this process loads afterwards. */
 import { readFileSync } from 'node:fs';
 import { registerHooks, stripTypeScriptTypes } from 'node:module';
 import { join } from 'node:path';

@@ -1,5 +1,6 @@
 /**
- * The files that are mutated, and the search worlds that must detect their mutants. Paths are relative to the checkout.
+ * The files that are mutated, and the simulated worlds whose search must detect their mutants. Paths are relative to
+ * the checkout.
  */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
-/** The search worlds for each path prefix. The first matching prefix wins. */
+/** The simulated worlds to search for each path prefix. The first matching prefix wins. */
 const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
   'src/consensus/raft/': ['core', 'replicas'],
   'src/consensus/store/': ['store', 'replicas'],
@@ -20,7 +21,10 @@ const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
   'src/volumes/': ['volume/replication', 'volume/process'],
 };
 
-/** Files that no world is meant to run, with the reason. They are left out of the sample, and every report lists them. */
+/**
+ * Files that no simulated world is meant to run, with the reason. They are left out of the sample of mutants, and every
+ * report lists them.
+ */
 export const OUTSIDE: Readonly<Record<string, string>> = {
   'src/volumes/process/fuse.ts': 'driver: FUSE',
   'src/volumes/process/linux.ts': 'driver: puts the real drivers together',

@@ -21,9 +21,9 @@ export interface Job {
   mistake?: Mistake;
   /** The files whose code coverage is recorded. */
   covers?: readonly string[];
-  /** The file in which the finding is saved. */
+  /** The file in which a run that shows a violation is saved. */
   casePath: string;
-  /** Whether to replay the finding in `casePath` instead of searching. */
+  /** Whether to replay the run saved in `casePath` instead of searching. */
   replays?: boolean;
 }
 

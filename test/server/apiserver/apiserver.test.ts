@@ -92,7 +92,7 @@ test('server-side apply creates and merges objects, rejects conflicts with other
   isStatus(t, await apply('fieldManager=ci', 'data: {n: "1"}'), 400, 'BadRequest', /apiVersion and kind are needed/);
 });
 
-test('a read at resourceVersion=0 from a long-unconfirmed state reports its age in a header and a warning', async (t) => {
+test('a read at resourceVersion=0 from a state that no quorum has confirmed for long reports its age in a header and a warning', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
   const ask = (query: string, path = `${CONFIGMAPS}/a`): Promise<FakeAnswer> =>
@@ -119,7 +119,8 @@ test('a watch on a node that has lost contact with the cluster ends with a 503 e
     return answer.lines().map((line) => JSON.parse(line) as { type: string; object: { code?: number } });
   };
   const open = f.open({ url: `${url}&resourceVersion=${f.replica.store.revision}` });
-  // A state this old can result from an election or a pause, so the watch must stay open.
+  // A local state that has been unconfirmed for this long can result from an election or a pause, so the watch must
+  // stay open.
   f.replica.setAge(25_000);
   await f.run(f.open({ url: `${CONFIGMAPS}?watch=1&timeoutSeconds=40` }).done);
   t.deepEqual(open.lines(), []);

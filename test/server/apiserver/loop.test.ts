@@ -18,7 +18,10 @@ const PARTIAL = 'application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io';
 const OBJECTS = 4200;
 const VALUE_BYTES = 1000;
 const CHUNK_BYTES = 256 * 1024;
-/** A turn in which requests start schedules the end of their slice. No request waits for that. */
+/**
+ * An event-loop turn in which requests start schedules one callback for the end of their time slice. No request waits
+ * for that callback.
+ */
 const SLICE_END = 1;
 
 const configMap = (name: string, labels: Record<string, string> = {}): object => ({
@@ -204,9 +207,9 @@ test('a large write yields the event loop between its stages, and a small write 
   t.true(yields() - created - SLICE_END >= 4, `${yields() - created} pauses`);
 });
 
-test("a flood of one user's requests starts over many turns, and another user's request overtakes it", async (t) => {
+test("a flood of one user's requests is spread over many event-loop turns, and another user's request overtakes it", async (t) => {
   const f = await serverFixture();
-  // Each look at the clock takes a millisecond.
+  // Each read of the clock advances it by a millisecond.
   const monotonicMs = f.clock.monotonicMs.bind(f.clock);
   let workedMs = 0;
   f.clock.monotonicMs = () => monotonicMs() + (workedMs += 1);
@@ -218,7 +221,7 @@ test("a flood of one user's requests starts over many turns, and another user's 
   t.true(flood.every(({ status }) => status === 200));
 });
 
-test('an OpenAPI v3 document is built in slices, and only once for concurrent requests', async (t) => {
+test('an OpenAPI v3 document is built in time slices, and only once for concurrent requests', async (t) => {
   const f = await serverFixture();
   const yields = countYields(f);
   const first = f.open({ url: '/openapi/v3/api/v1' });

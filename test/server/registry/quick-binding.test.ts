@@ -70,7 +70,7 @@ function unnumbered({ metadata: { resourceVersion: _any, ...metadata }, ...rest 
 }
 
 // This test is serial, because it patches a prototype that all registries share.
-test.serial('a fast binding stores the same bytes as an ordinary update', async (t) => {
+test.serial('the fast path for binding a Pod stores the same bytes as an ordinary update', async (t) => {
   const f = await lab();
   const { create, bind } = f;
   // oxlint-disable-next-line typescript/unbound-method -- called with the `this` that it is given
@@ -129,7 +129,7 @@ test.serial('a fast binding stores the same bytes as an ordinary update', async 
   t.is(count, 5, 'policies are shown the whole Pod');
 });
 
-test('a fast binding treats unusual managedFields as an ordinary update does', async (t) => {
+test('the fast path for binding a Pod treats unusual managedFields as an ordinary update does', async (t) => {
   const f = await lab();
   const first = await f.create('first', {});
   await f.bind('first', first.metadata.uid ?? '');
@@ -168,7 +168,7 @@ test('a fast binding treats unusual managedFields as an ordinary update does', a
   }
 });
 
-test('each fast binding gets its own timestamp, even when a second passes while the first is planned', async (t) => {
+test('each Pod binding on the fast path gets its own timestamp, even when a second passes while the first binding is planned', async (t) => {
   const f = await lab();
   const made = [await f.create('a', {}), await f.create('b', {}), await f.create('c', {})];
   const wallMs = f.clock.wallMs.bind(f.clock);

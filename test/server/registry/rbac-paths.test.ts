@@ -30,7 +30,7 @@ function may(f: ApiFixture, who: { user: string; groups: string[] }, verb: strin
 for (const [user, groups, verb, path, want] of [
   ['system:anonymous', ['system:unauthenticated'], 'get', '/version', true],
   ['system:anonymous', ['system:unauthenticated'], 'get', '/livez', true],
-  // No role grants this, but kube-apiserver always answers health checks.
+  // No role grants this request, but kube-apiserver always answers health checks.
   ['system:anonymous', ['system:unauthenticated'], 'head', '/livez', true],
   ['system:anonymous', ['system:unauthenticated'], 'get', '/apis', false],
   ['system:anonymous', ['system:unauthenticated'], 'get', '/livez/ping', false],

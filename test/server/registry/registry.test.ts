@@ -86,7 +86,7 @@ test('create sets the server-owned metadata and returns the revision of the writ
   t.deepEqual(await f.run(f.admin.get(CONFIGMAPS, 'a', { namespace: 'default' })), made);
 });
 
-test("an invalid or conflicting create is rejected with Kubernetes' message, after the state was confirmed", async (t) => {
+test("an invalid or conflicting create is rejected with Kubernetes' message, after a quorum has confirmed the state", async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(CONFIGMAPS, configMap('a')));
   const before = f.replica.counts.confirmed;
@@ -466,7 +466,8 @@ test('a healthCheckNodePort stored without an allocation record gets one, withou
   t.is(kept.spec?.healthCheckNodePort, undefined);
   const allocated = /provided port is already allocated/;
   t.regex((await refused(f, f.admin.create(SERVICES, taker(30_501)))).message, allocated);
-  // The Service that shares its port can still be changed, and deleting it leaves the port allocated to the other.
+  // A Service that shares its port with another Service can still be changed, and deleting it leaves the port allocated
+  // to that other Service.
   const [shared] = (await f.run(f.admin.list<Service>(SERVICES, { fieldSelector: 'metadata.name=s30500' }))).items;
   await f.run(f.admin.update(SERVICES, { ...shared!, metadata: { ...shared!.metadata, labels: { a: 'b' } } }));
   for (const port of ports) await f.run(f.admin.delete(SERVICES, `s${port}`, { namespace: 'default' }));

@@ -165,7 +165,7 @@ test('a token is invalid once its ServiceAccount, Pod, Secret or Node is deleted
   );
 });
 
-test('a token expires one minute late, to allow for clock skew', async (t) => {
+test('a ServiceAccount token stays valid for one minute past its expiry, to allow for clock skew', async (t) => {
   const f = await bench();
   const token = await tokenOf(f, { expirationSeconds: 600 });
   await runFor(f.world, 650_000);

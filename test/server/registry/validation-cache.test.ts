@@ -22,7 +22,7 @@ const pod = (name: string, image = 'web', labels?: Record<string, string>): Pod 
   spec: { containers: [{ name: 'c', image }] },
 });
 
-test('Pods of one template share their managedFields but not the time, and a differing label or image is still validated', async (t) => {
+test('the validation cache lets Pods of one template share managedFields except the time, and still validates a differing label or image', async (t) => {
   const { admin, run, world } = await apiFixture();
   const fieldsOf = async (made: Pod) => {
     const { metadata } = await run(admin.create(PODS, made));

@@ -53,7 +53,7 @@ export class Act {
     }
   }
 
-  /** Returns the object's path. */
+  /** Creates an object, and returns its API path. */
   async create(apiVersion: string, kind: string, fields: object = {}): Promise<string> {
     return await this.#create(`${groupPath(apiVersion)}/namespaces/${this.name}`, { apiVersion, kind, ...fields });
   }

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '../lab.ts';
 
 const INSPECTOR = 'http://127.0.0.1:9229/json/list';
-/** The number of samples. A process may be in the middle of a request, so the smallest sample counts. */
+/** The number of samples. The smallest is used, because a process may be in the middle of a request. */
 const SAMPLES = 4;
 const SAMPLE_MS = 400;
 

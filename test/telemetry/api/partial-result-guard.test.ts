@@ -6,7 +6,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 const QUEUE = [{ name: '__name__', type: '=', value: 'queue_length' }] as const;
 const away = [{ node: 'n3', why: 'it is silent' }];
 
-test("a sum fails while an unresponsive node may hold its series, until that node's Pods can have moved", (t) => {
+test("a metric sum for autoscalers fails while an unresponsive node may hold its series, until that node's Pods can have moved", (t) => {
   const hand = byHand();
   const silence = createPartialResultGuard(hand.clock);
   const look = (): void => silence.check(QUEUE, new Map([['n2', 1]]), away);
@@ -19,7 +19,7 @@ test("a sum fails while an unresponsive node may hold its series, until that nod
   t.throws(look, undefined, 'it was back, and its time begins anew');
 });
 
-test('a sum does not fail for an unresponsive node that has no such series or no telemetry', (t) => {
+test('a metric sum for autoscalers does not fail for an unresponsive node that has no such series or no telemetry', (t) => {
   const silence = createPartialResultGuard(byHand().clock);
   silence.check(QUEUE, new Map([['n3', 0]]), []);
   t.notThrows(() => silence.check(QUEUE, new Map(), away));

@@ -120,7 +120,7 @@ test('an instant query finds the series of all nodes, and warns about a node tha
   ]);
 });
 
-test('a series that moved from one node to another is returned as one series', async (t) => {
+test('the Prometheus API returns a series that moved from one node to another as one series', async (t) => {
   const { ask } = lab(t);
   const { data } = await ask('query_range', { query: 'moved', start: '360', end: '1970-01-01T00:09:00Z', step: '1m' });
   t.deepEqual(data, {

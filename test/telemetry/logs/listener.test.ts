@@ -32,7 +32,7 @@ function lab() {
   return { asked, listener, log, move, open };
 }
 
-test('the listener retries a busy port until it is free, and logs the failure once', async (t) => {
+test('a telemetry port listener retries a busy port until it is free, and logs the failure once', async (t) => {
   const { asked, listener, log, move, open } = lab();
   listener.use({ port: 1 });
   await asked[0]?.fail();
@@ -49,7 +49,7 @@ test('the listener retries a busy port until it is free, and logs the failure on
   t.is(asked.length, 3);
 });
 
-test('after quick settings changes, the listener has only the last port open', async (t) => {
+test('after quick settings changes, a telemetry port listener has only the last port open', async (t) => {
   const { asked, listener, open } = lab();
   for (const port of [1, 2, 3]) listener.use({ port });
   t.is(asked.length, 1, 'one port is opened at a time');
@@ -65,7 +65,7 @@ test('after quick settings changes, the listener has only the last port open', a
   t.deepEqual([...open], []);
 });
 
-test('the listener stops retrying when its port is removed from the settings', async (t) => {
+test('a telemetry port listener stops retrying when its port is removed from the settings', async (t) => {
   const { asked, listener, move } = lab();
   listener.use({ port: 1 });
   await asked[0]?.fail();

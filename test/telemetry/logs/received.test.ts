@@ -13,7 +13,7 @@ import { steadyAt } from '#test/support/clock-reading.ts';
 const NOW_MS = Date.UTC(2026, 0, 1);
 const LIMITS = { bytesMax: 1 << 30, ageMsMax: 86_400_000 };
 
-test('received events with impossible times or huge texts are stored, and do not block later events', async (t) => {
+test('received log events with impossible times or huge texts are stored, and do not block later events', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-received-'));
   const history = openLogHistory({ directory, limits: LIMITS, now: () => steadyAt(NOW_MS), log: memoryLog() });
   t.teardown(() => {
@@ -48,7 +48,7 @@ test('received events with impossible times or huge texts are stored, and do not
   t.is(long?.text.slice(LOG_LINE_CHARS_MAX), ' … (7 more bytes were left out)');
 });
 
-test('events that a sender retries while the disk is full do not accumulate in memory', (t) => {
+test('log events that a sender retries while the disk is full do not accumulate in memory', (t) => {
   let waiting = 0;
   const full = {
     sourceOf: () => ({}),

@@ -1,10 +1,10 @@
-/** Help texts go with their metrics. */
+/** Tests that the help text of a metric is dropped once the metric no longer exists. */
 import test from 'ava';
 import { MetadataTable } from '#src/telemetry/process/metadata-table.ts';
 
 const IDLE_MS = 1000;
 
-test('after 50,000 metrics have come and gone, a new one has its help text, and own and repeated ones keep theirs', (t) => {
+test("after 50,000 short-lived metrics, a new metric still gets its help text, and Kontiki's own and still reported metrics keep their texts", (t) => {
   const table = new MetadataTable({ monotonicMs: () => 0 }, IDLE_MS);
   table.setOwn('own', { help: 'Ours' });
   table.setReported('steady', { help: 'Scraped' });
@@ -20,7 +20,7 @@ test('after 50,000 metrics have come and gone, a new one has its help text, and 
   t.false(all.has('gone_0'));
 });
 
-test('a help text that is no longer repeated is dropped as others arrive', (t) => {
+test("a metric's help text that is no longer reported is evicted as other help texts arrive", (t) => {
   let nowMs = 0;
   const table = new MetadataTable({ monotonicMs: () => nowMs }, IDLE_MS);
   for (const name of ['a', 'b', 'c']) {

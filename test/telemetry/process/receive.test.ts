@@ -83,7 +83,7 @@ test('a remote write request with too many samples is rejected entirely with 413
   t.deepEqual(got, []);
 });
 
-test('for samples from another protocol, only the invalid series are dropped', (t) => {
+test('when samples arrive by a protocol other than remote write, only the invalid series are dropped', (t) => {
   const { got, keep } = lab();
   const names: Record<string, string>[] = [{ __name__: 'good' }, { __name__: 'bad', a: 'b'.repeat(5000) }];
   const series = names.map((labels) => ({ labels, samples: [{ timeMs: NOW_MS, value: 1 }] }));

@@ -127,7 +127,7 @@ test('stddev of infinite values is NaN', async (t) => {
   t.deepEqual(await valuesOf([seriesOf({ __name__: 'x' }, 'Infinity')], 'stddev(x)'), ['NaN']);
 });
 
-test('two left-hand matches for one right-hand element are an error, even if the comparison drops them', async (t) => {
+test('in PromQL, two left-hand matches for one right-hand element are an error, even if the comparison drops them', async (t) => {
   const series = [
     seriesOf({ __name__: 'x', a: '1', b: '1' }, '1'),
     seriesOf({ __name__: 'x', a: '1', b: '2' }, '2'),

@@ -246,7 +246,7 @@ test('the backup alert ignores an old backup while the next one is not yet due',
   t.is(await stateWith(0), 'pending', 'none is due, or the last one failed');
 });
 
-test('the evaluator queries each other node once per round, but a node of an earlier release once per selector', async (t) => {
+test('the rule evaluator queries each other node once per evaluation, but a node of an earlier release once per selector', async (t) => {
   const c = lab(t);
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-rules-'));
   const other = openSeriesStore({ path: join(directory, 'series'), log: memoryLog() });
@@ -279,7 +279,7 @@ test('the evaluator queries each other node once per round, but a node of an ear
   };
   t.deepEqual(await firing(1), ['A0']);
   t.true(asked.length > 3 && !asked.includes('metrics.selects'));
-  // The first round also queries the other nodes for their earlier alert state.
+  // The first evaluation also queries the other nodes for their earlier alert state.
   await firing(1);
   t.deepEqual(await firing(3), ['A0', 'A1', 'A2']);
   t.deepEqual(asked, ['metrics.selects']);

@@ -17,7 +17,7 @@ const TO_COPY: [kind: number, MessageToCopy][] = [
   [9, { type: 'checksums', ...SESSION, id: 1, at: 0, length: 4096, isQuick: true }],
 ];
 for (const [kind, message] of TO_COPY)
-  test(`a writer's ${message.type} is sent as kind ${kind} and read back`, (t) => {
+  test(`a volume writer's ${message.type} message is encoded as frame kind ${kind} and decoded again`, (t) => {
     const frame = frameOf(encodeToCopy('pvc-1', message));
     t.is(frame[0], kind);
     t.like(decodeToCopy(frame), { volume: 'pvc-1', message });
@@ -31,7 +31,7 @@ const FROM_COPY: [kind: number, MessageFromCopy][] = [
   [8, { ...WELCOME, ...PROOF, floor: 4 }],
 ];
 for (const [kind, message] of FROM_COPY)
-  test(`a copy's ${message.type} is sent as kind ${kind} and read back`, (t) => {
+  test(`a volume copy's ${message.type} message is encoded as frame kind ${kind} and decoded again`, (t) => {
     const frame = frameOf(encodeFromCopy('pvc-1', message));
     t.is(frame[0], kind);
     t.like(decodeFromCopy(frame), { volume: 'pvc-1', message });

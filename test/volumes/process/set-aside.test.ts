@@ -8,7 +8,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { SetAsideCopies } from '#src/volumes/process/set-aside.ts';
 
-test('a copy whose label cannot be read is not deleted with the volume of its folder', async (t) => {
+test('a set-aside volume copy whose label cannot be read is not deleted with the volume in whose folder it is stored', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-set-aside-'));
   t.teardown(() => rm(root, { recursive: true }));
   const copies = new SetAsideCopies({ disk: volumeDisk, clock: createClock() }, root);

@@ -245,7 +245,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, NodeStora
   return { records, keeper, attached };
 }
 
-test('an agent may write the volumes that are attached to its node, and may change no others while a server can', async (t) => {
+test('an agent may write the volumes that are attached to its node, and may change no other volume while a server is able to', async (t) => {
   const { keeper, attached } = cluster({ a: 5, agent1: 9, agent2: 9 });
   const create = { create: { id: 'pvc-1', bytes: GB, copies: 1 } };
   const refused = async (node: string, question: Parameters<typeof keeper.answer>[1]): Promise<string> => {
@@ -400,7 +400,7 @@ test('describeLossWithNode lists the volumes and snapshots of a leaving node tha
   t.deepEqual(lost('a', {}, { even: 0 }), ['the last whole copy of pvc-1']);
 });
 
-test('a new machine with the name of a lost one does not have the last copy of a volume of the restored cluster', (t) => {
+test("after a cluster restore, a new machine with the name of a lost machine is not treated as holding a volume's last copy", (t) => {
   const record = { ...FREE, formatted: true, revision: 1, cluster: 'before' };
   const lostWithMark = (even: number): string[] => {
     const states = { 'pvc-1': { revision: 1, copy: { ...FACTS, even } } };

@@ -25,7 +25,7 @@ for (const [condition, facts, wanted] of [
   ['has an older mark', { even: 12, floor: 11 }, { state: 'behind', since: 1 }],
   ['has the same mark in other files', { isMoved: true }, { state: 'behind', since: 1 }],
 ] as const)
-  test(`an unused copy that ${condition} is recorded as ${JSON.stringify(wanted)}`, (t) => {
+  test(`a copy of an unused volume that ${condition} is recorded as ${JSON.stringify(wanted)}`, (t) => {
     const reports = new Map([
       ['a', { ...NEWEST, ...facts }],
       ['b', NEWEST],
@@ -33,7 +33,7 @@ for (const [condition, facts, wanted] of [
     t.deepEqual(auditVolumeRecord(RECORD, reports).copies, [{ node: 'a', ...wanted }, RECORD.copies[1]]);
   });
 
-test('when all unused copies were moved, one stays in sync and the other is compared with it', (t) => {
+test('when the files of both copies of an unused volume were moved, one copy stays in sync and the second is compared with it', (t) => {
   const reports = new Map(['a', 'b'].map((node) => [node, { ...NEWEST, isMoved: true }]));
   t.deepEqual(auditVolumeRecord(RECORD, reports).copies, [RECORD.copies[0], { node: 'b', state: 'behind', since: 1 }]);
 });

@@ -26,7 +26,7 @@ function filledVolume(): Volume {
 const hashedRegions = (volume: Volume, node: string): number =>
   volume.disks.get(node)!.work.filter((work) => work.type === 'checksums' && !work.isQuick).length;
 
-test('a copy that returns after a reboot gets only the regions written meanwhile, and nothing is compared', (t) => {
+test('a volume copy that returns after a reboot gets only the regions written meanwhile, and nothing is compared', (t) => {
   const volume = filledVolume();
   volume.down.add('b');
   commit(volume, 5, 3);
@@ -40,7 +40,7 @@ test('a copy that returns after a reboot gets only the regions written meanwhile
   t.is(hashedRegions(volume, 'b'), 0);
 });
 
-test('a copy that was rolled back while it was behind is compared in full, and gets only the blocks that differ', (t) => {
+test('a volume copy that was rolled back while it was out of sync is compared in full, and gets only the blocks that differ', (t) => {
   const volume = filledVolume();
   const monday = volume.disks.get('b')!.image();
   commit(volume, 2, 2);
@@ -55,7 +55,7 @@ test('a copy that was rolled back while it was behind is compared in full, and g
   t.is(volume.disks.get('b')!.writtenBytes, 2 * COMPARED_BLOCK_BYTES);
 });
 
-test('a region that is equal again after two writes gets a new mark on the compared copy', (t) => {
+test('a volume region whose content is equal again after two writes still gets a new mark on the resynced copy', (t) => {
   const volume = filledVolume();
   const monday = volume.disks.get('b')!.image();
   commit(volume, 2, 2);
@@ -72,7 +72,7 @@ for (const [how, life] of [
   ['without its memory', '2'],
   ['with its memory', '1'],
 ] as const)
-  test(`an in-sync copy that is rolled back ${how} by one write is marked as behind when it reconnects`, (t) => {
+  test(`an in-sync volume copy that is rolled back ${how} by one write is marked as behind when it reconnects`, (t) => {
     const volume = filledVolume();
     if (life === '1') volume.ask('write', 7, [5]);
     const before = volume.disks.get('b')!.image();
@@ -85,7 +85,7 @@ for (const [how, life] of [
     t.true(volume.areEqual('a', 'b'));
   });
 
-test('an in-sync copy whose process restarts with unflushed writes stays in sync', (t) => {
+test('an in-sync volume copy whose process restarts with unflushed writes stays in sync', (t) => {
   const volume = filledVolume();
   volume.ask('write', 7, [6]);
   const { changes } = volume;
@@ -95,7 +95,7 @@ test('an in-sync copy whose process restarts with unflushed writes stays in sync
   t.is(volume.changes, changes);
 });
 
-test('a folder from a backup with current marks and old data is compared in full', (t) => {
+test('a volume copy restored from a backup with current region marks but old data is compared in full', (t) => {
   const volume = filledVolume();
   const { data } = volume.disks.get('b')!.image();
   commit(volume, 2, 2);
@@ -107,7 +107,7 @@ test('a folder from a backup with current marks and old data is compared in full
   t.true(volume.areEqual('a', 'b'));
 });
 
-test('a takeover continues from the copy with the last flush when both have the same mark', (t) => {
+test('when two volume copies have the same mark, a new writer continues from the copy with the last flush', (t) => {
   const volume = filledVolume();
   volume.ask('write', 7, [5]);
   const before = volume.disks.get('b')!.image();
@@ -119,7 +119,7 @@ test('a takeover continues from the copy with the last flush when both have the 
   t.deepEqual([...volume.ask('read', 7, 1)!.data!], [6]);
 });
 
-test('a copy that is newer than a rolled-back volume receives no write, and is marked in the record to be set aside', (t) => {
+test('a volume copy that is newer than its rolled-back volume receives no write, and is marked in the volume record to be set aside', (t) => {
   const volume = filledVolume();
   const monday = volume.disks.get('a')!.image();
   commit(volume, 2, 2);
@@ -140,7 +140,7 @@ test('a copy that is newer than a rolled-back volume receives no write, and is m
   t.true(volume.areEqual('a', 'b'));
 });
 
-test('a copy that was only unreachable during a takeover is neither set aside nor compared', (t) => {
+test('a volume copy that was only unreachable when a new writer took over is neither set aside nor compared', (t) => {
   const volume = filledVolume();
   commit(volume, 2, 2);
   volume.down.add('a');
@@ -155,7 +155,7 @@ test('a copy that was only unreachable during a takeover is neither set aside no
 });
 
 for (const reconnects of [0, 1])
-  test(`a writer whose memory is rolled back too stops before it overwrites newer data (${reconnects} reconnects since)`, (t) => {
+  test(`a volume writer that is rolled back with its memory stops before it overwrites newer data (${reconnects} reconnects since)`, (t) => {
     // Two volumes run the same steps, so the writer of one serves as an old memory image of the other's writer.
     const image = filledVolume();
     const volume = filledVolume();
@@ -167,7 +167,7 @@ for (const reconnects of [0, 1])
     t.is(volume.writer.endReason, 'replaced');
   });
 
-test('a copy on an earlier release resyncs only the changed regions, but resyncs in full when it was rolled back', (t) => {
+test('a volume copy on an earlier release resyncs only the changed regions, but resyncs in full when it was rolled back', (t) => {
   const volume = new Volume('a', 'b');
   volume.earlier.add('b');
   volume.open('a');
@@ -187,7 +187,7 @@ test('a copy on an earlier release resyncs only the changed regions, but resyncs
   }
 });
 
-test('after a failed sync a copy returns no data, and rewrites its unsettled regions before the next handshake', (t) => {
+test('after a failed fsync a volume copy returns no data, and rewrites its recently written regions before the next handshake', (t) => {
   const volume = filledVolume();
   volume.ask('write', 3 * REGION_BYTES, [6]);
   const copy = volume.copies.get('b')!;

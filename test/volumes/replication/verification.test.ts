@@ -16,7 +16,7 @@ function damagedVolume(nodes = ['a', 'b']): Volume {
   return volume;
 }
 
-test('the background comparison records a difference and changes neither copy', (t) => {
+test('the background comparison of volume copies records a difference and changes neither copy', (t) => {
   const volume = damagedVolume();
   volume.pass(PASS_MS);
   t.deepEqual(volume.record.mismatch, { nodes: ['a', 'b'], regions: 1 });
@@ -27,7 +27,7 @@ test('the background comparison records a difference and changes neither copy', 
   t.is(hashed.length, 1);
 });
 
-test('the background comparison takes two regions per tick, and rests after a pass without changing the record', (t) => {
+test('the background comparison of volume copies checks two regions per tick, and pauses after a pass without changing the volume record', (t) => {
   const volume = damagedVolume();
   volume.disks.get('b')!.data.set(volume.disks.get('a')!.data);
   const { changes } = volume;
@@ -39,7 +39,7 @@ test('the background comparison takes two regions per tick, and rests after a pa
   t.is(volume.changes, changes);
 });
 
-test('a requested comparison reads all data immediately, and clears a recorded mismatch that no longer exists', (t) => {
+test('a requested comparison of volume copies reads all data immediately, and clears a recorded mismatch that no longer exists', (t) => {
   const volume = damagedVolume();
   volume.edit({ verifyRequest: 1 });
   t.deepEqual(volume.record.verified, { request: 1, nodes: ['a', 'b'], regions: REGIONS, unreadable: 0 });
@@ -51,7 +51,7 @@ test('a requested comparison reads all data immediately, and clears a recorded m
   t.false('mismatch' in volume.record);
 });
 
-test('a recorded mismatch is not cleared while one of the copies is behind', (t) => {
+test('a recorded mismatch between volume copies is not cleared while one of the copies is out of sync', (t) => {
   const volume = damagedVolume();
   volume.edit({ verifyRequest: 1 });
   volume.down.add('b');
@@ -61,7 +61,7 @@ test('a recorded mismatch is not cleared while one of the copies is behind', (t)
   t.is(volume.record.mismatch?.regions, 1);
 });
 
-test('a comparison repairs a region that one copy knows to be damaged', (t) => {
+test('a comparison of volume copies repairs a region that one copy knows to be damaged', (t) => {
   const volume = damagedVolume();
   const disk = volume.disks.get('b')!;
   disk.refuse = (work) =>
@@ -71,7 +71,7 @@ test('a comparison repairs a region that one copy knows to be damaged', (t) => {
   t.true(volume.areEqual('a', 'b'));
 });
 
-test('a comparison counts a region that no copy can read as unreadable, and ends', (t) => {
+test('a comparison of volume copies counts a region that no copy can read as unreadable, and still finishes', (t) => {
   const volume = damagedVolume();
   for (const disk of volume.disks.values())
     disk.refuse = (work) => (work.type === 'checksums' && work.at === 3 * REGION_BYTES ? 'damaged' : undefined);
@@ -79,7 +79,7 @@ test('a comparison counts a region that no copy can read as unreadable, and ends
   t.like(volume.record.verified, { regions: REGIONS - 1, unreadable: 1 });
 });
 
-test('a comparison of three copies names the copy that differs from the other two', (t) => {
+test('a comparison of three volume copies names the copy that differs from the other two', (t) => {
   const volume = damagedVolume(['a', 'b', 'c']);
   volume.edit({ verifyRequest: 1 });
   t.deepEqual(volume.record.mismatch, { nodes: ['a', 'b', 'c'], regions: 1, odd: 'b' });

@@ -21,7 +21,7 @@ test('a write reaches all volume copies, and its buffer is passed along without 
   t.is(volume.disks.get('b')!.work.filter(({ type }) => type === 'read').length, 0, 'the local copy answers');
 });
 
-test('a write may be buffered on the link to a copy, but is sent as soon as another request waits for it', (t) => {
+test('a write may be buffered on the link to a volume copy, but is sent as soon as another request waits for it', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.ask('write', 4096, [1]);
@@ -47,7 +47,7 @@ test('a write may be buffered on the link to a copy, but is sent as soon as anot
   );
 });
 
-test('flushes wait for an unresponsive copy until the record marks it as behind, and the copy later catches up on the changes', (t) => {
+test('flushes wait for an unresponsive volume copy until the volume record marks it as behind, and the copy later catches up', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
@@ -89,7 +89,7 @@ test("a cleanly closed volume is taken over at once, and an open one only after 
   t.is(volume.open('a'), 0, 'a node knows that its own writer is gone');
 });
 
-test('a damaged block is read from another copy and is repaired', (t) => {
+test('a damaged block of a volume copy is read from another copy and is repaired', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.ask('write', 100, [4, 5, 6]);
@@ -117,7 +117,7 @@ test('a read of a region that is damaged on all copies fails, and other regions 
   t.is(volume.ask('write', REGION_BYTES, [1])!.error, undefined);
 });
 
-test('a region that the last in-sync copy cannot read is retried slowly, and the other regions are filled meanwhile', (t) => {
+test('a region that the last in-sync volume copy cannot read is retried slowly, and the other regions are resynced meanwhile', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.down.add('b');
@@ -139,7 +139,7 @@ test('a region that the last in-sync copy cannot read is retried slowly, and the
   t.is(volume.states(), 'a whole, b whole');
 });
 
-test('a copy with a full disk is marked as behind, and a write fails as full when the last in-sync copy is full too', (t) => {
+test('a volume copy with a full disk is marked as behind, and a write fails with a full-disk error when the last in-sync copy is full too', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   const a = volume.disks.get('a')!;
@@ -207,7 +207,7 @@ test('a volume grows while in use, and a new copy receives only the regions that
   t.true(work.filter(({ type }) => type === 'write').length <= 3);
 });
 
-test('a copy that is told its new size allocates the marks for all new regions', (t) => {
+test('a volume copy that is notified of a new size allocates the marks for all new regions', (t) => {
   const copy = new CopyProtocol({ regions: 1, life: '1', nowMs: 0 });
   copy.grow(1000);
   const { marks } = copy;
@@ -222,7 +222,7 @@ test('a copy that is told its new size allocates the marks for all new regions',
   t.deepEqual([marks[300], marks[999]], [5, 5]);
 });
 
-test('a copy that is removed from the record and added again is filled at once, over the same link', (t) => {
+test('a volume copy that is removed from the volume record and added again is resynced at once, over the same link', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   const change = (copies: WriterRecord['copies']): void => {
@@ -241,7 +241,7 @@ test('a copy that is removed from the record and added again is filled at once, 
   t.is(volume.disks.get('b')!.data[0], 8);
 });
 
-test('a writer rejects requests after it was replaced, or when it cannot reach any copy', (t) => {
+test('a volume writer rejects requests after it was replaced, or when it cannot reach any copy', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   const old = volume.writer;
@@ -261,7 +261,7 @@ test('a writer rejects requests after it was replaced, or when it cannot reach a
   t.is(volume.writer.endReason, 'unreachable');
 });
 
-test('a copy whose files are gone is refilled completely, and no read returns its zeros', (t) => {
+test('a volume copy whose files are lost is resynced completely, and no read returns its zeros', (t) => {
   const volume = new Volume('a', 'b');
   const isEqual = (): boolean => Buffer.compare(volume.disks.get('a')!.data, volume.disks.get('b')!.data) === 0;
   volume.open('a');
@@ -318,7 +318,7 @@ test('a volume that has had data is not served when the only reachable copies ha
   t.is(volume.writer.endReason, 'empty');
 });
 
-test('a record from an older backup that lists a stale copy as in sync does not bring back old data', (t) => {
+test('a volume record from an older backup that lists a stale copy as in sync does not bring back old data', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.open('a');

@@ -50,7 +50,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
   test(`${name}: verifyCertificate checks the issuer, its key and the validity dates`, async (t) => {
     const { crypto, nowMs } = make();
     const { authority, pem } = await issued(crypto);
-    // The same name with another key must not pass.
+    // A certificate authority with the same name but another key must not pass verification.
     const impostor = await crypto.createAuthority({ commonName: 'peers', validityDays: 3650 });
     t.true(await crypto.verifyCertificate(pem, authority.certificatePem, nowMs));
     t.true(await crypto.verifyCertificate(authority.certificatePem, authority.certificatePem, nowMs));

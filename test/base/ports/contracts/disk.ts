@@ -9,8 +9,8 @@ import type { Disk } from '#src/base/ports/disk.ts';
 export interface DiskFixture {
   disk: Disk;
   /**
-   * A second Disk on the same directory, as another process would have. Undefined if the implementation has no such
-   * thing.
+   * A second Disk on the same directory, as another process would have. Undefined if the implementation does not
+   * support that.
    */
   second?: Disk;
   run: <T>(promise: Promise<T>) => Promise<T>;
@@ -118,7 +118,7 @@ export function diskContract(
     await again.close();
   });
 
-  withDisk('free space is a positive number of bytes', async (t, disk) => {
+  withDisk('a Disk reports its free space as a positive number of bytes', async (t, disk) => {
     t.true((await disk.freeBytes()) > 0);
   });
 

@@ -53,7 +53,8 @@ const reading =
     const headers = { 'content-length': String(2 * BODY.length) };
     const body = (async function* () {
       yield BODY;
-      // The real client would fail a request that ends before its announced length.
+      // With the real HTTP client, the body stays open until the server's read ends, because that client fails a
+      // request that ends before its announced length.
       if (make === realMachine) await read.promise.catch(() => undefined); // The error is returned below.
     })();
     machine.http.open({ ...request, headers, body }).then(

@@ -1,5 +1,6 @@
 /**
- * The commands of Raft transcripts. Each command either performs one action on the lab or asserts something about it.
+ * The commands of Raft transcripts. Each command either performs one action on the test cluster or asserts something
+ * about it.
  */
 import type { RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
@@ -49,7 +50,7 @@ export class Script implements Interpreter {
   }
 }
 
-/** Creates the lab from a line such as `nodes 3 learners 1 with inflightMessagesMax=3`. */
+/** Creates the test cluster from a line such as `nodes 3 learners 1 with inflightMessagesMax=3`. */
 function createLab(args: string[], options: ScriptOptions): Lab {
   const count = number(args[0]);
   const learnerCount = args.includes('learners') ? number(args[args.indexOf('learners') + 1]) : 0;

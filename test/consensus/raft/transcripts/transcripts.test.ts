@@ -35,7 +35,10 @@ for (const [path, interpreter] of folders) {
   }
 }
 
-/** The planted bugs that no transcript detects. ../traps.test.ts and test/consensus/replica/doubt.test.ts do. */
+/**
+ * The planted bugs that no transcript detects. They are detected by ../traps.test.ts and
+ * test/consensus/replica/doubt.test.ts.
+ */
 const UNNOTICED: RaftMutation[] = [
   'read-answer-of-old-life',
   'candidate-cuts-within-term',

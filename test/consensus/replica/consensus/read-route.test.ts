@@ -59,7 +59,7 @@ test('with five members, a read confirmation round goes to the two fastest follo
   t.is(round(), 'c2 e2');
 });
 
-test('if the preferred follower is late, a read round goes to the others, and the one that responds becomes preferred', (t) => {
+test('if the preferred follower is late, a read confirmation round goes to the other followers, and the responder becomes preferred', (t) => {
   const { round, answer, move } = leader();
   round();
   answer('c');
@@ -70,7 +70,7 @@ test('if the preferred follower is late, a read round goes to the others, and th
   t.is(round(), 'b3');
 });
 
-test('a read round that is confirmed in time is never sent to the other followers', (t) => {
+test('a read confirmation round that completes in time is never sent to the other followers', (t) => {
   const { round, answer, move } = leader();
   round();
   answer('c');
@@ -79,7 +79,7 @@ test('a read round that is confirmed in time is never sent to the other follower
   t.is(move(100), '');
 });
 
-test('further read rounds do not postpone the fallback to the other followers', (t) => {
+test('further read confirmation rounds do not postpone the fallback to the other followers', (t) => {
   const { round, answer, move } = leader();
   round();
   answer('c');
@@ -105,7 +105,7 @@ test('periodic heartbeats still reach every follower while the load is only read
   t.is(heard.filter((to) => to.includes('b')).length, 2);
 });
 
-test('a read round goes to all followers once a second, and after a new term begins', (t) => {
+test('a read confirmation round goes to all followers once a second, and after a new term begins', (t) => {
   const { round, answer, move, newTerm } = leader();
   round();
   answer('c');

@@ -24,7 +24,7 @@ async function printed(...args: string[]): Promise<{ code: number; text: string 
 }
 
 test.serial(
-  'sim --search prints a finding step by step and saves it, and --replay of the saved case prints the same steps',
+  '`kontiki sim --search` prints a violation step by step and saves it, and --replay of the saved file prints the same steps',
   async (t) => {
     const file = join(folder, 'case.json');
     const found = await printed('--search', '--world', 'core', '--mutation', 'vote-for-shorter-log', '--json', file);
@@ -37,15 +37,18 @@ test.serial(
   },
 );
 
-test.serial('sim --search without a finding reports what it covered and what it never reached', async (t) => {
-  const { code, text } = await printed('--search', '--world', 'core', '--seconds', '1');
-  t.is(code, 0);
-  t.regex(
-    text,
-    /^core: [\d,]+ states in [\d.]+ s \([\d,]+ a second\), [\d,]+ situations in \d+ setups, \d+ of \d+ marked/,
-  );
-  t.regex(text, /^ {2}never reached: raft: /m);
-});
+test.serial(
+  '`kontiki sim --search` that finds no violation reports what it covered and what it never reached',
+  async (t) => {
+    const { code, text } = await printed('--search', '--world', 'core', '--seconds', '1');
+    t.is(code, 0);
+    t.regex(
+      text,
+      /^core: [\d,]+ states in [\d.]+ s \([\d,]+ a second\), [\d,]+ situations in \d+ setups, \d+ of \d+ marked/,
+    );
+    t.regex(text, /^ {2}never reached: raft: /m);
+  },
+);
 
 test.serial('sim --search finds the bug in user-supplied rules', async (t) => {
   const rules = 'test/lab/rules/never-stands.ts';
@@ -54,7 +57,7 @@ test.serial('sim --search finds the bug in user-supplied rules', async (t) => {
   t.regex(text, /^✘ Liveness: /m);
 });
 
-test.serial('sim --search finds the bug in a user-supplied core', async (t) => {
+test.serial('`kontiki sim --search` finds the bug in a user-supplied consensus protocol', async (t) => {
   const file = join(folder, 'hasty-raft.mts');
   const example = readFileSync('cluster-config/experiments/cores/raft.ts', 'utf8');
   writeFileSync(file, example.replace('matches[Math.floor(matches.length / 2)]', 'matches[0]'));
@@ -82,13 +85,16 @@ test.serial('sim --search and --replay reject incompatible flags and invalid cas
   for (const [args, message] of refusals) await t.throwsAsync(simCommand(args), { message, instanceOf: UsageError });
 });
 
-test.serial('sim --replay accepts other rules for a case, and lists the steps that are then impossible', async (t) => {
-  const { code, text } = await printed('--replay', CUT, '--rules', 'test/lab/rules/never-stands.ts');
-  t.is(code, 0);
-  t.regex(text, /^ +\d+\. not possible here: \{"do":"deliver"/m);
-  t.regex(text, /^\? no guarantee is broken, but \d+ of \d+ steps were not possible/m);
-  t.regex(text, /2\{123\+4\} makes n1, n2, n3 voters/);
-});
+test.serial(
+  '`kontiki sim --replay` accepts other Raft rules for a saved run, and lists the steps that are then impossible',
+  async (t) => {
+    const { code, text } = await printed('--replay', CUT, '--rules', 'test/lab/rules/never-stands.ts');
+    t.is(code, 0);
+    t.regex(text, /^ +\d+\. not possible here: \{"do":"deliver"/m);
+    t.regex(text, /^\? no guarantee is broken, but \d+ of \d+ steps were not possible/m);
+    t.regex(text, /2\{123\+4\} makes n1, n2, n3 voters/);
+  },
+);
 
 test.serial('sim --replay reports a stale read in the replicas world, followed by a one-line verdict', async (t) => {
   const rules = join(folder, 'trust.mts');

@@ -1,5 +1,6 @@
 /**
- * Tests of the search engine on a world that models a combination lock, which only one long sequence of digits opens.
+ * Tests of the simulator's search engine on a model of a combination lock, which only one long sequence of digits
+ * opens.
  */
 import test from 'ava';
 import { SearchCoverage } from '#src/lab/sim/search/coverage.ts';
@@ -40,7 +41,7 @@ function lock({ showsProgress }: { showsProgress: boolean }): SearchWorld<null, 
 
 const once = { seed: 1, seconds: Infinity, usedSeconds: (): number => 0, setups: 1 };
 
-test('the guided search finds a state that unguided search misses, and the finding is shrunk and printed step by step', async (t) => {
+test("the simulator's guided search finds a state that unguided search misses, and shrinks and prints the steps that lead to it", async (t) => {
   t.is((await searchWorldsGuided([lock({ showsProgress: false })], once)).finding, undefined);
   const world = lock({ showsProgress: true });
   const { finding, searched } = await searchWorldsGuided([world], once);
@@ -52,14 +53,14 @@ test('the guided search finds a state that unguided search misses, and the findi
   t.deepEqual([lines[0], lines[1], lines.at(-1)], ['lock: ten digits', '   1. dial 3', '✘ Closed: the lock is open']);
 });
 
-test('the search ends when its processor time is used up', async (t) => {
+test("the simulator's search ends when its CPU time is used up", async (t) => {
   let seconds = 0;
   const options = { seed: 1, seconds: 50, usedSeconds: (): number => (seconds += 1) };
   const { searched } = await searchWorldsGuided([lock({ showsProgress: false })], options);
   t.is(searched[0]?.coverage.setups, 1);
 });
 
-test('the exhaustive search visits each state once, and reports when it has not visited all states', (t) => {
+test("the simulator's exhaustive search visits each state once, and reports when it has not visited all states", (t) => {
   const state = (right: number, bound: number): CopyableSearchState<number> => ({
     broken: right === CODE.length ? OPENED : undefined,
     key: `${right}`,

@@ -1,6 +1,6 @@
 /**
- * Tests that the search finds no violation in the current federation and volume protocols, and finds their planted
- * bugs.
+ * Tests that the simulator's search finds no violation in the current federation and volume protocols, and finds their
+ * planted bugs.
  */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
@@ -14,8 +14,8 @@ import type { SearchCase } from '#src/lab/sim/search/world.ts';
 
 const options = { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds };
 /**
- * Saved cases, keyed by the planted bug that each exposes. Cases under other names are bugs that the search found in
- * the real code.
+ * Saved simulation runs, keyed by the planted bug that each exposes. Runs under other names show bugs that the
+ * simulator's search found in the real code.
  */
 const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.meta.url), 'utf8')) as Record<
   string,
@@ -27,7 +27,7 @@ for (const [name, stepsPerSetup] of [
   ['federation', 60],
   ['volume/replication', 150],
 ] as const) {
-  test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
+  test.serial(`a short search of the simulated world ${name} finds no violated guarantee`, async (t) => {
     const world = { ...(name === 'federation' ? plain : await loadWorld(name, {})), stepsPerSetup };
     const { finding, searched } = await searchWorldsGuided([world], { ...options, setups: 2 });
     t.is(finding?.broken, undefined);
@@ -35,7 +35,7 @@ for (const [name, stepsPerSetup] of [
   });
 }
 
-test.serial('the search finds a planted bug in the volume protocol, and its steps replay', async (t) => {
+test.serial("the simulator's search finds a planted bug in the volume protocol, and its steps replay", async (t) => {
   const world = await SEARCH_WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
   const { finding } = await searchWorldsGuided([world], { ...options, setups: 5 });
   t.is((await replaySearchCase(world, finding!)).broken?.rule, finding!.broken.rule);
@@ -43,14 +43,20 @@ test.serial('the search finds a planted bug in the volume protocol, and its step
 });
 
 for (const mutation of FEDERATION_MUTATIONS) {
-  test.serial(`the saved federation case loses or reverts a change with the planted bug ${mutation}`, async (t) => {
-    const { broken } = await replaySearchCase(await SEARCH_WORLDS['federation']!.load({ mutation }), cases[mutation]!);
-    t.regex(broken?.rule ?? '', /^no change is (lost|taken back)$/);
-  });
+  test.serial(
+    `the saved federation simulation loses or reverts a change with the planted bug ${mutation}`,
+    async (t) => {
+      const { broken } = await replaySearchCase(
+        await SEARCH_WORLDS['federation']!.load({ mutation }),
+        cases[mutation]!,
+      );
+      t.regex(broken?.rule ?? '', /^no change is (lost|taken back)$/);
+    },
+  );
 }
 
 for (const [name, saved] of Object.entries(cases)) {
-  test.serial(`the saved federation case ${name} passes without a planted bug`, async (t) => {
+  test.serial(`the saved federation simulation ${name} passes without a planted bug`, async (t) => {
     const { broken, steps } = await replaySearchCase(plain, saved);
     t.deepEqual([broken, steps.length], [undefined, saved.steps.length]);
   });

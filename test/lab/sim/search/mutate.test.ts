@@ -1,6 +1,6 @@
 /**
- * Tests of the mutation script that evaluates the search (test/scripts/mutate.ts), and of bugs that the search once
- * missed.
+ * Tests of the mutation script that evaluates the simulator's search (test/scripts/mutate.ts), and of bugs that the
+ * search once missed.
  */
 import test from 'ava';
 import { judge, sourceOf } from '#test/scripts/mutate/judge.ts';
@@ -61,7 +61,7 @@ const UNSEEN = [
   { world: 'replicas', what: 'a write that is refused although its link was lost', mistake: lostLink, rule: 'answer' },
 ];
 for (const { world, what, mistake, rule } of isLong ? UNSEEN : UNSEEN.slice(0, 1))
-  test.serial(`a search of the world ${world} finds ${what}`, (t) => {
+  test.serial(`the simulator's search of the world ${world} finds ${what}`, (t) => {
     const { outcome, how = '' } = judge(mistake(), [world], { seed: 1, seconds: 60 });
     t.deepEqual([outcome, how.split(':')[0]], ['found', rule]);
   });

@@ -1,6 +1,6 @@
 /**
- * Tests that a saved case is validated before it runs: every case that a world generates is accepted, and an invalid
- * field is named.
+ * Tests that a saved simulation case is validated before it runs: every case that the simulator generates is accepted,
+ * and an invalid field is named.
  */
 import { readdirSync } from 'node:fs';
 import test from 'ava';
@@ -22,7 +22,7 @@ function* damaged(value: unknown, place: string): Generator<[place: string, copy
 
 for (const [name, known] of Object.entries(SEARCH_WORLDS))
   test.serial(
-    `generated cases of the world ${name} pass validation, and a wrong value in any field is named`,
+    `cases generated for the simulated world ${name} pass validation, and a wrong value in any field is named`,
     async (t) => {
       const check = (setup: unknown, steps: unknown): void => validateSavedCase(known.cases, asSaved({ setup, steps }));
       const world = await known.load({});
@@ -49,7 +49,7 @@ for (const [name, known] of Object.entries(SEARCH_WORLDS))
     },
   );
 
-test('the cases saved by earlier searches pass validation', async (t) => {
+test('the simulation cases saved by earlier simulator searches pass validation', async (t) => {
   for (const folder of ['cases', 'fixed'].map((name) => `${import.meta.dirname}/${name}`))
     for (const file of readdirSync(folder)) await t.notThrowsAsync(readSavedSearchCase(`${folder}/${file}`), file);
 });

@@ -1,5 +1,6 @@
 /**
- * Tests that the search over real volume processes finds no violation in the current code, and that its runs replay.
+ * Tests that the simulator's search over real volume processes finds no violation in the current code, and that its
+ * runs replay.
  */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
@@ -26,7 +27,7 @@ const SETUP: VolumeProcessSetup = {
 };
 
 for (const story of VOLUME_SCENARIO_NAMES)
-  test.serial(`the volume process scenario ${story} breaks no guarantee`, async (t) => {
+  test.serial(`the simulated volume process scenario ${story} violates no guarantee`, async (t) => {
     const { broken } = await replaySearchCase(createVolumeProcessWorld(createSimHost), {
       setup: SETUP,
       steps: [{ do: 'story', story }],

@@ -1,4 +1,4 @@
-/** Tests that the search finds no violation in the real consensus code, and finds its planted bugs. */
+/** Tests that the simulator's search finds no violation in the real consensus code, and finds its planted bugs. */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
@@ -22,7 +22,7 @@ for (const [name, setups, stepsPerSetup] of [
   ['core', 16, 10_000],
   ['replicas', 4, 150],
 ] as const) {
-  test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
+  test.serial(`a short search of the simulated world ${name} finds no violated guarantee`, async (t) => {
     const world = { ...(await SEARCH_WORLDS[name]!.load({})), stepsPerSetup };
     const { finding, searched } = await searchWorldsGuided([world], {
       seed: 1,
@@ -36,7 +36,7 @@ for (const [name, setups, stepsPerSetup] of [
 }
 
 for (const name of ['store', 'log', 'wire'])
-  test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
+  test.serial(`a short search of the simulated world ${name} violates no guarantee`, async (t) => {
     const { finding, searched } = await searchWorldsGuided([await SEARCH_WORLDS[name]!.load({})], {
       seed: 1,
       seconds: Infinity,
@@ -75,7 +75,7 @@ const STALE_READS: Record<string, RaftRules['reads']> = {
 };
 for (const [when, reads] of Object.entries(STALE_READS)) {
   test.serial(
-    `the search finds stale reads from a leader that trusts its leadership ${when}, even in a setup without reads`,
+    `the simulator's search finds stale reads from a leader that trusts its leadership ${when}, even in a setup without reads`,
     async (t) => {
       const setup = { ...createCoreSearchWorld().small!.setups.at(-1)!, voters: 5, entriesMax: 4 };
       const world = { ...createCoreSearchWorld({ rules: { reads } }), drawSetup: () => setup };
@@ -95,7 +95,7 @@ for (const [when, reads] of Object.entries(STALE_READS)) {
 }
 
 test.serial(
-  'the search finds the liveness bug when only a learner has the newest log, with 3 voters and a learner',
+  "the simulator's search finds the liveness bug when only a learner has the newest log, with 3 voters and a learner",
   async (t) => {
     const setup = { ...createCoreSearchWorld().small!.setups.at(-1)!, learners: 1, termMax: 4, entriesMax: 4 };
     setup.features = [...setup.features, 'changes'];
@@ -111,7 +111,7 @@ test.serial(
   },
 );
 
-test('the search checks liveness with the leader down, and with the leader up while a follower is down', async (t) => {
+test("the simulator's search checks liveness with the leader down, and with the leader up while a follower is down", async (t) => {
   const setup = createCoreSearchWorld().small!.setups.at(-1)!;
   const prng = createPrng(1, 'walks');
   const seen = new Set<string>();
@@ -130,7 +130,7 @@ test('the search checks liveness with the leader down, and with the leader up wh
 const caseOf = (name: string): SearchFinding<CoreSetup, CoreStep> =>
   JSON.parse(readFileSync(new URL(`cases/${name}.json`, import.meta.url), 'utf8')) as never;
 
-test('a replay skips adding a member that the setup lacks, and its description lists only the members that really stay down', async (t) => {
+test('replaying a saved simulation skips adding a member that the setup lacks, and lists only the members that really stay down', async (t) => {
   const { setup, steps } = caseOf('learner-ahead-of-voters');
   const at = steps.findIndex((step) => step.do === 'change');
   const adding = (id: string): CoreStep[] => [
@@ -146,7 +146,7 @@ test('a replay skips adding a member that the setup lacks, and its description l
   t.notRegex(await told(['n1', 'n2']), /down/, 'the others are no quorum');
 });
 
-test.serial('the search finds a leader that never resends a lost message', async (t) => {
+test.serial("the simulator's search finds a leader that never resends a lost message", async (t) => {
   const setup = { ...createCoreSearchWorld().small!.setups.at(-1)!, entriesMax: 4 };
   setup.features = [...setup.features, 'proposals'];
   const world = { ...createCoreSearchWorld({ mutations: ['no-probe-after-loss'] }), drawSetup: () => setup };
@@ -163,7 +163,7 @@ test.serial('the search finds a leader that never resends a lost message', async
 // Each file was written by `kontiki sim --search --mutation NAME --json FILE`.
 const cases = new URL('cases/', import.meta.url);
 for (const file of readdirSync(cases)) {
-  test.serial(`the saved case ${file} fails with its planted bug and passes without it`, async (t) => {
+  test.serial(`the saved simulation ${file} fails with its planted bug and passes without it`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as SearchFinding & { code: CodeUnderTest };
     const play = async (code: CodeUnderTest): Promise<string | undefined> =>
       (await replaySearchCase(await SEARCH_WORLDS[saved.world]!.load(code), saved)).broken?.rule;
@@ -172,12 +172,12 @@ for (const file of readdirSync(cases)) {
   });
 }
 
-// Cases in which the search found real bugs, which have since been fixed.
+// Saved simulations in which the simulator's search found real bugs, which have since been fixed.
 const fixed = new URL('fixed/', import.meta.url);
 for (const file of readdirSync(fixed)) {
-  test.serial(`the saved case ${file} of a fixed bug replays completely and breaks no guarantee`, async (t) => {
+  test.serial(`the saved simulation ${file} of a fixed bug replays completely and violates no guarantee`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as SearchFinding;
-    // A case whose steps are no longer possible would pass without showing anything.
+    // A saved simulation whose steps are no longer possible would pass without testing anything.
     t.like(await replaySearchCase(await SEARCH_WORLDS[saved.world]!.load({}), saved), {
       broken: undefined,
       skipped: 0,

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { ArraySet, type ArraySetMember } from '#src/network/ingress/process/array-set.ts';
 
-test('a Roster contains exactly the members added and not removed, even when they are removed during iteration', (t) => {
+test('the array-backed set contains exactly the members added and not removed, even when they are removed during iteration', (t) => {
   const roster = new ArraySet<ArraySetMember & { name: string }>();
   const members = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ name, position: 0 }));
   const names = (): string => {

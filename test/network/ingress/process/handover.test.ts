@@ -106,7 +106,7 @@ test('a proxy handover closes a port that the new routing table does not have', 
 });
 
 needs('ss (Debian: iproute2)', findProgram('ss') !== undefined)(
-  'dismissing a proxy returns only after its process has exited, so that it writes no more files',
+  'telling an Ingress proxy to stop returns only after its process has exited, so that it writes no more files',
   async (t) => {
     const { directory, startProxy, host } = machine(t);
     const { port, nodeExits } = await startProxy('old');
@@ -119,7 +119,7 @@ needs('ss (Debian: iproute2)', findProgram('ss') !== undefined)(
   },
 );
 
-test('a dismissed proxy finishes the request that is under way, and does not wait for an idle connection', async (t) => {
+test('a proxy that is told to stop finishes the request in flight, and does not wait for an idle connection', async (t) => {
   const { directory, startProxy, fetchFrom } = machine(t);
   const slow = Promise.withResolvers<ServerResponse>();
   let requests = 0;

@@ -307,7 +307,7 @@ const OF_GATEWAYS: [services: Service[], url: string, passes: boolean, decides: 
   ],
 ];
 for (const [services, url, passes, decides, steps] of OF_GATEWAYS)
-  test(`net why, Gateways ${services.length > 0 ? 'with addresses of their own' : 'at the nodes'}: ${url} is explained as ${decides.source}`, (t) => {
+  test(`\`kontiki net why\` with Gateways ${services.length > 0 ? 'with addresses of their own' : 'at the nodes'} explains ${url} as ${decides.source}`, (t) => {
     const verdict = explainWith(services, url);
     t.regex(verdict.decides, decides);
     t.is(verdict.passes, passes);

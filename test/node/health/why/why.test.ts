@@ -78,7 +78,7 @@ const web: KubeObject & { spec: object } = {
   },
 };
 
-test('why traces a Deployment through its ReplicaSet and Pod to a failing image pull, and prints the remedy last', async (t) => {
+test('`kontiki why` traces a Deployment through its ReplicaSet and Pod to a failing image pull, and prints the remedy last', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(DEPLOYMENTS, web));
   await c.pass(1_000);
@@ -107,7 +107,7 @@ test('why traces a Deployment through its ReplicaSet and Pod to a failing image 
   );
 });
 
-test('why lists the nodes that reject an unscheduled Pod, and only their count for a user who may not read Nodes', async (t) => {
+test('`kontiki why` lists the nodes that reject an unscheduled Pod, and only their count for a user who may not read Nodes', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(PODS, { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'big', namespace }, spec }));
   c.said.placement = {
@@ -141,7 +141,7 @@ test('why lists the nodes that reject an unscheduled Pod, and only their count f
   await t.throwsAsync(c.why('deployment/web', ann), { message: /forbidden/ });
 });
 
-test('why reports a missing claim and an unknown resource type, and nothing for a healthy object', async (t) => {
+test('`kontiki why` reports a missing claim and an unknown resource type, and nothing for a healthy object', async (t) => {
   const c = await lab();
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'db', namespace }, spec: { ...spec, volumes } };
@@ -174,7 +174,7 @@ test('why reports a missing claim and an unknown resource type, and nothing for 
   ]);
 });
 
-test('why explains a claim whose expansion is pending and a claim that is smaller than its source', async (t) => {
+test('`kontiki why` explains a claim whose expansion is pending and a claim that is smaller than its source', async (t) => {
   const c = await lab();
   const claimOf = (name: string, storage: string, more: object = {}, annotations: Record<string, string> = {}) =>
     c.run(
@@ -226,7 +226,7 @@ test('why explains a claim whose expansion is pending and a claim that is smalle
   t.is(found.remedy, 'recreate it with a request of 1Gi');
 });
 
-test('why names the cause and the remedy for Jobs and other kinds', async (t) => {
+test('`kontiki why` names the cause and the remedy for Jobs and other kinds', async (t) => {
   const c = await lab();
   const core = (resource: string) => ({ group: '', version: 'v1', resource });
   const batch = (resource: string) => ({ group: 'batch', version: 'v1', resource });
@@ -302,7 +302,7 @@ test('why names the cause and the remedy for Jobs and other kinds', async (t) =>
   }
 });
 
-test("why hides the names of a Deployment's dependents from a user who may read only the Deployment", async (t) => {
+test("`kontiki why` hides the names of a Deployment's dependents from a user who may read only the Deployment", async (t) => {
   const c = await lab();
   await c.run(c.admin.create(DEPLOYMENTS, web));
   await c.pass(1_000);
@@ -326,7 +326,7 @@ test("why hides the names of a Deployment's dependents from a user who may read 
   t.true((await causes(ann))?.includes('Deployment web was created'));
 });
 
-test('why names what a Pod that waits for a device lacks, from the ResourceClaimTemplate to the DeviceClass', async (t) => {
+test('`kontiki why` names what is missing for a Pod that waits for a device, from the ResourceClaimTemplate to the DeviceClass', async (t) => {
   const c = await lab();
   const devices = (resource: string) => ({ group: 'resource.k8s.io', version: 'v1', resource });
   const apiVersion = 'resource.k8s.io/v1';
@@ -365,7 +365,7 @@ const ingressTo = (name: string, ingressClassName?: string): KubeObject & { spec
   return { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec: { ingressClassName, rules } };
 };
 
-test('why traces an HTTPRoute to its missing or invalid Gateway, and then to a missing Pod', async (t) => {
+test('`kontiki why` traces an HTTPRoute to its missing or invalid Gateway, and then to a missing Pod', async (t) => {
   const c = await lab();
   const group = 'gateway.networking.k8s.io';
   await c.run(createMissingObjects(c.admin, definitions(), { isChecked: true }));
@@ -434,7 +434,7 @@ test('why traces an HTTPRoute to its missing or invalid Gateway, and then to a m
   t.regex((await c.why('httproute/web')).remedy ?? '', /labels that the Service selects: a=b/);
 });
 
-test('why traces an Ingress to a missing Service, a missing ready Pod, or a missing IngressClass', async (t) => {
+test('`kontiki why` traces an Ingress to a missing Service, a missing ready Pod, or a missing IngressClass', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(INGRESSES, ingressTo('none')));
   t.regex((await c.why('ingress/none')).chain[0]?.waitsFor ?? '', /Service none does not exist in namespace default$/);
@@ -459,7 +459,7 @@ test('why traces an Ingress to a missing Service, a missing ready Pod, or a miss
   t.regex(other.remedy ?? '', /`ingressClassName: kontiki`/);
 });
 
-test('why reports that an Ingress with an expired certificate needs a new one', async (t) => {
+test('`kontiki why` reports that an Ingress with an expired certificate needs a new one', async (t) => {
   const c = await lab();
   const data = { 'tls.crt': btoa(OLD), 'tls.key': btoa(pemOf('PRIVATE KEY')) };
   const secret = { metadata: { name: 'tls', namespace }, type: 'kubernetes.io/tls', data } as KubeObject;
@@ -475,7 +475,7 @@ test('why reports that an Ingress with an expired certificate needs a new one', 
   t.is(chain[0]?.waitsFor, 'a new certificate in Secret tls; old has ended');
 });
 
-test('why reports that a Pod waits for a scheduler that does not exist', async (t) => {
+test('`kontiki why` reports that a Pod waits for a scheduler that does not exist', async (t) => {
   const c = await lab();
   const pod = { metadata: { name: 'lonely', namespace }, spec: { ...spec, schedulerName: 'defualt-scheduler' } };
   await c.run(c.admin.create(PODS, pod as KubeObject));
@@ -484,7 +484,7 @@ test('why reports that a Pod waits for a scheduler that does not exist', async (
   t.regex(remedy ?? '', /schedulerName: default-scheduler/);
 });
 
-test('why follows a propagated object into the cluster that is blocking it', async (t) => {
+test('`kontiki why` follows a propagated object into the cluster that is blocking it', async (t) => {
   const c = await lab();
   await c.run(createMissingObjects(c.admin, federationKinds()));
   const metadata = { ...web.metadata, annotations: { [LOCAL_SHARE_ANNOTATION]: '{"spec":{"replicas":1}}' } };
@@ -512,7 +512,7 @@ test('why follows a propagated object into the cluster that is blocking it', asy
   );
 });
 
-test('why reports an evicted Pod on its workload, and follows the replacement Pod instead of the evicted one', async (t) => {
+test('`kontiki why` reports an evicted Pod on its workload, and follows the replacement Pod instead of the evicted Pod', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(DEPLOYMENTS, { ...web, spec: { ...web.spec, replicas: 1 } }));
   await c.pass(1_000);
@@ -546,7 +546,7 @@ test('why reports an evicted Pod on its workload, and follows the replacement Po
   t.regex((await c.why('svc/web')).chain[0]?.state ?? '', /1 of 1 Pods/);
 });
 
-test('why names a pull Secret that is missing or has no credentials when an image pull fails', async (t) => {
+test('`kontiki why` names a pull Secret that is missing or has no credentials when an image pull fails', async (t) => {
   const c = await lab();
   const pod = {
     apiVersion: 'v1',
@@ -566,7 +566,7 @@ test('why names a pull Secret that is missing or has no credentials when an imag
   t.regex((await c.why('pod/p')).chain[0]?.waitsFor ?? '', /its pull Secret lgoin has no key \.dockerconfigjson$/);
 });
 
-test('why names the old Pod and suggests the Recreate strategy when a rolling update waits for a ReadWriteOnce claim', async (t) => {
+test('`kontiki why` names the old Pod and suggests the Recreate strategy when a rolling update waits for a ReadWriteOnce claim', async (t) => {
   const l = await lab();
   const claim = { accessModes: ['ReadWriteOnce'], storageClassName: '', resources: { requests: { storage: '1Gi' } } };
   const metadata = { name: 'data', namespace };
@@ -593,7 +593,7 @@ test('why names the old Pod and suggests the Recreate strategy when a rolling up
   t.regex(text, /Suggested fix: .*Recreate/);
 });
 
-test('why reports that a LoadBalancer Service with a ready Pod waits for its address until it has one', async (t) => {
+test('`kontiki why` reports that a LoadBalancer Service with a ready Pod is waiting for an address, until it gets one', async (t) => {
   const c = await lab();
   const services = { group: '', version: 'v1', resource: 'services' };
   const labels = { app: 'front' };

@@ -410,7 +410,7 @@ for (const [line, stored, want] of [
   });
 }
 
-test('fair queuing gives a user with wide requests the same amount of work as others, not the same number of requests', async (t) => {
+test('fair queuing gives a user whose requests take many seats the same amount of work as others, not the same number of requests', async (t) => {
   const at = lab(600);
   const count = { wide: 0, narrow: 0 };
   const keep = (user: 'wide' | 'narrow', width: number): void => {
@@ -443,7 +443,7 @@ test('fair queuing gives a user with wide requests the same amount of work as ot
   t.true(Math.max(work.wide, work.narrow) / Math.min(work.wide, work.narrow) < 1.5, JSON.stringify(work));
 });
 
-test("a wide request takes at most 15 % of its priority level's seats, and releases them", async (t) => {
+test("a request that needs many seats takes at most 15 % of its priority level's seats, and releases them", async (t) => {
   const at = lab(600);
   const level = () => at.fairness.levels().find(({ name }) => name === 'global-default');
   t.is(level()?.nominalSeats, 49);

@@ -192,7 +192,7 @@ test('a ResourceQuota with a PriorityClass scope applies only to Pods of that cl
   t.is((await refusal(f, f.admin.create(PODS, pod('b', { priorityClassName: 'system-node-critical' })))).code, 403);
 });
 
-test("quotas beyond one round's limit are counted in later rounds, and none is counted twice in a pass", async (t) => {
+test('ResourceQuotas beyond the limit of one recount round are counted in later rounds, and none is counted twice in a pass', async (t) => {
   const f = await apiFixture({}, { roundQuotasMax: 2 });
   await f.run(f.admin.create(PODS, pod('a')));
   const names = ['q1', 'q2', 'q3', 'q4', 'q5'];
