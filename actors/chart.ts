@@ -4,12 +4,12 @@
  * Imports: xstate's types.
  */
 import type { AnyStateNode } from 'xstate';
-import type { KindLifecycle, StateDescription } from './life.ts';
+import type { KindLifecycle, LifecycleStateDescription } from './life.ts';
 
 /**
  * The pseudo source state of machine-level transitions, which apply in any state that does not handle the event itself.
  */
-export const ANY_STATE = '*';
+export const ANY_LIFECYCLE_STATE = '*';
 
 export interface LifecycleGraph {
   initial: string;
@@ -31,7 +31,7 @@ interface GraphState {
 }
 
 interface Arrow {
-  /** The source of the transition: a state, a group, or `ANY_STATE`. */
+  /** The source of the transition: a state, a group, or `ANY_LIFECYCLE_STATE`. */
   from: string;
   /** The target state; the same as `from` if the state does not change. */
   to: string;
@@ -49,11 +49,11 @@ export function buildLifecycleGraph({ machine, states }: KindLifecycle): Lifecyc
   return {
     initial: machine.root.initial.target[0]?.key ?? '',
     states: nodes.map((node) => ({
-      ...stateOf(node.key, node.meta as StateDescription | undefined),
+      ...stateOf(node.key, node.meta as LifecycleStateDescription | undefined),
       isChoice: node.always !== undefined,
       actions: actionNames(node.entry),
     })),
-    arrows: [...arrowsOf(machine.root, ANY_STATE), ...nodes.flatMap((node) => arrowsOf(node, node.key))],
+    arrows: [...arrowsOf(machine.root, ANY_LIFECYCLE_STATE), ...nodes.flatMap((node) => arrowsOf(node, node.key))],
   };
 }
 
@@ -74,7 +74,7 @@ function graphOfTable(table: KindLifecycle['states']): LifecycleGraph {
   };
 }
 
-function stateOf(name: string, about: StateDescription | undefined): GraphState {
+function stateOf(name: string, about: LifecycleStateDescription | undefined): GraphState {
   return {
     name,
     waitsFor: describeWaitsFor(about),
@@ -125,11 +125,11 @@ export function formatMermaidChart(graph: LifecycleGraph, isShared: (arrow: Arro
   const drawn = new Set(arrows.flatMap(({ from, to }) => [from, to]));
   const choices = new Set(graph.states.filter(({ isChoice }) => isChoice).map(({ name }) => name));
   const lines = [`[*] --> ${drawn.has(graph.initial) ? graph.initial : arrows[0]?.from}`];
-  if (drawn.has(ANY_STATE)) lines.push('any: any state');
+  if (drawn.has(ANY_LIFECYCLE_STATE)) lines.push('any: any state');
   for (const [from, own] of Map.groupBy(arrows, (arrow) => arrow.from)) {
     own.forEach((arrow, at) => {
       const label = choices.has(from) ? `${at + 1}. ${arrow.guard ? '' : 'else '}${labelOf(arrow)}` : labelOf(arrow);
-      lines.push(`${from === ANY_STATE ? 'any' : from} --> ${arrow.to}: ${label.trimEnd()}`);
+      lines.push(`${from === ANY_LIFECYCLE_STATE ? 'any' : from} --> ${arrow.to}: ${label.trimEnd()}`);
     });
   }
   for (const { name, actions, waitsFor } of graph.states.filter((state) => drawn.has(state.name))) {
@@ -140,7 +140,7 @@ export function formatMermaidChart(graph: LifecycleGraph, isShared: (arrow: Arro
 }
 
 /** Formats the states of a state table as a Markdown list. */
-export function formatStateList({ states }: KindLifecycle): string {
+export function formatLifecycleStates({ states }: KindLifecycle): string {
   const lines = [...states].map(([name, about]) => {
     const { next } = about;
     const then = next === undefined ? '' : next.length === 0 ? '; final' : `; next: \`${next.join('`, `')}\``;
@@ -149,7 +149,7 @@ export function formatStateList({ states }: KindLifecycle): string {
   return lines.join('\n');
 }
 
-function describeWaitsFor({ waitsFor = '' }: StateDescription = {}): string {
+function describeWaitsFor({ waitsFor = '' }: LifecycleStateDescription = {}): string {
   if (typeof waitsFor === 'string') return plain(waitsFor);
   try {
     return plain(waitsFor(ANY_FACTS).replaceAll('NaN', '…'));

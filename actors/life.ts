@@ -11,7 +11,7 @@ import { type AnyStateMachine, StateMachine } from 'xstate';
  * The description of a state: a row of a state table, or the `meta` of a machine's state. `Facts` is the input from
  * which its text is generated.
  */
-export interface StateDescription<Facts = never> {
+export interface LifecycleStateDescription<Facts = never> {
   /** The text that completes "waits for …"; by default "a change". */
   readonly waitsFor?: string | ((facts: Facts) => string);
   /** True if an object in this state needs nothing until something changes, so that no actor is kept. */
@@ -29,14 +29,14 @@ export interface StateDescription<Facts = never> {
 }
 
 /** The states of a kind, keyed by name. A new object is in the first state. */
-export type StateTable<Facts = never> = Readonly<Record<string, StateDescription<Facts>>>;
+export type LifecycleStateTable<Facts = never> = Readonly<Record<string, LifecycleStateDescription<Facts>>>;
 
 export interface KindLifecycle {
   /**
    * The states of an object. They exclude a machine's transient states, `catchingUp` and `backingOff`, which are states
    * of the actor.
    */
-  readonly states: ReadonlyMap<string, StateDescription>;
+  readonly states: ReadonlyMap<string, LifecycleStateDescription>;
   /** The kind's state machine; absent if it has a state table. */
   readonly machine?: AnyStateMachine;
   /**
@@ -47,7 +47,7 @@ export interface KindLifecycle {
   readonly canFollow: (from: string, to: string) => boolean;
 }
 
-export function buildLifecycle(source: AnyStateMachine | StateTable): KindLifecycle {
+export function buildLifecycle(source: AnyStateMachine | LifecycleStateTable): KindLifecycle {
   const states = isMachine(source) ? describedStates(source) : new Map(Object.entries(source));
   const reachable = new Map([...states.keys()].map((name) => [name, reachableFrom(name, states)]));
   return {
@@ -57,13 +57,13 @@ export function buildLifecycle(source: AnyStateMachine | StateTable): KindLifecy
   };
 }
 
-function isMachine(source: AnyStateMachine | StateTable): source is AnyStateMachine {
+function isMachine(source: AnyStateMachine | LifecycleStateTable): source is AnyStateMachine {
   return source instanceof StateMachine;
 }
 
-function describedStates({ states }: AnyStateMachine): Map<string, StateDescription> {
+function describedStates({ states }: AnyStateMachine): Map<string, LifecycleStateDescription> {
   const described = Object.values(states).filter(({ meta }) => meta !== undefined);
-  return new Map(described.map(({ key, meta }) => [key, meta as StateDescription]));
+  return new Map(described.map(({ key, meta }) => [key, meta as LifecycleStateDescription]));
 }
 
 function reachableFrom(from: string, states: KindLifecycle['states']): ReadonlySet<string> {

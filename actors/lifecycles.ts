@@ -11,11 +11,11 @@ import { deploymentMachine } from './deployment/life.ts';
 import { jobMachine } from './job/life.ts';
 import { nodeMachine } from './node/life.ts';
 import { replicaSetMachine } from './replicaset/life.ts';
-import { BURST_PODS_MAX } from './replicaset/plan.ts';
+import { REPLICA_SET_BURST_PODS_MAX } from './replicaset/plan.ts';
 import { serviceMachine } from './service/life.ts';
 
 /** The state machines of the controllers that have one, keyed by kind. */
-export const CONTROLLER_MACHINES: Readonly<Record<string, AnyStateMachine>> = {
+export const CONTROLLER_STATE_MACHINES: Readonly<Record<string, AnyStateMachine>> = {
   Deployment: deploymentMachine,
   Job: jobMachine,
   Node: nodeMachine,
@@ -45,10 +45,12 @@ function answerOf(
     };
   const { intents } = root.meta as { intents: unknown[] };
   const isCount = (count: unknown): boolean =>
-    Number.isInteger(count) && (count as number) > 0 && (count as number) <= BURST_PODS_MAX;
+    Number.isInteger(count) && (count as number) > 0 && (count as number) <= REPLICA_SET_BURST_PODS_MAX;
   const isIntent = (one: unknown): boolean =>
     isRecord(one) && intents.includes(one['kind']) && (one['kind'] !== 'createPods' || isCount(one['count']));
-  const counts = intents.includes('createPods') ? `; the count of createPods is from 1 to ${BURST_PODS_MAX}` : '';
+  const counts = intents.includes('createPods')
+    ? `; the count of createPods is from 1 to ${REPLICA_SET_BURST_PODS_MAX}`
+    : '';
   return {
     wanted: `undefined, or an intent whose kind is one of ${intents.join(', ')}${counts}`,
     isValid: (answer) => answer === undefined || [answer].flat().every(isIntent),
@@ -70,14 +72,17 @@ export interface LifecycleModuleHost {
  * guards, actions, delays }, … }`.
  * Faults: LAB_LIFECYCLE.
  */
-export function machinesFromModule(exported: unknown, host: LifecycleModuleHost = {}): Record<string, AnyStateMachine> {
+export function loadStateMachineOverrides(
+  exported: unknown,
+  host: LifecycleModuleHost = {},
+): Record<string, AnyStateMachine> {
   if (!isRecord(exported) || Object.keys(exported).length === 0)
     refuse("a module with lifecycles must have 'export default { ReplicaSet: { guards, actions, delays } }'");
   const machines = Object.entries(exported).map(([kind, sections]) => {
-    const machine = Object.hasOwn(CONTROLLER_MACHINES, kind) ? CONTROLLER_MACHINES[kind] : undefined;
+    const machine = Object.hasOwn(CONTROLLER_STATE_MACHINES, kind) ? CONTROLLER_STATE_MACHINES[kind] : undefined;
     if (machine === undefined)
       refuse(
-        `'${kind}' has no machine that can be replaced; these have: ${Object.keys(CONTROLLER_MACHINES).join(', ')}`,
+        `'${kind}' has no machine that can be replaced; these have: ${Object.keys(CONTROLLER_STATE_MACHINES).join(', ')}`,
       );
     if (!isRecord(sections)) refuse(`${kind} must be an object with ${SECTIONS.join(', ')}`);
     const implementations = Object.entries(sections).map(([section, given]) => {
@@ -94,7 +99,7 @@ export function machinesFromModule(exported: unknown, host: LifecycleModuleHost 
  * Returns the names that a module can override. Actions that change the context are xstate objects and cannot be
  * replaced.
  */
-export function overridableMachineNames({ implementations }: AnyStateMachine, section: Section): string[] {
+export function overridableImplementationNames({ implementations }: AnyStateMachine, section: Section): string[] {
   const all = Object.entries(implementations[section] as Record<string, object>);
   return all.filter(([, one]) => !('resolve' in one)).map(([name]) => name);
 }
@@ -110,7 +115,7 @@ function checked(
 ): Record<string, (situation: object) => unknown> {
   const { run = (call) => call(), onFault } = host;
   const { wanted, isValid } = answerOf(section, machine);
-  const names = overridableMachineNames(machine, section);
+  const names = overridableImplementationNames(machine, section);
   const functions = Object.entries(given).map(([name, own]) => {
     const path = `${kind}.${section}.${name}`;
     if (!names.includes(name)) refuse(`${path} does not exist; the ${section} of ${kind} are ${names.join(', ')}`);

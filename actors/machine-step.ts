@@ -9,14 +9,14 @@ import type { ActorIntent, ActorObservation, ReconcilePlan } from './plan.ts';
 import { createUnstartedActorScope } from './unstarted-scope.ts';
 
 /** The guards and actions that led a machine to its state, by the names in its state chart. */
-export interface MachineDecision {
+export interface StateMachineDecision {
   /** The guards that were true, in the order of evaluation. */
   readonly guards: string[];
   /** The actions that returned an intent. */
   readonly actions: string[];
 }
 
-export interface MachineStep<I extends ActorIntent> extends MachineDecision {
+export interface ControllerMachineStep<I extends ActorIntent> extends StateMachineDecision {
   snapshot: AnyMachineSnapshot;
   intents: (I | WriteStatusIntent)[];
   /** The delay of the earliest timer that makes the host observe the object again. */
@@ -25,13 +25,13 @@ export interface MachineStep<I extends ActorIntent> extends MachineDecision {
   retryAfterMs: number | undefined;
 }
 
-export class MachineStepper<I extends ActorIntent> {
+export class ControllerMachineStepper<I extends ActorIntent> {
   /** The initial snapshot. Snapshots are immutable, so all actors of a machine share it. */
   readonly initial: AnyMachineSnapshot;
   readonly #machine: AnyStateMachine;
   readonly #scope: AnyActorScope;
   /** The step in progress. Steps are synchronous, so there is at most one. */
-  #current: MachineStep<I> | undefined;
+  #current: ControllerMachineStep<I> | undefined;
 
   constructor(machine: AnyStateMachine) {
     this.#machine = machine;
@@ -46,8 +46,8 @@ export class MachineStepper<I extends ActorIntent> {
     this.initial = machine.getInitialSnapshot(this.#scope) as AnyMachineSnapshot;
   }
 
-  step(snapshot: AnyMachineSnapshot, event: LifecycleEvent): MachineStep<I> {
-    const step: MachineStep<I> = {
+  step(snapshot: AnyMachineSnapshot, event: LifecycleEvent): ControllerMachineStep<I> {
+    const step: ControllerMachineStep<I> = {
       snapshot,
       intents: [],
       guards: [],
@@ -62,7 +62,10 @@ export class MachineStepper<I extends ActorIntent> {
     return step;
   }
 
-  #execute(step: MachineStep<I>, { type, params, info, exec }: Parameters<AnyActorScope['actionExecutor']>[0]): void {
+  #execute(
+    step: ControllerMachineStep<I>,
+    { type, params, info, exec }: Parameters<AnyActorScope['actionExecutor']>[0],
+  ): void {
     if (type === 'timer') {
       const name = params as unknown as string;
       const delay: unknown = this.#machine.implementations.delays[name];
@@ -84,11 +87,11 @@ export class MachineStepper<I extends ActorIntent> {
  * Returns, as a plan, what a fresh machine (as on a new leader) decides from this observation. The plan's state uses
  * the name from earlier releases, on which programs rely.
  */
-export function planFromMachine<I extends ActorIntent>(
+export function planFromStateMachine<I extends ActorIntent>(
   machine: AnyStateMachine,
   facts: ActorObservation,
 ): ReconcilePlan<I> {
-  const stepper = new MachineStepper<I>(machine);
+  const stepper = new ControllerMachineStepper<I>(machine);
   const { snapshot, intents, wakeAfterMs } = stepper.step(stepper.initial, { type: 'OBSERVED', facts });
   const state = snapshot.value as string;
   const write = intents.find((intent): intent is WriteStatusIntent => intent.kind === 'writeStatus');

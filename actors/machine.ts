@@ -12,7 +12,7 @@
  */
 import { type AnyStateMachine, assign, createMachine } from 'xstate';
 import { backoffMs } from '#src/base/backoff.ts';
-import type { StateDescription } from './life.ts';
+import type { LifecycleStateDescription } from './life.ts';
 import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from './plan.ts';
 
 /** The first retry delay after a failed intent. It doubles with each further failure. */
@@ -42,7 +42,7 @@ export type LifecycleEvent<Facts = ActorObservation> =
   | { readonly type: 'TIMER.retry' };
 
 /** The argument of a kind's guards, actions and delays. They run for OBSERVED and DONE only. */
-export interface MachineArgs<Facts, Context = object> {
+export interface StateMachineArgs<Facts, Context = object> {
   readonly context: IntentRetryState & Context;
   readonly event: { readonly facts: Facts; readonly intents?: readonly ActorIntent[] };
 }
@@ -70,7 +70,7 @@ interface TransitionConfig<Guard, Action, Delay> {
  * `always`.
  */
 interface StateConfig<Facts, Guard, Action, Delay> {
-  readonly meta?: StateDescription<Facts>;
+  readonly meta?: LifecycleStateDescription<Facts>;
   readonly entry?: Actions<Action, Delay>;
   readonly always?: readonly TransitionConfig<Guard, Action, Delay>[];
   readonly on?: { readonly DONE: readonly TransitionConfig<Guard, Action, Delay>[] };
@@ -89,16 +89,16 @@ interface LifecycleConfig<
   /** The kinds of intent that the machine's controller carries out, apart from `writeStatus`. */
   readonly intents?: readonly I['kind'][];
   readonly context?: Context;
-  readonly guards: Record<Guard, (situation: MachineArgs<Facts, Context>) => boolean>;
+  readonly guards: Record<Guard, (situation: StateMachineArgs<Facts, Context>) => boolean>;
   /** The named actions. Each returns one or more intents, or undefined if there is nothing to do. */
   readonly actions: Record<
     Action,
-    (situation: MachineArgs<Facts, Context>) => I | readonly I[] | WriteStatusIntent | undefined
+    (situation: StateMachineArgs<Facts, Context>) => I | readonly I[] | WriteStatusIntent | undefined
   >;
   /** Actions that change the context. */
-  readonly updates?: Record<Update, (situation: MachineArgs<Facts, Context>) => Partial<Context>>;
+  readonly updates?: Record<Update, (situation: StateMachineArgs<Facts, Context>) => Partial<Context>>;
   /** The named delays, in milliseconds. A result of undefined starts no timer. */
-  readonly delays?: Record<Delay, (situation: MachineArgs<Facts, Context>) => number | undefined>;
+  readonly delays?: Record<Delay, (situation: StateMachineArgs<Facts, Context>) => number | undefined>;
   /** The timers that every observation starts, also during a back-off. */
   readonly timers?: readonly NoInfer<Delay>[];
   readonly states: NoInfer<Record<string, StateConfig<Facts, Guard, Action | Update, Delay>>>;
@@ -114,7 +114,7 @@ export interface WriteStatusIntent {
 }
 
 /** Returns the factory for a kind's machine. The machine's `states` must include the transient state `observing`. */
-export function setupLifecycle<
+export function setupLifecycleMachine<
   Facts extends ActorObservation,
   I extends ActorIntent,
   Context extends object = object,
@@ -157,7 +157,7 @@ export function setupLifecycle<
   };
 }
 
-function writeStatus({ event: { facts } }: MachineArgs<ActorObservation>): WriteStatusIntent | undefined {
+function writeStatus({ event: { facts } }: StateMachineArgs<ActorObservation>): WriteStatusIntent | undefined {
   return facts.status === undefined ? undefined : { kind: 'writeStatus', status: facts.status };
 }
 
@@ -182,7 +182,7 @@ function retry({ context: { failures, failure } }: { context: IntentRetryState }
  * The generic machine for kinds that have a state table. It only carries out the intents that their plan function has
  * decided.
  */
-export const planExecutorMachine = setupLifecycle<ReconcilePlan<ActorIntent>, ActorIntent>()({
+export const planExecutorMachine = setupLifecycleMachine<ReconcilePlan<ActorIntent>, ActorIntent>()({
   id: 'plan',
   guards: {},
   actions: { performPlan: ({ event }) => event.facts.intents },

@@ -14,7 +14,7 @@ export interface ActorIntent {
 }
 
 /** The time at which a plan is made, and the last failure that it must take into account. */
-export interface PlanContext {
+export interface ReconcilePlanContext {
   /** The wall-clock time. */
   readonly nowMs: number;
   /** The last failed intent. It is cleared when an intent succeeds. */
@@ -30,7 +30,7 @@ export interface IntentFailure {
 /**
  * The full context passed to every plan, including a clock reading. Plans that delete objects by age need that reading.
  */
-export type ClockedPlanContext = PlanContext & ClockReading;
+export type ClockedReconcileContext = ReconcilePlanContext & ClockReading;
 
 /** An Event to record for the object. */
 export interface PlannedEvent {

@@ -18,14 +18,14 @@ const NAME_LENGTH_MAX = 63;
 const COLLISIONS_MAX = 100;
 const DEFAULT_LIMIT = 10;
 
-export type RevisionIntent =
+export type ControllerRevisionIntent =
   | { readonly kind: 'createRevision'; readonly revision: ControllerRevision }
   /** Makes an older revision the newest, because its template is current again. */
   | { readonly kind: 'renumberRevision'; readonly revision: ControllerRevision; readonly to: number }
   | { readonly kind: 'adoptRevisions'; readonly revisions: readonly ControllerRevision[] }
   | { readonly kind: 'deleteRevisions'; readonly revisions: readonly ControllerRevision[] };
 
-export interface RevisionsInput {
+export interface ControllerRevisionsInput {
   /** The owner with its apiVersion and kind. */
   readonly owner: KubeObject & {
     apiVersion: string;
@@ -44,7 +44,7 @@ export interface RevisionsInput {
   readonly hashLabel: string;
 }
 
-export interface RevisionsPlan {
+export interface ControllerRevisionsPlan {
   /** The owner's revisions, oldest first. */
   readonly history: readonly ControllerRevision[];
   /** The revision of the current template; undefined until it is stored. */
@@ -55,10 +55,15 @@ export interface RevisionsPlan {
    */
   readonly collisionCount: number | undefined;
   /** The steps that must be carried out before any Pod is created. */
-  readonly intents: readonly RevisionIntent[];
+  readonly intents: readonly ControllerRevisionIntent[];
 }
 
-export function planRevisions({ owner, revisions, isTaken, hashLabel }: RevisionsInput): RevisionsPlan {
+export function planControllerRevisions({
+  owner,
+  revisions,
+  isTaken,
+  hashLabel,
+}: ControllerRevisionsInput): ControllerRevisionsPlan {
   const collisions = owner.status?.collisionCount;
   const uid = owner.metadata?.uid;
   const history = revisions.filter((one) => controllerOf(one)?.uid === uid).toSorted(byAge);
@@ -94,7 +99,7 @@ export function planRevisions({ owner, revisions, isTaken, hashLabel }: Revision
 }
 
 /** Returns the revisions beyond the history limit that no Pod uses, oldest first. */
-export function surplusRevisions(
+export function surplusControllerRevisions(
   history: readonly ControllerRevision[],
   isLive: (revision: ControllerRevision) => boolean,
   limit = DEFAULT_LIMIT,
@@ -130,7 +135,7 @@ function sorted(value: unknown): unknown {
 }
 
 function revisionOf(
-  owner: RevisionsInput['owner'],
+  owner: ControllerRevisionsInput['owner'],
   made: { data: unknown; revision: number; collisionCount: number; hashLabel: string },
 ): ControllerRevision {
   const { template } = owner.spec ?? {};

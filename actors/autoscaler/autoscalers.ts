@@ -9,12 +9,12 @@ import {
   type ScalingDecision,
   type TargetScale,
 } from '#actors/autoscaler/plan.ts';
-import { isFenced } from '#actors/controllers/actor-host.ts';
+import { isWriteFencedError } from '#actors/controllers/actor-host.ts';
 import type { IntentContext } from '#actors/controllers/intent-context.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
-import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
-import type { StateTable } from '#actors/life.ts';
+import { BY_NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
+import type { LifecycleStateTable } from '#actors/life.ts';
 import type { ReconcilePlan } from '#actors/plan.ts';
 import { isLocalClusterView, localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
@@ -92,7 +92,7 @@ export const autoscalerController: Controller = {
 const STATES = {
   looking: { waitsFor: 'its metrics' },
   waiting: { waitsFor: 'the next metrics check', isSettled: true },
-} as const satisfies StateTable;
+} as const satisfies LifecycleStateTable;
 
 /** Decides whether an autoscaler is due for its next sync. Pure. */
 export function planAutoscalerSync({ autoscaler, last, nowMs }: Facts): ReconcilePlan<SyncIntent, keyof typeof STATES> {
@@ -164,7 +164,7 @@ async function rescale(
     await act.write([{ verb: 'patch', resource, namespace, name, subresource: 'scale', patch }]);
     return undefined;
   } catch (error) {
-    if (isFenced(error)) throw error;
+    if (isWriteFencedError(error)) throw error;
     return errorMessageOf(error);
   }
 }
@@ -209,7 +209,9 @@ async function targetOf(
 function podsOf({ informers }: ControllerContext, namespace: string, selector: string): Pod[] {
   if (selector === '') return [];
   const wanted = parseLabelSelector(selector);
-  return informers.pods.byIndex(NAMESPACE_INDEX, namespace).filter(({ metadata }) => wanted.matches(metadata.labels));
+  return informers.pods
+    .byIndex(BY_NAMESPACE_INDEX, namespace)
+    .filter(({ metadata }) => wanted.matches(metadata.labels));
 }
 
 /** Returns all autoscalers, including the given autoscaler, whose scale targets select any of the given Pods. */

@@ -10,7 +10,7 @@ import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { MetricReading } from './metrics.ts';
-import type { PodReading } from './replicas.ts';
+import type { PodMetricReading } from './replicas.ts';
 
 const POD_METRICS = { group: 'metrics.k8s.io', version: 'v1beta1', resource: 'pods' };
 const CUSTOM = { group: 'custom.metrics.k8s.io', versions: ['v1beta2', 'v1beta1'] };
@@ -49,7 +49,7 @@ export function createMetricReader(
       .then(({ items }) => items);
     const items = await usage;
     if (items.length === 0) return { error: 'no metrics returned from resource metrics API' };
-    const pods = new Map<string, PodReading>();
+    const pods = new Map<string, PodMetricReading>();
     for (const { metadata, timestamp, window = '', containers = [] } of items) {
       const name = metadata?.name ?? '';
       const counted = containers.filter((one) => container === undefined || one.name === container);
@@ -80,7 +80,7 @@ export function createMetricReader(
     const values = await valuesOf(context, CUSTOM, path);
     return {
       pods: new Map(
-        values.map(({ describedObject, timestamp, windowSeconds, value }): [string, PodReading] => [
+        values.map(({ describedObject, timestamp, windowSeconds, value }): [string, PodMetricReading] => [
           describedObject?.name ?? '',
           {
             value: milli(value ?? '0'),

@@ -19,15 +19,15 @@ import {
   replicasForTotalValue,
   replicasForUtilization,
   MetricUnavailableError,
-  type PodReadings,
+  type PodMetricReadings,
   type ReplicaProposal,
   type ScalingTolerance,
 } from './replicas.ts';
 
 /** The reading of a metric: values by Pod, a single value in milli-units, or an error. */
-export type MetricReading = { pods: PodReadings } | { total: number } | { error: string };
+export type MetricReading = { pods: PodMetricReadings } | { total: number } | { error: string };
 
-export interface TargetReplicaCounts {
+export interface ScaleTargetReplicas {
   /** The target's desired replicas (`replicas`) and existing replicas (`present`). */
   replicas: number;
   present: number;
@@ -38,7 +38,7 @@ export interface TargetReplicaCounts {
   everywhere?: number;
 }
 
-export interface EvaluatedMetric {
+export interface EvaluatedAutoscalerMetric {
   /** The metric's name as it appears in the reason for a rescale. */
   name: string;
   replicas: number;
@@ -49,7 +49,7 @@ export interface EvaluatedMetric {
  * A metric that yielded no replica count. `reason` and `message` are for its condition and Event; `summary` is for the
  * Event about all metrics.
  */
-export interface FailedMetric {
+export interface FailedAutoscalerMetric {
   reason: string;
   message: string;
   summary: string;
@@ -59,7 +59,7 @@ interface Facts {
   autoscaler: HorizontalPodAutoscaler;
   reading: MetricReading;
   pods: readonly Pod[];
-  scale: TargetReplicaCounts;
+  scale: ScaleTargetReplicas;
   nowMs: number;
 }
 
@@ -79,7 +79,7 @@ function toleranceOf({ spec }: HorizontalPodAutoscaler): ScalingTolerance {
   return { up: of(spec?.behavior?.scaleUp?.tolerance), down: of(spec?.behavior?.scaleDown?.tolerance) };
 }
 
-export function evaluateMetric(metric: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
+export function evaluateMetric(metric: MetricSpec, facts: Facts): EvaluatedAutoscalerMetric | FailedAutoscalerMetric {
   const judges = {
     Resource: ofResource,
     ContainerResource: ofResource,
@@ -112,7 +112,7 @@ function attempt<T>(work: () => T): T | string {
   }
 }
 
-function ofResource(metric: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
+function ofResource(metric: MetricSpec, facts: Facts): EvaluatedAutoscalerMetric | FailedAutoscalerMetric {
   const { containerResource } = metric;
   const { name = '', target } = containerResource ?? metric.resource ?? {};
   const container = containerResource?.container;
@@ -154,7 +154,7 @@ function ofResource(metric: MetricSpec, facts: Facts): EvaluatedMetric | FailedM
   };
 }
 
-function ofPods({ pods: source }: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
+function ofPods({ pods: source }: MetricSpec, facts: Facts): EvaluatedAutoscalerMetric | FailedAutoscalerMetric {
   const { metric = { name: '' }, target } = source ?? {};
   const proposal = attempt((): ReplicaProposal => {
     const { reading } = facts;
@@ -205,7 +205,7 @@ function ofTotal(
   });
 }
 
-function ofObject({ object }: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
+function ofObject({ object }: MetricSpec, facts: Facts): EvaluatedAutoscalerMetric | FailedAutoscalerMetric {
   const { metric = { name: '' }, describedObject = { kind: '', name: '' }, target } = object ?? {};
   const { kind, name } = describedObject;
   const namespace = facts.autoscaler.metadata.namespace ?? '';
@@ -228,7 +228,7 @@ function ofObject({ object }: MetricSpec, facts: Facts): EvaluatedMetric | Faile
   };
 }
 
-function ofExternal({ external }: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
+function ofExternal({ external }: MetricSpec, facts: Facts): EvaluatedAutoscalerMetric | FailedAutoscalerMetric {
   const { metric = { name: '' }, target } = external ?? {};
   const namespace = facts.autoscaler.metadata.namespace ?? '';
   const shown = `${namespace}/${metric.name}/${goText(metric.selector)}`;

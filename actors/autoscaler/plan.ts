@@ -16,16 +16,16 @@ import type {
 } from '#src/api/objects/autoscaling-v2.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import {
-  type EvaluatedMetric,
+  type EvaluatedAutoscalerMetric,
   evaluateMetric,
-  type FailedMetric,
+  type FailedAutoscalerMetric,
   type MetricReading,
-  type TargetReplicaCounts,
+  type ScaleTargetReplicas,
 } from './metrics.ts';
 
 export const EMPTY_SCALING_HISTORY: ScalingHistory = { recommendations: [], changes: [] };
 
-export interface TargetScale extends TargetReplicaCounts {
+export interface TargetScale extends ScaleTargetReplicas {
   /** The label selector for the target's Pods, as text; '' if the target has none. */
   selector: string;
 }
@@ -158,9 +158,9 @@ function byMetrics(
 const limitedStatus = ({ held }: Verdict): 'True' | 'False' => (held ? 'True' : 'False');
 
 interface Found {
-  best?: EvaluatedMetric;
+  best?: EvaluatedAutoscalerMetric;
   statuses: MetricStatus[];
-  refusals: FailedMetric[];
+  refusals: FailedAutoscalerMetric[];
   /** The reason why no replica count could be computed. */
   summary?: string;
   /** The status condition, if its text differs from the Event's. */
@@ -191,10 +191,10 @@ function proposalOf({ autoscaler, readings, ...facts }: AutoscalerInput & { scal
   const judged = specs.map((metric, i) =>
     evaluateMetric(metric, { ...facts, autoscaler, reading: readings[i] ?? { error: 'it was not asked for' } }),
   );
-  const good = judged.filter((one): one is EvaluatedMetric => 'status' in one);
-  const refusals = judged.filter((one): one is FailedMetric => 'summary' in one);
+  const good = judged.filter((one): one is EvaluatedAutoscalerMetric => 'status' in one);
+  const refusals = judged.filter((one): one is FailedAutoscalerMetric => 'summary' in one);
   const [first] = refusals;
-  const best = good.reduce<EvaluatedMetric | undefined>(
+  const best = good.reduce<EvaluatedAutoscalerMetric | undefined>(
     (top, one) => (top && top.replicas >= one.replicas ? top : one),
     undefined,
   );

@@ -13,14 +13,14 @@ const CPU_INITIALIZATION_MS = 300_000;
 const INITIAL_READINESS_MS = 30_000;
 const REPLICAS_MAX = 2 ** 31 - 1;
 
-export interface PodReading {
+export interface PodMetricReading {
   value: number;
   atMs: number;
   windowMs: number;
 }
 
 /** Metric readings, keyed by Pod name. */
-export type PodReadings = ReadonlyMap<string, PodReading>;
+export type PodMetricReadings = ReadonlyMap<string, PodMetricReading>;
 
 export interface ScalingTolerance {
   /** The tolerance as a fraction of the target: 0.1 means 10%. */
@@ -41,7 +41,7 @@ export class MetricUnavailableError extends Error {}
 
 interface ReplicaCalculatorInput {
   pods: readonly Pod[];
-  readings: PodReadings;
+  readings: PodMetricReadings;
   /** `cpu` or `memory`; undefined for a custom per-Pod metric. */
   resource?: string;
   replicas: number;
@@ -179,7 +179,7 @@ function groupPods({ pods, readings, resource, nowMs }: ReplicaCalculatorInput):
 const readyOf = (status: Pod['status']) => findCondition(status?.conditions, 'Ready');
 
 /** Returns true if the reading may include the Pod's startup, whose CPU usage does not reflect the load. */
-function isStarting({ status }: Pod, reading: PodReading, nowMs: number): boolean {
+function isStarting({ status }: Pod, reading: PodMetricReading, nowMs: number): boolean {
   const ready = readyOf(status);
   const startedMs = Date.parse(status?.startTime ?? '');
   if (ready === undefined || Number.isNaN(startedMs)) return true;

@@ -12,13 +12,18 @@
  */
 import { assign, setup } from 'xstate';
 import { backoffMs, nextBackoffMs } from '#src/base/backoff.ts';
-import { mayRestart, type RestartPolicy, type RestartRule, type StopCause } from './outcome.ts';
-import { createStepper, type MachineState, type PureStepper } from './stepper.ts';
+import {
+  type ContainerStopCause,
+  type ExitCodeRestartRule,
+  mayRestartContainer,
+  type RestartPolicy,
+} from './outcome.ts';
+import { createStateMachineStepper, type PureStateMachineStepper, type StateMachineSnapshot } from './stepper.ts';
 
-export interface ContainerContext {
+export interface ContainerMachineContext {
   name: string;
   restartPolicy: RestartPolicy;
-  rules?: readonly RestartRule[];
+  rules?: readonly ExitCodeRestartRule[];
   /** The number of the current or last attempt, reported as restartCount. */
   attempt: number;
   /** The delay before the next restart; 0 if there is no back-off yet. */
@@ -28,10 +33,10 @@ export interface ContainerContext {
   reason: string;
   message: string;
   /** Why the node is stopping the container. It is set by UNHEALTHY or CHANGED, and cleared by the next attempt. */
-  stopCause?: StopCause | undefined;
+  stopCause?: ContainerStopCause | undefined;
 }
 
-export type ContainerEvent =
+export type ContainerMachineEvent =
   | { type: 'START' }
   | { type: 'STARTED'; atMs: number }
   /** Pulling the image, creating the container or starting its command failed. */
@@ -40,7 +45,7 @@ export type ContainerEvent =
   | { type: 'EXITED'; exitCode: number; atMs: number; why?: { reason: string; message: string } }
   /** The container's image in the Pod spec has changed. */
   | { type: 'CHANGED'; message: string }
-  | { type: 'UNHEALTHY'; cause: Exclude<StopCause, 'replacement'>; message: string }
+  | { type: 'UNHEALTHY'; cause: Exclude<ContainerStopCause, 'replacement'>; message: string }
   | { type: 'STOP' }
   | { type: 'TIMER.backoff' };
 
@@ -66,11 +71,15 @@ const BACKOFF = { firstMs: CRASH_BACKOFF_FIRST_MS, maxMs: CRASH_BACKOFF_MAX_MS }
  */
 const isPull = (reason: string): boolean => reason === 'ErrImagePull' || reason === 'ImagePullBackOff';
 
-const ranLong = (context: ContainerContext, atMs: number): boolean =>
+const ranLong = (context: ContainerMachineContext, atMs: number): boolean =>
   context.startedAtMs !== undefined && atMs - context.startedAtMs >= CRASH_BACKOFF_RESET_MS;
 
 export const containerMachine = setup({
-  types: { context: {} as ContainerContext, events: {} as ContainerEvent, input: {} as ContainerContext },
+  types: {
+    context: {} as ContainerMachineContext,
+    events: {} as ContainerMachineEvent,
+    input: {} as ContainerMachineContext,
+  },
   actions: {
     intent: (_context, _params: ContainerIntent) => undefined,
     noteExit: assign(({ context, event }) => {
@@ -94,7 +103,7 @@ export const containerMachine = setup({
     noteCause: assign(({ event }) => ({ stopCause: event.type === 'UNHEALTHY' ? event.cause : 'replacement' })),
   },
   guards: {
-    mayRestart: ({ context, event }) => event.type === 'EXITED' && mayRestart(context, event.exitCode),
+    mayRestart: ({ context, event }) => event.type === 'EXITED' && mayRestartContainer(context, event.exitCode),
   },
 }).createMachine({
   id: 'container',
@@ -176,8 +185,11 @@ export const containerMachine = setup({
   },
 });
 
-export const containerStepper: PureStepper<ContainerContext, ContainerEvent, ContainerIntent> =
-  createStepper(containerMachine);
+export const containerStepper: PureStateMachineStepper<
+  ContainerMachineContext,
+  ContainerMachineEvent,
+  ContainerIntent
+> = createStateMachineStepper(containerMachine);
 
 /** The state of a container's newest attempt in the runtime. */
 export type ContainerObservation =
@@ -190,10 +202,10 @@ export type ContainerObservation =
  * the node.
  */
 export function deriveContainerState(
-  spec: Pick<ContainerContext, 'name' | 'restartPolicy' | 'rules' | 'stopCause'>,
+  spec: Pick<ContainerMachineContext, 'name' | 'restartPolicy' | 'rules' | 'stopCause'>,
   seen: ContainerObservation,
-): MachineState<ContainerContext> {
-  const context: ContainerContext = {
+): StateMachineSnapshot<ContainerMachineContext> {
+  const context: ContainerMachineContext = {
     ...spec,
     attempt: 0,
     backoffMs: 0,
@@ -211,12 +223,12 @@ export function deriveContainerState(
   if (seen.state === 'running') return { value: runningState(spec.stopCause), context: known };
   // The container was created but never started, so the same attempt is repeated.
   if (seen.state !== 'exited') return { value: 'waiting', context: known };
-  if (!mayRestart(spec, seen.exitCode)) return { value: 'done', context: known };
+  if (!mayRestartContainer(spec, seen.exitCode)) return { value: 'done', context: known };
   const forget = seen.startedAtMs !== undefined && seen.finishedAtMs - seen.startedAtMs >= CRASH_BACKOFF_RESET_MS;
   return { value: 'backoff', context: forget ? { ...known, backoffMs: 0 } : known };
 }
 
-function runningState(stopCause: StopCause | undefined): string {
+function runningState(stopCause: ContainerStopCause | undefined): string {
   if (stopCause === undefined) return 'running';
   return stopCause === 'replacement' ? 'replacing' : 'killing';
 }

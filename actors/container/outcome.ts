@@ -7,7 +7,7 @@
 export type RestartPolicy = 'Always' | 'OnFailure' | 'Never';
 
 /** Exit codes after which a container is restarted regardless of its restart policy (KEP-5307). */
-export interface RestartRule {
+export interface ExitCodeRestartRule {
   operator: 'In' | 'NotIn';
   exitCodes: readonly number[];
 }
@@ -17,7 +17,7 @@ export interface RestartRule {
  * postStart hook failed, a volume failed, or the container is being replaced, for example for a new image. When the Pod
  * itself terminates, no container restarts.
  */
-export type StopCause = 'probe' | 'hook' | 'volume' | 'replacement';
+export type ContainerStopCause = 'probe' | 'hook' | 'volume' | 'replacement';
 
 interface Consequences {
   /** The policies under which the container restarts whatever its exit code. */
@@ -30,7 +30,7 @@ interface Consequences {
  * The consequences of each stop cause. `exit` means that the container exited by itself or with its Pod. Kubernetes has
  * no `volume` cause; the other rows match its kubelet.
  */
-const CONSEQUENCES: Record<StopCause | 'exit', Consequences> = {
+const CONSEQUENCES: Record<ContainerStopCause | 'exit', Consequences> = {
   exit: { restartsUnder: ['Always'], canSucceed: true },
   hook: { restartsUnder: ['Always'], canSucceed: true },
   probe: { restartsUnder: ['Always', 'OnFailure'], canSucceed: true },
@@ -38,20 +38,23 @@ const CONSEQUENCES: Record<StopCause | 'exit', Consequences> = {
   replacement: { restartsUnder: ['Always', 'OnFailure', 'Never'], canSucceed: true },
 };
 
-export const isStopCause = (value: unknown): value is StopCause =>
+export const isContainerStopCause = (value: unknown): value is ContainerStopCause =>
   typeof value === 'string' && value !== 'exit' && Object.hasOwn(CONSEQUENCES, value);
 
 export interface ExitedContainer {
   restartPolicy: RestartPolicy;
-  rules?: readonly RestartRule[] | undefined;
-  stopCause?: StopCause | undefined;
+  rules?: readonly ExitCodeRestartRule[] | undefined;
+  stopCause?: ContainerStopCause | undefined;
 }
 
-export function mayRestart({ restartPolicy, rules = [], stopCause }: ExitedContainer, exitCode: number): boolean {
+export function mayRestartContainer(
+  { restartPolicy, rules = [], stopCause }: ExitedContainer,
+  exitCode: number,
+): boolean {
   if (CONSEQUENCES[stopCause ?? 'exit'].restartsUnder.includes(restartPolicy)) return true;
   if (rules.some(({ operator, exitCodes }) => exitCodes.includes(exitCode) === (operator === 'In'))) return true;
   return restartPolicy === 'OnFailure' && exitCode !== 0;
 }
 
-export const isSuccessfulExit = (stopCause: StopCause | undefined, exitCode: number | undefined): boolean =>
+export const isSuccessfulExit = (stopCause: ContainerStopCause | undefined, exitCode: number | undefined): boolean =>
   exitCode === 0 && CONSEQUENCES[stopCause ?? 'exit'].canSucceed;

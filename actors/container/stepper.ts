@@ -9,29 +9,29 @@ import type { ActorIntent } from '../plan.ts';
 import { createUnstartedActorScope } from '#actors/unstarted-scope.ts';
 
 /** The state of a machine between two events, as plain data. */
-export interface MachineState<Context = unknown> {
+export interface StateMachineSnapshot<Context = unknown> {
   value: string;
   context: Context;
 }
 
-export interface StepResult<Context, I extends ActorIntent> {
-  state: MachineState<Context>;
+export interface StateMachineStepResult<Context, I extends ActorIntent> {
+  state: StateMachineSnapshot<Context>;
   intents: I[];
   /** True if a transition was taken, even one to the same state. */
   changed: boolean;
 }
 
-export interface PureStepper<Context, Event extends { type: string }, I extends ActorIntent> {
-  step(state: MachineState<Context>, event: Event): StepResult<Context, I>;
+export interface PureStateMachineStepper<Context, Event extends { type: string }, I extends ActorIntent> {
+  step(state: StateMachineSnapshot<Context>, event: Event): StateMachineStepResult<Context, I>;
 }
 
 /**
  * Creates a stepper for a machine. The machine must have no nested states, and its only actions are `assign` and
  * `intent` (with the intent as `params`).
  */
-export function createStepper<Context, Event extends { type: string }, I extends ActorIntent>(
+export function createStateMachineStepper<Context, Event extends { type: string }, I extends ActorIntent>(
   machine: AnyStateMachine,
-): PureStepper<Context, Event, I> {
+): PureStateMachineStepper<Context, Event, I> {
   let intents: I[] = [];
   const scope: AnyActorScope = {
     ...createUnstartedActorScope(),
@@ -43,7 +43,7 @@ export function createStepper<Context, Event extends { type: string }, I extends
   /**
    * Caches the xstate snapshot of each state that a step returned, because most steps continue from the previous one.
    */
-  const snapshots = new WeakMap<MachineState<Context>, AnyMachineSnapshot>();
+  const snapshots = new WeakMap<StateMachineSnapshot<Context>, AnyMachineSnapshot>();
   return {
     step(state, event) {
       // Fast path: most container runtime events report nothing new, and the current state has no transition for them.

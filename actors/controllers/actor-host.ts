@@ -7,8 +7,12 @@
  * Read next: actors/machine.ts (the states that all machines share), actors/life.ts.
  */
 import type { AnyMachineSnapshot } from 'xstate';
-import type { KindLifecycle, StateDescription } from '#actors/life.ts';
-import { type MachineDecision, type MachineStep, MachineStepper } from '#actors/machine-step.ts';
+import type { KindLifecycle, LifecycleStateDescription } from '#actors/life.ts';
+import {
+  type ControllerMachineStep,
+  ControllerMachineStepper,
+  type StateMachineDecision,
+} from '#actors/machine-step.ts';
 import { type LifecycleEvent, planExecutorMachine, type WriteStatusIntent } from '#actors/machine.ts';
 import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -19,7 +23,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { ActorMemory, type ReconcileTrigger } from './actor-memory.ts';
 import { createExpectations, type Expectations, type InformerFor } from './expectations.ts';
-import { type ActorTransition, TransitionHistory, type TriggeringChange } from './transitions.ts';
+import { type ActorTransition, ActorTransitionHistory, type TriggeringChange } from './transitions.ts';
 import { createWorkQueue, type WorkQueue } from './work-queue.ts';
 
 export type { ActorTransition } from './transitions.ts';
@@ -41,7 +45,7 @@ export const IMPOSSIBLE_TRANSITION =
   'impossible transition: a mistake of the program, or a status that was edited by hand';
 
 /** A live actor as `kontiki actors` prints it. */
-export interface ActorView extends Partial<MachineDecision> {
+export interface ActorView extends Partial<StateMachineDecision> {
   kind: string;
   namespace: string;
   name: string;
@@ -103,10 +107,10 @@ export interface ActorHost {
    * Registers a handler for tests that stop a leader at a transition. The handler is called before the transition has
    * any effect.
    */
-  onTransition(handler: TransitionHandler): void;
+  onTransition(handler: ActorTransitionHandler): void;
 }
 
-export type TransitionHandler = (of: { kind: string; key: string; from: string; to: string }) => void;
+export type ActorTransitionHandler = (of: { kind: string; key: string; from: string; to: string }) => void;
 
 interface Actor {
   /** The displayed state: one of the kind's, `catchingUp` or `backingOff`. */
@@ -118,7 +122,7 @@ interface Actor {
   /** The last state that an observation led to; '' when none is known. */
   observed: string;
   /** The guards and actions through which the machine reached the observed state. */
-  decision: MachineDecision | undefined;
+  decision: StateMachineDecision | undefined;
   parts: ReadonlyMap<number, string>;
   /** The reason why the last intent was refused. */
   refusal: string | undefined;
@@ -144,24 +148,24 @@ const NO_PARTS: ReadonlyMap<number, string> = new Map();
 
 class Host<I extends ActorIntent> implements ActorHost {
   readonly #kind: ActorKind<I>;
-  readonly #stepper: MachineStepper<I>;
+  readonly #stepper: ControllerMachineStepper<I>;
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #informerFor: InformerFor;
   readonly #queue: WorkQueue;
   readonly #actors = new Map<string, Actor>();
   readonly #memories = new Map<string, ActorMemory>();
-  readonly #transitions = new TransitionHistory();
+  readonly #transitions = new ActorTransitionHistory();
   /** The change to each object since its last reconcile, kept for the transition history. */
   readonly #changes = new Map<string, TriggeringChange>();
   #term = 0;
   #run = 0;
-  #handler: TransitionHandler | undefined;
+  #handler: ActorTransitionHandler | undefined;
 
   constructor({ kind, clock, metrics, workers, informerFor, ...setup }: HostSetup<I>) {
     const log = setup.log.scope(`actor-${kind.kind}`);
     this.#kind = kind;
-    this.#stepper = new MachineStepper(kind.life.machine ?? planExecutorMachine);
+    this.#stepper = new ControllerMachineStepper(kind.life.machine ?? planExecutorMachine);
     this.#clock = clock;
     this.#log = log;
     this.#informerFor = informerFor;
@@ -205,7 +209,7 @@ class Host<I extends ActorIntent> implements ActorHost {
     this.#changes.clear();
   }
 
-  onTransition(handler: TransitionHandler): void {
+  onTransition(handler: ActorTransitionHandler): void {
     this.#handler = handler;
   }
 
@@ -289,7 +293,7 @@ class Host<I extends ActorIntent> implements ActorHost {
   }
 
   /** Sends an event to the actor's machine, and starts the timers that the step requests. */
-  #send(memory: ActorMemory, event: LifecycleEvent): MachineStep<I> {
+  #send(memory: ActorMemory, event: LifecycleEvent): ControllerMachineStep<I> {
     const step = this.#stepper.step(memory.snapshot, event);
     memory.snapshot = step.snapshot;
     if (step.retryAfterMs !== undefined) memory.arm('retry', step.retryAfterMs);
@@ -324,7 +328,7 @@ class Host<I extends ActorIntent> implements ActorHost {
 
   #failed(key: string, with_: { actor: Actor; memory: ActorMemory; intent: ActorIntent; error: unknown }): void {
     const { actor, memory, intent, error } = with_;
-    if (isFenced(error)) {
+    if (isWriteFencedError(error)) {
       this.#log.info('the term has ended; leaving the duties', { term: this.#term });
       return;
     }
@@ -417,7 +421,7 @@ function stateOf({ value }: AnyMachineSnapshot, facts: ActorObservation): string
   return value === 'observing' ? (facts as ReconcilePlan<ActorIntent>).state : (value as string);
 }
 
-function waitsForOf(about: StateDescription | undefined, state: string, facts: ActorObservation): string {
+function waitsForOf(about: LifecycleStateDescription | undefined, state: string, facts: ActorObservation): string {
   if (state === 'catchingUp') return 'its own writes to be seen';
   if (state === 'backingOff') return 'the next attempt';
   const { waitsFor = 'a change' } = about ?? {};
@@ -435,6 +439,6 @@ function withFormerNames(transition: ActorTransition, states: KindLifecycle['sta
 }
 
 /** Returns true if a write was rejected because its leader term has ended (WriteOptions.term). */
-export function isFenced(error: unknown): boolean {
+export function isWriteFencedError(error: unknown): boolean {
   return isApiError(error) && (error.details?.causes ?? []).some((cause) => cause.reason === 'FENCED');
 }

@@ -10,7 +10,7 @@ import { byService } from '#src/client/indices.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
-import { SERVICE_INDEX } from './informers.ts';
+import { BY_SERVICE_INDEX } from './informers.ts';
 
 const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
 /**
@@ -106,7 +106,7 @@ export function createApiServiceController(context: ControllerContext): ControlL
     if (service.spec?.type === 'ExternalName') return undefined;
     const wanted = service.spec?.ports?.find((one) => one.port === port);
     if (wanted === undefined) return unavailable('ServicePortError', `${where} is not listening on port ${port}`);
-    const slices = informers.endpointSlices.byIndex(SERVICE_INDEX, `${namespace}/${name}`);
+    const slices = informers.endpointSlices.byIndex(BY_SERVICE_INDEX, `${namespace}/${name}`);
     if (slices.length === 0) return unavailable('EndpointsNotFound', `cannot find endpoints for ${where}`);
     const portName = wanted.name ?? '';
     const isReady = slices.some(

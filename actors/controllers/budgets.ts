@@ -21,7 +21,7 @@ import { storedSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts'
 import type { Client } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
-import { NAMESPACE_INDEX } from './informers.ts';
+import { BY_NAMESPACE_INDEX } from './informers.ts';
 import {
   DEPLOYMENTS,
   DISRUPTION_BUDGETS,
@@ -69,7 +69,7 @@ export function createDisruptionController(context: ControllerContext): ControlL
     if (budget === undefined || budget.metadata.deletionTimestamp !== undefined) return;
     const matcher = matcherOf(budget);
     const pods = informers.pods
-      .byIndex(NAMESPACE_INDEX, namespace)
+      .byIndex(BY_NAMESPACE_INDEX, namespace)
       .filter((pod) => !isPodTerminal(pod) && matcher.matches(pod.metadata.labels));
     const others = budgetNeedsOwnerScale(budget.spec ?? {}) ? pods.filter((pod) => scaleOf(pod) === undefined) : [];
     const custom = await customScales(client, namespace, others);
@@ -107,7 +107,7 @@ export function createDisruptionController(context: ControllerContext): ControlL
 
   /** Records a warning for a Pod that matches several budgets. One Event is enough to identify them. */
   const warnOfOverlap = (budget: PodDisruptionBudget, pods: readonly Pod[]): void => {
-    for (const other of budgets.byIndex(NAMESPACE_INDEX, budget.metadata.namespace ?? '')) {
+    for (const other of budgets.byIndex(BY_NAMESPACE_INDEX, budget.metadata.namespace ?? '')) {
       if (other.metadata.uid === budget.metadata.uid) continue;
       const pod = pods.find(({ metadata }) => matcherOf(other).matches(metadata.labels));
       if (pod === undefined) continue;
@@ -120,12 +120,12 @@ export function createDisruptionController(context: ControllerContext): ControlL
 
   const loop = createKeyedLoop(context, { name: 'disruption', keys: () => budgets.list().map(objectCacheKey), handle });
   const lookIn = (namespace: string | undefined): void => {
-    for (const budget of budgets.byIndex(NAMESPACE_INDEX, namespace ?? '')) loop.look(objectCacheKey(budget));
+    for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, namespace ?? '')) loop.look(objectCacheKey(budget));
   };
   budgets.onChange((_type, budget) => loop.look(objectCacheKey(budget)));
   informers.pods.onChange((type, pod, previous) => {
     if (type === 'MODIFIED' && previous !== undefined && countsTheSame(pod, previous)) return;
-    for (const budget of budgets.byIndex(NAMESPACE_INDEX, pod.metadata.namespace ?? '')) {
+    for (const budget of budgets.byIndex(BY_NAMESPACE_INDEX, pod.metadata.namespace ?? '')) {
       const matcher = matcherOf(budget);
       if ([pod, previous].some((one) => one !== undefined && matcher.matches(one.metadata.labels)))
         loop.look(objectCacheKey(budget));

@@ -22,7 +22,7 @@ export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
     async handle(name, term) {
       const role = roles.get(undefined, name);
       if (role?.aggregationRule === undefined || role.metadata?.deletionTimestamp !== undefined) return;
-      const rules = aggregateRules(role, roles.list());
+      const rules = aggregateClusterRoleRules(role, roles.list());
       if (deepEqual(rules, role.rules ?? [])) return;
       await client.update(CLUSTER_ROLES, { ...role, rules }, { term, fieldManager: MANAGER });
     },
@@ -32,7 +32,7 @@ export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
 }
 
 /** Returns the aggregated rules without duplicates, ordered by role name so that every leader writes the same list. */
-export function aggregateRules(role: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] {
+export function aggregateClusterRoleRules(role: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] {
   const matchers = (role.aggregationRule?.clusterRoleSelectors ?? []).map(labelSelectorMatcher);
   const found: PolicyRule[] = [];
   const known = new Set<string>();

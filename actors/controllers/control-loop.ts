@@ -7,7 +7,7 @@ import { isApiError, type StatusReason } from '#src/api/api-error.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { isFenced } from './actor-host.ts';
+import { isWriteFencedError } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { createWorkQueue } from './work-queue.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -27,7 +27,7 @@ export interface ControlLoop {
   refresh?(): void;
 }
 
-export interface KeyedLoop extends ControlLoop {
+export interface KeyedControlLoop extends ControlLoop {
   /** Enqueues a key for reconciling because something about it changed. On a follower it does nothing. */
   look(key: string): void;
   /**
@@ -38,7 +38,7 @@ export interface KeyedLoop extends ControlLoop {
   refresh(): void;
 }
 
-export interface KeyedLoopOptions {
+export interface KeyedControlLoopOptions {
   /** The name of the loop's queue in logs and metrics. */
   name: string;
   /** The number of keys handled concurrently. Loops whose writes are batched use many workers. */
@@ -53,7 +53,7 @@ export interface KeyedLoopOptions {
   outdated?: readonly StatusReason[];
 }
 
-export function createKeyedLoop(context: ControllerContext, parts: KeyedLoopOptions): KeyedLoop {
+export function createKeyedLoop(context: ControllerContext, parts: KeyedControlLoopOptions): KeyedControlLoop {
   const { clock, log, metrics } = context;
   const { name, workers, keys, handle, outdated = ['Conflict', 'NotFound'] } = parts;
   const timers = new Map<string, Timer>();
@@ -68,7 +68,7 @@ export function createKeyedLoop(context: ControllerContext, parts: KeyedLoopOpti
       try {
         await handle(key, term);
       } catch (error) {
-        if (!isFenced(error) && !outdated.some((reason) => isApiError(error, reason))) throw error;
+        if (!isWriteFencedError(error) && !outdated.some((reason) => isApiError(error, reason))) throw error;
       }
     },
   });

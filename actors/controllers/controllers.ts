@@ -18,7 +18,7 @@ import type { ServerCache } from '#src/client/cache.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import type { ActorHost, ActorView, TransitionHandler } from './actor-host.ts';
+import type { ActorHost, ActorTransitionHandler, ActorView } from './actor-host.ts';
 import { createApiServiceController } from './api-services.ts';
 import { aggregateClusterRoles } from './cluster-roles.ts';
 import { DEFAULT_CONTROLLER_CONFIG, type ControllerConfig, type ControllerContext } from './context.ts';
@@ -47,9 +47,9 @@ import { namespaceController } from '#actors/namespace/namespaces.ts';
 import { nodeLifecycleController } from '#actors/node/nodes.ts';
 import { persistentVolumeController } from '#actors/persistent-volume/persistent-volumes.ts';
 import { createBatchedWriter } from './write-batches.ts';
-import { collectPods } from './pod-collector.ts';
+import { collectGarbagePods } from './pod-collector.ts';
 import { createClaimTemplateController, resourceClaimController } from '#actors/resource-claim/resource-claims.ts';
-import { replicaSetController, replicationManager } from '#actors/replicaset/replica-sets.ts';
+import { replicaSetController, replicationControllerManager } from '#actors/replicaset/replica-sets.ts';
 import { serviceController } from '#actors/service/services.ts';
 import { signingRequestController } from '#actors/signing-request/signing-requests.ts';
 import { statefulSetController } from '#actors/statefulset/stateful-sets.ts';
@@ -81,7 +81,7 @@ const DEFINED: Readonly<Record<string, Controller>> = {
   node: nodeLifecycleController,
   deployment: deploymentController,
   replicaset: replicaSetController,
-  replicationcontroller: replicationManager,
+  replicationcontroller: replicationControllerManager,
   job: jobController,
   cronjob: cronJobController,
   statefulset: statefulSetController,
@@ -109,7 +109,7 @@ const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop
   'service-account': ensureDefaultServiceAccounts,
   'root-ca': publishRootCa,
   'event-expiry': expireEvents,
-  'pod-collector': collectPods,
+  'pod-collector': collectGarbagePods,
   'token-secret': fillTokenSecrets,
   'load-balancer': createLoadBalancerController,
   'job-pod': releaseJobPods,
@@ -152,7 +152,7 @@ export interface ControllersSetup {
   /** Additional controllers, beyond those that every cluster has. */
   more?: readonly Controller[];
   /** Called at each transition of an actor, for tests. */
-  onTransition?: TransitionHandler;
+  onTransition?: ActorTransitionHandler;
 }
 
 export interface Controllers {

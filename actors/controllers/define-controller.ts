@@ -5,9 +5,15 @@
  * Read next: actors/machine.ts (a kind with a machine), actors/plan.ts (a kind with a plan), docs/CONTRIBUTING.md.
  */
 import type { AnyStateMachine } from 'xstate';
-import { buildLifecycle, type StateTable } from '#actors/life.ts';
+import { buildLifecycle, type LifecycleStateTable } from '#actors/life.ts';
 import type { WriteStatusIntent } from '#actors/machine.ts';
-import type { ActorIntent, ActorObservation, ClockedPlanContext, PlannedEvent, ReconcilePlan } from '#actors/plan.ts';
+import type {
+  ActorIntent,
+  ActorObservation,
+  ClockedReconcileContext,
+  PlannedEvent,
+  ReconcilePlan,
+} from '#actors/plan.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -24,17 +30,17 @@ import {
 import type { ControllerConfig, ControllerContext } from './context.ts';
 import type { Informers } from './informers.ts';
 import { BATCH_WRITES_MAX } from './write-batches.ts';
-import type { WakeSource } from './wakes.ts';
+import type { ReconcileWakeSource } from './wakes.ts';
 
 interface Definition<T extends KubeObject, Input, I extends ActorIntent> extends ControllerIdentity {
   readonly resource: ResourceRef;
   /** The other resources of which `observe` needs full objects, not only metadata. */
   readonly reads?: readonly ResourceRef[];
-  readonly wakes: readonly WakeSource[];
+  readonly wakes: readonly ReconcileWakeSource[];
   /** Gathers the input for one object, synchronously, from the informers. It must not modify the cached objects. */
   observe(object: T, informers: Informers, config: ControllerConfig): Input;
   /** The state table for the object's parts, if observations report parts. */
-  readonly partLife?: StateTable;
+  readonly partLife?: LifecycleStateTable;
   readonly perform: { [K in I['kind']]: (intent: Extract<I, { kind: K }>, act: IntentContext<T>) => Promise<void> };
 }
 
@@ -46,15 +52,15 @@ export interface ControllerDefinition<
   I extends ActorIntent,
 > extends Definition<T, Input, I> {
   /** Computes the plan for one object. Pure. */
-  plan(this: void, input: Input, now: ClockedPlanContext): P;
+  plan(this: void, input: Input, now: ClockedReconcileContext): P;
   /** The state table. It must contain every state that a plan can name. */
-  readonly life: StateTable;
+  readonly life: LifecycleStateTable;
 }
 
 /** The definition of a controller that is driven by a state machine. */
 interface MachineDefinition<T extends KubeObject, Input, I extends ActorIntent> extends Definition<T, Input, I> {
   /** Computes the observation for the machine: counts, rankings and the status. Pure. */
-  facts(this: void, input: Input, now: ClockedPlanContext): ActorObservation;
+  facts(this: void, input: Input, now: ClockedReconcileContext): ActorObservation;
   readonly machine: AnyStateMachine;
 }
 
@@ -74,7 +80,7 @@ export function defineController<T extends KubeObject, Input, P extends Reconcil
  * Defines a controller that is driven by a state machine. An experiment may replace the machine
  * (`ControllerContext.machines`).
  */
-export function defineMachineController<T extends KubeObject, Input, I extends ActorIntent>(
+export function defineStateMachineController<T extends KubeObject, Input, I extends ActorIntent>(
   definition: MachineDefinition<T, Input, I>,
 ): Controller {
   const { kind, facts, machine } = definition;
@@ -83,8 +89,8 @@ export function defineMachineController<T extends KubeObject, Input, I extends A
 
 function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
   definition: Definition<T, Input, I>,
-  evaluate: (input: Input, now: ClockedPlanContext) => ActorObservation,
-  statesOf: (context: ControllerContext) => AnyStateMachine | StateTable,
+  evaluate: (input: Input, now: ClockedReconcileContext) => ActorObservation,
+  statesOf: (context: ControllerContext) => AnyStateMachine | LifecycleStateTable,
 ): Controller {
   const { resource, wakes, reads = [], partLife } = definition;
   return {

@@ -7,7 +7,7 @@ import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createSweepLoop } from './control-loop.ts';
 
 /** The maximum number of Events deleted per sweep. */
-export const EVENTS_PER_SWEEP = 5_000;
+export const EVENT_DELETIONS_PER_SWEEP = 5_000;
 export const EVENTS_PER_PAGE = 500;
 /** How many of the oldest Events a full scan keeps in memory: about 5 MB. */
 export const OLDEST_EVENTS_CACHED_MAX = 20_000;
@@ -49,11 +49,11 @@ export function expireEvents(context: ControllerContext): ControlLoop {
     if (isInFuture(oldest.throughMs, nowMs)) oldest = { events: [], throughMs: 0 };
     const surplus = (await countEvents(client)) - config.eventsMax;
     const isShort = oldest.throughMs < oldMs || oldest.events.length < surplus;
-    if (isShort && oldest.events.length < EVENTS_PER_SWEEP) oldest = await findOldest(client, nowMs);
+    if (isShort && oldest.events.length < EVENT_DELETIONS_PER_SWEEP) oldest = await findOldest(client, nowMs);
     const { events } = oldest;
     const young = events.findIndex(({ seenMs }) => seenMs >= oldMs);
     const due = Math.max(young < 0 ? events.length : young, surplus);
-    for (let left = Math.min(due, events.length, EVENTS_PER_SWEEP); left > 0;) {
+    for (let left = Math.min(due, events.length, EVENT_DELETIONS_PER_SWEEP); left > 0;) {
       const lot = events.slice(0, batchSizeOf(client, Math.min(left, EVENTS_PER_PAGE)));
       left -= lot.length;
       const writes = lot.map(({ namespace, name, resourceVersion }): Write => {

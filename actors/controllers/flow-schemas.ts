@@ -6,7 +6,7 @@ import { type ConditionLike, findCondition, formatTime, type KubeObject, withCon
 import { FLOW_SCHEMAS, PRIORITY_LEVELS } from '#src/api/resources.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import { defineController } from './define-controller.ts';
-import type { WakeSource } from './wakes.ts';
+import type { ReconcileWakeSource } from './wakes.ts';
 
 interface FlowSchema extends KubeObject {
   spec?: { priorityLevelConfiguration?: { name?: string } };
@@ -46,7 +46,7 @@ export const flowSchemaController = defineController<FlowSchema, Facts, Reconcil
   perform: {},
 });
 
-function levelsThatComeAndGo(): WakeSource {
+function levelsThatComeAndGo(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.metadata(PRIORITY_LEVELS)?.onChange((type) => {
       if (type !== 'MODIFIED') for (const schema of informers.whole(FLOW_SCHEMAS).list()) wake(objectCacheKey(schema));

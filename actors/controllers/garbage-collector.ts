@@ -8,7 +8,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, OwnerReference } from '#src/api/object.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { isFenced } from './actor-host.ts';
+import { isWriteFencedError } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
 import { BATCH_WRITES_MAX } from './write-batches.ts';
@@ -195,7 +195,7 @@ class Collector {
     // its dependents must be deleted.
     const judge = (dependent: GraphEntry): Promise<void> =>
       this.#checkOwners(dependent, term).catch((error: unknown) => {
-        if (!isApiError(error) || isFenced(error)) throw error;
+        if (!isApiError(error) || isWriteFencedError(error)) throw error;
         // Requeue the dependent, so that it does not keep blocking its owner's deletion after a rejected write.
         look(dependent);
       });
@@ -249,7 +249,7 @@ class Collector {
     try {
       await this.#context.write(term, { verb: 'delete', resource: kind, ...place, options });
     } catch (error) {
-      if (!isApiError(error, 'Conflict') || isFenced(error)) throw error;
+      if (!isApiError(error, 'Conflict') || isWriteFencedError(error)) throw error;
       // Retry, since the change may be a status update (such as a starting Pod's) that the metadata informers do not
       // report.
       this.#enqueue(uid);

@@ -68,16 +68,16 @@ export interface Informers {
   caughtUp(): Promise<unknown>;
 }
 
-export const OWNER_INDEX = 'owner';
-export const NAMESPACE_INDEX = 'namespace';
-export const NODE_INDEX = 'node';
-export const SERVICE_INDEX = 'service';
-export const VOLUME_SOURCE_INDEX = 'volumeSource';
-export const SELECTOR_INDEX = 'selector';
-export const SERVICE_ACCOUNT_INDEX = 'account';
+export const BY_OWNER_INDEX = 'owner';
+export const BY_NAMESPACE_INDEX = 'namespace';
+export const BY_NODE_NAME_INDEX = 'node';
+export const BY_SERVICE_INDEX = 'service';
+export const BY_VOLUME_SOURCE_INDEX = 'volumeSource';
+export const BY_SELECTOR_INDEX = 'selector';
+export const BY_SERVICE_ACCOUNT_INDEX = 'account';
 
 /** The index of objects by their controller. Objects without one are under `orphan/NAMESPACE`. */
-export const CONTROLLER_INDEX = 'controller';
+export const BY_CONTROLLER_INDEX = 'controller';
 
 /** The resources that are cached as full objects for control loops outside the controller table. */
 const READ_WHOLE = [
@@ -88,7 +88,11 @@ const READ_WHOLE = [
   resources.RESOURCE_CLAIM_TEMPLATES,
   resources.CSI_DRIVERS,
 ];
-const EVERY_INDEX = { [OWNER_INDEX]: byOwner, [CONTROLLER_INDEX]: byController, [NAMESPACE_INDEX]: byNamespace };
+const EVERY_INDEX = {
+  [BY_OWNER_INDEX]: byOwner,
+  [BY_CONTROLLER_INDEX]: byController,
+  [BY_NAMESPACE_INDEX]: byNamespace,
+};
 
 /**
  * Returns all kinds that may own objects or be owned, one per storage prefix. Events are left out: they own nothing and
@@ -126,30 +130,30 @@ export function createInformers(
   };
   const main = {
     pods: hold<Pod>(resources.PODS, {
-      [OWNER_INDEX]: byOwner,
-      [CONTROLLER_INDEX]: byController,
-      [NAMESPACE_INDEX]: byNamespace,
-      [NODE_INDEX]: byNode,
+      [BY_OWNER_INDEX]: byOwner,
+      [BY_CONTROLLER_INDEX]: byController,
+      [BY_NAMESPACE_INDEX]: byNamespace,
+      [BY_NODE_NAME_INDEX]: byNode,
     }),
     nodes: hold<Node>(resources.NODES),
     namespaces: hold<Namespace>(resources.NAMESPACES),
-    services: hold<Service>(resources.SERVICES, { [NAMESPACE_INDEX]: byNamespace, [SELECTOR_INDEX]: bySelector }),
+    services: hold<Service>(resources.SERVICES, { [BY_NAMESPACE_INDEX]: byNamespace, [BY_SELECTOR_INDEX]: bySelector }),
     endpointSlices: hold<EndpointSlice>(resources.ENDPOINT_SLICES, {
-      [OWNER_INDEX]: byOwner,
-      [SERVICE_INDEX]: byService,
+      [BY_OWNER_INDEX]: byOwner,
+      [BY_SERVICE_INDEX]: byService,
     }),
     endpoints: hold<Endpoints>(resources.ENDPOINTS),
     replicaSets: hold<ReplicaSet>(resources.REPLICA_SETS, EVERY_INDEX),
     replicationControllers: hold<ReplicationController>(resources.REPLICATION_CONTROLLERS, EVERY_INDEX),
-    deployments: hold<Deployment>(resources.DEPLOYMENTS, { [NAMESPACE_INDEX]: byNamespace }),
+    deployments: hold<Deployment>(resources.DEPLOYMENTS, { [BY_NAMESPACE_INDEX]: byNamespace }),
     leases: hold<Lease>(resources.LEASES),
     configMaps: hold<ConfigMap>(resources.CONFIG_MAPS),
-    serviceAccounts: hold<ServiceAccount>(resources.SERVICE_ACCOUNTS, { [NAMESPACE_INDEX]: byNamespace }),
-    disruptionBudgets: hold<PodDisruptionBudget>(resources.DISRUPTION_BUDGETS, { [NAMESPACE_INDEX]: byNamespace }),
+    serviceAccounts: hold<ServiceAccount>(resources.SERVICE_ACCOUNTS, { [BY_NAMESPACE_INDEX]: byNamespace }),
+    disruptionBudgets: hold<PodDisruptionBudget>(resources.DISRUPTION_BUDGETS, { [BY_NAMESPACE_INDEX]: byNamespace }),
   };
-  hold<PersistentVolumeClaim>(resources.VOLUME_CLAIMS, { ...EVERY_INDEX, [VOLUME_SOURCE_INDEX]: byVolumeSource });
+  hold<PersistentVolumeClaim>(resources.VOLUME_CLAIMS, { ...EVERY_INDEX, [BY_VOLUME_SOURCE_INDEX]: byVolumeSource });
   const tokenSecrets = cache.whole<Secret>(resources.SECRETS, {
-    indices: { [SERVICE_ACCOUNT_INDEX]: byAccount },
+    indices: { [BY_SERVICE_ACCOUNT_INDEX]: byAccount },
     only: { index: byType, key: ACCOUNT_TOKEN_TYPE },
   });
   // CustomResourceDefinitions determine which custom kinds exist, and APIServices determine where remote API groups are

@@ -11,15 +11,15 @@ import type { Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createSweepLoop } from './control-loop.ts';
 import { findStoredObject } from './find-stored.ts';
-import { NODE_INDEX } from './informers.ts';
+import { BY_NODE_NAME_INDEX } from './informers.ts';
 import { failAndDeletePods } from './pod-writes.ts';
 
 /** The maximum number of Pods of each category that one sweep deletes. */
 const PODS_PER_SWEEP = 500;
 /** The wait before the Pods of a deleted Node are deleted, since the node may return (Kubernetes' quarantine). */
-export const ORPHAN_QUARANTINE_MS = 40_000;
+export const ORPHAN_POD_QUARANTINE_MS = 40_000;
 
-export function collectPods(context: ControllerContext): ControlLoop {
+export function collectGarbagePods(context: ControllerContext): ControlLoop {
   const { informers, client, clock, config } = context;
   const missingSinceMs = new Map<string, number>();
   /** A timer for each deleted Node. The node's Pods are deleted when it fires. */
@@ -35,7 +35,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
     }
     missingSinceMs.set(name, clock.monotonicMs());
     if (leading === undefined) return;
-    const timer = clock.after(ORPHAN_QUARANTINE_MS, () => void forsake(name));
+    const timer = clock.after(ORPHAN_POD_QUARANTINE_MS, () => void forsake(name));
     timers.set(name, timer);
     void forsakeIfUnheard(name, timer);
   });
@@ -58,7 +58,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
     if (term === undefined) return;
     try {
       if ((await findStoredObject(client, NODES, { name })) !== undefined) return;
-      await removeOrphans(informers.pods.byIndex(NODE_INDEX, name).slice(0, PODS_PER_SWEEP), term);
+      await removeOrphans(informers.pods.byIndex(BY_NODE_NAME_INDEX, name).slice(0, PODS_PER_SWEEP), term);
     } catch (error) {
       context.log.scope('sweeps').info('the Pods of a node that is gone wait for the next sweep', {
         node: name,
@@ -90,7 +90,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
       }
       const sinceMs = missingSinceMs.get(name) ?? clock.monotonicMs();
       missingSinceMs.set(name, sinceMs);
-      return clock.monotonicMs() - sinceMs >= ORPHAN_QUARANTINE_MS;
+      return clock.monotonicMs() - sinceMs >= ORPHAN_POD_QUARANTINE_MS;
     });
   };
   const orphaned = async (): Promise<Pod[]> => {
@@ -98,12 +98,12 @@ export function collectPods(context: ControllerContext): ControlLoop {
     for (const name of goneNodes()) {
       if (pods.length >= PODS_PER_SWEEP) break;
       if ((await findStoredObject(client, NODES, { name })) === undefined)
-        pods.push(...informers.pods.byIndex(NODE_INDEX, name));
+        pods.push(...informers.pods.byIndex(BY_NODE_NAME_INDEX, name));
     }
     return pods;
   };
   const endsNowhere = (): Pod[] =>
-    informers.pods.byIndex(NODE_INDEX, '').filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
+    informers.pods.byIndex(BY_NODE_NAME_INDEX, '').filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
   const endedLongAgo = (): Pod[] => {
     const ended = informers.pods.list().filter(isPodTerminal);
     const surplus = ended.length - config.endedPodsMax;

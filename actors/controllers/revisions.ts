@@ -1,36 +1,42 @@
 /** Carries out the ControllerRevision intents of actors/revisions.ts, for every kind that has a revision history. */
-import type { RevisionIntent, RevisionsInput } from '#actors/revisions.ts';
+import type { ControllerRevisionIntent, ControllerRevisionsInput } from '#actors/revisions.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
 import type { IntentContext } from './intent-context.ts';
-import { CONTROLLER_INDEX, type Informers } from './informers.ts';
+import { BY_CONTROLLER_INDEX, type Informers } from './informers.ts';
 import { CONTROLLER_REVISIONS } from '#src/api/resources.ts';
 
 /**
  * Reads an object's ControllerRevisions for `observe`. The controller must list `CONTROLLER_REVISIONS` in its `reads`
  * and be woken by them.
  */
-export function observeRevisions(
+export function observeControllerRevisions(
   { metadata }: KubeObject,
   informers: Informers,
-): Pick<RevisionsInput, 'revisions' | 'isTaken'> {
+): Pick<ControllerRevisionsInput, 'revisions' | 'isTaken'> {
   const all = informers.whole<ControllerRevision>(CONTROLLER_REVISIONS);
   const namespace = metadata?.namespace ?? '';
   return {
     revisions: [
-      ...all.byIndex(CONTROLLER_INDEX, metadata?.uid ?? ''),
-      ...all.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
+      ...all.byIndex(BY_CONTROLLER_INDEX, metadata?.uid ?? ''),
+      ...all.byIndex(BY_CONTROLLER_INDEX, `orphan/${namespace}`),
     ],
     isTaken: (name) => all.get(namespace, name) !== undefined,
   };
 }
 
 type Performers<T extends KubeObject> = {
-  [K in RevisionIntent['kind']]: (intent: Extract<RevisionIntent, { kind: K }>, act: IntentContext<T>) => Promise<void>;
+  [K in ControllerRevisionIntent['kind']]: (
+    intent: Extract<ControllerRevisionIntent, { kind: K }>,
+    act: IntentContext<T>,
+  ) => Promise<void>;
 };
 
 /** Returns the handlers of the revision intents, for a controller's `perform` table. */
-export function revisionPerformers<T extends KubeObject>(owner: { apiVersion: string; kind: string }): Performers<T> {
+export function revisionIntentHandlers<T extends KubeObject>(owner: {
+  apiVersion: string;
+  kind: string;
+}): Performers<T> {
   const resource = CONTROLLER_REVISIONS;
   return {
     async createRevision({ revision }, act) {

@@ -10,7 +10,7 @@ import { ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
-import { SERVICE_ACCOUNT_INDEX } from './informers.ts';
+import { BY_SERVICE_ACCOUNT_INDEX } from './informers.ts';
 
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 /** The maximum token lifetime, 136 years, because such tokens do not expire in Kubernetes. */
@@ -89,7 +89,7 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
   });
   informers.serviceAccounts.onChange((type, account) => {
     if (type === 'MODIFIED') return;
-    for (const secret of informers.tokenSecrets.byIndex(SERVICE_ACCOUNT_INDEX, objectCacheKey(account)))
+    for (const secret of informers.tokenSecrets.byIndex(BY_SERVICE_ACCOUNT_INDEX, objectCacheKey(account)))
       loop.look(objectCacheKey(secret));
   });
   return loop;

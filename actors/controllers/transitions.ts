@@ -135,7 +135,7 @@ const SLOTS = 3;
  */
 const BITS = { state: 6, event: 3, news: 5, resource: 8 };
 
-export class TransitionHistory {
+export class ActorTransitionHistory {
   readonly #rings = new Map<string, (number | string)[]>();
   readonly #states = new StringTable(BITS.state);
   readonly #events = new StringTable(BITS.event);

@@ -9,18 +9,18 @@ import { TimeSlicer } from '#src/base/slices.ts';
  * Returns true if work may still begin in this event-loop turn. If not, `resume` is called in a later turn; waiting
  * callers are served in order.
  */
-export type TurnBudget = (resume: () => void) => boolean;
+export type EventLoopBudget = (resume: () => void) => boolean;
 
 /** The budget of each thread, which is identified by its clock. */
-const budgets = new WeakMap<Clock, TurnBudget>();
+const budgets = new WeakMap<Clock, EventLoopBudget>();
 
-export function eventLoopBudgetFor(clock: Clock): TurnBudget {
+export function eventLoopBudgetFor(clock: Clock): EventLoopBudget {
   const budget = budgets.get(clock) ?? createBudget(clock);
   budgets.set(clock, budget);
   return budget;
 }
 
-function createBudget(clock: Clock): TurnBudget {
+function createBudget(clock: Clock): EventLoopBudget {
   const slice = new TimeSlicer(clock, Infinity);
   /** True if any work queue has begun work in this event-loop turn. */
   let hasBegun = false;

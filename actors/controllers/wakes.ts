@@ -4,11 +4,11 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { type LabelMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
-import { type Informers, NAMESPACE_INDEX } from './informers.ts';
+import { BY_NAMESPACE_INDEX, type Informers } from './informers.ts';
 import type { TriggeringChange } from './transitions.ts';
 
 /** Calls `wake` with the keys of the objects that a change concerns; the change itself is passed for display. */
-export type WakeSource = (
+export type ReconcileWakeSource = (
   informers: Informers,
   wake: (key: string, change?: TriggeringChange) => void,
   kind: { kind: string; resource: ResourceRef },
@@ -18,7 +18,7 @@ export type WakeSource = (
  * Wakes the owner of a changed object of this resource. For an object without an owner, it wakes the objects whose
  * selector matches it and that may adopt it.
  */
-export function wakeOwnerOf(resource: ResourceRef): WakeSource {
+export function wakeOwnerOf(resource: ResourceRef): ReconcileWakeSource {
   return (informers, wake, { kind, resource: own }) => {
     informers.whole(resource).onChange((type, object, previous) => {
       const change: TriggeringChange = { resource, type, object, previous };
@@ -32,7 +32,7 @@ export function wakeOwnerOf(resource: ResourceRef): WakeSource {
       const { ownerReferences, labels } = previous?.metadata ?? {};
       const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
       if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
-      for (const other of informers.whole<Selecting>(own).byIndex(NAMESPACE_INDEX, namespace))
+      for (const other of informers.whole<Selecting>(own).byIndex(BY_NAMESPACE_INDEX, namespace))
         if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectCacheKey(other), change);
     });
   };
@@ -49,10 +49,10 @@ function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
 /**
  * When an object of this resource changes, wakes the object with the same key, or with the key that `keyOf` returns.
  */
-export function wakeByKey(
+export function wakeActorWithSameKey(
   resource: ResourceRef,
   keyOf: (object: KubeObject) => string | undefined = objectCacheKey,
-): WakeSource {
+): ReconcileWakeSource {
   return (informers, wake) => {
     informers.whole(resource).onChange((type, object, previous) => {
       for (const version of [object, previous]) {

@@ -15,18 +15,18 @@ import { eventLoopBudgetFor } from './turn-budget.ts';
 /** The default number of keys that a queue handles concurrently. */
 export const DEFAULT_QUEUE_WORKERS = 16;
 /** The minimum interval between two runs for the same key, so that a burst of changes causes one write. */
-export const KEY_INTERVAL_MS = 50;
+export const QUEUE_KEY_INTERVAL_MS = 50;
 /**
  * The factor by which a busy thread delays a key's next run. The delay is this factor times the thread's busy time
  * while the key was handled, up to a maximum. A rollout then writes fewer intermediate statuses and EndpointSlices,
  * each of which would slow it down further.
  */
 const BUSY_WAVES = 4;
-export const KEY_INTERVAL_MS_MAX = 500;
+export const QUEUE_KEY_INTERVAL_MS_MAX = 500;
 /** The number of dequeued keys that may remain in the array before it is compacted. */
 const TAKEN_MAX = 1024;
-export const KEY_RETRY_MIN_MS = 100;
-export const KEY_RETRY_MAX_MS = 60_000;
+export const QUEUE_RETRY_MIN_MS = 100;
+export const QUEUE_RETRY_MAX_MS = 60_000;
 /**
  * The time for which a key must keep failing before it is reported as a problem. Races with other writers resolve
  * sooner.
@@ -159,11 +159,11 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     const isDirty = key.state === 'runningDirty';
     if (error === undefined && key.failures > 0) log.problems.ended(problem, name);
     key.failures = error === undefined ? 0 : key.failures + 1;
-    let delayMs = Math.min(Math.max(KEY_INTERVAL_MS, BUSY_WAVES * busyMs), KEY_INTERVAL_MS_MAX);
+    let delayMs = Math.min(Math.max(QUEUE_KEY_INTERVAL_MS, BUSY_WAVES * busyMs), QUEUE_KEY_INTERVAL_MS_MAX);
     if (error !== undefined) {
       meters.retried();
       log.problems.failed(problem, errorMessageOf(error), name);
-      delayMs = backoffMs({ firstMs: KEY_RETRY_MIN_MS, maxMs: KEY_RETRY_MAX_MS }, key.failures);
+      delayMs = backoffMs({ firstMs: QUEUE_RETRY_MIN_MS, maxMs: QUEUE_RETRY_MAX_MS }, key.failures);
       log.warn('handling failed; trying again', {
         queue: setup.name,
         key: name,

@@ -4,14 +4,14 @@ import { formatZonedTime, isTimeZone, newestCronTime, nextCronTime } from '#src/
 import type { CronJob, Job, CronJobStatus } from '#src/api/objects/jobs.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { BY_CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';
 import { type CronSchedule, parseCron } from '#src/api/cron.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import type { PlanContext, PlannedEvent, ReconcilePlan } from '../plan.ts';
-import type { StateTable } from '../life.ts';
+import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
+import type { LifecycleStateTable } from '../life.ts';
 
 export const SCHEDULED_AT_ANNOTATION = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
 /** The number of missed schedule times above which a warning Event is recorded. */
@@ -49,13 +49,13 @@ const CRON_JOB_STATES = {
   running: { waitsFor: ({ running }) => `${running} Jobs to finish` },
   waiting: { waitsFor: ({ nextMs }) => `its next scheduled run, ${formatTime(nextMs ?? 0)}` },
   idle: { isSettled: true },
-} as const satisfies StateTable<Runs>;
+} as const satisfies LifecycleStateTable<Runs>;
 
 type CronJobPlan = ReconcilePlan<CronJobIntent, keyof typeof CRON_JOB_STATES> & Runs;
 
 export function planCronJob(
   { cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJobFacts,
-  { nowMs }: PlanContext,
+  { nowMs }: ReconcilePlanContext,
 ): CronJobPlan {
   const { spec } = cronJob;
   const running = jobs.filter((job) => endOf(job) === undefined && scheduledMsOf(job) !== undefined);
@@ -259,7 +259,7 @@ const controllerOf = (rescheduled: ReadonlyMap<string | undefined, number>) =>
       const jobs = informers.whole<Job>(JOBS);
       return {
         cronJob,
-        jobs: jobs.byIndex(CONTROLLER_INDEX, cronJob.metadata.uid ?? ''),
+        jobs: jobs.byIndex(BY_CONTROLLER_INDEX, cronJob.metadata.uid ?? ''),
         isTaken: (name) => jobs.get(cronJob.metadata.namespace, name) !== undefined,
         rescheduledMs: rescheduled.get(cronJob.metadata.uid),
       };

@@ -10,7 +10,7 @@ import type { DaemonSet } from '#src/api/objects/workloads.ts';
 import { isPodAvailable, isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { earlierExitCountOf, targetNodeNameOf, daemonPodTolerations, type DaemonPodTarget } from './pod.ts';
+import { earlierDaemonPodExits, targetNodeNameOf, daemonPodTolerations, type DaemonPodTarget } from './pod.ts';
 
 /** The back-off after the second consecutive Pod termination on a node. It doubles from there. */
 const BACKOFF_MS = 1_000;
@@ -18,7 +18,7 @@ const BACKOFF_MS_MAX = 900_000;
 /** The back-off is reset for a daemon that ran this long. */
 const BACKOFF_FORGOTTEN_MS = 2 * BACKOFF_MS_MAX;
 
-export interface DaemonNode {
+export interface DaemonSetNode {
   readonly name: string;
   /** True if the node should run a Pod of the DaemonSet. */
   readonly isWanted: boolean;
@@ -50,7 +50,7 @@ export function groupDaemonPodsByNode(
   { spec }: DaemonSet,
   nodes: readonly Node[],
   pods: readonly Pod[],
-): { spots: DaemonNode[]; stranded: Pod[] } {
+): { spots: DaemonSetNode[]; stranded: Pod[] } {
   // Ignore terminated Pods that are being deleted: they belong to the garbage collector or wait for a finalizer.
   const present = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined || !isPodTerminal(pod));
   const byNode = Map.groupBy(present, targetNodeNameOf);
@@ -59,7 +59,7 @@ export function groupDaemonPodsByNode(
     metadata: {},
     spec: { ...template, containers: [], tolerations: template === undefined ? [] : daemonPodTolerations(template) },
   };
-  const spots = nodes.map((node): DaemonNode => {
+  const spots = nodes.map((node): DaemonSetNode => {
     const name = node.metadata.name ?? '';
     const isNamed = (template?.nodeName ?? '') === '' || template?.nodeName === name;
     const isSelected = isNamed && matchesNodeSelection(probe, node);
@@ -85,7 +85,7 @@ export function groupDaemonPodsByNode(
  * Computes the DaemonSet Pods to create and delete on one node. An eligible node gets one Pod, or two during a rollout
  * with maxSurge; a node that may not run the Pod gets none.
  */
-export function planDaemonPodsOnNode(work: DaemonSetPlanContext, spot: DaemonNode): DaemonPodChanges {
+export function planDaemonPodsOnNode(work: DaemonSetPlanContext, spot: DaemonSetNode): DaemonPodChanges {
   const { pods, isWanted, mayStay, name } = spot;
   const present = pods.filter((pod) => !isPodBeingDeleted(pod));
   if (!mayStay) return { remove: present, create: [] };
@@ -148,7 +148,7 @@ function remainingBackoffMs(work: DaemonSetPlanContext, pod: Pod): number {
 
 /** Returns the number of consecutive Pod terminations on the node. A new template resets the count. */
 function countedEnds(work: DaemonSetPlanContext, pod: Pod): number {
-  return hasCurrentRevision(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierExitCountOf(pod) : 0;
+  return hasCurrentRevision(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierDaemonPodExits(pod) : 0;
 }
 
 function ageMs({ nowMs }: DaemonSetPlanContext, { metadata }: Pod): number {

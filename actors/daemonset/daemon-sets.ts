@@ -1,33 +1,38 @@
 /** The DaemonSet controller, which runs a Pod on every eligible node. `planDaemonSet` makes the decisions. */
-import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';
+import { type ReconcileWakeSource, wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import { buildDaemonPod, targetNodeNameOf, type DaemonPodTarget } from '#actors/daemonset/pod.ts';
 import { resolvePercent } from '#src/api/int-or-string.ts';
 import { controllerReference, deepEqual, controllerOf } from '#src/api/object.ts';
 import type { DaemonSet, ControllerRevision, DaemonSetStatus } from '#src/api/objects/workloads.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { BY_CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { buildPodMetadataPatch, createPods, deletePods } from '#actors/controllers/pod-writes.ts';
 import { CONTROLLER_REVISIONS, DAEMON_SETS, PODS } from '#src/api/resources.ts';
-import { observeRevisions, revisionPerformers } from '#actors/controllers/revisions.ts';
+import { observeControllerRevisions, revisionIntentHandlers } from '#actors/controllers/revisions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { PlanContext, ReconcilePlan } from '../plan.ts';
+import type { ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import { countAvailablePods, isPodBeingDeleted, isPodReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import { BURST_PODS_MAX, countUnlessZero } from '../replicaset/plan.ts';
-import { planRevisions, surplusRevisions, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
+import { countUnlessZero, REPLICA_SET_BURST_PODS_MAX } from '../replicaset/plan.ts';
+import {
+  planControllerRevisions,
+  surplusControllerRevisions,
+  type ControllerRevisionIntent,
+  type ControllerRevisionsInput,
+} from '../revisions.ts';
 import {
   isDaemonPodAvailable,
   hasCurrentRevision,
   groupDaemonPodsByNode,
   planDaemonPodsOnNode,
   type DaemonPodChanges,
-  type DaemonNode,
+  type DaemonSetNode,
   type DaemonSetPlanContext,
 } from './daemon-nodes.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
-import type { StateTable } from '../life.ts';
+import type { LifecycleStateTable } from '../life.ts';
 
 /** The states of a DaemonSet, which follows the nodes and its template until it is deleted. */
 export const DAEMON_SET_STATES = {
@@ -38,11 +43,11 @@ export const DAEMON_SET_STATES = {
   waiting: { waitsFor: ({ behind }) => `its Pods on ${behind} nodes` },
   idle: { isSettled: true },
   deleting: { waitsFor: 'its finalizers to be removed', next: [] },
-} satisfies StateTable<{ behind: number }>;
+} satisfies LifecycleStateTable<{ behind: number }>;
 
 type DaemonSetState = keyof typeof DAEMON_SET_STATES;
 
-export interface DaemonSetInput extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
+export interface DaemonSetInput extends Pick<ControllerRevisionsInput, 'revisions' | 'isTaken'> {
   readonly daemonSet: DaemonSet;
   /** The Pods that the DaemonSet controls, and the Pods of its namespace that have no controller. */
   readonly pods: readonly Pod[];
@@ -50,7 +55,7 @@ export interface DaemonSetInput extends Pick<RevisionsInput, 'revisions' | 'isTa
 }
 
 type DaemonSetIntent =
-  | RevisionIntent
+  | ControllerRevisionIntent
   | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
   | { readonly kind: 'deletePods'; readonly pods: readonly Pod[] }
   | { readonly kind: 'createPods'; readonly hash: string; readonly places: readonly DaemonPodTarget[] };
@@ -71,12 +76,12 @@ const NOTHING_SCHEDULED: DaemonSetStatus = {
  * Plans a DaemonSet: one Pod of the current template on each eligible node, and the revision history. Pure.
  * After kubernetes/pkg/controller/daemon, 1.36.
  */
-export function planDaemonSet(facts: DaemonSetInput, { nowMs }: PlanContext): DaemonSetPlan {
+export function planDaemonSet(facts: DaemonSetInput, { nowMs }: ReconcilePlanContext): DaemonSetPlan {
   const { daemonSet, revisions, isTaken } = facts;
   // The garbage collector deletes the Pods and the history.
   if (daemonSet.metadata.deletionTimestamp !== undefined) return { state: 'deleting', behind: 0, intents: [] };
   const owner = { ...daemonSet, apiVersion: 'apps/v1', kind: 'DaemonSet' };
-  const { newest, history, intents, collisionCount } = planRevisions({
+  const { newest, history, intents, collisionCount } = planControllerRevisions({
     owner,
     revisions,
     isTaken,
@@ -117,7 +122,7 @@ export function planDaemonSet(facts: DaemonSetInput, { nowMs }: PlanContext): Da
   if (rolling.length > 0) return { ...common, state: 'rolling', intents: rolling };
   const hashes = new Set([hash, ...owned.map(({ metadata }) => metadata.labels?.[REVISION_HASH_LABEL])]);
   const isUsed = ({ metadata }: ControllerRevision): boolean => hashes.has(metadata.labels?.[REVISION_HASH_LABEL]);
-  const surplus = surplusRevisions(history, isUsed, revisionHistoryLimit);
+  const surplus = surplusControllerRevisions(history, isUsed, revisionHistoryLimit);
   if (surplus.length > 0)
     return { ...common, state: 'recording', intents: [{ kind: 'deleteRevisions', revisions: surplus }] };
   return { ...common, state: common.behind > 0 ? 'waiting' : 'idle', intents: [] };
@@ -137,8 +142,8 @@ function claimOf({ daemonSet, pods }: DaemonSetInput): { owned: Pod[]; adopt: Po
 
 /** Turns the changes into intents. Deletions come before creations. */
 function intentsOf(hash: string, changes: readonly DaemonPodChanges[]): DaemonSetIntent[] {
-  const pods = changes.flatMap(({ remove }) => remove).slice(0, BURST_PODS_MAX);
-  const places = changes.flatMap(({ create }) => create).slice(0, BURST_PODS_MAX);
+  const pods = changes.flatMap(({ remove }) => remove).slice(0, REPLICA_SET_BURST_PODS_MAX);
+  const places = changes.flatMap(({ create }) => create).slice(0, REPLICA_SET_BURST_PODS_MAX);
   return [
     ...(pods.length > 0 ? [{ kind: 'deletePods' as const, pods }] : []),
     ...(places.length > 0 ? [{ kind: 'createPods' as const, hash, places }] : []),
@@ -146,7 +151,7 @@ function intentsOf(hash: string, changes: readonly DaemonPodChanges[]): DaemonSe
 }
 
 /** Computes the DaemonSet's status. Each node counts once, by its oldest Pod. */
-function statusOf(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): DaemonSetStatus {
+function statusOf(work: DaemonSetPlanContext, spots: readonly DaemonSetNode[]): DaemonSetStatus {
   const wanted = spots.filter(({ isWanted }) => isWanted);
   const first = wanted.flatMap(({ pods }) => pods.slice(0, 1));
   const available = first.filter((pod) => isDaemonPodAvailable(work, pod)).length;
@@ -170,7 +175,7 @@ function statusOf(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): Dae
  * 1.36.
  * `planDaemonPodsOnNode` creates the replacements of the Pods that are deleted here.
  */
-function rollOut(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): DaemonPodChanges {
+function rollOut(work: DaemonSetPlanContext, spots: readonly DaemonSetNode[]): DaemonPodChanges {
   const { type, rollingUpdate } = work.daemonSet.spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return { remove: [], create: [] };
   const wanted = spots.filter(({ isWanted }) => isWanted).length;
@@ -186,7 +191,11 @@ function rollOut(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): Daem
  * Replaces Pods so that at most `maxUnavailable` nodes have no available Pod. Pods that are already unavailable are
  * replaced without waiting.
  */
-function replace(work: DaemonSetPlanContext, spots: readonly DaemonNode[], maxUnavailable: number): DaemonPodChanges {
+function replace(
+  work: DaemonSetPlanContext,
+  spots: readonly DaemonSetNode[],
+  maxUnavailable: number,
+): DaemonPodChanges {
   const unavailable: Pod[] = [];
   const candidates: Pod[] = [];
   let missing = 0;
@@ -204,7 +213,7 @@ function replace(work: DaemonSetPlanContext, spots: readonly DaemonNode[], maxUn
 }
 
 /** Rolls out by creating the new Pod before deleting the old one, on at most `maxSurge` nodes at a time. */
-function surge(work: DaemonSetPlanContext, spots: readonly DaemonNode[], maxSurge: number): DaemonPodChanges {
+function surge(work: DaemonSetPlanContext, spots: readonly DaemonSetNode[], maxSurge: number): DaemonPodChanges {
   const unavailable: DaemonPodTarget[] = [];
   const candidates: DaemonPodTarget[] = [];
   const remove: Pod[] = [];
@@ -230,7 +239,7 @@ function surge(work: DaemonSetPlanContext, spots: readonly DaemonNode[], maxSurg
  */
 function pairOf(
   work: DaemonSetPlanContext,
-  { pods }: DaemonNode,
+  { pods }: DaemonSetNode,
 ): { old?: Pod | undefined; current?: Pod | undefined; isPlain: boolean } {
   const present = pods.filter((pod) => !isPodBeingDeleted(pod));
   const current = present.filter(hasCurrentRevision(work));
@@ -244,7 +253,7 @@ const HEAD = { apiVersion: 'apps/v1', kind: 'DaemonSet' };
  * Wakes all DaemonSets when a node changes, since any of them may gain or lose a Pod there. Node status updates are
  * frequent and irrelevant, so they are ignored.
  */
-const nodesThatChange: WakeSource = (informers, wake, { resource }) => {
+const nodesThatChange: ReconcileWakeSource = (informers, wake, { resource }) => {
   informers.nodes.onChange((type, { metadata, spec }, previous) => {
     const isSame =
       type !== 'DELETED' &&
@@ -264,16 +273,16 @@ export const daemonSetController = defineController<DaemonSet, DaemonSetInput, D
   observe: (daemonSet, informers) => ({
     daemonSet,
     pods: [
-      ...informers.pods.byIndex(CONTROLLER_INDEX, daemonSet.metadata.uid ?? ''),
-      ...informers.pods.byIndex(CONTROLLER_INDEX, `orphan/${daemonSet.metadata.namespace ?? ''}`),
+      ...informers.pods.byIndex(BY_CONTROLLER_INDEX, daemonSet.metadata.uid ?? ''),
+      ...informers.pods.byIndex(BY_CONTROLLER_INDEX, `orphan/${daemonSet.metadata.namespace ?? ''}`),
     ],
     nodes: informers.nodes.list(),
-    ...observeRevisions(daemonSet, informers),
+    ...observeControllerRevisions(daemonSet, informers),
   }),
   plan: planDaemonSet,
   life: DAEMON_SET_STATES,
   perform: {
-    ...revisionPerformers<DaemonSet>(HEAD),
+    ...revisionIntentHandlers<DaemonSet>(HEAD),
     async claimPods({ adopt, disown }, act) {
       const owner = controllerReference({ ...act.object, ...HEAD });
       await act.write([

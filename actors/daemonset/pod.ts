@@ -9,7 +9,7 @@ import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
  * The annotation that counts the earlier terminated Pods of this node and revision, so that a new leader continues the
  * back-off.
  */
-export const EARLIER_EXITS_ANNOTATION = 'kontiki/earlier-ends';
+export const DAEMON_POD_EXITS_ANNOTATION = 'kontiki/earlier-ends';
 const TEMPLATE_GENERATION = 'pod-template-generation';
 const TEMPLATE_GENERATION_COUNT = 'deprecated.daemonset.template.generation';
 const NODE_NAME = 'metadata.name';
@@ -40,7 +40,7 @@ export function buildDaemonPod(daemonSet: DaemonSet, hash: string, { node, earli
     ...(generation === undefined ? {} : { [TEMPLATE_GENERATION]: generation }),
   };
   if (earlierEnds > 0)
-    pod.metadata.annotations = { ...pod.metadata.annotations, [EARLIER_EXITS_ANNOTATION]: String(earlierEnds) };
+    pod.metadata.annotations = { ...pod.metadata.annotations, [DAEMON_POD_EXITS_ANNOTATION]: String(earlierEnds) };
   if (pod.spec === undefined) return pod;
   pod.spec.tolerations = daemonPodTolerations(pod.spec);
   // This term replaces the template's node affinity terms, which the node is known to satisfy.
@@ -80,7 +80,7 @@ export function targetNodeNameOf({ spec }: Pod): string | undefined {
   return undefined;
 }
 
-export function earlierExitCountOf({ metadata }: Pod): number {
-  const count = Number(metadata.annotations?.[EARLIER_EXITS_ANNOTATION] ?? 0);
+export function earlierDaemonPodExits({ metadata }: Pod): number {
+  const count = Number(metadata.annotations?.[DAEMON_POD_EXITS_ANNOTATION] ?? 0);
   return Number.isSafeInteger(count) && count > 0 ? count : 0;
 }

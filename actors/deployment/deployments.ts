@@ -1,9 +1,9 @@
 /** The Deployment controller, which maintains a ReplicaSet for each template. The decisions are in life.ts. */
 import type { IntentContext } from '#actors/controllers/intent-context.ts';
-import { defineMachineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
-import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';
-import { sizeAnnotations } from '#actors/deployment/sizes.ts';
+import { defineStateMachineController } from '#actors/controllers/define-controller.ts';
+import { BY_CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { type ReconcileWakeSource, wakeOwnerOf } from '#actors/controllers/wakes.ts';
+import { deploymentSizeAnnotations } from '#actors/deployment/sizes.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, controllerReference } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
@@ -20,7 +20,7 @@ const HEAD = { apiVersion: 'apps/v1', kind: 'Deployment' };
  * Wakes a Deployment when one of its Pods terminates. The Recreate strategy waits for the last old Pod; other
  * strategies read only the statuses of ReplicaSets.
  */
-const podsThatEnd: WakeSource = (informers, wake) => {
+const podsThatEnd: ReconcileWakeSource = (informers, wake) => {
   informers.pods.onChange((type, pod) => {
     const owner = controllerOf(pod);
     if (type === 'ADDED' || owner?.kind !== 'ReplicaSet') return;
@@ -33,21 +33,21 @@ const podsThatEnd: WakeSource = (informers, wake) => {
   });
 };
 
-export const deploymentController = defineMachineController<Deployment, DeploymentInput, DeploymentIntent>({
+export const deploymentController = defineStateMachineController<Deployment, DeploymentInput, DeploymentIntent>({
   ...HEAD,
   resource: DEPLOYMENTS,
   component: 'deployment-controller',
   wakes: [wakeOwnerOf(REPLICA_SETS), podsThatEnd],
   observe(deployment, informers) {
     const { uid = '', namespace = '' } = deployment.metadata;
-    const replicaSets = informers.replicaSets.byIndex(CONTROLLER_INDEX, uid);
+    const replicaSets = informers.replicaSets.byIndex(BY_CONTROLLER_INDEX, uid);
     const waitsForPods = deployment.spec?.strategy?.type === 'Recreate';
     return {
       deployment,
       replicaSets,
-      orphans: informers.replicaSets.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
+      orphans: informers.replicaSets.byIndex(BY_CONTROLLER_INDEX, `orphan/${namespace}`),
       pods: waitsForPods
-        ? replicaSets.flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER_INDEX, metadata.uid ?? ''))
+        ? replicaSets.flatMap(({ metadata }) => informers.pods.byIndex(BY_CONTROLLER_INDEX, metadata.uid ?? ''))
         : [],
       isTaken: (name) => informers.replicaSets.get(namespace, name) !== undefined,
     };
@@ -92,7 +92,7 @@ export const deploymentController = defineMachineController<Deployment, Deployme
       noteScaled(act, { name, from: 0, to: replicaSet.spec?.replicas ?? 1 });
     },
     async scaleReplicaSets({ steps }, act) {
-      const annotations = sizeAnnotations(act.object);
+      const annotations = deploymentSizeAnnotations(act.object);
       await act.write(
         steps.map(({ name, to }) => patch(act, name, { metadata: { annotations }, spec: { replicas: to } })),
       );

@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, DeploymentStatus, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { ActorObservation, PlanContext } from '../plan.ts';
+import type { ActorObservation, ReconcilePlanContext } from '../plan.ts';
 import {
   findNewReplicaSet,
   makeReplicaSet,
@@ -61,7 +61,10 @@ export interface DeploymentObservation extends ActorObservation {
   readonly deadlineInMs: number | undefined;
 }
 
-export function observeDeployment(input: DeploymentInput, { nowMs, failure }: PlanContext): DeploymentObservation {
+export function observeDeployment(
+  input: DeploymentInput,
+  { nowMs, failure }: ReconcilePlanContext,
+): DeploymentObservation {
   const { deployment, replicaSets, orphans = [], pods = [] } = input;
   const fresh = findNewReplicaSet(deployment, replicaSets);
   const old = replicaSets.filter((set) => set !== fresh);

@@ -10,11 +10,11 @@ import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { LAST_APPLIED_ANNOTATION, REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import {
   compareReplicaSetAge,
+  deploymentSizeAnnotations,
   DESIRED_REPLICAS_ANNOTATION,
   desiredReplicasOf,
   MAX_REPLICAS_ANNOTATION,
   resolveRollingUpdateLimits,
-  sizeAnnotations,
   sumNumbers,
 } from './sizes.ts';
 import { templateHash } from './template-hash.ts';
@@ -150,7 +150,7 @@ export function makeReplicaSet(deployment: Deployment, replicaSets: readonly Rep
       labels,
       annotations: {
         ...copied(deployment),
-        ...sizeAnnotations(deployment),
+        ...deploymentSizeAnnotations(deployment),
         [REVISION_ANNOTATION]: String(nextRevision(replicaSets)),
       },
       ownerReferences: [controllerReference({ ...deployment, apiVersion: 'apps/v1', kind: 'Deployment' })],

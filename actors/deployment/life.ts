@@ -4,18 +4,18 @@
  * Read next: facts.ts, sizes.ts (the numbers), history.ts (templates and revisions).
  */
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
-import { setupLifecycle } from '../machine.ts';
+import { setupLifecycleMachine } from '../machine.ts';
 import { type DeploymentObservation, isReplicaSetResizing, type ReplicaSetRef } from './facts.ts';
 import { prunableReplicaSetNames, type ReplicaSetAnnotationUpdate } from './history.ts';
 import {
   desiredReplicasOf,
+  hasStaleDesiredReplicas,
   isScalingEvent,
-  makeScaleStep,
-  proportionalScale,
+  makeReplicaSetScaleStep,
+  type ReplicaSetScaleStep,
   scaleDownOldReplicaSets,
-  type ScaleStep,
+  scaleReplicaSetsProportionally,
   scaleUpNewReplicaSet,
-  wasScaledForOtherTotal,
 } from './sizes.ts';
 
 export type DeploymentIntent =
@@ -30,10 +30,10 @@ export type DeploymentIntent =
       readonly revision: string | undefined;
     }
   | { readonly kind: 'createReplicaSet'; readonly replicaSet: ReplicaSet }
-  | { readonly kind: 'scaleReplicaSets'; readonly steps: readonly ScaleStep[] }
+  | { readonly kind: 'scaleReplicaSets'; readonly steps: readonly ReplicaSetScaleStep[] }
   | { readonly kind: 'deleteReplicaSets'; readonly names: readonly string[] };
 
-export const deploymentMachine = setupLifecycle<DeploymentObservation, DeploymentIntent>()({
+export const deploymentMachine = setupLifecycleMachine<DeploymentObservation, DeploymentIntent>()({
   id: 'deployment',
   intents: ['claimReplicaSets', 'annotate', 'createReplicaSet', 'scaleReplicaSets', 'deleteReplicaSets'],
   guards: {
@@ -74,7 +74,7 @@ export const deploymentMachine = setupLifecycle<DeploymentObservation, Deploymen
     spreadNewSize: ({ event }) => scale(resizeSteps(event.facts)),
     scaleInProportion: ({ event }) => scale(proportionalSteps(event.facts)),
     scaleOldToZero: ({ event }) =>
-      scale(event.facts.old.filter((set) => desiredReplicasOf(set) > 0).map((set) => makeScaleStep(set, 0))),
+      scale(event.facts.old.filter((set) => desiredReplicasOf(set) > 0).map((set) => makeReplicaSetScaleStep(set, 0))),
     scaleNewToFullSize: ({ event }) => scale(fullSizeSteps(event.facts)),
     scaleUpNew: ({ event }) => scale(surgeSteps(event.facts)),
     scaleDownOld: ({ event }) => scale(scaleDownSteps(event.facts)),
@@ -159,37 +159,37 @@ export const deploymentMachine = setupLifecycle<DeploymentObservation, Deploymen
   },
 });
 
-function scale(steps: readonly ScaleStep[]): DeploymentIntent {
+function scale(steps: readonly ReplicaSetScaleStep[]): DeploymentIntent {
   return { kind: 'scaleReplicaSets', steps };
 }
 
-function proportionalSteps({ deployment, fresh, old }: DeploymentObservation): ScaleStep[] {
-  return proportionalScale(deployment, fresh, old);
+function proportionalSteps({ deployment, fresh, old }: DeploymentObservation): ReplicaSetScaleStep[] {
+  return scaleReplicaSetsProportionally(deployment, fresh, old);
 }
 
 /**
  * Returns the scale steps after a change of spec.replicas. ReplicaSets that keep their size are annotated with the new
  * total too, or the Deployment would count as resized forever.
  */
-function resizeSteps(facts: DeploymentObservation): ScaleStep[] {
+function resizeSteps(facts: DeploymentObservation): ReplicaSetScaleStep[] {
   const steps = proportionalSteps(facts);
   const named = new Set(steps.map(({ name }) => name));
   const kept = facts.replicaSets.filter(
-    (set) => wasScaledForOtherTotal(facts.deployment, set) && !named.has(set.metadata.name ?? ''),
+    (set) => hasStaleDesiredReplicas(facts.deployment, set) && !named.has(set.metadata.name ?? ''),
   );
-  return [...steps, ...kept.map((set) => makeScaleStep(set, desiredReplicasOf(set)))];
+  return [...steps, ...kept.map((set) => makeReplicaSetScaleStep(set, desiredReplicasOf(set)))];
 }
 
-function fullSizeSteps({ deployment, fresh }: DeploymentObservation): ScaleStep[] {
+function fullSizeSteps({ deployment, fresh }: DeploymentObservation): ReplicaSetScaleStep[] {
   const replicas = deployment.spec?.replicas ?? 1;
-  return fresh === undefined || desiredReplicasOf(fresh) === replicas ? [] : [makeScaleStep(fresh, replicas)];
+  return fresh === undefined || desiredReplicasOf(fresh) === replicas ? [] : [makeReplicaSetScaleStep(fresh, replicas)];
 }
 
-function surgeSteps({ deployment, fresh, old }: DeploymentObservation): ScaleStep[] {
+function surgeSteps({ deployment, fresh, old }: DeploymentObservation): ReplicaSetScaleStep[] {
   const up = fresh && scaleUpNewReplicaSet(deployment, fresh, old);
   return up === undefined ? [] : [up];
 }
 
-function scaleDownSteps({ deployment, fresh, old }: DeploymentObservation): ScaleStep[] {
+function scaleDownSteps({ deployment, fresh, old }: DeploymentObservation): ReplicaSetScaleStep[] {
   return fresh === undefined ? [] : scaleDownOldReplicaSets(deployment, fresh, old);
 }

@@ -1,13 +1,16 @@
 /** Returns the decisions of a Deployment's machine as a plain value, for callers that have no controller. */
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
-import { planFromMachine } from '../machine-step.ts';
-import type { PlanContext, ReconcilePlan } from '../plan.ts';
+import { planFromStateMachine } from '../machine-step.ts';
+import type { ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import { type DeploymentInput, type DeploymentObservation, observeDeployment } from './facts.ts';
 import { type DeploymentIntent, deploymentMachine } from './life.ts';
-import type { ScaleStep } from './sizes.ts';
+import type { ReplicaSetScaleStep } from './sizes.ts';
 
-export function planDeploymentSteps(input: DeploymentInput, now: PlanContext): ReconcilePlan<DeploymentIntent> {
-  return planFromMachine(deploymentMachine, observeDeployment(input, now));
+export function planDeploymentSteps(
+  input: DeploymentInput,
+  now: ReconcilePlanContext,
+): ReconcilePlan<DeploymentIntent> {
+  return planFromStateMachine(deploymentMachine, observeDeployment(input, now));
 }
 
 interface DeploymentPlan extends Pick<
@@ -15,7 +18,7 @@ interface DeploymentPlan extends Pick<
   'adopt' | 'release' | 'annotate' | 'revision' | 'isNameTaken'
 > {
   readonly create: ReplicaSet | undefined;
-  readonly scale: readonly ScaleStep[];
+  readonly scale: readonly ReplicaSetScaleStep[];
   /** The names of the old ReplicaSets beyond revisionHistoryLimit, to delete when the rollout is complete or paused. */
   readonly prune: readonly string[];
   /** For the Recreate strategy, the number of old Pods that must terminate before the new ReplicaSet is created. */
@@ -26,7 +29,7 @@ interface DeploymentPlan extends Pick<
 export function planDeployment(input: DeploymentInput): DeploymentPlan {
   const facts = observeDeployment(input, { nowMs: 0 });
   const annotated: DeploymentObservation = { ...facts, annotate: [], revision: undefined, isComplete: true };
-  const [intent] = planFromMachine<DeploymentIntent>(deploymentMachine, annotated).intents;
+  const [intent] = planFromStateMachine<DeploymentIntent>(deploymentMachine, annotated).intents;
   const { adopt, release, annotate, revision, isNameTaken, oldPods } = facts;
   return {
     adopt,

@@ -9,7 +9,7 @@ import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 export const DESIRED_REPLICAS_ANNOTATION = 'deployment.kubernetes.io/desired-replicas';
 export const MAX_REPLICAS_ANNOTATION = 'deployment.kubernetes.io/max-replicas';
 
-export interface ScaleStep {
+export interface ReplicaSetScaleStep {
   readonly name: string;
   readonly from: number;
   readonly to: number;
@@ -22,7 +22,7 @@ export const desiredReplicasOf = (set: ReplicaSet) => set.spec?.replicas ?? 1;
  */
 const available = (set: ReplicaSet) => Math.min(set.status?.availableReplicas ?? 0, desiredReplicasOf(set));
 export const sumNumbers = (numbers: readonly number[]) => numbers.reduce((total, n) => total + n, 0);
-export const makeScaleStep = (set: ReplicaSet, to: number): ScaleStep => ({
+export const makeReplicaSetScaleStep = (set: ReplicaSet, to: number): ReplicaSetScaleStep => ({
   name: set.metadata.name ?? '',
   from: desiredReplicasOf(set),
   to,
@@ -52,14 +52,14 @@ export function scaleUpNewReplicaSet(
   deployment: Deployment,
   fresh: ReplicaSet,
   old: readonly ReplicaSet[],
-): ScaleStep | undefined {
+): ReplicaSetScaleStep | undefined {
   const replicas = deployment.spec?.replicas ?? 1;
   const now = desiredReplicasOf(fresh);
   if (now === replicas) return undefined;
-  if (now > replicas) return makeScaleStep(fresh, replicas);
+  if (now > replicas) return makeReplicaSetScaleStep(fresh, replicas);
   const room =
     replicas + resolveRollingUpdateLimits(deployment).maxSurge - sumNumbers([now, ...old.map(desiredReplicasOf)]);
-  return room <= 0 ? undefined : makeScaleStep(fresh, now + Math.min(room, replicas - now));
+  return room <= 0 ? undefined : makeReplicaSetScaleStep(fresh, now + Math.min(room, replicas - now));
 }
 
 /**
@@ -70,7 +70,7 @@ export function scaleDownOldReplicaSets(
   deployment: Deployment,
   fresh: ReplicaSet,
   old: readonly ReplicaSet[],
-): ScaleStep[] {
+): ReplicaSetScaleStep[] {
   const oldTotal = sumNumbers(old.map(desiredReplicasOf));
   if (oldTotal === 0) return [];
   const replicas = deployment.spec?.replicas ?? 1;
@@ -98,15 +98,15 @@ export function scaleDownOldReplicaSets(
   }
   return old
     .filter((set) => target.get(set) !== desiredReplicasOf(set))
-    .map((set) => makeScaleStep(set, target.get(set) ?? 0));
+    .map((set) => makeReplicaSetScaleStep(set, target.get(set) ?? 0));
 }
 
 /** Returns true if spec.replicas has changed since the ReplicaSets were last scaled. */
 export function isScalingEvent(deployment: Deployment, replicaSets: readonly ReplicaSet[]): boolean {
-  return replicaSets.some((set) => wasScaledForOtherTotal(deployment, set));
+  return replicaSets.some((set) => hasStaleDesiredReplicas(deployment, set));
 }
 
-export function wasScaledForOtherTotal(deployment: Deployment, set: ReplicaSet): boolean {
+export function hasStaleDesiredReplicas(deployment: Deployment, set: ReplicaSet): boolean {
   const desired = set.metadata.annotations?.[DESIRED_REPLICAS_ANNOTATION];
   return desiredReplicasOf(set) > 0 && desired !== undefined && Number(desired) !== (deployment.spec?.replicas ?? 1);
 }
@@ -115,11 +115,11 @@ export function wasScaledForOtherTotal(deployment: Deployment, set: ReplicaSet):
  * Distributes a change of spec.replicas over the ReplicaSets in proportion to their sizes, as needed in the middle of a
  * rollout (sync.go scale).
  */
-export function proportionalScale(
+export function scaleReplicaSetsProportionally(
   deployment: Deployment,
   fresh: ReplicaSet | undefined,
   old: readonly ReplicaSet[],
-): ScaleStep[] {
+): ReplicaSetScaleStep[] {
   const replicas = deployment.spec?.replicas ?? 1;
   const all = [...(fresh === undefined ? [] : [fresh]), ...old];
   const active = all.filter((set) => desiredReplicasOf(set) > 0);
@@ -129,9 +129,9 @@ export function proportionalScale(
       : active.length === 1
         ? active[0]
         : undefined;
-  if (only !== undefined) return desiredReplicasOf(only) === replicas ? [] : [makeScaleStep(only, replicas)];
+  if (only !== undefined) return desiredReplicasOf(only) === replicas ? [] : [makeReplicaSetScaleStep(only, replicas)];
   if (fresh !== undefined && desiredReplicasOf(fresh) === replicas && available(fresh) === replicas) {
-    return old.filter((set) => desiredReplicasOf(set) > 0).map((set) => makeScaleStep(set, 0));
+    return old.filter((set) => desiredReplicasOf(set) > 0).map((set) => makeReplicaSetScaleStep(set, 0));
   }
   if (active.length === 0 || deployment.spec?.strategy?.type === 'Recreate') return [];
 
@@ -158,7 +158,7 @@ export function proportionalScale(
   }
   return order
     .filter((set) => target.get(set) !== desiredReplicasOf(set))
-    .map((set) => makeScaleStep(set, target.get(set) ?? 0));
+    .map((set) => makeReplicaSetScaleStep(set, target.get(set) ?? 0));
 }
 
 function proportion(
@@ -175,7 +175,7 @@ function proportion(
 }
 
 /** Returns the annotations that record on a ReplicaSet the Deployment size for which it was scaled. */
-export function sizeAnnotations(deployment: Deployment): Record<string, string> {
+export function deploymentSizeAnnotations(deployment: Deployment): Record<string, string> {
   const replicas = deployment.spec?.replicas ?? 1;
   return {
     [DESIRED_REPLICAS_ANNOTATION]: String(replicas),

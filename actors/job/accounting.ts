@@ -10,9 +10,9 @@ import { CompletionIndexSet } from './indexes.ts';
 import {
   completionIndexOf,
   hasTrackingFinalizer,
-  INDEX_FAILURES_ANNOTATION,
   isFailedJobPod,
   isIndexedJob,
+  JOB_INDEX_FAILURES_ANNOTATION,
   podUidOf,
   readCountAnnotation,
 } from './pods.ts';
@@ -121,9 +121,10 @@ function verdictOf(job: Job, pod: Pod, ending: JobOutcome): 'succeeded' | 'faile
 }
 
 /** Returns the number of failures of an index up to and including this Pod, which is passed on to its replacement. */
-export function failuresOfIndex(job: Job, pod: Pod): number {
+export function completionIndexFailures(job: Job, pod: Pod): number {
   return (
-    readCountAnnotation(pod, INDEX_FAILURES_ANNOTATION) + (matchPodFailurePolicy(job, pod).action === 'Ignore' ? 0 : 1)
+    readCountAnnotation(pod, JOB_INDEX_FAILURES_ANNOTATION) +
+    (matchPodFailurePolicy(job, pod).action === 'Ignore' ? 0 : 1)
   );
 }
 
@@ -133,7 +134,9 @@ function failedIndexesOf(job: Job, tracked: readonly Pod[]): CompletionIndexSet 
   const failed = tracked.flatMap((pod) => {
     const index = completionIndexOf(job, pod);
     if (index === undefined || !isFailedJobPod(job, pod)) return [];
-    return matchPodFailurePolicy(job, pod).action === 'FailIndex' || failuresOfIndex(job, pod) > limit ? [index] : [];
+    return matchPodFailurePolicy(job, pod).action === 'FailIndex' || completionIndexFailures(job, pod) > limit
+      ? [index]
+      : [];
   });
   return CompletionIndexSet.parse(job.status?.failedIndexes, completions).with(failed);
 }
@@ -151,7 +154,10 @@ function lastFailuresOf(
     const index = completionIndexOf(job, pod);
     if (index === undefined || completed.has(index) || failed.has(index)) continue;
     if (!isFailedJobPod(job, pod)) replaced.add(index);
-    else if (hasTrackingFinalizer(pod) && failuresOfIndex(job, pod) >= failuresOfIndex(job, last.get(index) ?? pod))
+    else if (
+      hasTrackingFinalizer(pod) &&
+      completionIndexFailures(job, pod) >= completionIndexFailures(job, last.get(index) ?? pod)
+    )
       last.set(index, pod);
   }
   for (const index of replaced) last.delete(index);

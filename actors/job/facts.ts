@@ -11,10 +11,10 @@ import { isPodActive, isPodReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
-import type { ActorObservation, ClockedPlanContext, PlannedEvent } from '../plan.ts';
-import { BURST_PODS_MAX } from '../replicaset/plan.ts';
+import type { ActorObservation, ClockedReconcileContext, PlannedEvent } from '../plan.ts';
+import { REPLICA_SET_BURST_PODS_MAX } from '../replicaset/plan.ts';
 import { rankPodsForDeletion } from '../replicaset/ranking.ts';
-import { countJobPods, failuresOfIndex, type JobOutcome, type JobPodCounts } from './accounting.ts';
+import { completionIndexFailures, countJobPods, type JobOutcome, type JobPodCounts } from './accounting.ts';
 import {
   completionIndexOf,
   hasTrackingFinalizer,
@@ -85,7 +85,7 @@ interface Shortfall {
 
 const NO_SHORTFALL: Shortfall = { missing: 0, places: undefined, backoffMs: 0 };
 
-export function observeJob({ job, pods }: JobInput, now: ClockedPlanContext): JobObservation {
+export function observeJob({ job, pods }: JobInput, now: ClockedReconcileContext): JobObservation {
   const { spec, status } = job;
   const isManagedElsewhere = spec === undefined || (spec.managedBy ?? MANAGER) !== MANAGER;
   const finished = status?.conditions?.find(
@@ -112,7 +112,7 @@ export function observeJob({ job, pods }: JobInput, now: ClockedPlanContext): Jo
   if (finished !== undefined) {
     // A finished Job's Pod counters no longer change, so the tracking finalizers of all its Pods can be removed.
     const tracked = pods.filter((pod) => controllerOf(pod)?.uid === job.metadata.uid && hasTrackingFinalizer(pod));
-    return { ...facts, releasable: tracked.slice(0, BURST_PODS_MAX) };
+    return { ...facts, releasable: tracked.slice(0, REPLICA_SET_BURST_PODS_MAX) };
   }
   const { owned, adopt, disown } = claimsOf(job, pods);
   const active = owned.filter(isPodActive);
@@ -126,7 +126,7 @@ export function observeJob({ job, pods }: JobInput, now: ClockedPlanContext): Jo
     ...facts,
     hasUnstoredCounts: !deepEqual(essence(status), essence(next)),
     active,
-    releasable: work.account.releasable.slice(0, BURST_PODS_MAX),
+    releasable: work.account.releasable.slice(0, REPLICA_SET_BURST_PODS_MAX),
     surplus: surplusOf(work, Math.max(0, active.length - wanted)),
     ...shortfallOf(work, wanted),
     deadlineInMs: deadlineInMs > 0 && Number.isFinite(deadlineInMs) ? deadlineInMs : undefined,
@@ -174,7 +174,11 @@ function claimsOf(job: Job, pods: readonly Pod[]): { owned: Pod[]; adopt: Pod[];
   return claims;
 }
 
-function untilExpiryMs({ spec, metadata }: Job, finished: JobCondition, now: ClockedPlanContext): number | undefined {
+function untilExpiryMs(
+  { spec, metadata }: Job,
+  finished: JobCondition,
+  now: ClockedReconcileContext,
+): number | undefined {
   const ttlSeconds = spec?.ttlSecondsAfterFinished;
   if (ttlSeconds === undefined || metadata.deletionTimestamp !== undefined) return undefined;
   const leftMs = untilExpiredMs(Date.parse(finished.lastTransitionTime ?? ''), ttlSeconds * 1000, now);
@@ -310,7 +314,7 @@ function wantedPods({ job, active, account }: Work): number {
 function shortfallOf(work: Work, wanted: number): Shortfall {
   const { job, pods, active, nowMs } = work;
   const waiting = replacesOnlyTerminatedPods(job) ? pods.filter(isTerminating) : [];
-  const missing = Math.min(wanted - active.length - waiting.length, BURST_PODS_MAX);
+  const missing = Math.min(wanted - active.length - waiting.length, REPLICA_SET_BURST_PODS_MAX);
   if (missing <= 0) return NO_SHORTFALL;
   const jobWaitMs = job.spec?.backoffLimitPerIndex === undefined ? remainingBackoffMs(job, pods, nowMs) : 0;
   if (!isIndexedJob(job)) return { missing, places: undefined, backoffMs: jobWaitMs };
@@ -331,7 +335,8 @@ function placesFor(
   const over = account.completed.union(account.failedIndexes);
   return over.firstMissing(missing, { end, taken }).map((index) => {
     const after = account.lastFailures.get(index);
-    const waitMs = after === undefined ? 0 : remainingMs(failuresOfIndex(job, after), podFinishedAtMs(after), nowMs);
+    const waitMs =
+      after === undefined ? 0 : remainingMs(completionIndexFailures(job, after), podFinishedAtMs(after), nowMs);
     return { index, after, waitMs };
   });
 }
@@ -341,7 +346,7 @@ function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
   const places = new Set<unknown>(isIndexedJob(job) ? active.map((pod) => completionIndexOf(job, pod)) : active);
   if (atLeast === 0 && places.size === active.length && !places.has(undefined)) return [];
   const ranked = rankPodsForDeletion(active, nowMs);
-  if (!isIndexedJob(job)) return ranked.slice(0, Math.min(atLeast, BURST_PODS_MAX));
+  if (!isIndexedJob(job)) return ranked.slice(0, Math.min(atLeast, REPLICA_SET_BURST_PODS_MAX));
   const seen = new Set<number>();
   const misplaced = new Set<Pod>();
   // If several Pods have the same index, keep the Pod that is ranked last for deletion.
@@ -351,7 +356,7 @@ function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
     else seen.add(index);
   }
   const others = ranked.filter((pod) => !misplaced.has(pod)).slice(0, Math.max(0, atLeast - misplaced.size));
-  return [...misplaced, ...others].slice(0, BURST_PODS_MAX);
+  return [...misplaced, ...others].slice(0, REPLICA_SET_BURST_PODS_MAX);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Removes the tracking finalizer from Pods whose Job is deleted, since their termination will never be counted. */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-loop.ts';
-import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { BY_CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { hasTrackingFinalizer } from '#actors/job/pods.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -89,7 +89,7 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
   });
   jobs.onChange((type, job) => {
     if (type === 'DELETED')
-      informers.pods.byIndex(CONTROLLER_INDEX, job.metadata.uid ?? '').forEach(enqueueIfAbandoned);
+      informers.pods.byIndex(BY_CONTROLLER_INDEX, job.metadata.uid ?? '').forEach(enqueueIfAbandoned);
   });
   return {
     ...loop,

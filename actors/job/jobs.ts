@@ -1,6 +1,6 @@
 /** The Job controller, which runs Pods to completion. The decisions are in life.ts. */
-import { defineMachineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { defineStateMachineController } from '#actors/controllers/define-controller.ts';
+import { BY_CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { buildPodMetadataPatch, createPods, deletePods } from '#actors/controllers/pod-writes.ts';
 import { wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import { type JobInput, observeJob } from '#actors/job/facts.ts';
@@ -13,7 +13,7 @@ import { JOBS, PODS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import { buildJobPod } from './pod.ts';
 
-export const jobController = defineMachineController<Job, JobInput, JobIntent>({
+export const jobController = defineStateMachineController<Job, JobInput, JobIntent>({
   kind: 'Job',
   apiVersion: 'batch/v1',
   resource: JOBS,
@@ -22,8 +22,8 @@ export const jobController = defineMachineController<Job, JobInput, JobIntent>({
   observe: (job, { pods }) => ({
     job,
     pods: [
-      ...pods.byIndex(CONTROLLER_INDEX, job.metadata.uid ?? ''),
-      ...pods.byIndex(CONTROLLER_INDEX, `orphan/${job.metadata.namespace ?? ''}`),
+      ...pods.byIndex(BY_CONTROLLER_INDEX, job.metadata.uid ?? ''),
+      ...pods.byIndex(BY_CONTROLLER_INDEX, `orphan/${job.metadata.namespace ?? ''}`),
     ],
   }),
   facts: observeJob,

@@ -3,8 +3,8 @@
  * After kubernetes/pkg/controller/job (syncJob, manageJob) and ttlafterfinished, 1.36.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { StateDescription } from '../life.ts';
-import { setupLifecycle, startTimerAction } from '../machine.ts';
+import type { LifecycleStateDescription } from '../life.ts';
+import { setupLifecycleMachine, startTimerAction } from '../machine.ts';
 import type { JobIndexSlot, JobIndexState, JobObservation } from './facts.ts';
 
 export type JobIntent =
@@ -17,7 +17,7 @@ export type JobIntent =
 
 const AFTER_THE_END = ['ending', 'expiring', 'idle'];
 
-export const jobMachine = setupLifecycle<JobObservation, JobIntent>()({
+export const jobMachine = setupLifecycleMachine<JobObservation, JobIntent>()({
   id: 'job',
   intents: ['claimPods', 'createPods', 'deletePods', 'releasePods', 'deleteJob'],
   guards: {
@@ -104,7 +104,7 @@ export const jobMachine = setupLifecycle<JobObservation, JobIntent>()({
   },
 });
 
-export const JOB_INDEX_STATES: Record<JobIndexState, StateDescription> = {
+export const JOB_INDEX_STATES: Record<JobIndexState, LifecycleStateDescription> = {
   running: { next: ['retrying', 'succeeded', 'failed'] },
   retrying: { next: ['running', 'failed'] },
   succeeded: { next: [] },

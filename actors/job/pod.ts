@@ -1,10 +1,10 @@
 /** Builds the Pods of a Job. After kubernetes/pkg/controller/job (indexed_job_utils.go), 1.36. */
-import { failuresOfIndex } from '#actors/job/accounting.ts';
+import { completionIndexFailures } from '#actors/job/accounting.ts';
 import type { JobIndexSlot } from '#actors/job/facts.ts';
 import {
   COMPLETION_INDEX_KEY,
-  INDEX_FAILURES_ANNOTATION,
-  INDEX_IGNORED_ANNOTATION,
+  JOB_IGNORED_FAILURES_ANNOTATION,
+  JOB_INDEX_FAILURES_ANNOTATION,
   JOB_TRACKING_FINALIZER,
   readCountAnnotation,
 } from '#actors/job/pods.ts';
@@ -48,12 +48,12 @@ export function buildJobPod(job: Job, place: JobIndexSlot | undefined): Pod {
 /** Annotations with the number of earlier failures of the Pod's index. */
 function historyOf(job: Job, { after }: JobIndexSlot): Record<string, string> {
   if (job.spec?.backoffLimitPerIndex === undefined) return {};
-  if (after === undefined) return { [INDEX_FAILURES_ANNOTATION]: '0' };
-  const failures = failuresOfIndex(job, after);
-  const isIgnored = failures === readCountAnnotation(after, INDEX_FAILURES_ANNOTATION);
-  const ignored = readCountAnnotation(after, INDEX_IGNORED_ANNOTATION) + (isIgnored ? 1 : 0);
+  if (after === undefined) return { [JOB_INDEX_FAILURES_ANNOTATION]: '0' };
+  const failures = completionIndexFailures(job, after);
+  const isIgnored = failures === readCountAnnotation(after, JOB_INDEX_FAILURES_ANNOTATION);
+  const ignored = readCountAnnotation(after, JOB_IGNORED_FAILURES_ANNOTATION) + (isIgnored ? 1 : 0);
   return {
-    [INDEX_FAILURES_ANNOTATION]: String(failures),
-    ...(ignored > 0 ? { [INDEX_IGNORED_ANNOTATION]: String(ignored) } : {}),
+    [JOB_INDEX_FAILURES_ANNOTATION]: String(failures),
+    ...(ignored > 0 ? { [JOB_IGNORED_FAILURES_ANNOTATION]: String(ignored) } : {}),
   };
 }

@@ -11,8 +11,8 @@ export const COMPLETION_INDEX_KEY = 'batch.kubernetes.io/job-completion-index';
  * Pod annotations used with backoffLimitPerIndex: the number of earlier failures of the Pod's index, and the number of
  * those that were ignored.
  */
-export const INDEX_FAILURES_ANNOTATION = 'batch.kubernetes.io/job-index-failure-count';
-export const INDEX_IGNORED_ANNOTATION = 'batch.kubernetes.io/job-index-ignored-failure-count';
+export const JOB_INDEX_FAILURES_ANNOTATION = 'batch.kubernetes.io/job-index-failure-count';
+export const JOB_IGNORED_FAILURES_ANNOTATION = 'batch.kubernetes.io/job-index-ignored-failure-count';
 
 export const isIndexedJob = (job: Job): boolean => job.spec?.completionMode === 'Indexed';
 export const hasTrackingFinalizer = (pod: Pod): boolean =>

@@ -3,8 +3,8 @@
  * a Service without a selector.
  */
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { SERVICE_INDEX } from '#actors/controllers/informers.ts';
-import { wakeByKey } from '#actors/controllers/wakes.ts';
+import { BY_SERVICE_INDEX } from '#actors/controllers/informers.ts';
+import { wakeActorWithSameKey } from '#actors/controllers/wakes.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
@@ -16,22 +16,22 @@ import {
   type EndpointsMirrorPlan,
   MIRRORED_ADDRESSES_MAX,
   planEndpointsMirror,
-  type WriteMirrorIntent,
+  type WriteMirroredSlicesIntent,
 } from './plan.ts';
 
 export const endpointsMirrorController = defineController<
   Endpoints,
   EndpointsMirrorInput,
   EndpointsMirrorPlan,
-  WriteMirrorIntent
+  WriteMirroredSlicesIntent
 >({
   kind: 'Endpoints',
   apiVersion: 'v1',
   resource: ENDPOINTS,
   component: 'endpoint-slice-mirroring-controller',
   wakes: [
-    wakeByKey(SERVICES),
-    wakeByKey(ENDPOINT_SLICES, ({ metadata }) => {
+    wakeActorWithSameKey(SERVICES),
+    wakeActorWithSameKey(ENDPOINT_SLICES, ({ metadata }) => {
       const service = metadata?.labels?.[SERVICE_NAME_LABEL];
       return service === undefined ? undefined : `${metadata?.namespace ?? ''}/${service}`;
     }),
@@ -39,7 +39,7 @@ export const endpointsMirrorController = defineController<
   observe: (endpoints, informers) => ({
     endpoints,
     service: informers.services.get(endpoints.metadata.namespace, endpoints.metadata.name ?? ''),
-    slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectCacheKey(endpoints)),
+    slices: informers.endpointSlices.byIndex(BY_SERVICE_INDEX, objectCacheKey(endpoints)),
   }),
   plan: planEndpointsMirror,
   life: ENDPOINTS_MIRROR_STATES,

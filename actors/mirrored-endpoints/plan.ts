@@ -2,7 +2,7 @@
  * Plans the EndpointSlices that mirror the user-managed Endpoints of a Service without a selector, since clients of the
  * Service read only slices. Pure. After kubernetes/pkg/controller/endpointslicemirroring, 1.36.
  */
-import { TRIGGER_TIME_ANNOTATION } from '#actors/service/trigger-time.ts';
+import { ENDPOINTS_TRIGGER_TIME_ANNOTATION } from '#actors/service/trigger-time.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type {
@@ -14,7 +14,7 @@ import type {
   Service,
 } from '#src/api/objects/service.ts';
 import { LAST_APPLIED_ANNOTATION, SERVICE_NAME_LABEL, SKIP_MIRROR_LABEL } from '#src/api/well-known.ts';
-import type { StateTable } from '../life.ts';
+import type { LifecycleStateTable } from '../life.ts';
 import type { ReconcilePlan } from '../plan.ts';
 import { buildEndpointSlice, SLICE_MANAGED_BY_LABEL } from '../service/plan.ts';
 
@@ -24,7 +24,7 @@ const LEADER = 'control-plane.alpha.kubernetes.io/leader';
 /** The maximum number of addresses mirrored from one subset. */
 export const MIRRORED_ADDRESSES_MAX = 1_000;
 /** Annotations of the Endpoints object that are not copied to its slices. */
-const OWN_ANNOTATIONS = new Set([TRIGGER_TIME_ANNOTATION, LAST_APPLIED_ANNOTATION]);
+const OWN_ANNOTATIONS = new Set([ENDPOINTS_TRIGGER_TIME_ANNOTATION, LAST_APPLIED_ANNOTATION]);
 
 export interface EndpointsMirrorInput {
   endpoints: Endpoints;
@@ -36,7 +36,7 @@ export interface EndpointsMirrorInput {
   slices: readonly EndpointSlice[];
 }
 
-export interface WriteMirrorIntent {
+export interface WriteMirroredSlicesIntent {
   readonly kind: 'writeMirror';
   readonly create: readonly EndpointSlice[];
   readonly update: readonly EndpointSlice[];
@@ -50,9 +50,12 @@ export interface WriteMirrorIntent {
 export const ENDPOINTS_MIRROR_STATES = {
   writing: { waitsFor: 'its EndpointSlices to be written' },
   settled: { isSettled: true },
-} as const satisfies StateTable;
+} as const satisfies LifecycleStateTable;
 
-export interface EndpointsMirrorPlan extends ReconcilePlan<WriteMirrorIntent, keyof typeof ENDPOINTS_MIRROR_STATES> {
+export interface EndpointsMirrorPlan extends ReconcilePlan<
+  WriteMirroredSlicesIntent,
+  keyof typeof ENDPOINTS_MIRROR_STATES
+> {
   readonly isMirrored: boolean;
 }
 
@@ -89,7 +92,7 @@ export function planEndpointsMirror({ endpoints, service, slices }: EndpointsMir
   }
   const remove = existing.filter((slice) => !kept.has(slice));
   if (create.length + update.length + remove.length === 0) return { isMirrored, state: 'settled', intents: [] };
-  const intent: WriteMirrorIntent = { kind: 'writeMirror', create, update, remove, invalid, skipped };
+  const intent: WriteMirroredSlicesIntent = { kind: 'writeMirror', create, update, remove, invalid, skipped };
   return { isMirrored, state: 'writing', intents: [intent] };
 }
 

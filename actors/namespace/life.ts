@@ -1,5 +1,5 @@
 /** The lifecycle of a Namespace. A deleted namespace is emptied and never used again. */
-import type { StateTable } from '../life.ts';
+import type { LifecycleStateTable } from '../life.ts';
 
 /** The object counts that the last sweep found, by resource, and the aggregated API servers that did not respond. */
 export interface RemainingNamespaceContent {
@@ -16,7 +16,7 @@ export const NAMESPACE_STATES = {
   },
   finalizing: { waitsFor: 'its finalizer to be removed', next: ['emptying', 'finalized'] },
   finalized: { waitsFor: 'the finalizers that others have set on it', next: [] },
-} satisfies StateTable<RemainingNamespaceContent>;
+} satisfies LifecycleStateTable<RemainingNamespaceContent>;
 
 export type NamespaceState = keyof typeof NAMESPACE_STATES;
 

@@ -3,7 +3,7 @@
  * gone: without its NetworkPolicies, a slowly terminating Pod would have unrestricted network access. After
  * kubernetes/pkg/controller/namespace/deletion, 1.36.
  */
-import { isFenced } from '#actors/controllers/actor-host.ts';
+import { isWriteFencedError } from '#actors/controllers/actor-host.ts';
 import { uniqueKindsByStorage } from '#actors/controllers/custom-informers.ts';
 import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -28,7 +28,7 @@ export interface NamespaceSweep {
 export type NamespaceSweepResult = Omit<NamespaceSweep, 'ageMs'>;
 
 /** The number of objects that are listed and deleted in one batch. */
-export const SWEEP_PAGE_OBJECTS = BATCH_WRITES_MAX;
+export const NAMESPACE_SWEEP_PAGE_SIZE = BATCH_WRITES_MAX;
 /**
  * The finalizers that implement a deletion propagation policy. A later deletion with a different policy removes them.
  */
@@ -61,7 +61,7 @@ export async function deleteNamespaceContent(sweeping: Sweeping): Promise<KindSw
       await deleteAll(kind, { ...sweeping, finalizers });
     } catch (error) {
       // A kind that cannot be deleted must not block the other kinds. The Namespace's condition reports the error.
-      if (isFenced(error) || !isApiError(error)) throw error;
+      if (isWriteFencedError(error) || !isApiError(error)) throw error;
       // An expired list is not a failure: the next sweep deletes the rest.
       if (failures.length < FAILURES_MAX && error.reason !== 'Expired') failures.push(error.message);
     }
@@ -90,7 +90,7 @@ async function deleteAll(
   do {
     const page = await client.list(kind, {
       namespace,
-      limit: SWEEP_PAGE_OBJECTS,
+      limit: NAMESPACE_SWEEP_PAGE_SIZE,
       ...(next === undefined ? {} : { continue: next }),
     });
     for (const finalizer of page.items.flatMap(({ metadata }) => metadata?.finalizers ?? [])) {
@@ -107,7 +107,7 @@ async function deleteAll(
     try {
       if (writes.length > 0) await write(writes);
     } catch (error) {
-      if (isFenced(error) || !isApiError(error)) throw error;
+      if (isWriteFencedError(error) || !isApiError(error)) throw error;
       refusal ??= error;
     }
     next = page.metadata.continue === '' ? undefined : page.metadata.continue;

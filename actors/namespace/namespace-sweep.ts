@@ -10,7 +10,7 @@ import { API_SERVICES, CONFIG_MAPS, NAMESPACES } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import { imageListWithoutNamespace } from '#src/client/loaded-images.ts';
 import { deleteNamespaceContent, type NamespaceSweepResult } from './namespace-content.ts';
-import { sweepRemoteContent } from './remote-content.ts';
+import { sweepRemoteNamespaceContent } from './remote-content.ts';
 
 export async function sweepNamespace(
   context: ControllerContext,
@@ -49,7 +49,7 @@ async function sweepServers(
     const { metadata } = await client.get<Namespace>(NAMESPACES, name);
     if (metadata.uid !== uid) throw new ApiError(404, 'NotFound', `namespace ${name} is another one by now`);
   };
-  return await sweepRemoteContent({ servers, namespace: name, askApi, readApi, confirm });
+  return await sweepRemoteNamespaceContent({ servers, namespace: name, askApi, readApi, confirm });
 }
 
 function together(sweeps: readonly NamespaceSweepResult[]): NamespaceSweepResult {

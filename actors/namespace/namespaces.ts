@@ -1,7 +1,7 @@
 /** The Namespace controller, which empties a deleted namespace and then removes it. The decisions are in plan.ts. */
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
-import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
-import type { WakeSource } from '#actors/controllers/wakes.ts';
+import { BY_NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
+import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
 import { NAMESPACE_STATES } from './life.ts';
@@ -25,7 +25,7 @@ export const namespaceController: Controller = {
      * starts at once.
      */
     const ageOf = (name: string, { atMs, remaining }: Swept & { atMs: number }): number => {
-      const podsGone = (remaining['pods'] ?? 0) > 0 && informers.pods.byIndex(NAMESPACE_INDEX, name).length === 0;
+      const podsGone = (remaining['pods'] ?? 0) > 0 && informers.pods.byIndex(BY_NAMESPACE_INDEX, name).length === 0;
       return podsGone ? Number.MAX_SAFE_INTEGER : clock.monotonicMs() - atMs;
     };
     return defineController<Namespace, NamespaceInput, NamespacePlan, NamespaceIntent>({
@@ -60,7 +60,7 @@ export const namespaceController: Controller = {
   },
 };
 
-function podsOfDeleted(): WakeSource {
+function podsOfDeleted(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {
       const name = pod.metadata.namespace ?? '';

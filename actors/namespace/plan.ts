@@ -4,7 +4,7 @@
  */
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { Namespace, NamespaceCondition } from '#src/api/objects/namespace.ts';
-import type { PlanContext, ReconcilePlan } from '../plan.ts';
+import type { ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import type { NamespaceState, RemainingNamespaceContent } from './life.ts';
 import type { NamespaceSweep } from './namespace-content.ts';
 
@@ -22,7 +22,7 @@ export type NamespacePlan = ReconcilePlan<NamespaceIntent, NamespaceState> & Rem
 
 export function planNamespace(
   { namespace, sweep }: NamespaceInput,
-  { nowMs }: Pick<PlanContext, 'nowMs'>,
+  { nowMs }: Pick<ReconcilePlanContext, 'nowMs'>,
 ): NamespacePlan {
   const left = { remaining: sweep?.remaining ?? {}, undiscovered: sweep?.undiscovered ?? [] };
   const { metadata, spec, status } = namespace;

@@ -42,7 +42,7 @@ interface RemoteSweeping {
 }
 
 /** Deletes the namespace's objects on aggregated API servers where possible, and reports what is left and why. */
-export async function sweepRemoteContent(sweeping: RemoteSweeping): Promise<Omit<NamespaceSweep, 'ageMs'>> {
+export async function sweepRemoteNamespaceContent(sweeping: RemoteSweeping): Promise<Omit<NamespaceSweep, 'ageMs'>> {
   const swept = { remaining: {} as Record<string, number>, finalizers: {} as Record<string, number> };
   const failures: string[] = [];
   const { found, undiscovered } = await discover(sweeping);

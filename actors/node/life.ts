@@ -5,7 +5,7 @@
  */
 import type { Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { type IntentRetryState, setupLifecycle, startTimerAction } from '../machine.ts';
+import { type IntentRetryState, setupLifecycleMachine, startTimerAction } from '../machine.ts';
 import type { ActorObservation } from '../plan.ts';
 
 /** The maximum number of Pods that one intent writes. The rest follow once these writes are observed. */
@@ -65,7 +65,7 @@ export interface NodeObservation extends ActorObservation {
   readonly evictions: () => TaintEvictions;
 }
 
-export const nodeMachine = setupLifecycle<NodeObservation, NodeIntent>()({
+export const nodeMachine = setupLifecycleMachine<NodeObservation, NodeIntent>()({
   id: 'node',
   intents: ['writeTaints', 'markPodsNotReady', 'evictPods', 'removePods'],
   guards: {

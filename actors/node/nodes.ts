@@ -4,7 +4,7 @@
  * unresponsive.
  */
 import { createNodeHeartbeatMonitor, type NodeHeartbeatMonitor } from '#actors/node/silence-meter.ts';
-import type { WakeSource } from '#actors/controllers/wakes.ts';
+import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import { type NodeIntent, nodeMachine, type PodIdentity } from '#actors/node/life.ts';
 import { type NodeInput, observeNode, podsWithCancelledEviction } from '#actors/node/plan.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
@@ -16,8 +16,8 @@ import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
-import { NODE_LEASE_NAMESPACE, NODE_INDEX, type Informers } from '#actors/controllers/informers.ts';
+import { type Controller, defineStateMachineController } from '#actors/controllers/define-controller.ts';
+import { NODE_LEASE_NAMESPACE, BY_NODE_NAME_INDEX, type Informers } from '#actors/controllers/informers.ts';
 import { buildDisruptionPatch, buildPodDeletion, failAndDeletePods } from '#actors/controllers/pod-writes.ts';
 import { NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -56,7 +56,7 @@ export const nodeLifecycleController: Controller = {
     informers.nodes.onChange((type, node, previous) => {
       if (!isLeading || type !== 'MODIFIED' || previous === undefined) return;
       for (const pod of podsWithCancelledEviction(previous, node, () =>
-        informers.pods.byIndex(NODE_INDEX, node.metadata.name ?? ''),
+        informers.pods.byIndex(BY_NODE_NAME_INDEX, node.metadata.name ?? ''),
       )) {
         const message = `Cancelling deletion of Pod ${objectCacheKey(pod)}`;
         const note = { type: 'Normal', reason: 'TaintManagerEviction', message } as const;
@@ -90,7 +90,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       recorder.record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, { type, reason, message: textOf(pod) });
   };
 
-  return defineMachineController<Node, NodeInput, NodeIntent>({
+  return defineStateMachineController<Node, NodeInput, NodeIntent>({
     ...HEAD,
     resource: NODES,
     component: 'node-controller',
@@ -102,7 +102,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       else health.unwell.add(name);
       return {
         node,
-        pods: pods.byIndex(NODE_INDEX, name),
+        pods: pods.byIndex(BY_NODE_NAME_INDEX, name),
         silentMs,
         isUnheard: health.isUnheard(name),
         graceMs: graceMs(name),
@@ -164,7 +164,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
   });
 }
 
-function wakesOf(health: NodeHealth, graceMs: (name: string) => number): WakeSource {
+function wakesOf(health: NodeHealth, graceMs: (name: string) => number): ReconcileWakeSource {
   return (informers, wake) => {
     const isStale = (name: string): boolean => health.silentMs(name) >= graceMs(name);
     /** Wakes the unhealthy nodes, since the eviction rate limit may now allow them to proceed. */
@@ -301,7 +301,7 @@ function createNodeHealth(setup: {
     judged = {
       atMs: nowMs,
       graceMsMax,
-      zones: new Map([...byZone].map(([name, all]) => [name, computeZoneState(all.map(isWell))])),
+      zones: new Map([...byZone].map(([name, all]) => [name, computeZoneHealth(all.map(isWell))])),
     };
     return judged.zones;
   };
@@ -362,7 +362,7 @@ function createNodeHealth(setup: {
 const keyOf = ({ key, value = '', effect }: Taint): string => `${key}=${value}:${effect}`;
 
 /** The health of a zone. `partial`: most of its nodes are unresponsive. `full`: all are. */
-export type ZoneState = 'normal' | 'partial' | 'full';
+export type ZoneHealth = 'normal' | 'partial' | 'full';
 
 /** A zone counts as disrupted when at least this fraction of its nodes is unresponsive. */
 const UNHEALTHY_SHARE = 0.55;
@@ -378,7 +378,7 @@ const INTERVAL_MS = 10_000;
 const SLOW_INTERVAL_MS = 100_000;
 
 interface Zone {
-  readonly state: ZoneState;
+  readonly state: ZoneHealth;
   readonly nodes: number;
 }
 
@@ -393,7 +393,7 @@ function zoneNameOf({ metadata }: Node): string {
   return `${labels?.[REGION_LABEL] ?? ''}/${labels?.[ZONE_LABEL] ?? ''}`;
 }
 
-export function computeZoneState(isHealthy: readonly boolean[]): Zone {
+export function computeZoneHealth(isHealthy: readonly boolean[]): Zone {
   const nodes = isHealthy.length;
   const unhealthy = isHealthy.filter((is) => !is).length;
   if (unhealthy > 0 && unhealthy === nodes) return { state: 'full', nodes };

@@ -18,8 +18,8 @@ import {
   UNSCHEDULABLE_TAINT,
 } from '#src/api/well-known.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import { planFromMachine } from '../machine-step.ts';
-import type { PlanContext, ReconcilePlan } from '../plan.ts';
+import { planFromStateMachine } from '../machine-step.ts';
+import type { ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import {
   type NodeIntent,
   nodeMachine,
@@ -74,11 +74,11 @@ export interface NodeInput {
 }
 
 /** Returns the decisions of a Node's machine as a plain value, for callers that have no controller. */
-export function planNode(input: NodeInput, now: PlanContext): ReconcilePlan<NodeIntent> {
-  return planFromMachine(nodeMachine, observeNode(input, now));
+export function planNode(input: NodeInput, now: ReconcilePlanContext): ReconcilePlan<NodeIntent> {
+  return planFromStateMachine(nodeMachine, observeNode(input, now));
 }
 
-export function observeNode(input: NodeInput, { nowMs }: PlanContext): NodeObservation {
+export function observeNode(input: NodeInput, { nowMs }: ReconcilePlanContext): NodeObservation {
   const { node, silentMs, graceMs } = input;
   const stale = silentMs >= graceMs;
   const conditions = stale ? unknownConditions(node, nowMs) : undefined;

@@ -3,9 +3,9 @@
  * decisions are in plan.ts.
  */
 import {
-  callDriver,
+  callCsiController,
   chooseCsiDriverNode,
-  isOwnAttachment,
+  isOwnVolumeAttachment,
   readCsiSecret,
   watchCsiDrivers,
 } from '#actors/controllers/csi/calls.ts';
@@ -13,7 +13,7 @@ import { DELETION_SECRET_ANNOTATION } from '#actors/controllers/csi/create-volum
 import { defineController } from '#actors/controllers/define-controller.ts';
 import { findStoredObject } from '#actors/controllers/find-stored.ts';
 import type { Informers } from '#actors/controllers/informers.ts';
-import type { WakeSource } from '#actors/controllers/wakes.ts';
+import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
@@ -72,7 +72,7 @@ export const persistentVolumeController = defineController<
       } = object.metadata.annotations ?? {};
       try {
         const request = { volumeId: volumeHandle, secrets: await readCsiSecret(context, { name, namespace }) };
-        await callDriver(context, { node, driver, method: 'DeleteVolume', request });
+        await callCsiController(context, { node, driver, method: 'DeleteVolume', request });
       } catch (error) {
         note({ type: 'Warning', reason: 'VolumeFailedDelete', message: errorMessageOf(error) });
         throw error;
@@ -111,7 +111,7 @@ function removalOf(
   const { metadata, spec } = volume;
   if (metadata.deletionTimestamp === undefined || spec?.csi === undefined) return {};
   const attachments = informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS).list();
-  if (attachments.some((one) => one.spec.source.persistentVolumeName === metadata.name && isOwnAttachment(one)))
+  if (attachments.some((one) => one.spec.source.persistentVolumeName === metadata.name && isOwnVolumeAttachment(one)))
     return { isAttached: true };
   if (metadata.finalizers?.includes(CSI_FINALIZER) !== true) return {};
   return { remover: chooseCsiDriverNode(informers, { driver: spec.csi.driver, ability: 'create', volume }) };
@@ -121,7 +121,7 @@ function removalOf(
  * Wakes a terminating PersistentVolume when its VolumeAttachments or its CSI driver change, since its deletion waits
  * for both.
  */
-function byAttachments(): WakeSource {
+function byAttachments(): ReconcileWakeSource {
   return (informers, wake) => {
     const volumes = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES);
     informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS).onChange((type, { spec }) => {
@@ -138,7 +138,7 @@ function nodeOf({ spec }: PersistentVolume): string | undefined {
   return spec?.csi?.driver === LOCAL_PATH_DRIVER ? spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] : undefined;
 }
 
-function byClaims(): WakeSource {
+function byClaims(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim) => {
       if ((claim.spec?.volumeName ?? '') !== '') wake(claim.spec?.volumeName ?? '');
@@ -151,7 +151,7 @@ function byClaims(): WakeSource {
 }
 
 /** Wakes volumes when a Node is deleted, since that node can no longer remove their data. */
-function byNodes(): WakeSource {
+function byNodes(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.nodes.onChange((type, { metadata }) => {
       if (type !== 'DELETED') return;

@@ -5,7 +5,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { LOCAL_PATH_DRIVER, LOCAL_PATH_FINALIZER, PV_PROTECTION_FINALIZER } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { untilDueMs } from '#src/base/stored-time.ts';
-import type { PlanContext, PlannedEvent, ReconcilePlan } from '../plan.ts';
+import type { PlannedEvent, ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
 import type { PersistentVolumeState } from './life.ts';
 
 export const BOUND_BY_CONTROLLER_ANNOTATION = 'pv.kubernetes.io/bound-by-controller';
@@ -40,7 +40,10 @@ export type PersistentVolumeIntent =
 
 export type PersistentVolumePlan = ReconcilePlan<PersistentVolumeIntent, PersistentVolumeState>;
 
-export function planPersistentVolume(facts: PersistentVolumeInput, { nowMs }: PlanContext): PersistentVolumePlan {
+export function planPersistentVolume(
+  facts: PersistentVolumeInput,
+  { nowMs }: ReconcilePlanContext,
+): PersistentVolumePlan {
   const { volume, claim } = facts;
   const { metadata, spec = {} } = volume;
   const { claimRef } = spec;

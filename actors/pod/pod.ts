@@ -12,16 +12,20 @@
  */
 import { assign, setup } from 'xstate';
 import { backoffMs } from '#src/base/backoff.ts';
-import { createStepper, type MachineState, type PureStepper } from '../container/stepper.ts';
+import {
+  createStateMachineStepper,
+  type PureStateMachineStepper,
+  type StateMachineSnapshot,
+} from '../container/stepper.ts';
 
-export interface PodContext {
+export interface PodMachineContext {
   /** The number of sandboxes created so far, which is the attempt number of the next one. */
   sandboxAttempt: number;
   /** The number of consecutive failures to prepare the Pod, which determines the retry delay. */
   failures: number;
 }
 
-export type PodEvent =
+export type PodMachineEvent =
   | { type: 'PREPARED' }
   | { type: 'FAILED' }
   | { type: 'INITIALIZED' }
@@ -61,7 +65,7 @@ const RETRY_FIRST_MS = 1000;
 const RETRY_MAX_MS = 60_000;
 
 export const podMachine = setup({
-  types: { context: {} as PodContext, events: {} as PodEvent, input: {} as PodContext },
+  types: { context: {} as PodMachineContext, events: {} as PodMachineEvent, input: {} as PodMachineContext },
   actions: {
     intent: (_context, _params: PodIntent) => undefined,
   },
@@ -147,7 +151,8 @@ export const podMachine = setup({
   },
 });
 
-export const podStepper: PureStepper<PodContext, PodEvent, PodIntent> = createStepper(podMachine);
+export const podStepper: PureStateMachineStepper<PodMachineContext, PodMachineEvent, PodIntent> =
+  createStateMachineStepper(podMachine);
 
 export interface PodObservation {
   deleting: boolean;
@@ -162,8 +167,8 @@ export interface PodObservation {
 }
 
 /** Derives a Pod's initial machine state from what is observed. The host performs the entry intent of that state. */
-export function derivePodState(seen: PodObservation): MachineState<PodContext> {
-  const context: PodContext = { sandboxAttempt: seen.sandbox.attempt, failures: 0 };
+export function derivePodState(seen: PodObservation): StateMachineSnapshot<PodMachineContext> {
+  const context: PodMachineContext = { sandboxAttempt: seen.sandbox.attempt, failures: 0 };
   if (seen.deleting) return { value: 'terminating', context };
   if (seen.finished) return { value: 'finished', context };
   if (seen.expiring) return { value: 'expiring', context };
@@ -174,7 +179,7 @@ export function derivePodState(seen: PodObservation): MachineState<PodContext> {
 }
 
 /** Returns the entry intents of a state, for a machine that starts in that state. */
-export function podEntryIntents(state: MachineState<PodContext>): PodIntent[] {
+export function podEntryIntents(state: StateMachineSnapshot<PodMachineContext>): PodIntent[] {
   switch (state.value) {
     case 'preparing':
       return [{ kind: 'prepare', attempt: state.context.sandboxAttempt }];

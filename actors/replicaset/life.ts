@@ -1,5 +1,5 @@
 /** The state machine of a ReplicaSet or ReplicationController, which maintains its Pods until it is deleted. */
-import { type MachineArgs, setupLifecycle } from '../machine.ts';
+import { setupLifecycleMachine, type StateMachineArgs } from '../machine.ts';
 import type { PodRef, ReplicaSetObservation } from './plan.ts';
 
 export type ReplicaSetIntent =
@@ -12,7 +12,7 @@ interface Ramp {
   readonly created: number;
 }
 
-export const replicaSetMachine = setupLifecycle<ReplicaSetObservation, ReplicaSetIntent, Ramp>()({
+export const replicaSetMachine = setupLifecycleMachine<ReplicaSetObservation, ReplicaSetIntent, Ramp>()({
   id: 'replicaSet',
   intents: ['claimPods', 'createPods', 'deletePods'],
   context: { created: 0 },
@@ -68,7 +68,7 @@ export const replicaSetMachine = setupLifecycle<ReplicaSetObservation, ReplicaSe
   },
 });
 
-function createdAfterBatch({ context, event }: MachineArgs<ReplicaSetObservation, Ramp>): number {
+function createdAfterBatch({ context, event }: StateMachineArgs<ReplicaSetObservation, Ramp>): number {
   const intents = (event.intents ?? []) as readonly ReplicaSetIntent[];
   return intents.reduce((sum, intent) => sum + (intent.kind === 'createPods' ? intent.count : 0), context.created);
 }

@@ -14,7 +14,7 @@ import { rankPodsForDeletion } from './ranking.ts';
  * The maximum number of Pods created or deleted at once. The rest follow when these are observed (Kubernetes'
  * BurstReplicas).
  */
-export const BURST_PODS_MAX = 500;
+export const REPLICA_SET_BURST_PODS_MAX = 500;
 
 export interface PodRef {
   readonly namespace: string;
@@ -68,11 +68,11 @@ export function planReplicaSet(input: ReplicaSetInput): ReplicaSetObservation {
   const active = [...owned.filter(isPodActive), ...adopt];
   const wanted = replicaSet.spec?.replicas ?? 1;
   const missing = deleting ? 0 : Math.max(0, wanted - active.length);
-  const surplusCount = deleting ? 0 : Math.min(BURST_PODS_MAX, Math.max(0, active.length - wanted));
+  const surplusCount = deleting ? 0 : Math.min(REPLICA_SET_BURST_PODS_MAX, Math.max(0, active.length - wanted));
   const { available, wakeAfterMs } = countAvailablePods(active, replicaSet.spec?.minReadySeconds ?? 0, nowMs);
   return {
     isDeleted: deleting,
-    missing: Math.min(missing, BURST_PODS_MAX),
+    missing: Math.min(missing, REPLICA_SET_BURST_PODS_MAX),
     surplus:
       surplusCount === 0 ? [] : rankPodsForDeletion(active, nowMs, input.related?.()).slice(0, surplusCount).map(refOf),
     adopt: adopt.map(refOf),

@@ -2,8 +2,8 @@
  * The controllers for ReplicaSets and ReplicationControllers, which maintain the desired number of Pods. A
  * ReplicationController is treated as a ReplicaSet whose selector is a map. The decisions are in life.ts.
  */
-import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER_INDEX, type Informers } from '#actors/controllers/informers.ts';
+import { type Controller, defineStateMachineController } from '#actors/controllers/define-controller.ts';
+import { BY_CONTROLLER_INDEX, type Informers } from '#actors/controllers/informers.ts';
 import { buildPodMetadataPatch, createPodsAtOnce, deletePods } from '#actors/controllers/pod-writes.ts';
 import { wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
@@ -12,13 +12,13 @@ import type { ReplicaSet, ReplicationController } from '#src/api/objects/workloa
 import { isPodActive } from '#src/api/pod-state.ts';
 import { podFromTemplate } from '#src/api/pod-template.ts';
 import { PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, type ResourceRef } from '#src/api/resources.ts';
-import type { PlanContext } from '../plan.ts';
+import type { ReconcilePlanContext } from '../plan.ts';
 import { type ReplicaSetIntent, replicaSetMachine } from './life.ts';
 import { planReplicaSet, type ReplicaSetInput } from './plan.ts';
 
 type Observed = Omit<ReplicaSetInput, 'nowMs' | 'failure'>;
 
-function failureOf(failure: PlanContext['failure']): ReplicaSetInput['failure'] {
+function failureOf(failure: ReconcilePlanContext['failure']): ReplicaSetInput['failure'] {
   if (failure?.intent === 'createPods') return { reason: 'FailedCreate', message: failure.message };
   if (failure?.intent === 'deletePods') return { reason: 'FailedDelete', message: failure.message };
   return undefined;
@@ -40,7 +40,7 @@ export const replicaSetController = controllerOfSets<ReplicaSet>({
   read: (set) => set,
 });
 
-export const replicationManager = controllerOfSets<ReplicationController>({
+export const replicationControllerManager = controllerOfSets<ReplicationController>({
   kind: 'ReplicationController',
   apiVersion: 'v1',
   resource: REPLICATION_CONTROLLERS,
@@ -51,7 +51,7 @@ export const replicationManager = controllerOfSets<ReplicationController>({
 
 function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
   const { kind, apiVersion, resource, component, read } = face;
-  return defineMachineController<T, Observed, ReplicaSetIntent>({
+  return defineStateMachineController<T, Observed, ReplicaSetIntent>({
     kind,
     apiVersion,
     resource,
@@ -63,8 +63,8 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
       return {
         replicaSet,
         pods: [
-          ...informers.pods.byIndex(CONTROLLER_INDEX, uid),
-          ...informers.pods.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
+          ...informers.pods.byIndex(BY_CONTROLLER_INDEX, uid),
+          ...informers.pods.byIndex(BY_CONTROLLER_INDEX, `orphan/${namespace}`),
         ],
         related: () => relatedPods(replicaSet, informers),
         isController: kind === 'ReplicationController',
@@ -105,8 +105,8 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
  */
 function relatedPods(replicaSet: ReplicaSet, informers: Informers): Pod[] {
   const parent = controllerOf(replicaSet)?.uid;
-  const sets = parent === undefined ? [replicaSet] : informers.replicaSets.byIndex(CONTROLLER_INDEX, parent);
+  const sets = parent === undefined ? [replicaSet] : informers.replicaSets.byIndex(BY_CONTROLLER_INDEX, parent);
   return sets
-    .flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER_INDEX, metadata.uid ?? ''))
+    .flatMap(({ metadata }) => informers.pods.byIndex(BY_CONTROLLER_INDEX, metadata.uid ?? ''))
     .filter(isPodActive);
 }

@@ -3,7 +3,7 @@
  * decisions.
  */
 import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
-import type { WakeSource } from '#actors/controllers/wakes.ts';
+import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import { deviceClaimsOf, POD_CLAIM_NAME_ANNOTATION, RESOURCE_CLAIM_FINALIZER } from '#src/api/device-claims.ts';
 import type {
   ResourceClaim,
@@ -17,7 +17,7 @@ import { controllerOf, controllerReference, type KubeObject } from '#src/api/obj
 import type { Pod, PodResourceClaim } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import type { ReconcilePlan } from '../plan.ts';
-import type { StateTable } from '../life.ts';
+import type { LifecycleStateTable } from '../life.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { GENERATED_BASE_LENGTH_MAX, generateObjectName } from '#src/api/names.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -32,7 +32,7 @@ export const DEVICE_CLAIM_STATES = {
   allocated: { isSettled: true, next: ['releasing', 'ending'] },
   releasing: { waitsFor: 'its devices to be deallocated', next: ['pending', 'allocated', 'ending'] },
   ending: { waitsFor: 'the Pods that use it to terminate', next: [] },
-} satisfies StateTable;
+} satisfies LifecycleStateTable;
 
 type DeviceClaimState = keyof typeof DEVICE_CLAIM_STATES;
 
@@ -124,7 +124,7 @@ export const resourceClaimController = defineController<
   },
 });
 
-function byPods(): WakeSource {
+function byPods(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.pods.onChange((type, object, previous) => {
       if ((object.spec?.resourceClaims ?? []).length === 0) return;

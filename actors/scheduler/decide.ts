@@ -4,9 +4,9 @@
  * a policy's worker.
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
-import { type FitDiagnosis, formatFitError, formatNoPreemption, formatPreemptionError } from './fit-error.ts';
+import { formatFitError, formatNoPreemption, formatPreemptionError, type PodFitDiagnosis } from './fit-error.ts';
 import type { SchedulerProfile } from './framework.ts';
-import type { NodeSearchState } from './node-result-cache.ts';
+import type { FeasibleNodeSearchState } from './node-result-cache.ts';
 import { findBestNode } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
 import {
@@ -35,7 +35,7 @@ export type SchedulingDecision =
 
 export interface SchedulingContext {
   readonly snapshot: SchedulerSnapshot;
-  readonly search: NodeSearchState;
+  readonly search: FeasibleNodeSearchState;
   readonly budgets: readonly PodDisruptionBudget[];
   /** The preempted Pods that still exist, keyed by uid. */
   readonly going: Map<string, PreemptionVictim>;
@@ -161,7 +161,7 @@ function decideOne(
 function preemptFor(
   pod: PodInfo,
   profile: SchedulerProfile,
-  unfit: FitDiagnosis,
+  unfit: PodFitDiagnosis,
   deciding: SchedulingContext,
 ): Omit<UnschedulableResult, 'by'> {
   const { snapshot, going, budgets, search } = deciding;

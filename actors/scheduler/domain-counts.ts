@@ -6,19 +6,19 @@ import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
 import type { NamespaceLabels, PodSelection } from './selection.ts';
 
-export interface DomainCountQuery {
+export interface TopologyDomainQuery {
   readonly selection: PodSelection;
   readonly topologyKey: string;
   /** Restricts the count to some nodes; `key` identifies the restriction. If absent, all nodes count. */
   readonly among?: { readonly key: string; readonly includes: (node: NodeInfo) => boolean };
 }
 
-export function domainCountKey({ selection, topologyKey, among }: DomainCountQuery): string {
+export function topologyDomainQueryKey({ selection, topologyKey, among }: TopologyDomainQuery): string {
   return `${topologyKey}\n${among?.key ?? ''}\n${selection.key}`;
 }
 
-export class DomainCounts {
-  readonly counted: DomainCountQuery;
+export class TopologyDomainCounts {
+  readonly counted: TopologyDomainQuery;
   readonly #namespaces: NamespaceLabels;
   readonly #counts = new Map<string, number>();
   /** The number of domains for each Pod count. It gives the minimum count without a scan of all domains. */
@@ -26,7 +26,7 @@ export class DomainCounts {
   #least = 0;
   #total = 0;
 
-  constructor(counted: DomainCountQuery, nodes: Iterable<NodeInfo>, namespaces: NamespaceLabels) {
+  constructor(counted: TopologyDomainQuery, nodes: Iterable<NodeInfo>, namespaces: NamespaceLabels) {
     this.counted = counted;
     this.#namespaces = namespaces;
     for (const node of nodes) {

@@ -5,7 +5,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { SchedulerProfile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
-import { prepareFilters, rankFeasibleNodes } from './place.ts';
+import { prepareNodeFilters, rankFeasibleNodes } from './place.ts';
 import { buildPodInfo } from './pod-info.ts';
 import { profileOf } from './profiles.ts';
 import type { SchedulerSnapshot } from './snapshot.ts';
@@ -43,7 +43,7 @@ export function explainPodPlacement(
   // Remove the Pod from the snapshot, so that its own requests and host ports do not make its current node appear full.
   if (placed !== undefined) snapshot.removePod(info.key);
   try {
-    const checks = prepareFilters(info, snapshot, profile);
+    const checks = prepareNodeFilters(info, snapshot, profile);
     const nodes = snapshot.nodes.map(({ name }) => name);
     if (checks.obstacle !== undefined) return { fits: [], refused: [{ reason: checks.obstacle, nodes }] };
     const fits: NodeInfo[] = [];

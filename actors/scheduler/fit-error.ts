@@ -1,15 +1,15 @@
 /** Formats the message for an unschedulable Pod with the same wording as Kubernetes, since users search for it. */
-import type { FilterFailure } from './framework.ts';
+import type { NodeFilterFailure } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
 
-export interface FitDiagnosis {
+export interface PodFitDiagnosis {
   readonly nodes: number;
   /** A reason that concerns the Pod itself, whatever the node. */
   readonly obstacle?: string;
   /** The number of nodes that failed for each reason. */
-  readonly refusals: ReadonlyMap<FilterFailure, number>;
+  readonly refusals: ReadonlyMap<NodeFilterFailure, number>;
   /** Returns why one node was rejected, valid until the snapshot changes; undefined if the node was not checked. */
-  refusalOf(node: NodeInfo): FilterFailure | undefined;
+  refusalOf(node: NodeInfo): NodeFilterFailure | undefined;
   /**
    * The names of the plugins that rejected a node. The Pod is retried only after a change that matters to one of them.
    */
@@ -17,7 +17,7 @@ export interface FitDiagnosis {
 }
 
 /** Formats `0/3 nodes are available: 1 …, 2 ….`, with the reasons sorted as text, as in Kubernetes. */
-export function formatFitError({ nodes, obstacle, refusals }: FitDiagnosis, afterwards?: string): string {
+export function formatFitError({ nodes, obstacle, refusals }: PodFitDiagnosis, afterwards?: string): string {
   if (nodes === 0) return 'no nodes available to schedule pods';
   const histogram = new Map<string, number>();
   for (const [{ reasons }, count] of refusals) {
@@ -30,7 +30,7 @@ export function formatFitError({ nodes, obstacle, refusals }: FitDiagnosis, afte
 const NO_CLAIMS = 'no new claims to deallocate';
 
 /** Formats the part of the message that explains why preemption did not help. */
-export function formatPreemptionError({ nodes, refusals, obstacle }: FitDiagnosis): string {
+export function formatPreemptionError({ nodes, refusals, obstacle }: PodFitDiagnosis): string {
   let unresolvable = obstacle === undefined ? 0 : nodes;
   for (const [refusal, count] of refusals) if (refusal.unresolvable) unresolvable += count;
   const outcomes: [string, number][] = [

@@ -8,7 +8,7 @@ import type { PodInfo } from './pod-info.ts';
 import type { SchedulerSnapshot } from './snapshot.ts';
 
 /** The reasons why a node cannot take a Pod. */
-export interface FilterFailure {
+export interface NodeFilterFailure {
   readonly reasons: readonly string[];
   /** True if preempting other Pods would not help. */
   readonly unresolvable: boolean;
@@ -23,7 +23,7 @@ export interface NodeFilter {
    * Returns why a node is rejected, if it is. It must read the snapshot on each call, because preemption calls it again
    * with Pods removed.
    */
-  refuse?(node: NodeInfo): FilterFailure | undefined;
+  refuse?(node: NodeInfo): NodeFilterFailure | undefined;
 }
 
 export interface NodeScore {

@@ -1,6 +1,6 @@
 /** The scheduler's Prometheus metrics: those of kube-scheduler, under the same names, and those of policies. */
 import type { Metrics } from '#src/base/metrics.ts';
-import type { PolicyReport } from './placer.ts';
+import type { SchedulerPolicyReport } from './placer.ts';
 import type { SchedulingQueue } from './queue.ts';
 
 export type SchedulingAttemptResult = 'scheduled' | 'unschedulable' | 'error';
@@ -20,7 +20,7 @@ const doubled = (first: number): number[] =>
 
 export function exportSchedulerMetrics(
   metrics: Metrics | undefined,
-  { queue, policies }: { queue: SchedulingQueue; policies: () => readonly PolicyReport[] },
+  { queue, policies }: { queue: SchedulingQueue; policies: () => readonly SchedulerPolicyReport[] },
 ): SchedulingAttemptRecorder {
   if (metrics === undefined) return () => undefined;
   const pending = metrics.gauge('scheduler_pending_pods', 'Pods that wait for a node, by queue.', ['queue']);

@@ -4,7 +4,7 @@
  * (Plugin.remembered).
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { FilterFailure, NodeFilter, NodeScore, SchedulerProfile } from './framework.ts';
+import type { NodeFilter, NodeFilterFailure, NodeScore, SchedulerProfile } from './framework.ts';
 import type { NodeInfo, NodeVersionTable } from './node-info.ts';
 import { podEquivalenceKey, type PodInfo } from './pod-info.ts';
 import type { SchedulerSnapshot } from './snapshot.ts';
@@ -23,8 +23,8 @@ export interface PreemptionCandidate {
   readonly oldest: string;
 }
 
-export interface PluginRejection {
-  readonly refusal: FilterFailure;
+export interface SchedulerPluginRejection {
+  readonly refusal: NodeFilterFailure;
   /** The plugin that rejected the node. */
   readonly by: string;
 }
@@ -58,7 +58,7 @@ export class NodeResultCache {
    * they save.
    */
   readonly #pointsOfFew = new Map<number, number>();
-  readonly #answers: (PluginRejection | undefined)[] = [undefined];
+  readonly #answers: (SchedulerPluginRejection | undefined)[] = [undefined];
   readonly #candidates: (PreemptionCandidate | undefined)[] = [];
   /** The version of each node, by slot, for which its preemption candidate is valid. */
   #triedAt = new Float64Array(0);
@@ -78,7 +78,7 @@ export class NodeResultCache {
   }
 
   /** Runs the filters without reading or writing the cache, for trials on a temporarily modified node. */
-  ask(node: NodeInfo): PluginRejection | undefined {
+  ask(node: NodeInfo): SchedulerPluginRejection | undefined {
     for (const { name, rule } of this.#filters) {
       const refusal = rule.refuse?.(node);
       if (refusal !== undefined) return { refusal, by: name };
@@ -115,17 +115,17 @@ export class NodeResultCache {
     return { asked, counts };
   }
 
-  answerOf(code: number): PluginRejection | undefined {
+  answerOf(code: number): SchedulerPluginRejection | undefined {
     return this.#answers[code];
   }
 
   /** Returns the cached rejection of the node in this slot. */
-  refusalAt(slot: number): FilterFailure | undefined {
+  refusalAt(slot: number): NodeFilterFailure | undefined {
     return this.#answers[this.#codes[slot] ?? 0]?.refusal;
   }
 
   /** Returns a node's filter result, and re-evaluates the node only if it has changed. */
-  of(node: NodeInfo): PluginRejection | undefined {
+  of(node: NodeInfo): SchedulerPluginRejection | undefined {
     const { slot } = node;
     if (this.only !== undefined) {
       const answer = this.ask(node);
@@ -177,7 +177,7 @@ export class NodeResultCache {
     return points;
   }
 
-  #codeOf(answer: PluginRejection): number {
+  #codeOf(answer: SchedulerPluginRejection): number {
     const known = this.#answers.findIndex((one) => one?.refusal === answer.refusal && one.by === answer.by);
     if (known >= 0) return known;
     if (this.#answers.length >= ANSWERS_MAX)
@@ -192,7 +192,7 @@ function grown<T extends Float64Array | Uint16Array>(from: T, to: T): T {
 }
 
 /** The state of a search through the nodes, from which the next search resumes. */
-export class NodeSearchState {
+export class FeasibleNodeSearchState {
   /**
    * The node index at which the last search for feasible nodes ended. The next search begins there, so that all nodes
    * are considered over time.

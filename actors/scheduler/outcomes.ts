@@ -14,7 +14,7 @@ import type { SchedulerClusterWatch } from './cluster-watch.ts';
 import type { SchedulingContext, SchedulingDecision, UnschedulableResult } from './decide.ts';
 import { buildClaimReleaseWrites, type ResourceClaimWriter } from './devices/claim-writes.ts';
 import type { SchedulingAttemptRecorder } from './metrics.ts';
-import type { PodPlacer, ProfiledPodGroup } from './placer.ts';
+import type { PodGroupWithProfile, PodPlacer } from './placer.ts';
 import { CLAIM_NOT_ON_NODE_REASON } from './plugins/dynamic-resources.ts';
 import { gangSchedulingPlugin } from './pod-groups.ts';
 import { buildPodInfo, type PodInfo } from './pod-info.ts';
@@ -60,7 +60,7 @@ export class SchedulingBatchEffects {
 
   /** Applies the decisions for a group, one per Pod. `seconds` is the duration of one decision. */
   take(
-    { pods, profile, needed }: ProfiledPodGroup,
+    { pods, profile, needed }: PodGroupWithProfile,
     decided: readonly SchedulingDecision[] | undefined,
     seconds: number,
   ): void {
@@ -106,7 +106,7 @@ export class SchedulingBatchEffects {
   undo(): void {
     const { watch, queue, isPending } = this.#setup;
     for (const { info } of this.decisions.bindings) watch.forgetAssumed(info.key);
-    releaseVictims(this.#setup, this.decisions.evictions);
+    releasePreemptionVictims(this.#setup, this.decisions.evictions);
     for (const pod of watch.pods()) {
       const key = objectCacheKey(pod);
       if (!isPending(pod) || watch.isAssumed(key) || queue.isParked(key)) continue;
@@ -151,7 +151,7 @@ export class SchedulingBatchEffects {
     queue.backOff(info, this.#attemptsOf(info.key));
   }
 
-  #refuse(info: PodInfo, refused: UnschedulableResult, profile: ProfiledPodGroup['profile']): void {
+  #refuse(info: PodInfo, refused: UnschedulableResult, profile: PodGroupWithProfile['profile']): void {
     const { watch, queue, binder, clock } = this.#setup;
     const { snapshot, storage } = watch;
     const { evictions, notes } = this.decisions;
@@ -209,7 +209,7 @@ export class SchedulingBatchEffects {
 }
 
 /** Called after the evictions were written or abandoned. Victims that are not terminating may be chosen again. */
-export function releaseVictims(
+export function releasePreemptionVictims(
   { watch, deciding }: SchedulingPassSetup,
   evictions: readonly PreemptionEviction[],
 ): void {

@@ -7,7 +7,7 @@ import { TimeSlicer } from '#src/base/slices.ts';
 import type { PodBinding } from './binder.ts';
 import { InFlightBindings } from './in-flight.ts';
 import {
-  releaseVictims,
+  releasePreemptionVictims,
   SchedulingBatchEffects,
   type SchedulingBatchWrites,
   type SchedulingPassSetup,
@@ -22,7 +22,7 @@ import { groupQueuedPods } from './waiting-groups.ts';
  * The maximum number of node checks in one time slice of the scheduler. Under virtual time, where the clock does not
  * advance, this is the only limit on the slice.
  */
-export const NODE_CHECKS_PER_SLICE = 20_000;
+export const NODE_CHECKS_PER_TIME_SLICE = 20_000;
 /** The maximum number of bindings in one proposal. Each replica of the store applies them in one event-loop turn. */
 export const BINDINGS_PER_BATCH = 256;
 
@@ -86,7 +86,7 @@ export function createSchedulingPass(setup: SchedulingPassSetup): SchedulingPass
         if (evictions.length > 0) {
           await binder.evict(evictions, term);
           // From here on the cache shows the victims as terminating.
-          releaseVictims(setup, evictions);
+          releasePreemptionVictims(setup, evictions);
         }
         await inFlight.room();
       }
@@ -106,7 +106,7 @@ function createPauses({ clock, deciding }: SchedulingPassSetup): { begin: () => 
   return {
     begin,
     between() {
-      if (search.asked <= NODE_CHECKS_PER_SLICE && !slice.isOver(0)) return undefined;
+      if (search.asked <= NODE_CHECKS_PER_TIME_SLICE && !slice.isOver(0)) return undefined;
       return new Promise<void>((resolve) => clock.soon(resolve)).then(begin);
     },
   };

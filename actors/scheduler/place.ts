@@ -4,10 +4,10 @@
  * order (Snapshot.nodes).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { type FitDiagnosis, formatFitError, formatPreemptionError } from './fit-error.ts';
-import type { FilterFailure, NodeFilter, SchedulerProfile } from './framework.ts';
+import { formatFitError, formatPreemptionError, type PodFitDiagnosis } from './fit-error.ts';
+import type { NodeFilter, NodeFilterFailure, SchedulerProfile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
-import { NodeSearchState, type NodeResultCache } from './node-result-cache.ts';
+import { FeasibleNodeSearchState, type NodeResultCache } from './node-result-cache.ts';
 import { buildPodInfo, type PodInfo } from './pod-info.ts';
 import { profileOf } from './profiles.ts';
 import { SchedulerSnapshot } from './snapshot.ts';
@@ -15,7 +15,7 @@ import type { SchedulerStorageView } from './volume-needs.ts';
 
 export type PodPlacementResult = { node: string; message?: undefined } | { node?: undefined; message: string };
 
-export type NodeSearchResult = { node: NodeInfo; unfit?: undefined } | { node?: undefined; unfit: FitDiagnosis };
+export type NodeSearchResult = { node: NodeInfo; unfit?: undefined } | { node?: undefined; unfit: PodFitDiagnosis };
 
 /**
  * In clusters with fewer nodes than this, all nodes are checked. In larger ones the search ends when enough nodes fit,
@@ -54,13 +54,13 @@ export function findBestNode(
   pod: PodInfo,
   snapshot: SchedulerSnapshot,
   profile: SchedulerProfile,
-  search = new NodeSearchState(),
+  search = new FeasibleNodeSearchState(),
 ): NodeSearchResult {
-  const checks = prepareFilters(pod, snapshot, profile, search);
+  const checks = prepareNodeFilters(pod, snapshot, profile, search);
   const { nodes } = snapshot;
   const { obstacle, only, answers, by } = checks;
-  const refused = new Map<NodeInfo, FilterFailure>();
-  const unfit = (refusals: FitDiagnosis['refusals']): FitDiagnosis => ({
+  const refused = new Map<NodeInfo, NodeFilterFailure>();
+  const unfit = (refusals: PodFitDiagnosis['refusals']): PodFitDiagnosis => ({
     nodes: nodes.length,
     refusals,
     by,
@@ -77,7 +77,7 @@ export function findBestNode(
     if (refusal === undefined) return { node: expected };
   }
   const fits: NodeInfo[] = [];
-  const judge = (node: NodeInfo, refusal: FilterFailure | undefined): void => {
+  const judge = (node: NodeInfo, refusal: NodeFilterFailure | undefined): void => {
     const last = refusal ?? filterWithNominatedPods(node, pod, snapshot, checks);
     if (last === undefined) fits.push(node);
     else refused.set(node, last);
@@ -115,15 +115,18 @@ export function findBestNode(
   return { unfit: unfit(refusals) };
 }
 
-function counted(refusals: Iterable<FilterFailure>): Map<FilterFailure, number> {
-  const counts = new Map<FilterFailure, number>();
+function counted(refusals: Iterable<NodeFilterFailure>): Map<NodeFilterFailure, number> {
+  const counts = new Map<NodeFilterFailure, number>();
   for (const refusal of refusals) counts.set(refusal, (counts.get(refusal) ?? 0) + 1);
   return counts;
 }
 
-const ELSEWHERE: FilterFailure = { reasons: ["node(s) didn't match Pod's node affinity/selector"], unresolvable: true };
+const ELSEWHERE: NodeFilterFailure = {
+  reasons: ["node(s) didn't match Pod's node affinity/selector"],
+  unresolvable: true,
+};
 
-export interface PreparedFilters {
+export interface PreparedNodeFilters {
   readonly obstacle?: string;
   readonly only: readonly string[] | undefined;
   /** The plugins that have rejected a node so far. */
@@ -132,11 +135,11 @@ export interface PreparedFilters {
   /** True if a node's result for this Pod cannot be affected by changes on other nodes. */
   readonly isLocal: boolean;
   /** Runs the filters that depend on more than one node. `answers` has the results of the other filters. */
-  refuseBeyond(node: NodeInfo): FilterFailure | undefined;
+  refuseBeyond(node: NodeInfo): NodeFilterFailure | undefined;
   /** Adds a plugin to `by`. */
   refusedBy(plugin: string): void;
   /** Runs all filters on a node. `isWhatIf` bypasses the cache, for a node that is temporarily modified. */
-  refuse(node: NodeInfo, isWhatIf?: boolean): FilterFailure | undefined;
+  refuse(node: NodeInfo, isWhatIf?: boolean): NodeFilterFailure | undefined;
   /** Returns the plugin that gave the last rejection. */
   lastBy(): string | undefined;
 }
@@ -145,12 +148,12 @@ export interface PreparedFilters {
  * Prepares the filters for the Pod. The first filter that rejects a node supplies the reason. Filters that depend only
  * on the node being checked run first.
  */
-export function prepareFilters(
+export function prepareNodeFilters(
   pod: PodInfo,
   snapshot: SchedulerSnapshot,
   profile: SchedulerProfile,
-  search = new NodeSearchState(),
-): PreparedFilters {
+  search = new FeasibleNodeSearchState(),
+): PreparedNodeFilters {
   const by = new Set<string>();
   const answers = search.answersFor(pod, snapshot, profile);
   const wide: { name: string; rule: NodeFilter }[] = [];
@@ -178,7 +181,7 @@ export function prepareFilters(
     only ??= rule.only;
     if (rule.refuse !== undefined) wide.push({ name: plugin.name, rule });
   }
-  const refuseBeyond = (node: NodeInfo): FilterFailure | undefined => {
+  const refuseBeyond = (node: NodeInfo): NodeFilterFailure | undefined => {
     for (const { name, rule } of wide) {
       const refusal = rule.refuse?.(node);
       if (refusal === undefined) continue;
@@ -206,8 +209,8 @@ export function filterWithNominatedPods(
   node: NodeInfo,
   pod: PodInfo,
   snapshot: SchedulerSnapshot,
-  checks: PreparedFilters,
-): FilterFailure | undefined {
+  checks: PreparedNodeFilters,
+): NodeFilterFailure | undefined {
   if (!snapshot.hasNominated) return undefined;
   // A nominated Pod that has been placed is already counted on its node.
   const expected = snapshot
@@ -238,7 +241,7 @@ interface Choice {
   fits: readonly NodeInfo[];
 }
 
-function best(choice: Choice, { answers }: PreparedFilters): NodeInfo {
+function best(choice: Choice, { answers }: PreparedNodeFilters): NodeInfo {
   const { fits } = choice;
   const [first] = fits;
   if (first === undefined) throw new Error('no node to choose from');

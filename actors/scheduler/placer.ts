@@ -16,19 +16,19 @@ import {
   type SchedulingGroup,
 } from './decide.ts';
 import type { SchedulerProfile } from './framework.ts';
-import { filterWithNominatedPods, prepareFilters } from './place.ts';
+import { filterWithNominatedPods, prepareNodeFilters } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
-import type { PolicyPodGroup } from './policy-engine.ts';
-import { PolicySlot, type PolicyStatus } from './policy-slot.ts';
+import type { SchedulerPolicyPodGroup } from './policy-engine.ts';
+import { SchedulerPolicyHost, type SchedulerPolicyStatus } from './policy-slot.ts';
 import { budgetsAfterEvictions } from './preemption.ts';
 import type { ResourceWeights } from './plugins/node-resources-fit.ts';
 import { profileOf, profilesWith, SAFETY } from './profiles.ts';
 
-export interface ProfiledPodGroup extends SchedulingGroup {
+export interface PodGroupWithProfile extends SchedulingGroup {
   readonly profile: SchedulerProfile;
 }
 
-export interface PolicyFiles {
+export interface SchedulerPolicyFiles {
   /** The files of the active policy and of the shadow policy. */
   policy?: string | undefined;
   shadow?: string | undefined;
@@ -44,7 +44,7 @@ export interface SchedulerSettings {
   binPackingWeights?: ResourceWeights;
 }
 
-export interface PolicyReport extends PolicyStatus {
+export interface SchedulerPolicyReport extends SchedulerPolicyStatus {
   comparison?: Comparison;
 }
 
@@ -53,7 +53,7 @@ export type YieldIfDue = () => Promise<void> | undefined;
 
 export interface PodPlacer {
   /** Returns a decision for each Pod of each group. Placed Pods are added to the snapshot. */
-  decide(groups: readonly ProfiledPodGroup[], between: YieldIfDue): Promise<SchedulingDecision[][]>;
+  decide(groups: readonly PodGroupWithProfile[], between: YieldIfDue): Promise<SchedulingDecision[][]>;
   /**
    * Returns the built-in profile for a scheduler name, which may be a policy's; undefined if the name belongs to
    * another scheduler.
@@ -61,7 +61,7 @@ export interface PodPlacer {
   profileOf(schedulerName: string | undefined): SchedulerProfile | undefined;
   start(): void;
   stop(): void;
-  report(): PolicyReport[];
+  report(): SchedulerPolicyReport[];
 }
 
 export function createPodPlacer(setup: {
@@ -70,7 +70,7 @@ export function createPodPlacer(setup: {
   clock: Clock;
   log: Log;
   policies?: PolicyRunner | undefined;
-  files?: PolicyFiles | undefined;
+  files?: SchedulerPolicyFiles | undefined;
   settings?: SchedulerSettings | undefined;
   /** Called when the policy for this scheduler name has changed. */
   onPolicy: (schedulerName: string) => void;
@@ -81,7 +81,7 @@ export function createPodPlacer(setup: {
   const slotOf = (file: string | undefined, mode: 'live' | 'shadow') =>
     file === undefined || policies === undefined
       ? undefined
-      : new PolicySlot({
+      : new SchedulerPolicyHost({
           ...setup,
           policies,
           snapshot,
@@ -101,8 +101,8 @@ export function createPodPlacer(setup: {
   const current = (): SchedulingContext => ({ ...deciding, budgets: watch.budgets() });
 
   const byPolicy = async (
-    groups: readonly ProfiledPodGroup[],
-    slot: PolicySlot,
+    groups: readonly PodGroupWithProfile[],
+    slot: SchedulerPolicyHost,
     between: YieldIfDue,
   ): Promise<SchedulingDecision[][]> => {
     const answers = await slot.ask(groups.map(toPolicyGroup));
@@ -123,7 +123,7 @@ export function createPodPlacer(setup: {
       if (live !== undefined) await live.settled();
       const compare = shadow?.ask(groups.filter(({ profile }) => shadowSlot?.isFor(profile.name)).map(toPolicyGroup));
       const policed = live === undefined ? [] : groups.filter(({ profile }) => live.isFor(profile.name));
-      const decided = new Map<ProfiledPodGroup, SchedulingDecision[]>();
+      const decided = new Map<PodGroupWithProfile, SchedulingDecision[]>();
       if (live !== undefined && policed.length > 0) {
         const decisions = await byPolicy(policed, live, between);
         for (const [index, group] of policed.entries()) decided.set(group, decisions[index] ?? []);
@@ -173,7 +173,7 @@ export function createPodPlacer(setup: {
  * be in the next batch.
  */
 function refuseAfterError(
-  { pods }: ProfiledPodGroup,
+  { pods }: PodGroupWithProfile,
   error: unknown,
   { watch, log }: { watch: SchedulerClusterWatch; log: Log },
 ): SchedulingDecision[] {
@@ -185,7 +185,7 @@ function refuseAfterError(
 }
 
 async function byDefault(
-  group: ProfiledPodGroup,
+  group: PodGroupWithProfile,
   deciding: SchedulingContext,
   between: YieldIfDue,
 ): Promise<SchedulingDecision[]> {
@@ -199,9 +199,9 @@ async function byDefault(
 
 /** Adopts the decisions of a policy; undefined if they cannot all be carried out. */
 function adopt(
-  group: ProfiledPodGroup,
+  group: PodGroupWithProfile,
   decisions: readonly SchedulingDecision[],
-  slot: PolicySlot,
+  slot: SchedulerPolicyHost,
   watch: SchedulerClusterWatch,
 ): SchedulingDecision[] | undefined {
   const { snapshot } = watch;
@@ -242,7 +242,7 @@ function objectionTo(
   if (name !== undefined) {
     const node = snapshot.node(name);
     if (node === undefined) return `there is no node '${name}'`;
-    const checks = prepareFilters(pod, snapshot, SAFETY);
+    const checks = prepareNodeFilters(pod, snapshot, SAFETY);
     const refusal =
       checks.obstacle ?? (checks.refuse(node) ?? filterWithNominatedPods(node, pod, snapshot, checks))?.reasons;
     return refusal === undefined ? undefined : `it cannot go to ${name}: ${[refusal].flat().join(', ')}`;
@@ -279,12 +279,12 @@ interface Comparison {
 
 /** Compares the decisions of a second policy with the real ones. Its decisions are never carried out. */
 class Shadow {
-  readonly #slot: PolicySlot;
+  readonly #slot: SchedulerPolicyHost;
   readonly #differences: Difference[] = [];
   readonly #counts = { same: 0, different: 0, skipped: 0 };
   #isBusy = false;
 
-  constructor(slot: PolicySlot) {
+  constructor(slot: SchedulerPolicyHost) {
     this.#slot = slot;
   }
 
@@ -296,7 +296,7 @@ class Shadow {
    * Sends the groups to the shadow policy before the live decision is made, since both must see the same cluster. It
    * never rejects, and the live decision does not wait for it.
    */
-  ask(groups: readonly PolicyPodGroup[]): (live: readonly (readonly SchedulingDecision[])[]) => void {
+  ask(groups: readonly SchedulerPolicyPodGroup[]): (live: readonly (readonly SchedulingDecision[])[]) => void {
     if (this.#isBusy) {
       this.#counts.skipped += 1;
       return () => undefined;

@@ -17,45 +17,45 @@ import type {
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { PolicyEngine } from '#src/base/ports/policies.ts';
 import { schedulePodGroup, type SchedulingDecision } from './decide.ts';
-import { type DeviceLists, DeviceTracker } from './devices/devices.ts';
-import { NodeSearchState } from './node-result-cache.ts';
+import { DeviceTracker, type SchedulerDeviceLists } from './devices/devices.ts';
+import { FeasibleNodeSearchState } from './node-result-cache.ts';
 import { buildPodInfo } from './pod-info.ts';
 import { compilePolicy } from './policy.ts';
 import type { PreemptionVictim } from './preemption.ts';
 import { SchedulerSnapshot } from './snapshot.ts';
-import type { StorageLists } from './storage.ts';
+import type { SchedulerStorageLists } from './storage.ts';
 
 /** The changes of the cluster since the last request. An object that is `undefined` was deleted. */
-export interface ClusterChanges {
+export interface SchedulerClusterChanges {
   nodes: readonly (readonly [name: string, node: Node | undefined])[];
   pods: readonly (readonly [key: string, placed: { pod: Pod; node: string } | undefined])[];
   namespaces: readonly (readonly [name: string, labels: Readonly<Record<string, string>> | undefined])[];
   /** The complete storage and device lists, sent only if something in them has changed. */
-  storage?: StorageLists & { devices: DeviceLists };
+  storage?: SchedulerStorageLists & { devices: SchedulerDeviceLists };
 }
 
-export interface PolicyPodGroup {
+export interface SchedulerPolicyPodGroup {
   pods: readonly Pod[];
   needed: number;
   name?: string;
 }
 
-export interface PolicyRequest {
-  changes: ClusterChanges;
+export interface SchedulerPolicyRequest {
+  changes: SchedulerClusterChanges;
   budgets: readonly PodDisruptionBudget[];
   /** The scheduler's setting, for a policy that does not score all nodes. */
   percentageOfNodesToScore?: number;
   /** The nominated Pods, whose capacity on their nodes is reserved. */
   nominated?: readonly { pod: Pod; node: string }[];
-  groups: readonly PolicyPodGroup[];
+  groups: readonly SchedulerPolicyPodGroup[];
 }
 
 /** The response of a policy: for each group, a decision per Pod or the policy's error. */
-export interface PolicyResponse {
+export interface SchedulerPolicyResponse {
   groups: readonly ({ decisions: readonly SchedulingDecision[] } | { error: string })[];
 }
 
-export interface PolicyHello {
+export interface SchedulerPolicyHandshake {
   schedulerName: string;
 }
 
@@ -82,9 +82,9 @@ export function createEngine(exported: unknown): PolicyEngine {
       attachments: (node) => lists.attachments.get(node) ?? [],
     },
   });
-  const search = new NodeSearchState();
+  const search = new FeasibleNodeSearchState();
 
-  const follow = ({ nodes, pods, namespaces, storage }: ClusterChanges) => {
+  const follow = ({ nodes, pods, namespaces, storage }: SchedulerClusterChanges) => {
     for (const [name, labels] of namespaces) snapshot.setNamespace(name, labels);
     for (const [name, node] of nodes) {
       if (node === undefined) snapshot.removeNode(name);
@@ -104,9 +104,15 @@ export function createEngine(exported: unknown): PolicyEngine {
   };
 
   return {
-    answer(question): PolicyResponse | PolicyHello {
-      if (question === undefined) return { schedulerName: profile.name } satisfies PolicyHello;
-      const { changes, budgets, nominated = [], groups, percentageOfNodesToScore = 0 } = question as PolicyRequest;
+    answer(question): SchedulerPolicyResponse | SchedulerPolicyHandshake {
+      if (question === undefined) return { schedulerName: profile.name } satisfies SchedulerPolicyHandshake;
+      const {
+        changes,
+        budgets,
+        nominated = [],
+        groups,
+        percentageOfNodesToScore = 0,
+      } = question as SchedulerPolicyRequest;
       const asked = { percentageOfNodesToScore, ...profile };
       follow(changes);
       for (const { pod, node } of nominated) snapshot.nominate(buildPodInfo(pod), node);

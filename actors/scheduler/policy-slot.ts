@@ -10,13 +10,13 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { PolicyRunner, RunningPolicy } from '#src/base/ports/policies.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import {
-  type ClusterChanges,
   createEngine,
-  type PolicyHello,
-  type PolicyPodGroup,
-  type PolicyResponse,
+  type SchedulerClusterChanges,
+  type SchedulerPolicyHandshake,
+  type SchedulerPolicyPodGroup,
+  type SchedulerPolicyResponse,
 } from './policy-engine.ts';
-import type { SchedulerSnapshot, SnapshotFollower } from './snapshot.ts';
+import type { SchedulerChangeTracker, SchedulerSnapshot } from './snapshot.ts';
 import type { StorageInformers } from './storage.ts';
 
 const POLICY_FAILS: ProblemKind = {
@@ -27,23 +27,23 @@ const POLICY_FAILS: ProblemKind = {
 };
 
 /** The deadline for a policy's response, after which the policy counts as hung. */
-export const POLICY_RESPONSE_TIMEOUT_MS = 2_000;
+export const SCHEDULER_POLICY_REPLY_TIMEOUT_MS = 2_000;
 /** The deadline for loading a policy's file. */
-export const POLICY_LOAD_TIMEOUT_MS = 20_000;
+export const SCHEDULER_POLICY_LOAD_TIMEOUT_MS = 20_000;
 /**
  * The maximum number of nodes, and of Pods, sent to a policy in one message. Sending a large cluster at once would
  * block the event loop.
  */
-export const POLICY_SYNC_OBJECTS_MAX = 500;
+export const SCHEDULER_POLICY_SYNC_BATCH_MAX = 500;
 /** The interval at which the policy's file is checked for changes. */
-export const POLICY_FILE_POLL_MS = 2_000;
+export const SCHEDULER_POLICY_FILE_POLL_MS = 2_000;
 /**
  * The delay before a retry after a hang, a crash or a file that cannot be loaded. It doubles each time until the file changes.
  */
 const RETRY_MIN_MS = 10_000;
 const RETRY_MAX_MS = 600_000;
 
-export interface PolicyStatus {
+export interface SchedulerPolicyStatus {
   file: string;
   mode: 'live' | 'shadow';
   state: 'loading' | 'ready' | 'failed' | 'stopped';
@@ -54,7 +54,7 @@ export interface PolicyStatus {
   errors: number;
 }
 
-export interface PolicySlotSetup {
+export interface SchedulerPolicyHostSetup {
   file: string;
   mode: 'live' | 'shadow';
   policies: PolicyRunner;
@@ -75,12 +75,12 @@ const NO_DEVICES = { claims: [], classes: [], slices: [] };
 interface Running {
   run: RunningPolicy;
   schedulerName: string;
-  follower: SnapshotFollower;
+  follower: SchedulerChangeTracker;
   hasStorage: boolean;
 }
 
-export class PolicySlot {
-  readonly #setup: PolicySlotSetup;
+export class SchedulerPolicyHost {
+  readonly #setup: SchedulerPolicyHostSetup;
   readonly #log: Log;
   #running: Running | undefined;
   #loaded = '';
@@ -95,9 +95,9 @@ export class PolicySlot {
   #round = 0;
   /** The first read of the file since the start. */
   #first: Promise<unknown> = Promise.resolve();
-  #status: PolicyStatus;
+  #status: SchedulerPolicyStatus;
 
-  constructor(setup: PolicySlotSetup) {
+  constructor(setup: SchedulerPolicyHostSetup) {
     this.#setup = setup;
     this.#log = setup.log.scope('policy');
     this.#status = { file: setup.file, mode: setup.mode, state: 'stopped', errors: 0 };
@@ -108,7 +108,7 @@ export class PolicySlot {
     setup.onDevices?.(forget);
   }
 
-  get status(): PolicyStatus {
+  get status(): SchedulerPolicyStatus {
     return this.#status;
   }
 
@@ -117,7 +117,7 @@ export class PolicySlot {
     this.#isStarted = true;
     this.#round += 1;
     this.#status = { ...this.#status, state: 'loading' };
-    this.#first = this.#within(POLICY_RESPONSE_TIMEOUT_MS, this.#check(this.#round)).catch(() => undefined);
+    this.#first = this.#within(SCHEDULER_POLICY_REPLY_TIMEOUT_MS, this.#check(this.#round)).catch(() => undefined);
   }
 
   /** Resolves when the policy has loaded or failed to load, or when the response deadline has passed. */
@@ -141,7 +141,7 @@ export class PolicySlot {
     return this.#running?.schedulerName === schedulerName;
   }
 
-  async ask(groups: readonly PolicyPodGroup[]): Promise<PolicyResponse['groups'] | undefined> {
+  async ask(groups: readonly SchedulerPolicyPodGroup[]): Promise<SchedulerPolicyResponse['groups'] | undefined> {
     const running = this.#running;
     if (running === undefined) return undefined;
     try {
@@ -149,7 +149,10 @@ export class PolicySlot {
       const nominated = snapshot.nominations.map(({ pod: { pod }, node }) => ({ pod, node }));
       const changes = this.#changes(running);
       const question = { changes, budgets: budgets(), nominated, groups, percentageOfNodesToScore };
-      const answer = (await this.#within(POLICY_RESPONSE_TIMEOUT_MS, running.run.ask(question))) as PolicyResponse;
+      const answer = (await this.#within(
+        SCHEDULER_POLICY_REPLY_TIMEOUT_MS,
+        running.run.ask(question),
+      )) as SchedulerPolicyResponse;
       for (const one of answer.groups) if ('error' in one) this.report(one.error);
       return answer.groups;
     } catch (error) {
@@ -169,9 +172,9 @@ export class PolicySlot {
   /** Sends the cluster's changes in chunks, until the rest is small enough to go with the next request. */
   async #catchUp(running: Running, round: number): Promise<void> {
     const { nodes, pods } = running.follower;
-    while (round === this.#round && Math.max(nodes.size, pods.size) > POLICY_SYNC_OBJECTS_MAX) {
-      const question = { changes: this.#changes(running, POLICY_SYNC_OBJECTS_MAX), budgets: [], groups: [] };
-      await this.#within(POLICY_RESPONSE_TIMEOUT_MS, running.run.ask(question));
+    while (round === this.#round && Math.max(nodes.size, pods.size) > SCHEDULER_POLICY_SYNC_BATCH_MAX) {
+      const question = { changes: this.#changes(running, SCHEDULER_POLICY_SYNC_BATCH_MAX), budgets: [], groups: [] };
+      await this.#within(SCHEDULER_POLICY_REPLY_TIMEOUT_MS, running.run.ask(question));
     }
   }
 
@@ -209,15 +212,18 @@ export class PolicySlot {
     const running = this.#running;
     if (running !== undefined)
       await this.#catchUp(running, round).catch((error: unknown) => this.#fail(running, error));
-    if (round === this.#round) this.#look = clock.after(POLICY_FILE_POLL_MS, () => void this.#check(round));
+    if (round === this.#round) this.#look = clock.after(SCHEDULER_POLICY_FILE_POLL_MS, () => void this.#check(round));
   }
 
   async #load(round: number): Promise<void> {
     const { policies, file, snapshot } = this.#setup;
     const run = policies.open(file, { url: new URL('./policy-engine.ts', import.meta.url).href, createEngine });
-    let follower: SnapshotFollower | undefined;
+    let follower: SchedulerChangeTracker | undefined;
     try {
-      const { schedulerName } = (await this.#within(POLICY_LOAD_TIMEOUT_MS, run.ask(undefined))) as PolicyHello;
+      const { schedulerName } = (await this.#within(
+        SCHEDULER_POLICY_LOAD_TIMEOUT_MS,
+        run.ask(undefined),
+      )) as SchedulerPolicyHandshake;
       follower = snapshot.follow();
       const next = { run, schedulerName, follower, hasStorage: true };
       await this.#catchUp(next, round);
@@ -260,10 +266,10 @@ export class PolicySlot {
     }
   }
 
-  #changes(running: Running, most = Infinity): ClusterChanges {
+  #changes(running: Running, most = Infinity): SchedulerClusterChanges {
     const { snapshot, storage } = this.#setup;
     const { nodes, pods, namespaces } = running.follower;
-    const changes: ClusterChanges = {
+    const changes: SchedulerClusterChanges = {
       nodes: taken(nodes, most).map((name) => [name, snapshot.node(name)?.node] as const),
       pods: taken(pods, most).map((key) => {
         const placed = snapshot.podAt(key);

@@ -6,11 +6,11 @@
 import { budgetSelectsPod } from '#src/api/disruptions.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
-import type { FitDiagnosis } from './fit-error.ts';
+import type { PodFitDiagnosis } from './fit-error.ts';
 import type { SchedulerProfile } from './framework.ts';
-import type { NodeSearchState, PreemptionCandidate } from './node-result-cache.ts';
+import type { FeasibleNodeSearchState, PreemptionCandidate } from './node-result-cache.ts';
 import type { NodeInfo } from './node-info.ts';
-import { prepareFilters, filterWithNominatedPods, type PreparedFilters } from './place.ts';
+import { prepareNodeFilters, filterWithNominatedPods, type PreparedNodeFilters } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
 import type { SchedulerSnapshot } from './snapshot.ts';
 
@@ -27,7 +27,7 @@ export interface PreemptionVictim {
 
 export interface PreemptionRequest {
   readonly pod: PodInfo;
-  readonly unfit: FitDiagnosis;
+  readonly unfit: PodFitDiagnosis;
   readonly snapshot: SchedulerSnapshot;
   readonly profile: SchedulerProfile;
   readonly budgets: readonly PodDisruptionBudget[];
@@ -35,7 +35,7 @@ export interface PreemptionRequest {
   /**
    * The search state, which determines the first node to try, so that victims are not always taken from the same nodes.
    */
-  readonly search: NodeSearchState;
+  readonly search: FeasibleNodeSearchState;
 }
 
 export interface PreemptionResult {
@@ -46,7 +46,7 @@ export interface PreemptionResult {
 /** The reason why this Pod may not preempt others; undefined if it may. */
 export function preemptionIneligibleReason(
   pod: PodInfo,
-  unfit: FitDiagnosis,
+  unfit: PodFitDiagnosis,
   snapshot: SchedulerSnapshot,
 ): string | undefined {
   if (pod.pod.spec?.preemptionPolicy === 'Never') return 'not eligible due to preemptionPolicy=Never.';
@@ -76,7 +76,7 @@ export function findPreemptionVictims(request: PreemptionRequest): PreemptionRes
   const { pod, unfit, snapshot, profile, search, budgets } = request;
   if (unfit.refusals.keys().every(({ unresolvable }) => unresolvable)) return undefined;
   const { nodes, slots } = snapshot;
-  const checks = prepareFilters(pod, snapshot, profile, search);
+  const checks = prepareNodeFilters(pod, snapshot, profile, search);
   const { answers } = checks;
   // A candidate found for an equivalent Pod stays valid until the node changes, unless budgets or other nodes affect
   // it.
@@ -108,7 +108,7 @@ export function findPreemptionVictims(request: PreemptionRequest): PreemptionRes
 
 function tryNode(
   node: NodeInfo,
-  checks: PreparedFilters,
+  checks: PreparedNodeFilters,
   { pod, snapshot, going }: PreemptionRequest,
   allowances: Allowances,
 ): PreemptionCandidate | undefined {

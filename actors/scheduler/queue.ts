@@ -11,7 +11,7 @@ import type { PodInfo } from './pod-info.ts';
 export const SCHEDULING_BACKOFF_MIN_MS = 1_000;
 export const SCHEDULING_BACKOFF_MAX_MS = 10_000;
 /** The time after which an unschedulable Pod is retried even without a change (Kubernetes: 5 minutes). */
-export const UNSCHEDULABLE_MAX_MS = 300_000;
+export const UNSCHEDULABLE_RETRY_MAX_MS = 300_000;
 /**
  * The maximum number of cluster changes that are evaluated individually. A larger number at once is treated as
  * "anything may have changed".
@@ -172,7 +172,7 @@ export class SchedulingQueue {
       timer: undefined,
     };
     this.#parked.set(key, parked);
-    this.#after(parked, isWanted ? delayMs : UNSCHEDULABLE_MAX_MS);
+    this.#after(parked, isWanted ? delayMs : UNSCHEDULABLE_RETRY_MAX_MS);
   }
 
   #after(parked: Parked, delayMs: number): void {

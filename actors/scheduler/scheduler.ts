@@ -22,17 +22,17 @@ import {
   type SchedulerClusterWatch,
   type SchedulerWatchHandlers,
 } from './cluster-watch.ts';
-import { createClaimWriter } from './devices/claim-writes.ts';
+import { createResourceClaimWriter } from './devices/claim-writes.ts';
 import { DeviceTracker } from './devices/devices.ts';
 import { explainPodPlacement, type PlacementExplanation } from './explain.ts';
 import { exportSchedulerMetrics } from './metrics.ts';
-import { NodeSearchState } from './node-result-cache.ts';
+import { FeasibleNodeSearchState } from './node-result-cache.ts';
 import { createSchedulingPass } from './pass.ts';
 import {
   createPodPlacer,
   type PodPlacer,
-  type PolicyFiles,
-  type PolicyReport,
+  type SchedulerPolicyFiles,
+  type SchedulerPolicyReport,
   type SchedulerSettings,
 } from './placer.ts';
 import { buildPodInfo } from './pod-info.ts';
@@ -52,10 +52,10 @@ const PASS_FAILED: ExpiringProblemKind = {
 };
 
 export { choosePodNode, type PodPlacementResult } from './place.ts';
-export type { PolicyFiles, PolicyReport, SchedulerSettings } from './placer.ts';
+export type { SchedulerPolicyFiles, SchedulerPolicyReport, SchedulerSettings } from './placer.ts';
 export { buildNodeInfo, nodeInfoWithPod, type NodeInfo } from './snapshot.ts';
-export { SCHEDULING_BACKOFF_MAX_MS, SCHEDULING_BACKOFF_MIN_MS, UNSCHEDULABLE_MAX_MS } from './queue.ts';
-export { BINDINGS_PER_BATCH, NODE_CHECKS_PER_SLICE } from './pass.ts';
+export { SCHEDULING_BACKOFF_MAX_MS, SCHEDULING_BACKOFF_MIN_MS, UNSCHEDULABLE_RETRY_MAX_MS } from './queue.ts';
+export { BINDINGS_PER_BATCH, NODE_CHECKS_PER_TIME_SLICE } from './pass.ts';
 
 /** The delay before a new leader starts scheduling, so that client writes that waited for the election go first. */
 const BEGIN_LATER_MS = 100;
@@ -75,7 +75,7 @@ export interface SchedulerSetup {
   /** The loader for configured policies; absent if only the built-in plugins are used. */
   policies?: PolicyRunner | undefined;
   /** The files of the settings `scheduler.policy` and `scheduler.shadow`. */
-  files?: PolicyFiles | undefined;
+  files?: SchedulerPolicyFiles | undefined;
   settings?: SchedulerSettings | undefined;
 }
 
@@ -97,7 +97,7 @@ export interface Scheduler {
    * Reports on the configured policies: whether they are active, their errors, and where the shadow policy decided
    * differently.
    */
-  policies(): PolicyReport[];
+  policies(): SchedulerPolicyReport[];
 }
 
 /** Returns the watch handlers that add Pods to the queue and remove them as the cluster changes. */
@@ -168,7 +168,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     queueFeed({ queue, snapshot: () => watch.snapshot, going, isWanted: (pod) => term !== 0 && isPending(pod) }),
     setup.wholeCopies,
   );
-  const deciding = { snapshot: watch.snapshot, search: new NodeSearchState(setup.settings), going };
+  const deciding = { snapshot: watch.snapshot, search: new FeasibleNodeSearchState(setup.settings), going };
   /**
    * Returns true if the Pod waits for this scheduler: it names one of its profiles, has no node and no scheduling
    * gates, and is not terminating.
@@ -197,7 +197,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     },
   });
   const count = exportSchedulerMetrics(setup.metrics, { queue, policies: () => placer.report() });
-  const claims = createClaimWriter({ ...setup, log, devices: watch.snapshot.devices ?? new DeviceTracker() });
+  const claims = createResourceClaimWriter({ ...setup, log, devices: watch.snapshot.devices ?? new DeviceTracker() });
   const pass = createSchedulingPass({ watch, queue, binder, claims, placer, deciding, clock, log, isPending, count });
 
   const stop = () => {

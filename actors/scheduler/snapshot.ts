@@ -9,7 +9,7 @@ import { deepEqual } from '#src/api/object.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { DeviceTracker } from './devices/devices.ts';
-import { domainCountKey, type DomainCountQuery, DomainCounts } from './domain-counts.ts';
+import { TopologyDomainCounts, type TopologyDomainQuery, topologyDomainQueryKey } from './domain-counts.ts';
 import { NodeInfo, NodeVersionTable } from './node-info.ts';
 import { buildPodInfo, type PodInfo, podRequests } from './pod-info.ts';
 import type { LabelValues, NamespaceLabels } from './selection.ts';
@@ -29,7 +29,7 @@ const NO_STORAGE: SchedulerStorageView = {
  * Collects the names of the objects that have changed in the scheduler's snapshot. Temporary what-if changes are not
  * recorded.
  */
-export interface SnapshotFollower {
+export interface SchedulerChangeTracker {
   nodes: Set<string>;
   pods: Set<string>;
   namespaces: Set<string>;
@@ -49,7 +49,7 @@ export class SchedulerSnapshot {
   readonly storage: SchedulerStorageView;
   /** The device tracker; absent if this snapshot allocates no devices. */
   readonly devices: DeviceTracker | undefined;
-  readonly followers = new Set<SnapshotFollower>();
+  readonly followers = new Set<SchedulerChangeTracker>();
   readonly board = new NodeVersionTable();
   readonly #nodes = new Map<string, NodeInfo>();
   /** The placed Pods by key, including those whose node is not known (yet). */
@@ -217,7 +217,7 @@ export class SchedulerSnapshot {
    * Adds a follower, which records all further changes to the snapshot. Initially the follower lists all existing
    * objects as changed.
    */
-  follow(): SnapshotFollower {
+  follow(): SchedulerChangeTracker {
     const nodes = new Set(this.#nodes.keys());
     const follower = { nodes, pods: new Set(this.#pods.keys()), namespaces: new Set(this.#namespaces.keys()) };
     this.followers.add(follower);
@@ -244,7 +244,7 @@ export class SchedulerSnapshot {
   readonly namespaceLabels: NamespaceLabels = (name) => this.#namespaces.get(name);
 
   /** Returns the counts of a selection by domain. They are live, so read them when a node is evaluated, not earlier. */
-  counts(counted: DomainCountQuery): DomainCounts {
+  counts(counted: TopologyDomainQuery): TopologyDomainCounts {
     return this.#counts.get(counted, this.#nodes.values(), this.namespaceLabels);
   }
 
@@ -443,13 +443,13 @@ const DOMAIN_BYTES = 64;
 
 /** A cache of the domain counts that were recently requested. */
 class KeptCounts {
-  readonly #kept = new BoundedCache<string, DomainCounts>({ bytesMax: 256 * MIB, entriesMax: COUNTS_MAX });
+  readonly #kept = new BoundedCache<string, TopologyDomainCounts>({ bytesMax: 256 * MIB, entriesMax: COUNTS_MAX });
 
-  get(counted: DomainCountQuery, nodes: Iterable<NodeInfo>, namespaces: NamespaceLabels): DomainCounts {
-    const key = domainCountKey(counted);
+  get(counted: TopologyDomainQuery, nodes: Iterable<NodeInfo>, namespaces: NamespaceLabels): TopologyDomainCounts {
+    const key = topologyDomainQueryKey(counted);
     const known = this.#kept.get(key);
     if (known !== undefined) return known;
-    const counts = new DomainCounts(counted, nodes, namespaces);
+    const counts = new TopologyDomainCounts(counted, nodes, namespaces);
     this.#kept.set(key, counts, counts.domains * DOMAIN_BYTES);
     return counts;
   }

@@ -25,7 +25,7 @@ import type { SchedulerStorageView } from './volume-needs.ts';
 
 const NODE = 'node';
 
-export interface StorageLists {
+export interface SchedulerStorageLists {
   claims: readonly PersistentVolumeClaim[];
   volumes: readonly PersistentVolume[];
   classes: readonly StorageClass[];
@@ -35,7 +35,7 @@ export interface StorageLists {
 
 export interface StorageInformers extends SchedulerStorageView {
   /** All storage objects, for callers that keep a copy elsewhere. */
-  lists(): StorageLists;
+  lists(): SchedulerStorageLists;
   /** Builds the writes that set the selected node on the claims that do not have it yet. */
   choose(claims: readonly PersistentVolumeClaim[], node: string): Write[];
   /**

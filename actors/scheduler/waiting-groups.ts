@@ -1,7 +1,7 @@
 /** Groups queued Pods for scheduling. Most Pods form a group of one; the members of a gang are scheduled together. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { SchedulerClusterWatch } from './cluster-watch.ts';
-import type { PodPlacer, ProfiledPodGroup } from './placer.ts';
+import type { PodGroupWithProfile, PodPlacer } from './placer.ts';
 import { gangSchedulingPlugin } from './pod-groups.ts';
 import { buildPodInfo } from './pod-info.ts';
 import type { QueuedPod, SchedulingQueue } from './queue.ts';
@@ -20,8 +20,8 @@ interface WaitingPods {
 export function groupQueuedPods(
   waiters: readonly QueuedPod[],
   { watch, queue, placer, isPending }: WaitingPods,
-): ProfiledPodGroup[] {
-  const groups: ProfiledPodGroup[] = [];
+): PodGroupWithProfile[] {
+  const groups: PodGroupWithProfile[] = [];
   const taken = new Set<string>();
   for (const { key, attempts } of waiters) {
     const pod = watch.pod(key);

@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';
 
 /** The retry interval while the outcome of a write is unknown. */
-export const UNKNOWN_WRITE_RETRY_MS = 1_000;
+export const UNKNOWN_OUTCOME_RETRY_MS = 1_000;
 
 /** The leadership term under which a batch is written. */
 export interface LeaderWriteContext {
@@ -41,7 +41,7 @@ export async function writeUntilOutcomeKnown<T>(
         onDoubt(error);
         doubted();
       }
-      await pause(clock, UNKNOWN_WRITE_RETRY_MS);
+      await pause(clock, UNKNOWN_OUTCOME_RETRY_MS);
     }
   }
 }

@@ -2,7 +2,7 @@
  * The state machine of a Service, which keeps its EndpointSlices in line with its Pods. Load balancer addresses are
  * assigned for all Services together (load-balancers.ts), since an address is free only if no Service has it.
  */
-import { setupLifecycle } from '../machine.ts';
+import { setupLifecycleMachine } from '../machine.ts';
 import type { ServiceObservation } from './facts.ts';
 import type { EndpointSlicesPlan } from './plan.ts';
 
@@ -10,7 +10,7 @@ export type ServiceIntent =
   | ({ readonly kind: 'writeSlices' } & EndpointSlicesPlan)
   | { readonly kind: 'releaseAddress' };
 
-export const serviceMachine = setupLifecycle<ServiceObservation, ServiceIntent>()({
+export const serviceMachine = setupLifecycleMachine<ServiceObservation, ServiceIntent>()({
   id: 'service',
   intents: ['writeSlices', 'releaseAddress'],
   guards: {

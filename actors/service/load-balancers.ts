@@ -3,7 +3,7 @@ import { createExpectations } from '#actors/controllers/expectations.ts';
 import { type AddressRange, findFreePoolAddress, isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Service, ServiceStatus } from '#src/api/objects/service.ts';
-import { isFenced } from '#actors/controllers/actor-host.ts';
+import { isWriteFencedError } from '#actors/controllers/actor-host.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import { SERVICES } from '#src/api/resources.ts';
@@ -38,7 +38,7 @@ export function createLoadBalancerController(context: ControllerContext): Contro
           recorder.record(subject(service), { type: 'Normal', reason: 'IPAllocated', message });
       } catch (error) {
         // The Service was changed or deleted meanwhile, which a watch event will report.
-        if (!isFenced(error) && !isApiError(error, 'NotFound') && !isApiError(error, 'Conflict')) throw error;
+        if (!isWriteFencedError(error) && !isApiError(error, 'NotFound') && !isApiError(error, 'Conflict')) throw error;
       }
     }
     const next = new Map(unserved.map(({ service, why }) => [objectCacheKey(service), why]));

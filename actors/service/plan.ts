@@ -6,7 +6,7 @@ import { labelMapMatcher } from '#src/api/selectors.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PlannedEvent } from '../plan.ts';
 import { planEndpoints } from './endpoints.ts';
-import { endpointsTriggerTime, laggingTriggerTime, withTriggerTime } from './trigger-time.ts';
+import { endpointsTriggerTime, laggingEndpointsTriggerTime, withEndpointsTriggerTime } from './trigger-time.ts';
 import { computeZoneHints, wantsZoneHints } from './zone-hints.ts';
 import { controllerOf, controllerReference, deepEqual, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -99,10 +99,11 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   const areSlicesDone = written.length === 0 && remove.length === 0;
   const time = written.length === 0 ? undefined : endpointsTriggerTime(service, existing.filter(isOwn), written, pods);
   return {
-    create: create.map((slice) => withTriggerTime(slice, time)),
-    update: update.map((slice) => withTriggerTime(slice, time)),
+    create: create.map((slice) => withEndpointsTriggerTime(slice, time)),
+    update: update.map((slice) => withEndpointsTriggerTime(slice, time)),
     remove,
-    endpoints: older && withTriggerTime(older, areSlicesDone ? laggingTriggerTime(first, endpoints) : time),
+    endpoints:
+      older && withEndpointsTriggerTime(older, areSlicesDone ? laggingEndpointsTriggerTime(first, endpoints) : time),
     ...(notes.length > 0 && { notes }),
   };
 }

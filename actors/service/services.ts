@@ -2,7 +2,7 @@
  * The Service controller, which maintains the EndpointSlices of each Service's Pods. plan.ts computes the slices, and
  * life.ts decides.
  */
-import { wakeByKey, type WakeSource } from '#actors/controllers/wakes.ts';
+import { type ReconcileWakeSource, wakeActorWithSameKey } from '#actors/controllers/wakes.ts';
 import { type ObservedService, observeService } from '#actors/service/facts.ts';
 import { type ServiceIntent, serviceMachine } from '#actors/service/life.ts';
 import { hasManagedEndpoints } from '#actors/service/plan.ts';
@@ -16,30 +16,41 @@ import type { Service } from '#src/api/objects/service.ts';
 import type { Write } from '#src/client/client.ts';
 import { selectorKey } from '#src/client/indices.ts';
 import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
-import { defineMachineController } from '#actors/controllers/define-controller.ts';
-import { NODE_INDEX, SELECTOR_INDEX, SERVICE_INDEX, type Informers } from '#actors/controllers/informers.ts';
+import { defineStateMachineController } from '#actors/controllers/define-controller.ts';
+import {
+  BY_NODE_NAME_INDEX,
+  BY_SELECTOR_INDEX,
+  BY_SERVICE_INDEX,
+  type Informers,
+} from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES } from '#src/api/resources.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
-import { planFromMachine } from '../machine-step.ts';
+import { planFromStateMachine } from '../machine-step.ts';
 import type { ReconcilePlan } from '../plan.ts';
 
 /** Returns the decisions of a Service's machine as a plain value, for callers that have no controller. Pure. */
 export function planService(input: ObservedService): ReconcilePlan<ServiceIntent> {
-  return planFromMachine(serviceMachine, observeService(input));
+  return planFromStateMachine(serviceMachine, observeService(input));
 }
 
-export const serviceController = defineMachineController<Service, ObservedService, ServiceIntent>({
+export const serviceController = defineStateMachineController<Service, ObservedService, ServiceIntent>({
   kind: 'Service',
   apiVersion: 'v1',
   resource: SERVICES,
   component: 'endpoint-slice-controller',
-  wakes: [wakeByKey(ENDPOINT_SLICES, serviceOf), wakeByKey(ENDPOINTS), selectedPods(), movedNodes(), zoneCapacities()],
+  wakes: [
+    wakeActorWithSameKey(ENDPOINT_SLICES, serviceOf),
+    wakeActorWithSameKey(ENDPOINTS),
+    selectedPods(),
+    movedNodes(),
+    zoneCapacities(),
+  ],
   observe(service, informers, { balancerAddresses }) {
     const { namespace = '', name = '' } = service.metadata;
     return {
       service,
       pods: hasManagedEndpoints(service) ? informers.pods.withLabels(namespace, service.spec?.selector ?? {}) : [],
-      slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectCacheKey(service)),
+      slices: informers.endpointSlices.byIndex(BY_SERVICE_INDEX, objectCacheKey(service)),
       endpoints: informers.endpoints.get(namespace, name),
       nodes: wantsZoneHints(service) ? informers.nodes.list() : [],
       zoneOf: (node) => zoneOf(informers.nodes.get(undefined, node)),
@@ -85,7 +96,7 @@ function serviceOf({ metadata }: KubeObject): string | undefined {
 }
 
 /** Wakes the Services that select or selected a Pod when a field that affects its endpoint changes. */
-function selectedPods(): WakeSource {
+function selectedPods(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {
       // A Pod without an address is in no slice.
@@ -104,7 +115,7 @@ const hasAddress = (pod: Pod | undefined): boolean =>
 
 function servicesOf({ metadata: { namespace = '', labels = {} } }: Pod, { services: all }: Informers): Service[] {
   return Object.entries(labels)
-    .flatMap(([key, value]) => all.byIndex(SELECTOR_INDEX, selectorKey(namespace, key, value)))
+    .flatMap(([key, value]) => all.byIndex(BY_SELECTOR_INDEX, selectorKey(namespace, key, value)))
     .filter((service) => hasManagedEndpoints(service) && labelMapMatcher(service.spec?.selector ?? {}).matches(labels));
 }
 
@@ -113,14 +124,16 @@ const zoneOf = (node: Node | undefined): string | undefined => node?.metadata.la
 /**
  * Wakes the Services of a node's Pods when the node's zone changes, since their slices still name the previous zone.
  */
-function movedNodes(): WakeSource {
+function movedNodes(): ReconcileWakeSource {
   return (informers, wake) => {
     const { nodes, pods } = informers;
     nodes.onChange((type, node, previous) => {
       // Skip the informer's initial list, during which this node is not the leader yet.
       const isFirstList = previous === undefined && !nodes.isSynced();
       if (type === 'DELETED' || zoneOf(node) === zoneOf(previous) || isFirstList) return;
-      const ofPods = pods.byIndex(NODE_INDEX, node.metadata.name ?? '').flatMap((pod) => servicesOf(pod, informers));
+      const ofPods = pods
+        .byIndex(BY_NODE_NAME_INDEX, node.metadata.name ?? '')
+        .flatMap((pod) => servicesOf(pod, informers));
       for (const service of new Set(ofPods))
         wake(objectCacheKey(service), { resource: NODES, type, object: node, previous });
     });
@@ -128,7 +141,7 @@ function movedNodes(): WakeSource {
 }
 
 /** Wakes the Services that use zone hints when the CPU capacity of a zone changes. */
-function zoneCapacities(): WakeSource {
+function zoneCapacities(): ReconcileWakeSource {
   return ({ nodes, services: all }, wake) => {
     const hinted = new Set<string>();
     all.onChange((type, service) => {

@@ -4,7 +4,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isPodReady } from '#src/api/pod-state.ts';
 
-export const TRIGGER_TIME_ANNOTATION = 'endpoints.kubernetes.io/last-change-trigger-time';
+export const ENDPOINTS_TRIGGER_TIME_ANNOTATION = 'endpoints.kubernetes.io/last-change-trigger-time';
 
 /**
  * Returns the trigger time: the creation of a Service that has no slices yet, or else the earliest readiness change
@@ -32,19 +32,20 @@ export function endpointsTriggerTime(
 /**
  * Returns the trigger time for Endpoints that lag behind their slices, as when a leader stopped between the two writes.
  */
-export function laggingTriggerTime(
+export function laggingEndpointsTriggerTime(
   slices: readonly EndpointSlice[],
   endpoints: Endpoints | undefined,
 ): string | undefined {
   const revisionOf = (object?: { metadata: ObjectMeta }): number => Number(object?.metadata.resourceVersion ?? 0);
   const [newest] = slices.toSorted((a, b) => revisionOf(b) - revisionOf(a));
   return revisionOf(newest) > revisionOf(endpoints)
-    ? newest?.metadata.annotations?.[TRIGGER_TIME_ANNOTATION]
+    ? newest?.metadata.annotations?.[ENDPOINTS_TRIGGER_TIME_ANNOTATION]
     : undefined;
 }
 
-export function withTriggerTime<T extends { metadata: ObjectMeta }>(object: T, time: string | undefined): T {
-  const { annotations: { [TRIGGER_TIME_ANNOTATION]: _earlier, ...others } = {}, ...metadata } = object.metadata;
-  const annotations = time === undefined ? others : { ...others, [TRIGGER_TIME_ANNOTATION]: time };
+export function withEndpointsTriggerTime<T extends { metadata: ObjectMeta }>(object: T, time: string | undefined): T {
+  const { annotations: { [ENDPOINTS_TRIGGER_TIME_ANNOTATION]: _earlier, ...others } = {}, ...metadata } =
+    object.metadata;
+  const annotations = time === undefined ? others : { ...others, [ENDPOINTS_TRIGGER_TIME_ANNOTATION]: time };
   return { ...object, metadata: Object.keys(annotations).length === 0 ? metadata : { ...metadata, annotations } };
 }

@@ -11,8 +11,8 @@ import { type Controller, defineController } from '#actors/controllers/define-co
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { certificateExpiryMs, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
 import { untilExpiredMs } from '#src/base/stored-time.ts';
-import type { ClockedPlanContext, ReconcilePlan } from '../plan.ts';
-import type { StateTable } from '../life.ts';
+import type { ClockedReconcileContext, ReconcilePlan } from '../plan.ts';
+import type { LifecycleStateTable } from '../life.ts';
 
 const HEAD = { apiVersion: 'certificates.k8s.io/v1', kind: 'CertificateSigningRequest' };
 const REVIEWS = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
@@ -110,7 +110,7 @@ type SigningRequestPlan = ReconcilePlan<SigningRequestIntent, SigningRequestStat
  * deletes it when it expires. Pure.
  * After kubernetes/pkg/controller/certificates (approver, signer, cleaner), 1.36.
  */
-function planSigningRequest(request: CertificateSigningRequest, reading: ClockedPlanContext): SigningRequestPlan {
+function planSigningRequest(request: CertificateSigningRequest, reading: ClockedReconcileContext): SigningRequestPlan {
   const { nowMs } = reading;
   const { status, metadata } = request;
   const has = (type: string): boolean => isConditionTrue(status?.conditions, type);
@@ -145,7 +145,7 @@ function planSigningRequest(request: CertificateSigningRequest, reading: Clocked
  * Returns the time until a request is deleted: an hour after it was issued, denied or failed, but no later than its
  * certificate's expiry. A pending request is deleted after a day.
  */
-function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: ClockedPlanContext): number {
+function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: ClockedReconcileContext): number {
   const after = (time: string | undefined, ms: number): number => untilExpiredMs(Date.parse(time ?? '') || 0, ms, now);
   const certificate = status?.certificate ?? '';
   const verdict = ['Denied', 'Failed', ...(certificate === '' ? [] : ['Approved'])]
@@ -221,6 +221,6 @@ export const SIGNING_REQUEST_STATES = {
   signing: { next: ['answered', 'removing'] },
   answered: { waitsFor: 'garbage collection', isSettled: true, next: ['removing'] },
   removing: { next: [] },
-} satisfies StateTable;
+} satisfies LifecycleStateTable;
 
 type SigningRequestState = keyof typeof SIGNING_REQUEST_STATES;

@@ -4,10 +4,10 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import type { ReconcilePlan } from '../plan.ts';
-import type { RevisionIntent, RevisionsInput } from '../revisions.ts';
+import type { ControllerRevisionIntent, ControllerRevisionsInput } from '../revisions.ts';
 import type { StatefulSetState } from './life.ts';
 
-export interface StatefulSetInput extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
+export interface StatefulSetInput extends Pick<ControllerRevisionsInput, 'revisions' | 'isTaken'> {
   readonly set: StatefulSet;
   /** The Pods that the StatefulSet owns, and the Pods of its namespace that have no owner. */
   readonly pods: readonly Pod[];
@@ -22,7 +22,7 @@ export interface StatefulPodToCreate {
 }
 
 export type StatefulSetIntent =
-  | RevisionIntent
+  | ControllerRevisionIntent
   | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
   | { readonly kind: 'createPods'; readonly pods: readonly StatefulPodToCreate[] }
   /** `ended` is true if the Pods have terminated and will be recreated. */

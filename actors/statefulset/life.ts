@@ -1,7 +1,7 @@
 /** The lifecycles of a StatefulSet and of the Pod at one of its ordinals. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
-import type { StateTable } from '../life.ts';
+import type { LifecycleStateTable } from '../life.ts';
 
 export const STATEFUL_SET_STATES = {
   claiming: {},
@@ -11,7 +11,7 @@ export const STATEFUL_SET_STATES = {
   waiting: { waitsFor: ({ waitsFor }) => waitsFor ?? 'a change' },
   idle: { isSettled: true },
   ending: { waitsFor: 'its Pods to terminate', next: [] },
-} satisfies StateTable<{ waitsFor?: string | undefined }>;
+} satisfies LifecycleStateTable<{ waitsFor?: string | undefined }>;
 
 export type StatefulSetState = keyof typeof STATEFUL_SET_STATES;
 
@@ -19,15 +19,15 @@ export type StatefulSetState = keyof typeof STATEFUL_SET_STATES;
  * The states of the Pod at one ordinal. A terminated Pod never recovers; it is replaced by a new Pod with its own
  * lifecycle.
  */
-export const ORDINAL_STATES = {
+export const STATEFUL_POD_STATES = {
   present: { next: ['ended', 'ending'] },
   ended: { next: ['ending'] },
   ending: { next: [] },
-} satisfies StateTable;
+} satisfies LifecycleStateTable;
 
-export type OrdinalState = keyof typeof ORDINAL_STATES;
+export type StatefulPodState = keyof typeof STATEFUL_POD_STATES;
 
-export function ordinalStateOf(pod: Pod): OrdinalState {
+export function statefulPodStateOf(pod: Pod): StatefulPodState {
   if (isPodBeingDeleted(pod)) return 'ending';
   return isPodTerminal(pod) ? 'ended' : 'present';
 }

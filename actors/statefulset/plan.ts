@@ -9,26 +9,26 @@ import type { ControllerRevision, StatefulSet, StatefulSetStatus } from '#src/ap
 import { countAvailablePods, isPodReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import type { PlanContext, PlannedEvent } from '../plan.ts';
-import { planRevisions, surplusRevisions } from '../revisions.ts';
+import type { PlannedEvent, ReconcilePlanContext } from '../plan.ts';
+import { planControllerRevisions, surplusControllerRevisions } from '../revisions.ts';
 import type { StatefulSetInput, StatefulSetPlan } from './facts.ts';
 import { claimHasOtherController, podOrdinalOf, statefulClaimNames, statefulSetAsOwner } from './identity.ts';
-import { type OrdinalState, ordinalStateOf } from './life.ts';
+import { type StatefulPodState, statefulPodStateOf } from './life.ts';
 import { nextStatefulSetSteps } from './steps.ts';
 
-export function planStatefulSet(facts: StatefulSetInput, now: PlanContext): StatefulSetPlan {
+export function planStatefulSet(facts: StatefulSetInput, now: ReconcilePlanContext): StatefulSetPlan {
   const plan = planSteps(facts, now);
   const isDeleting = facts.set.metadata.deletionTimestamp !== undefined;
   return isDeleting ? { ...plan, state: 'ending' } : plan;
 }
 
-function planSteps(facts: StatefulSetInput, { nowMs }: PlanContext): StatefulSetPlan {
+function planSteps(facts: StatefulSetInput, { nowMs }: ReconcilePlanContext): StatefulSetPlan {
   const { set, claimOf } = facts;
   const isDeleting = set.metadata.deletionTimestamp !== undefined;
   const { owned, adopt, disown } = claimsOf(set, facts.pods);
   if (adopt.length + disown.length > 0) return { state: 'claiming', intents: [{ kind: 'claimPods', adopt, disown }] };
   const { revisions, isTaken } = facts;
-  const recorded = planRevisions({
+  const recorded = planControllerRevisions({
     owner: statefulSetAsOwner(set),
     revisions,
     isTaken,
@@ -56,7 +56,11 @@ function planSteps(facts: StatefulSetInput, { nowMs }: PlanContext): StatefulSet
   if (steps.intents.length > 0 || steps.waitsFor !== undefined) return { ...rest, ...steps };
   const live = new Set([current, newest].map(({ metadata }) => metadata.name));
   for (const { metadata } of owned) live.add(metadata.labels?.[REVISION_HASH_LABEL]);
-  const old = surplusRevisions(history, ({ metadata }) => live.has(metadata.name), set.spec?.revisionHistoryLimit);
+  const old = surplusControllerRevisions(
+    history,
+    ({ metadata }) => live.has(metadata.name),
+    set.spec?.revisionHistoryLimit,
+  );
   return { ...rest, state: 'idle', intents: old.length > 0 ? [{ kind: 'deleteRevisions', revisions: old }] : [] };
 }
 
@@ -74,11 +78,11 @@ function conflictsOf({ set, claimOf }: StatefulSetInput, pods: readonly Pod[]): 
   );
 }
 
-function ordinalStatesOf(set: StatefulSet, pods: readonly Pod[]): ReadonlyMap<number, OrdinalState> {
-  const states = new Map<number, OrdinalState>();
+function ordinalStatesOf(set: StatefulSet, pods: readonly Pod[]): ReadonlyMap<number, StatefulPodState> {
+  const states = new Map<number, StatefulPodState>();
   for (const pod of pods) {
     const ordinal = podOrdinalOf(set, pod);
-    if (ordinal !== undefined) states.set(ordinal, ordinalStateOf(pod));
+    if (ordinal !== undefined) states.set(ordinal, statefulPodStateOf(pod));
   }
   return states;
 }

@@ -3,14 +3,14 @@
  * actors/statefulset/plan.ts.
  */
 import type { IntentContext } from '#actors/controllers/intent-context.ts';
-import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';
+import { type ReconcileWakeSource, wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import type {
   StatefulPodToCreate,
   StatefulSetInput,
   StatefulSetIntent,
   StatefulSetPlan,
 } from '#actors/statefulset/facts.ts';
-import { ORDINAL_STATES, STATEFUL_SET_STATES } from '#actors/statefulset/life.ts';
+import { STATEFUL_POD_STATES, STATEFUL_SET_STATES } from '#actors/statefulset/life.ts';
 import { planStatefulSet } from '#actors/statefulset/plan.ts';
 import { statefulSetAsOwner } from '#actors/statefulset/identity.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
@@ -20,8 +20,8 @@ import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { type ResourceRef, CONTROLLER_REVISIONS, PODS, STATEFUL_SETS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER_INDEX, NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
-import { observeRevisions, revisionPerformers } from '#actors/controllers/revisions.ts';
+import { BY_CONTROLLER_INDEX, BY_NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
+import { observeControllerRevisions, revisionIntentHandlers } from '#actors/controllers/revisions.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 
 export const statefulSetController = defineController<
@@ -42,18 +42,18 @@ export const statefulSetController = defineController<
     return {
       set,
       pods: [
-        ...informers.pods.byIndex(CONTROLLER_INDEX, uid),
-        ...informers.pods.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
+        ...informers.pods.byIndex(BY_CONTROLLER_INDEX, uid),
+        ...informers.pods.byIndex(BY_CONTROLLER_INDEX, `orphan/${namespace}`),
       ],
       claimOf: (name) => claims.get(namespace, name),
-      ...observeRevisions(set, informers),
+      ...observeControllerRevisions(set, informers),
     };
   },
   plan: planStatefulSet,
   life: STATEFUL_SET_STATES,
-  partLife: ORDINAL_STATES,
+  partLife: STATEFUL_POD_STATES,
   perform: {
-    ...revisionPerformers<StatefulSet>({ apiVersion: 'apps/v1', kind: 'StatefulSet' }),
+    ...revisionIntentHandlers<StatefulSet>({ apiVersion: 'apps/v1', kind: 'StatefulSet' }),
     async claimPods({ adopt, disown }, act) {
       const owner = controllerReference(statefulSetAsOwner(act.object));
       await act.write([
@@ -160,7 +160,7 @@ function deletion({ metadata }: Pod): Write {
  * Wakes a StatefulSet when one of its claims is created, is deleted or changes owners. Binding is the scheduler's
  * concern.
  */
-function ownClaims(): WakeSource {
+function ownClaims(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim, previous) => {
       const { deletionTimestamp, ownerReferences } = claim.metadata;
@@ -169,7 +169,9 @@ function ownClaims(): WakeSource {
         previous?.metadata.deletionTimestamp === deletionTimestamp &&
         JSON.stringify(previous?.metadata.ownerReferences) === JSON.stringify(ownerReferences);
       if (isSame) return;
-      const sets = informers.whole<StatefulSet>(STATEFUL_SETS).byIndex(NAMESPACE_INDEX, claim.metadata.namespace ?? '');
+      const sets = informers
+        .whole<StatefulSet>(STATEFUL_SETS)
+        .byIndex(BY_NAMESPACE_INDEX, claim.metadata.namespace ?? '');
       for (const set of sets) {
         const ends = `-${set.metadata.name ?? ''}-`;
         const isIts = (set.spec?.volumeClaimTemplates ?? []).some(({ metadata }) =>

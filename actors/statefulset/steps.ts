@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
 import { isPodAvailable, isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import { BURST_PODS_MAX } from '../replicaset/plan.ts';
+import { REPLICA_SET_BURST_PODS_MAX } from '../replicaset/plan.ts';
 import { podTemplateOfRevision } from '../revisions.ts';
 import type { StatefulPodToCreate, StatefulSetInput, StatefulSetIntent, StatefulSetPlan } from './facts.ts';
 import {
@@ -108,7 +108,7 @@ function fill(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Steps
   const made: StatefulPodToCreate[] = [];
   const ended: Pod[] = [];
   let waitsFor: string | undefined;
-  for (let ordinal = first; ordinal < end && made.length < BURST_PODS_MAX; ordinal += 1) {
+  for (let ordinal = first; ordinal < end && made.length < REPLICA_SET_BURST_PODS_MAX; ordinal += 1) {
     const pod = kept.get(ordinal);
     if (pod === undefined) {
       const one = newPod(scene, ordinal);
@@ -180,7 +180,7 @@ function shrink(scene: StatefulSetStepContext, { surplus }: Ranks): Steps {
   const [highest] = surplus;
   if (highest === undefined) return IDLE;
   if (scene.set.spec?.podManagementPolicy === 'Parallel') {
-    const pods = surplus.filter((pod) => !isPodBeingDeleted(pod)).slice(0, BURST_PODS_MAX);
+    const pods = surplus.filter((pod) => !isPodBeingDeleted(pod)).slice(0, REPLICA_SET_BURST_PODS_MAX);
     return pods.length > 0 ? { state: 'scaling', intents: [{ kind: 'deletePods', pods, ended: false }] } : IDLE;
   }
   const wait = (pod: Pod, until: string): Steps => ({

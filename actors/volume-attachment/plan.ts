@@ -1,11 +1,11 @@
 /** Plans the attaching and detaching of a volume, for drivers that Kontiki calls itself. Pure. */
 import type { VolumeAttachment } from '#src/api/objects/storage.ts';
 import { formatTime } from '#src/api/object.ts';
-import type { PlanContext, ReconcilePlan } from '../plan.ts';
-import type { StateTable } from '../life.ts';
+import type { ReconcilePlan, ReconcilePlanContext } from '../plan.ts';
+import type { LifecycleStateTable } from '../life.ts';
 
 /** The finalizer that keeps a VolumeAttachment until the driver has detached the volume. */
-export const ATTACHMENT_FINALIZER = 'csi.kontiki/attachment';
+export const VOLUME_ATTACHMENT_FINALIZER = 'csi.kontiki/attachment';
 
 export interface VolumeAttachmentInput {
   readonly attachment: VolumeAttachment;
@@ -18,19 +18,19 @@ export interface VolumeAttachmentInput {
   readonly isRegistered: boolean;
 }
 
-export type AttachmentIntent =
+export type VolumeAttachmentIntent =
   | { readonly kind: 'protect' }
   | { readonly kind: 'attach'; readonly node: string }
   | { readonly kind: 'detach'; readonly node: string };
 
-export type AttachmentPlan = ReconcilePlan<AttachmentIntent, AttachmentState>;
+export type VolumeAttachmentPlan = ReconcilePlan<VolumeAttachmentIntent, AttachmentState>;
 
-export function planAttachment(
+export function planVolumeAttachment(
   { attachment, by, isRegistered }: VolumeAttachmentInput,
-  { nowMs, failure }: PlanContext,
-): AttachmentPlan {
+  { nowMs, failure }: ReconcilePlanContext,
+): VolumeAttachmentPlan {
   const { metadata, status } = attachment;
-  const isOurs = metadata.finalizers?.includes(ATTACHMENT_FINALIZER) === true;
+  const isOurs = metadata.finalizers?.includes(VOLUME_ATTACHMENT_FINALIZER) === true;
   if (metadata.deletionTimestamp !== undefined) {
     if (!isOurs) return { state: 'detached', intents: [] };
     return { state: 'detaching', intents: by.is === 'driver' ? [{ kind: 'detach', node: by.node }] : [] };
@@ -51,7 +51,7 @@ export function planAttachment(
 const registered = 'its driver to be registered on a node';
 
 /** The states of a VolumeAttachment: the volume is attached to a node, and detached once the object is deleted. */
-export const ATTACHMENT_STATES = {
+export const VOLUME_ATTACHMENT_STATES = {
   waiting: { waitsFor: registered, next: ['attaching', 'detaching'] },
   attaching: { waitsFor: 'its driver to attach the volume', next: ['settled', 'waiting', 'detaching'] },
   settled: { isSettled: true, next: ['attaching', 'detaching'] },
@@ -60,6 +60,6 @@ export const ATTACHMENT_STATES = {
     next: ['detached'],
   },
   detached: { isSettled: true, next: [] },
-} satisfies StateTable<{ intents: readonly unknown[] }>;
+} satisfies LifecycleStateTable<{ intents: readonly unknown[] }>;
 
-type AttachmentState = keyof typeof ATTACHMENT_STATES;
+type AttachmentState = keyof typeof VOLUME_ATTACHMENT_STATES;

@@ -4,7 +4,7 @@
  */
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-loop.ts';
-import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
+import { BY_NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
 import { BATCH_WRITES_MAX } from '#actors/controllers/write-batches.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -67,7 +67,7 @@ export function createEphemeralVolumeController(context: ControllerContext): Con
   claims.onChange((type, { metadata }) => {
     if (type !== 'DELETED') return;
     // The deleted claim may have been blocking the name that a Pod's claim needs.
-    for (const pod of informers.pods.byIndex(NAMESPACE_INDEX, metadata.namespace ?? ''))
+    for (const pod of informers.pods.byIndex(BY_NAMESPACE_INDEX, metadata.namespace ?? ''))
       if (lackingOf(pod).length > 0) loop.look(objectCacheKey(pod));
   });
   return loop;

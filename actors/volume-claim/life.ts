@@ -1,5 +1,5 @@
 /** The lifecycle of a PersistentVolumeClaim. Once bound, it never gets another volume. */
-import type { StateTable } from '../life.ts';
+import type { LifecycleStateTable } from '../life.ts';
 
 export const VOLUME_CLAIM_STATES = {
   pending: { waitsFor: 'a matching volume', next: ['waitingForPod', 'binding', 'ending'] },
@@ -9,6 +9,6 @@ export const VOLUME_CLAIM_STATES = {
   growing: { waitsFor: 'its volume to grow', next: ['bound', 'lost', 'ending'] },
   lost: { waitsFor: 'its volume, which is gone', next: ['bound', 'ending'] },
   ending: { waitsFor: 'the Pods that use it to be deleted', next: [] },
-} satisfies StateTable;
+} satisfies LifecycleStateTable;
 
 export type VolumeClaimState = keyof typeof VOLUME_CLAIM_STATES;

@@ -2,7 +2,7 @@
  * The PersistentVolumeClaim controller, which finds or provisions a volume for each claim. `planVolumeClaim` makes the
  * decisions.
  */
-import type { WakeSource } from '#actors/controllers/wakes.ts';
+import type { ReconcileWakeSource } from '#actors/controllers/wakes.ts';
 import { BOUND_BY_CONTROLLER_ANNOTATION } from '#actors/persistent-volume/plan.ts';
 import { VOLUME_CLAIM_STATES, type VolumeClaimState } from '#actors/volume-claim/life.ts';
 import { buildLocalPathVolume, localPathRejectionReason } from '#actors/volume-claim/local-path.ts';
@@ -30,16 +30,16 @@ import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
-  callDriver,
+  callCsiController,
   watchCsiDrivers,
   isResourceExhausted,
   chooseCsiDriverNode,
   readCsiSecret,
-  capabilityOnNode,
+  volumeCapabilityOnNode,
 } from '#actors/controllers/csi/calls.ts';
 import { nodeTopologyRequirements, provisionCsiVolume } from '#actors/controllers/csi/create-volume.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { NAMESPACE_INDEX, VOLUME_SOURCE_INDEX, type Informers } from '#actors/controllers/informers.ts';
+import { BY_NAMESPACE_INDEX, BY_VOLUME_SOURCE_INDEX, type Informers } from '#actors/controllers/informers.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -229,7 +229,9 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
     const named = spec?.volumeName ?? '';
     const isEnding = metadata.deletionTimestamp !== undefined;
     const name = metadata.name ?? '';
-    const copies = informers.whole(VOLUME_CLAIMS).byIndex(VOLUME_SOURCE_INDEX, `claim/${metadata.namespace}/${name}`);
+    const copies = informers
+      .whole(VOLUME_CLAIMS)
+      .byIndex(BY_VOLUME_SOURCE_INDEX, `claim/${metadata.namespace}/${name}`);
     return {
       claim,
       volumes: named === '' && !isEnding ? volumes.list() : [],
@@ -242,13 +244,13 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
       maker: makersFor(claim, informers),
       waitingPod: () =>
         informers.pods
-          .byIndex(NAMESPACE_INDEX, metadata.namespace ?? '')
+          .byIndex(BY_NAMESPACE_INDEX, metadata.namespace ?? '')
           .find((pod) => (pod.spec?.nodeName ?? '') === '' && volumeClaimNamesOf(pod).includes(name))?.metadata.name,
       isUsed:
         isEnding &&
         (copies.length > 0 ||
           informers.pods
-            .byIndex(NAMESPACE_INDEX, metadata.namespace ?? '')
+            .byIndex(BY_NAMESPACE_INDEX, metadata.namespace ?? '')
             .some((pod) => (pod.spec?.nodeName ?? '') !== '' && volumeClaimNamesOf(pod).includes(name))),
     };
   },
@@ -306,11 +308,11 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
       const request = {
         volumeId: volumeHandle,
         capacityRange: { requiredBytes: quantityWholeValue(parseQuantity(size)) },
-        volumeCapability: capabilityOnNode(context.informers, { node, driver }, volumeMountCapability(volume)),
+        volumeCapability: volumeCapabilityOnNode(context.informers, { node, driver }, volumeMountCapability(volume)),
         secrets: await readCsiSecret(context, controllerExpandSecretRef),
       };
       try {
-        const answer = await callDriver(context, { node, driver, method: 'ControllerExpandVolume', request });
+        const answer = await callCsiController(context, { node, driver, method: 'ControllerExpandVolume', request });
         const { nodeExpansionRequired } = answer as { nodeExpansionRequired: boolean };
         const now = formatTime(context.clock.wallMs());
         const pending = { type: RESIZE_PENDING_CONDITION, status: 'True', lastTransitionTime: now };
@@ -383,7 +385,7 @@ function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNulla
 }
 
 /** Wakes the unbound claims when a CSI driver appears, since they may have been waiting for it. */
-function byDrivers(): WakeSource {
+function byDrivers(): ReconcileWakeSource {
   return (informers, wake) => {
     watchCsiDrivers(informers, () => wakeUnbound(informers, wake));
   };
@@ -395,7 +397,7 @@ function wakeUnbound(informers: Informers, wake: (key: string) => void): void {
 }
 
 /** Wakes claims when a volume changes. An available volume wakes all unbound claims. */
-function byVolumes(): WakeSource {
+function byVolumes(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).onChange((_, volume, previous) => {
       for (const { spec } of [volume, previous ?? volume])
@@ -405,7 +407,7 @@ function byVolumes(): WakeSource {
   };
 }
 
-function byClasses(): WakeSource {
+function byClasses(): ReconcileWakeSource {
   return (informers, wake) => {
     informers.whole(STORAGE_CLASSES).onChange(() => wakeUnbound(informers, wake));
   };
@@ -415,11 +417,11 @@ function byClasses(): WakeSource {
  * Wakes claims when data sources change. A claim waits until its data source exists, and a deleted claim waits until
  * its clones are created.
  */
-function bySources(): WakeSource {
+function bySources(): ReconcileWakeSource {
   return (informers, wake) => {
     const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
     const wakeCopies = (of: 'claim' | 'snapshot', namespace: string, name: string): void => {
-      for (const claim of claims.byIndex(VOLUME_SOURCE_INDEX, `${of}/${namespace}/${name}`))
+      for (const claim of claims.byIndex(BY_VOLUME_SOURCE_INDEX, `${of}/${namespace}/${name}`))
         wake(objectCacheKey(claim));
     };
     claims.onChange((type, claim, previous) => {
@@ -442,7 +444,7 @@ function bySources(): WakeSource {
  * Wakes a Pod's claims. The deletion of the last Pod releases a terminating claim, and a claim that waits for its Pod
  * reports that Pod's name.
  */
-function byPods(): WakeSource {
+function byPods(): ReconcileWakeSource {
   const isUnschedulable = ({ status }: Pod) => findCondition(status?.conditions, 'PodScheduled')?.status === 'False';
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {

@@ -6,20 +6,20 @@ import { buildLifecycleGraph, type LifecycleGraph } from '#actors/chart.ts';
 import { containerMachine } from '#actors/container/container.ts';
 import { DAEMON_SET_STATES } from '#actors/daemonset/daemon-sets.ts';
 import { buildLifecycle } from '#actors/life.ts';
-import { CONTROLLER_MACHINES } from '#actors/lifecycles.ts';
+import { CONTROLLER_STATE_MACHINES } from '#actors/lifecycles.ts';
 import { NAMESPACE_STATES } from '#actors/namespace/life.ts';
 import { PERSISTENT_VOLUME_STATES } from '#actors/persistent-volume/life.ts';
 import { podMachine } from '#actors/pod/pod.ts';
 import { DEVICE_CLAIM_STATES } from '#actors/resource-claim/resource-claims.ts';
 import { SIGNING_REQUEST_STATES } from '#actors/signing-request/signing-requests.ts';
 import { STATEFUL_SET_STATES } from '#actors/statefulset/life.ts';
-import { ATTACHMENT_STATES } from '#actors/volume-attachment/plan.ts';
+import { VOLUME_ATTACHMENT_STATES } from '#actors/volume-attachment/plan.ts';
 import { VOLUME_CLAIM_STATES } from '#actors/volume-claim/life.ts';
 
 const LIVES = {
   Pod: podMachine,
   Container: containerMachine,
-  ...CONTROLLER_MACHINES,
+  ...CONTROLLER_STATE_MACHINES,
   CertificateSigningRequest: SIGNING_REQUEST_STATES,
   DaemonSet: DAEMON_SET_STATES,
   Namespace: NAMESPACE_STATES,
@@ -27,7 +27,7 @@ const LIVES = {
   PersistentVolumeClaim: VOLUME_CLAIM_STATES,
   ResourceClaim: DEVICE_CLAIM_STATES,
   StatefulSet: STATEFUL_SET_STATES,
-  VolumeAttachment: ATTACHMENT_STATES,
+  VolumeAttachment: VOLUME_ATTACHMENT_STATES,
 };
 
 export function buildLifecycleGraphs(): Record<string, LifecycleGraph> {

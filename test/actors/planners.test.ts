@@ -1,12 +1,12 @@
 /** Table-driven and property tests of the planners' calculations: rollout sizes, Pod rankings and statuses. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { proportionalScale, resolveRollingUpdateLimits } from '#actors/deployment/sizes.ts';
+import { resolveRollingUpdateLimits, scaleReplicaSetsProportionally } from '#actors/deployment/sizes.ts';
 import { planDeployment } from '#actors/deployment/plan.ts';
 import { planDeploymentStatus } from '#actors/deployment/status.ts';
 import { templateHash } from '#actors/deployment/template-hash.ts';
 import { planNode, taintTolerationMs, type NodeInput } from '#actors/node/plan.ts';
-import { computeZoneState, evictionIntervalMs, type ZoneState } from '#actors/node/nodes.ts';
+import { computeZoneHealth, evictionIntervalMs, type ZoneHealth } from '#actors/node/nodes.ts';
 import { planReplicaSet } from '#actors/replicaset/plan.ts';
 import { rankPodsForDeletion } from '#actors/replicaset/ranking.ts';
 import { findCondition } from '#src/api/object.ts';
@@ -120,7 +120,7 @@ test('scaling a Deployment during a rollout resizes its ReplicaSets proportional
       'deployment.kubernetes.io/desired-replicas': '10',
       'deployment.kubernetes.io/max-replicas': '13',
     });
-  const spread = proportionalScale(deployment(15, rolling(3, 2)), sized('new', 5), [sized('old', 8)]);
+  const spread = scaleReplicaSetsProportionally(deployment(15, rolling(3, 2)), sized('new', 5), [sized('old', 8)]);
   t.deepEqual(spread, [
     { name: 'old', from: 8, to: 11 },
     { name: 'new', from: 5, to: 7 },
@@ -485,7 +485,7 @@ test('Pods whose volumes are in sync elsewhere are evicted from an unresponsive 
   );
 });
 
-const zones: [string, boolean[], ZoneState, number | undefined][] = [
+const zones: [string, boolean[], ZoneHealth, number | undefined][] = [
   ['all well', [true, true, true], 'normal', 10_000],
   ['two of three silent are too few to be a disruption', [true, false, false], 'normal', 10_000],
   ['most silent', [true, false, false, false], 'partial', undefined],
@@ -494,7 +494,7 @@ const zones: [string, boolean[], ZoneState, number | undefined][] = [
 ];
 for (const [title, isHealthy, state, intervalMs] of zones) {
   test(`a zone's state and eviction interval follow the health of its nodes: ${title}`, (t) => {
-    const zone = computeZoneState(isHealthy);
+    const zone = computeZoneHealth(isHealthy);
     t.is(zone.state, state);
     t.is(evictionIntervalMs(zone), intervalMs);
   });

@@ -11,20 +11,20 @@ import {
   containerMachine,
   containerStepper,
   deriveContainerState,
-  type ContainerContext,
-  type ContainerEvent,
+  type ContainerMachineContext,
+  type ContainerMachineEvent,
   type ContainerObservation,
 } from '#actors/container/container.ts';
-import { mayRestart, type RestartPolicy } from '#actors/container/outcome.ts';
+import { mayRestartContainer, type RestartPolicy } from '#actors/container/outcome.ts';
 import {
   derivePodState,
   podEntryIntents,
   podMachine,
   podStepper,
-  type PodEvent,
+  type PodMachineEvent,
   type PodObservation,
 } from '#actors/pod/pod.ts';
-import type { MachineState, PureStepper } from '#actors/container/stepper.ts';
+import type { PureStateMachineStepper, StateMachineSnapshot } from '#actors/container/stepper.ts';
 import type { ActorIntent } from '#actors/plan.ts';
 
 const policies: RestartPolicy[] = ['Always', 'OnFailure', 'Never'];
@@ -45,8 +45,8 @@ const exited = (attempt: number, exitCode: number, ranMs = 1): ContainerObservat
 /** Runs the events from the initial state, and returns the final state and all intents. */
 function live(
   policy: RestartPolicy,
-  events: ContainerEvent[],
-): { state: MachineState<ContainerContext>; intents: object[] } {
+  events: ContainerMachineEvent[],
+): { state: StateMachineSnapshot<ContainerMachineContext>; intents: object[] } {
   let state = deriveContainerState(spec(policy), { state: 'absent' });
   const intents: object[] = [];
   for (const event of events) {
@@ -60,8 +60,8 @@ function live(
 /**
  * Returns the events of `attempts` container runs that each exit with `exitCode`, including the restarts between them.
  */
-function crashes(attempts: number, exitCode: number, ranMs = 1): ContainerEvent[] {
-  const events: ContainerEvent[] = [{ type: 'START' }];
+function crashes(attempts: number, exitCode: number, ranMs = 1): ContainerMachineEvent[] {
+  const events: ContainerMachineEvent[] = [{ type: 'START' }];
   for (let i = 0; i < attempts; i += 1) {
     if (i > 0) events.push({ type: 'TIMER.backoff' });
     events.push({ type: 'STARTED', atMs: 1000 }, { type: 'EXITED', exitCode, atMs: 1000 + ranMs });
@@ -72,7 +72,7 @@ function crashes(attempts: number, exitCode: number, ranMs = 1): ContainerEvent[
 for (const policy of policies) {
   for (const exitCode of [0, 1]) {
     test(`container: deriveContainerState agrees with the machine at every step under ${policy} with exit code ${exitCode}`, (t) => {
-      const lives = mayRestart({ restartPolicy: policy }, exitCode) ? 8 : 1;
+      const lives = mayRestartContainer({ restartPolicy: policy }, exitCode) ? 8 : 1;
       for (let attempt = 0; attempt < lives; attempt += 1) {
         const ended = live(policy, crashes(attempt + 1, exitCode)).state;
         const seen = deriveContainerState(spec(policy), exited(attempt, exitCode));
@@ -110,7 +110,7 @@ test('container: the restart backoff resets after ten minutes of running', (t) =
 });
 
 test('container: a failed image pull is retried with backoff without counting as a restart', (t) => {
-  const failed: ContainerEvent = { type: 'FAILED', reason: 'ErrImagePull', message: 'no' };
+  const failed: ContainerMachineEvent = { type: 'FAILED', reason: 'ErrImagePull', message: 'no' };
   const { state, intents } = live('Never', [{ type: 'START' }, failed, { type: 'TIMER.backoff' }, failed]);
   t.like(state, { value: 'failing', context: { attempt: 0, reason: 'ErrImagePull' } });
   t.deepEqual(intents, [
@@ -142,7 +142,7 @@ const nothing: PodObservation = {
 };
 const ready = { state: 'ready', attempt: 0 } as const;
 const lost = { state: 'notReady', attempt: 0 } as const;
-const podRows: [from: PodObservation, event: PodEvent, then: PodObservation][] = [
+const podRows: [from: PodObservation, event: PodMachineEvent, then: PodObservation][] = [
   [nothing, { type: 'PREPARED' }, { ...nothing, sandbox: ready }],
   [nothing, { type: 'DELETE' }, { ...nothing, deleting: true }],
   [{ ...nothing, sandbox: ready }, { type: 'INITIALIZED' }, { ...nothing, sandbox: ready, initialized: true }],
@@ -193,7 +193,7 @@ test('pod: a failed preparation is retried with a growing backoff, and derivePod
 });
 
 test('Pod state machine: no event leads from termination back to an earlier state', (t) => {
-  const events: PodEvent['type'][] = [
+  const events: PodMachineEvent['type'][] = [
     'PREPARED',
     'FAILED',
     'INITIALIZED',
@@ -213,7 +213,7 @@ test('Pod state machine: no event leads from termination back to an earlier stat
       );
 });
 
-type AnyStepper = PureStepper<object, { type: string }, ActorIntent>;
+type AnyStepper = PureStateMachineStepper<object, { type: string }, ActorIntent>;
 
 test("the Pod and container steppers return the same result as xstate's own transition function", (t) => {
   const events = [

@@ -7,7 +7,7 @@ import fc, { runs } from '#test/support/fast-check.ts';
 import type { StatefulSetPlan } from '#actors/statefulset/facts.ts';
 import { desiredClaimOwners, podOrdinalOf } from '#actors/statefulset/identity.ts';
 import { planStatefulSet } from '#actors/statefulset/plan.ts';
-import { planRevisions, podTemplateOfRevision, surplusRevisions } from '#actors/revisions.ts';
+import { planControllerRevisions, podTemplateOfRevision, surplusControllerRevisions } from '#actors/revisions.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision, StatefulSet, StatefulSetSpec } from '#src/api/objects/workloads.ts';
@@ -205,7 +205,7 @@ test('planRevisions handles a new template, a known template, a rollback and a n
   const owner = { ...setOf(), apiVersion: 'apps/v1', kind: 'StatefulSet' };
   const hashLabel = 'controller.kubernetes.io/hash';
   const plan = (image: string, revisions: ControllerRevision[], taken: string[] = [], collisionCount?: number) =>
-    planRevisions({
+    planControllerRevisions({
       owner: { ...owner, spec: { ...owner.spec, template: template(image) }, status: { collisionCount } as object },
       revisions,
       isTaken: (name) => taken.includes(name),
@@ -232,11 +232,11 @@ test('planRevisions handles a new template, a known template, a rollback and a n
   t.like(plan('one', [], taken), { collisionCount: 1, intents: [] });
   t.not(made(plan('one', [], taken, 1)).metadata.name, taken[0]);
   t.deepEqual(
-    surplusRevisions([one, two], (revision) => revision === two, 0),
+    surplusControllerRevisions([one, two], (revision) => revision === two, 0),
     [one],
   );
   t.deepEqual(
-    surplusRevisions([one, two], () => false, 1),
+    surplusControllerRevisions([one, two], () => false, 1),
     [one],
   );
 });

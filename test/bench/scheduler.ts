@@ -4,7 +4,7 @@
  * registry, watches and the scheduler's loop in one process, from the first Pod's creation until all Pods are bound.
  */
 import { findPreemptionVictims } from '#actors/scheduler/preemption.ts';
-import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
+import { FeasibleNodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import { profileOf } from '#actors/scheduler/profiles.ts';
@@ -61,7 +61,7 @@ function placement(shape: SchedulerShape): { perSecond: number; perCpuSecond: nu
   const snapshot = new SchedulerSnapshot();
   for (let i = 0; i < 100; i += 1) snapshot.setNamespace(`team-${i}`, { team: 'devops' });
   for (let i = 0; i < shape.nodes; i += 1) snapshot.setNode(benchNode(i));
-  const search = new NodeSearchState();
+  const search = new FeasibleNodeSearchState();
   const one = (made: ReturnType<typeof benchPod>, mustFit: boolean): void => {
     const pod = buildPodInfo(made);
     const { node, unfit } = findBestNode(pod, snapshot, profile, search);

@@ -5,7 +5,7 @@
 import type { ExecutionContext } from 'ava';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { PolicyReport } from '#actors/scheduler/scheduler.ts';
+import type { SchedulerPolicyReport } from '#actors/scheduler/scheduler.ts';
 import { familyOf } from '#test/bench/processes.ts';
 import { background, eventually, MAIN, type Lab } from '#test/support/lab.ts';
 
@@ -37,7 +37,7 @@ export async function controllerProcess(t: ExecutionContext, lab: Lab): Promise<
   const get = async <T>(path: string): Promise<T> => JSON.parse(await kubectl('get', '--raw', path)) as T;
   try {
     await logged('the controllers move to a process of their own');
-    const shadow = async () => (await get<{ policies: PolicyReport[] }>('/cluster/v1/scheduling')).policies[0];
+    const shadow = async () => (await get<{ policies: SchedulerPolicyReport[] }>('/cluster/v1/scheduling')).policies[0];
     await eventually('the policy is loaded', 30_000, async () => (await shadow())?.state === 'ready');
     await kubectl('wait', '--for=condition=Ready', 'node/c', '--timeout=60s');
     await kubectl('create', 'deployment', 'web', '--image=kontiki/demo', '--replicas=2');

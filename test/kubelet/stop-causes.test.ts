@@ -3,13 +3,18 @@
  * between.
  */
 import test from 'ava';
-import { isSuccessfulExit, mayRestart, type RestartPolicy, type StopCause } from '#actors/container/outcome.ts';
+import {
+  type ContainerStopCause,
+  isSuccessfulExit,
+  mayRestartContainer,
+  type RestartPolicy,
+} from '#actors/container/outcome.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import fc from '#test/support/fast-check.ts';
 import { app, bench, type Bench, first, PODS } from './bench.ts';
 
 const POLICIES: RestartPolicy[] = ['Always', 'OnFailure', 'Never'];
-const rows: [cause: StopCause | undefined, restartsUnder: RestartPolicy[], succeeds: boolean][] = [
+const rows: [cause: ContainerStopCause | undefined, restartsUnder: RestartPolicy[], succeeds: boolean][] = [
   [undefined, ['Always'], true],
   ['hook', ['Always'], true],
   ['probe', ['Always', 'OnFailure'], true],
@@ -19,7 +24,7 @@ const rows: [cause: StopCause | undefined, restartsUnder: RestartPolicy[], succe
 for (const [stopCause, restartsUnder, succeeds] of rows)
   test(`a container that exits with code 0 and stop cause ${stopCause ?? 'none'} is restarted under the policies ${restartsUnder.join(', ')}`, (t) => {
     t.deepEqual(
-      POLICIES.filter((restartPolicy) => mayRestart({ restartPolicy, stopCause }, 0)),
+      POLICIES.filter((restartPolicy) => mayRestartContainer({ restartPolicy, stopCause }, 0)),
       restartsUnder,
     );
     t.is(isSuccessfulExit(stopCause, 0), succeeds);

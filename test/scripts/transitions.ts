@@ -7,7 +7,7 @@
  */
 import type { AnyActorScope, AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { containerMachine } from '#actors/container/container.ts';
-import { CONTROLLER_MACHINES } from '#actors/lifecycles.ts';
+import { CONTROLLER_STATE_MACHINES } from '#actors/lifecycles.ts';
 import { podMachine } from '#actors/pod/pod.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { runSimulation } from '#src/lab/sim/run.ts';
@@ -17,7 +17,7 @@ import { virtualCluster } from '#test/kubernetes/stories/virtual-cluster.ts';
 import { liveThrough } from '#test/support/all-kinds.ts';
 
 const seeds = Number(process.argv[2] ?? 4);
-const machines = new Set<AnyStateMachine>([...Object.values(CONTROLLER_MACHINES), podMachine, containerMachine]);
+const machines = new Set<AnyStateMachine>([...Object.values(CONTROLLER_STATE_MACHINES), podMachine, containerMachine]);
 const taken = new Set<AnyTransitionDefinition>();
 
 const inspected = new WeakSet<AnyActorScope>();

@@ -3,7 +3,7 @@
  */
 import { formatMicroTime, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { TransitionHandler } from '#actors/controllers/actor-host.ts';
+import type { ActorTransitionHandler } from '#actors/controllers/actor-host.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import { LEASES, NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { createInformer } from '#src/client/informer.ts';
@@ -93,7 +93,7 @@ export type EndState = Record<string, unknown>;
  * (`plane.behind`), starting before the first leader.
  */
 export async function liveThrough(
-  endsLeader: (of: Parameters<TransitionHandler>[0]) => boolean,
+  endsLeader: (of: Parameters<ActorTransitionHandler>[0]) => boolean,
   disturb: (plane: ControlPlane) => void = () => undefined,
 ): Promise<{ end: EndState; leaders: number }> {
   const plane = await controlPlane();

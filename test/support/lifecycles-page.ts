@@ -3,14 +3,14 @@
  * kinds.
  */
 import type { AnyStateMachine } from 'xstate';
-import { ANY_STATE, buildLifecycleGraph, formatMermaidChart, formatStateList } from '#actors/chart.ts';
+import { ANY_LIFECYCLE_STATE, buildLifecycleGraph, formatLifecycleStates, formatMermaidChart } from '#actors/chart.ts';
 import { containerMachine } from '#actors/container/container.ts';
 import { JOB_INDEX_STATES } from '#actors/job/life.ts';
 import { buildLifecycle, type KindLifecycle } from '#actors/life.ts';
-import { overridableMachineNames } from '#actors/lifecycles.ts';
+import { overridableImplementationNames } from '#actors/lifecycles.ts';
 import { planExecutorMachine } from '#actors/machine.ts';
 import { podMachine } from '#actors/pod/pod.ts';
-import { ORDINAL_STATES } from '#actors/statefulset/life.ts';
+import { STATEFUL_POD_STATES } from '#actors/statefulset/life.ts';
 import { controlPlane } from './control-plane.ts';
 
 const INTRODUCTION = `# Lifecycles
@@ -50,17 +50,18 @@ const codes = (names: readonly string[]): string => names.map((name) => `\`${nam
 
 function machineSection(kinds: string, life: KindLifecycle): string {
   const graph = buildLifecycleGraph(life);
-  const timers = graph.arrows.find(({ from, event }) => from === ANY_STATE && event === 'OBSERVED')?.actions ?? [];
+  const timers =
+    graph.arrows.find(({ from, event }) => from === ANY_LIFECYCLE_STATE && event === 'OBSERVED')?.actions ?? [];
   const renamed = [...life.states].filter(([, { formerName }]) => formerName !== undefined);
   const former = [...Map.groupBy(renamed, ([, { formerName }]) => formerName)].map(
     ([formerName, states]) => `\`${formerName}\` for ${codes(states.map(([name]) => name))}`,
   );
   const facts = [
-    `- Delays: ${codes(overridableMachineNames(life.machine!, 'delays'))}.`,
+    `- Delays: ${codes(overridableImplementationNames(life.machine!, 'delays'))}.`,
     ...(timers.length > 0 ? [`- Every observation starts ${codes(timers)}.`] : []),
     ...(former.length > 0 ? [`- Former names: ${former.join('; ')}.`] : []),
   ];
-  const chart = formatMermaidChart(graph, ({ from }) => from === ANY_STATE || from === 'backingOff');
+  const chart = formatMermaidChart(graph, ({ from }) => from === ANY_LIFECYCLE_STATE || from === 'backingOff');
   return `### ${kinds}\n\n${draw(chart)}\n${facts.join('\n')}\n`;
 }
 
@@ -74,7 +75,7 @@ export async function lifecyclesPage(): Promise<string> {
   );
   const tables = [
     ...lives.filter(({ life }) => life.machine === undefined),
-    { kind: 'The Pod at an ordinal of a StatefulSet', life: buildLifecycle(ORDINAL_STATES) },
+    { kind: 'The Pod at an ordinal of a StatefulSet', life: buildLifecycle(STATEFUL_POD_STATES) },
     { kind: 'An index of an indexed Job', life: buildLifecycle(JOB_INDEX_STATES) },
   ];
   return [
@@ -86,6 +87,6 @@ export async function lifecyclesPage(): Promise<string> {
     OWN_MACHINES,
     ...[...machines.values()].map((same) => machineSection(same.map(({ kind }) => kind).join(' and '), same[0]!.life)),
     TABLES,
-    ...tables.map(({ kind, life }) => `### ${kind}\n\n${formatStateList(life)}\n`),
+    ...tables.map(({ kind, life }) => `### ${kind}\n\n${formatLifecycleStates(life)}\n`),
   ].join('\n');
 }

@@ -10,7 +10,7 @@ import { NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resource
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { ControllerContext } from '../context.ts';
 import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
-import { NODE_INDEX } from '../informers.ts';
+import { BY_NODE_NAME_INDEX } from '../informers.ts';
 
 export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
   const { informers } = context;
@@ -35,7 +35,7 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
     const message = `AttachVolume.Attach succeeded for volume "${metadata.name ?? ''}"`;
     const note = { type: 'Normal', reason: 'SuccessfulAttachVolume', message } as const;
     const { namespace, name = '' } = spec?.claimRef ?? {};
-    for (const pod of pods.byIndex(NODE_INDEX, node)) {
+    for (const pod of pods.byIndex(BY_NODE_NAME_INDEX, node)) {
       if (pod.metadata.namespace === namespace && !isPodTerminal(pod) && volumeClaimNamesOf(pod).includes(name))
         context.recorder('attachdetach-controller').record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
     }

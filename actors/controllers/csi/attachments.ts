@@ -13,7 +13,7 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
 import type { ControllerContext } from '../context.ts';
 import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
-import { NAMESPACE_INDEX, NODE_INDEX } from '../informers.ts';
+import { BY_NAMESPACE_INDEX, BY_NODE_NAME_INDEX } from '../informers.ts';
 import type { Informer } from '#src/client/informer.ts';
 import {
   CSI_DRIVERS,
@@ -22,7 +22,7 @@ import {
   VOLUME_ATTACHMENTS,
   VOLUME_CLAIMS,
 } from '#src/api/resources.ts';
-import { isOwnAttachment } from './calls.ts';
+import { isOwnVolumeAttachment } from './calls.ts';
 
 /**
  * The time after which an unresponsive node is assumed to have stopped writing to its volumes (Kubernetes: 6 minutes).
@@ -75,7 +75,7 @@ export function createAttachDetachController(context: ControllerContext): Contro
     const [node = '', name] = splitObjectKey(key);
     const volume = volumes.get(undefined, name);
     if (volume === undefined) {
-      const orphan = attachments.list().find((one) => keyOf(one) === key && isOwnAttachment(one));
+      const orphan = attachments.list().find((one) => keyOf(one) === key && isOwnVolumeAttachment(one));
       if (orphan !== undefined && !(await isStored(context, orphan)))
         await leave(orphan, handleOf(orphan, informers.nodes.get(undefined, node)), term);
       return;
@@ -114,7 +114,7 @@ function pairsOf({ claims, volumes }: AttachmentInformers, pod: Pod): string[] {
 /** Finds a Pod on the node that uses the volume and has not terminated. */
 const userOf = (copies: AttachmentInformers, node: string, volume: string): Pod | undefined =>
   copies.informers.pods
-    .byIndex(NODE_INDEX, node)
+    .byIndex(BY_NODE_NAME_INDEX, node)
     .find((pod) => !isPodTerminal(pod) && pairsOf(copies, pod).includes(`${node}/${volume}`));
 
 async function attach(
@@ -192,7 +192,7 @@ function follow(copies: AttachmentInformers, look: (key: string) => void): void 
   };
   informers.pods.onChange((_type, pod) => lookAt(pod));
   const lookAtUsers = ({ namespace = '', name = '' }: { namespace?: string; name?: string }): void => {
-    for (const pod of informers.pods.byIndex(NAMESPACE_INDEX, namespace))
+    for (const pod of informers.pods.byIndex(BY_NAMESPACE_INDEX, namespace))
       if (volumeClaimNamesOf(pod).includes(name)) lookAt(pod);
   };
   claims.onChange((_type, { metadata, status }, previous) => {

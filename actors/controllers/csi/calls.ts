@@ -3,7 +3,7 @@
  * csi-attacher, csi-resizer, csi-snapshotter). For a driver without them (sidecars.ts), the leader makes the calls
  * through a node that runs the driver. See docs/volumes.md.
  */
-import { ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
+import { VOLUME_ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
 import {
   csiControllerCapabilities,
   type CsiControllerCapability,
@@ -31,7 +31,7 @@ import { SERVER_NODE_LABEL } from '#src/api/well-known.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import type { Informers } from '../informers.ts';
-import { type CsiSidecar, isLeftToSidecar, watchCsiSidecars } from './sidecars.ts';
+import { type CsiSidecar, isHandledByCsiSidecar, watchCsiSidecars } from './sidecars.ts';
 
 /**
  * Chooses the node through which to call the driver. Returns undefined if no node is able, or if the given `sidecar`
@@ -62,7 +62,7 @@ export function chooseCsiDriverNode(
     .map(({ metadata }) => metadata.name ?? '')
     .filter((name) => holders?.has(name) ?? true)
     .toSorted();
-  if (able.length === 0 || (of.sidecar !== undefined && isLeftToSidecar(informers, of.driver, of.sidecar)))
+  if (able.length === 0 || (of.sidecar !== undefined && isHandledByCsiSidecar(informers, of.driver, of.sidecar)))
     return undefined;
   const isInPlace = (name: string): boolean => {
     const node = informers.nodes.get(undefined, name);
@@ -106,7 +106,7 @@ const isReady = ({ nodes }: Informers, name: string): boolean =>
   isConditionTrue(nodes.get(undefined, name)?.status?.conditions, 'Ready');
 
 /** Adapts a volume capability to what the driver on this node supports. */
-export function capabilityOnNode(
+export function volumeCapabilityOnNode(
   informers: Informers,
   { node, driver }: { node: string; driver: string },
   capability: VolumeCapability,
@@ -118,7 +118,7 @@ export function capabilityOnNode(
   );
 }
 
-export async function callDriver(
+export async function callCsiController(
   context: ControllerContext,
   call: { node: string; driver: string; method: string; request: object },
 ): Promise<object> {
@@ -130,8 +130,8 @@ export async function callDriver(
  * Returns true if this controller created the VolumeAttachment. Attachments of other programs are left alone and block
  * no volume.
  */
-export function isOwnAttachment({ metadata: { name = '', finalizers = [] } }: VolumeAttachment): boolean {
-  return isAttachmentName(name) || finalizers.includes(ATTACHMENT_FINALIZER);
+export function isOwnVolumeAttachment({ metadata: { name = '', finalizers = [] } }: VolumeAttachment): boolean {
+  return isAttachmentName(name) || finalizers.includes(VOLUME_ATTACHMENT_FINALIZER);
 }
 
 /** Returns true if the driver has no capacity in the requested topology, by its gRPC status. */

@@ -22,7 +22,7 @@ import {
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { SCRATCH_VOLUME_PREFIX } from '#src/base/ports/volumes.ts';
 import type { ControllerContext } from '../context.ts';
-import { callDriver, readCsiSecret, capabilityOnNode } from './calls.ts';
+import { callCsiController, readCsiSecret, volumeCapabilityOnNode } from './calls.ts';
 import { resolveVolumeContentSource } from './content-source.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
@@ -70,7 +70,7 @@ export async function provisionCsiVolume(
   const provisioner = secretRef('provisioner');
   const secrets = await readCsiSecret(context, provisioner);
   const source = await resolveVolumeContentSource(context, { claim, driver, node });
-  const answer = (await callDriver(context, {
+  const answer = (await callCsiController(context, {
     node,
     driver,
     method: 'CreateVolume',
@@ -78,7 +78,7 @@ export async function provisionCsiVolume(
       name: volumeName,
       capacityRange: { requiredBytes: quantityWholeValue(parseQuantity(wanted)) },
       volumeCapabilities: volumeCapabilitiesFor({ accessModes, volumeMode, fsType, mountOptions }).map((one) =>
-        capabilityOnNode(context.informers, { node, driver }, one),
+        volumeCapabilityOnNode(context.informers, { node, driver }, one),
       ),
       parameters: Object.fromEntries(Object.entries(parameters).filter(([key]) => !key.startsWith(PREFIX))),
       secrets,
@@ -93,7 +93,7 @@ export async function provisionCsiVolume(
   const { volumeId, capacityBytes, volumeContext, contentSource, accessibleTopology } = answer.volume;
   if (source !== undefined && !contentSource) {
     // Delete the new volume: a claim with a data source must never get an empty volume in place of its data.
-    await callDriver(context, { node, driver, method: 'DeleteVolume', request: { volumeId, secrets } });
+    await callCsiController(context, { node, driver, method: 'DeleteVolume', request: { volumeId, secrets } });
     throw new Error(`the driver ${driver} has made an empty volume, and not one with the content of its dataSource`);
   }
   const refs = {

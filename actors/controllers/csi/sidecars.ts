@@ -24,7 +24,7 @@ const LEASE_PREFIXES = {
 export type CsiSidecar = keyof typeof LEASE_PREFIXES;
 
 /** Returns true if the given sidecar runs for the driver and does this work. The built-in driver has no sidecars. */
-export function isLeftToSidecar(informers: Informers, driver: string, sidecar: CsiSidecar): boolean {
+export function isHandledByCsiSidecar(informers: Informers, driver: string, sidecar: CsiSidecar): boolean {
   if (driver === REPLICATED_VOLUME_DRIVER) return false;
   const listed = listedIn(informers.whole(CSI_DRIVERS).get(undefined, driver));
   if (listed !== undefined) return listed.includes(sidecar);
@@ -32,7 +32,7 @@ export function isLeftToSidecar(informers: Informers, driver: string, sidecar: C
   return informers.leases.get(LEASE_NAMESPACE, lease) !== undefined;
 }
 
-/** Calls `changed` when the result of `isLeftToSidecar` may have changed. */
+/** Calls `changed` when the result of `isHandledByCsiSidecar` may have changed. */
 export function watchCsiSidecars(informers: Informers, changed: () => void): void {
   informers.whole(CSI_DRIVERS).onChange(changed);
   informers.leases.onChange((type, { metadata }) => {

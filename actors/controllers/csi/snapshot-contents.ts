@@ -27,8 +27,8 @@ import { parseExactInteger } from '#src/base/exact-integers.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStoredObject } from '../find-stored.ts';
-import { callDriver, chooseCsiDriverNode, readCsiSecret } from './calls.ts';
-import { isLeftToSidecar } from './sidecars.ts';
+import { callCsiController, chooseCsiDriverNode, readCsiSecret } from './calls.ts';
+import { isHandledByCsiSidecar } from './sidecars.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
 /**
@@ -50,7 +50,7 @@ const READY_MIN_MS = 1_000;
 const READY_MAX_MS = 60_000;
 
 /** The controller context and the leader term under which a snapshot step writes. */
-export interface SnapshotStepContext {
+export interface VolumeSnapshotStepContext {
   readonly context: ControllerContext;
   readonly term: number;
 }
@@ -63,7 +63,7 @@ interface Snapshot {
 }
 
 export interface SnapshotContentReconciler {
-  serve(duty: SnapshotStepContext, content: VolumeSnapshotContent): Promise<void>;
+  serve(duty: VolumeSnapshotStepContext, content: VolumeSnapshotContent): Promise<void>;
   /**
    * The names of the contents that need a driver call which cannot be made now, because the driver is on no node or has
    * its own sidecar.
@@ -72,7 +72,7 @@ export interface SnapshotContentReconciler {
   forget(name: string): void;
 }
 
-export function createContentReconciler(
+export function createSnapshotContentReconciler(
   context: ControllerContext,
   lookAfter: (name: string, delayMs: number) => void,
 ): SnapshotContentReconciler {
@@ -85,7 +85,7 @@ export function createContentReconciler(
    */
   const resting = new Map<string, { failures: number; untilMs: number; isEnding: boolean }>();
 
-  const serve = async (duty: SnapshotStepContext, content: VolumeSnapshotContent): Promise<void> => {
+  const serve = async (duty: VolumeSnapshotStepContext, content: VolumeSnapshotContent): Promise<void> => {
     const { name = '', creationTimestamp = '', deletionTimestamp } = content.metadata;
     const { driver, deletionPolicy } = content.spec;
     const isEnding = deletionTimestamp !== undefined;
@@ -100,7 +100,7 @@ export function createContentReconciler(
     }
     if (!needsDriverCall(content)) return;
     // A retained snapshot needs no driver call, and the driver may have been uninstalled long ago.
-    if (isEnding && deletionPolicy === 'Retain' && !isLeftToSidecar(informers, driver, 'csi-snapshotter'))
+    if (isEnding && deletionPolicy === 'Retain' && !isHandledByCsiSidecar(informers, driver, 'csi-snapshotter'))
       return await release(duty, content);
     const node = chooseCsiDriverNode(informers, { driver, ability: 'snapshot', sidecar: 'csi-snapshotter', volume });
     if (node === undefined) {
@@ -182,7 +182,7 @@ function volumeOf(
  * recorded in the content's status and as an Event.
  */
 async function callDriverForContent(
-  duty: SnapshotStepContext,
+  duty: VolumeSnapshotStepContext,
   content: VolumeSnapshotContent,
   node: string,
 ): Promise<'done' | 'atWork' | 'failed'> {
@@ -216,7 +216,11 @@ function failureOf({ spec }: VolumeSnapshotContent, error: unknown): string {
 }
 
 /** Creates or looks up the snapshot in the driver, and returns true if it is ready. */
-async function takeSnapshot(duty: SnapshotStepContext, content: VolumeSnapshotContent, node: string): Promise<boolean> {
+async function takeSnapshot(
+  duty: VolumeSnapshotStepContext,
+  content: VolumeSnapshotContent,
+  node: string,
+): Promise<boolean> {
   const { context } = duty;
   const { snapshotHandle } = content.spec.source;
   const found =
@@ -236,7 +240,11 @@ async function takeSnapshot(duty: SnapshotStepContext, content: VolumeSnapshotCo
 }
 
 /** Calls CreateSnapshot. The driver recognises a retry by the snapshot's name. */
-async function create(duty: SnapshotStepContext, content: VolumeSnapshotContent, node: string): Promise<Snapshot> {
+async function create(
+  duty: VolumeSnapshotStepContext,
+  content: VolumeSnapshotContent,
+  node: string,
+): Promise<Snapshot> {
   const { context } = duty;
   const { driver, source, volumeSnapshotRef, volumeSnapshotClassName: name = '' } = content.spec;
   const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
@@ -254,7 +262,7 @@ async function create(duty: SnapshotStepContext, content: VolumeSnapshotContent,
     await patch(duty, content, { metadata: { annotations: { [SNAPSHOT_CREATING_ANNOTATION]: 'yes' } } });
   const done = () => patch(duty, content, { metadata: { annotations: { [SNAPSHOT_CREATING_ANNOTATION]: null } } });
   try {
-    const answer = await callDriver(context, { node, driver, method: 'CreateSnapshot', request });
+    const answer = await callCsiController(context, { node, driver, method: 'CreateSnapshot', request });
     const { snapshot } = answer as { snapshot: Snapshot | null };
     if (!snapshot?.snapshotId) throw new Error(`the driver ${driver} gave no id of the snapshot that it took`);
     if (content.metadata.deletionTimestamp === undefined) await done();
@@ -284,7 +292,7 @@ async function find(
     snapshotClass && snapshotSecretOf(snapshotClass, content, 'snapshotter-list'),
   );
   const request = { snapshotId: snapshotHandle, secrets };
-  const answer = await callDriver(context, { node, driver, method: 'ListSnapshots', request });
+  const answer = await callCsiController(context, { node, driver, method: 'ListSnapshots', request });
   const { entries } = answer as { entries: { snapshot: Snapshot | null }[] };
   const found = entries.find(({ snapshot }) => snapshot?.snapshotId === snapshotHandle)?.snapshot;
   if (!found) throw new Error(`the driver ${driver} has no snapshot ${snapshotHandle}`);
@@ -292,7 +300,7 @@ async function find(
 }
 
 /** Deletes the snapshot in the driver, and removes the content's finalizer. */
-async function remove(duty: SnapshotStepContext, content: VolumeSnapshotContent, node: string): Promise<void> {
+async function remove(duty: VolumeSnapshotStepContext, content: VolumeSnapshotContent, node: string): Promise<void> {
   const { context } = duty;
   const { metadata, spec, status } = content;
   let snapshotId = status?.snapshotHandle ?? spec.source.snapshotHandle;
@@ -309,12 +317,15 @@ async function remove(duty: SnapshotStepContext, content: VolumeSnapshotContent,
     metadata.annotations ?? {};
   if (snapshotId !== undefined) {
     const request = { snapshotId, secrets: await readCsiSecret(context, { name, namespace }) };
-    await callDriver(context, { node, driver: spec.driver, method: 'DeleteSnapshot', request });
+    await callCsiController(context, { node, driver: spec.driver, method: 'DeleteSnapshot', request });
   }
   await release(duty, content);
 }
 
-async function release({ context, term }: SnapshotStepContext, { metadata }: VolumeSnapshotContent): Promise<void> {
+async function release(
+  { context, term }: VolumeSnapshotStepContext,
+  { metadata }: VolumeSnapshotContent,
+): Promise<void> {
   const stored = await findStoredObject<VolumeSnapshotContent>(context.client, SNAPSHOT_CONTENTS, {
     name: metadata.name ?? '',
   });
@@ -325,7 +336,7 @@ async function release({ context, term }: SnapshotStepContext, { metadata }: Vol
 }
 
 async function patch(
-  { context, term }: SnapshotStepContext,
+  { context, term }: VolumeSnapshotStepContext,
   { metadata }: VolumeSnapshotContent,
   change: { metadata?: object; status?: object },
   subresource?: string,

@@ -40,10 +40,14 @@ import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '../context.ts';
 import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
 import { findStoredObject } from '../find-stored.ts';
-import { NAMESPACE_INDEX, VOLUME_SOURCE_INDEX } from '../informers.ts';
+import { BY_NAMESPACE_INDEX, BY_VOLUME_SOURCE_INDEX } from '../informers.ts';
 import { watchCsiDrivers } from './calls.ts';
 import { externalSnapshotterValidMs } from './sidecars.ts';
-import { createContentReconciler, snapshotSecretOf, type SnapshotStepContext } from './snapshot-contents.ts';
+import {
+  createSnapshotContentReconciler,
+  snapshotSecretOf,
+  type VolumeSnapshotStepContext,
+} from './snapshot-contents.ts';
 
 /**
  * The number of workers. Most may be waiting for a driver; snapshot-contents.ts keeps one driver from occupying all of
@@ -68,7 +72,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
   /** The key of each VolumeSnapshot, keyed by the name of its content. */
   const bound = new Map<string, string>();
   const enqueue = (subject: Subject, key: string): void => loop.look(keyFor(subject, key));
-  const contents = createContentReconciler(context, (name, delayMs) =>
+  const contents = createSnapshotContentReconciler(context, (name, delayMs) =>
     loop.lookAfter(keyFor('content', name), delayMs),
   );
 
@@ -143,7 +147,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
    * Requeues the protected claims of a namespace, since a force-deleted snapshot may have left its finalizer on one.
    */
   const enqueueSourceClaims = (namespace: string): void => {
-    for (const claim of claims.byIndex(NAMESPACE_INDEX, namespace))
+    for (const claim of claims.byIndex(BY_NAMESPACE_INDEX, namespace))
       if (isHeld(claim)) enqueue('claim', objectCacheKey(claim));
   };
   claims.onChange((type, claim) => {
@@ -163,7 +167,7 @@ const isHeld = ({ metadata }: PersistentVolumeClaim): boolean =>
   metadata.finalizers?.includes(CLAIM_SNAPSHOT_FINALIZER) === true;
 
 /** Removes the snapshot finalizer from a claim once no snapshot of it is being taken. */
-async function releaseClaim({ context, term }: SnapshotStepContext, claim: PersistentVolumeClaim): Promise<void> {
+async function releaseClaim({ context, term }: VolumeSnapshotStepContext, claim: PersistentVolumeClaim): Promise<void> {
   if (!isHeld(claim)) return;
   const { namespace = '', name = '', uid = '' } = claim.metadata;
   const { items } = await context.client.list<VolumeSnapshot>(SNAPSHOTS, { namespace });
@@ -186,7 +190,7 @@ async function releaseClaim({ context, term }: SnapshotStepContext, claim: Persi
 
 /** Reconciles a VolumeSnapshot. Returns the time at which its current error began, or undefined if it has none. */
 async function reconcileSnapshot(
-  duty: SnapshotStepContext,
+  duty: VolumeSnapshotStepContext,
   snapshot: VolumeSnapshot,
   content: VolumeSnapshotContent | undefined,
 ): Promise<string | undefined> {
@@ -233,7 +237,7 @@ const failed = (why: string): SnapshotFault =>
  * snapshot first, which requeues it. Faults: `SnapshotFault`.
  */
 async function makeContent(
-  duty: SnapshotStepContext,
+  duty: VolumeSnapshotStepContext,
   snapshot: VolumeSnapshot,
 ): Promise<VolumeSnapshotContent | undefined> {
   const { context, term } = duty;
@@ -309,7 +313,7 @@ function sourceOf(
 
 /** Returns the VolumeSnapshotClass that a snapshot names, or the driver's default class. Faults: `SnapshotFault`. */
 async function classFor(
-  { context }: SnapshotStepContext,
+  { context }: VolumeSnapshotStepContext,
   { spec }: VolumeSnapshot,
   driver: string,
 ): Promise<VolumeSnapshotClass> {
@@ -338,7 +342,7 @@ async function classFor(
 
 /** Binds a pre-provisioned content to its snapshot. Faults: `SnapshotFault`, if the content refers to another snapshot. */
 async function bindContent(
-  { context, term }: SnapshotStepContext,
+  { context, term }: VolumeSnapshotStepContext,
   { metadata, spec }: VolumeSnapshot,
   content: VolumeSnapshotContent,
 ): Promise<VolumeSnapshotContent> {
@@ -370,7 +374,7 @@ async function bindContent(
 
 /** Copies the status of the VolumeSnapshotContent into the status of the VolumeSnapshot. */
 async function showContent(
-  duty: SnapshotStepContext,
+  duty: VolumeSnapshotStepContext,
   snapshot: VolumeSnapshot,
   content: VolumeSnapshotContent,
 ): Promise<void> {
@@ -399,7 +403,7 @@ const binaryText = (bytes: number | bigint): string =>
 
 /** Reports an error in the snapshot's status and as an Event. Returns the time at which that error began. */
 async function reportSnapshotError(
-  duty: SnapshotStepContext,
+  duty: VolumeSnapshotStepContext,
   snapshot: VolumeSnapshot,
   { reason, message }: SnapshotFault,
 ): Promise<string> {
@@ -413,7 +417,7 @@ async function reportSnapshotError(
 
 /** Writes the snapshot's status if it differs, and returns true if it did. */
 async function writeStatus(
-  { context, term }: SnapshotStepContext,
+  { context, term }: VolumeSnapshotStepContext,
   snapshot: VolumeSnapshot,
   status: NonNullable<VolumeSnapshot['status']>,
 ): Promise<boolean> {
@@ -428,7 +432,7 @@ async function writeStatus(
 
 /** Finalizes a deleted snapshot. With deletionPolicy Delete, the snapshot remains until its content is deleted. */
 async function endSnapshot(
-  duty: SnapshotStepContext,
+  duty: VolumeSnapshotStepContext,
   snapshot: VolumeSnapshot,
   content: VolumeSnapshotContent | undefined,
 ): Promise<void> {
@@ -438,7 +442,7 @@ async function endSnapshot(
   const its = content !== undefined && isContentOfSnapshot(snapshot, content) ? content : undefined;
   const isUsed = context.informers
     .whole<PersistentVolumeClaim>(VOLUME_CLAIMS)
-    .byIndex(VOLUME_SOURCE_INDEX, `snapshot/${namespace}/${name}`)
+    .byIndex(BY_VOLUME_SOURCE_INDEX, `snapshot/${namespace}/${name}`)
     .some((claim) => isClaimCreatedBefore(claim, metadata.deletionTimestamp));
   if (its !== undefined && isUsed && finalizers.includes(SNAPSHOT_SOURCE_FINALIZER)) {
     const message = 'Snapshot is being used to restore a PVC';
@@ -463,7 +467,7 @@ async function endSnapshot(
 
 /** Annotates a VolumeSnapshotContent to allow the deletion of its data. Returns true if the annotation is new. */
 async function markDeleted(
-  { context, term }: SnapshotStepContext,
+  { context, term }: VolumeSnapshotStepContext,
   { metadata }: VolumeSnapshotContent,
 ): Promise<boolean> {
   if (metadata.annotations?.[SNAPSHOT_DELETING_ANNOTATION] !== undefined) return false;
@@ -474,7 +478,7 @@ async function markDeleted(
 }
 
 /** Reconciles a VolumeSnapshotContent as snapshot-controller does. Returns true if the object was changed. */
-async function reconcileContent(duty: SnapshotStepContext, content: VolumeSnapshotContent): Promise<boolean> {
+async function reconcileContent(duty: VolumeSnapshotStepContext, content: VolumeSnapshotContent): Promise<boolean> {
   const { context, term } = duty;
   const { metadata, spec } = content;
   const { finalizers = [], deletionTimestamp } = metadata;

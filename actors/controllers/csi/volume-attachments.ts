@@ -3,12 +3,12 @@
  * actors/volume-attachment/plan.ts.
  */
 import {
-  ATTACHMENT_FINALIZER,
+  VOLUME_ATTACHMENT_FINALIZER,
   type VolumeAttachmentInput,
-  type AttachmentIntent,
-  ATTACHMENT_STATES,
-  type AttachmentPlan,
-  planAttachment,
+  type VolumeAttachmentIntent,
+  VOLUME_ATTACHMENT_STATES,
+  type VolumeAttachmentPlan,
+  planVolumeAttachment,
 } from '#actors/volume-attachment/plan.ts';
 import { csiControllerCapabilities, volumeAttachCapability } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
@@ -16,9 +16,15 @@ import { CSI_DRIVERS, CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '
 import type { IntentContext } from '../intent-context.ts';
 import { defineController } from '../define-controller.ts';
 import type { Informers } from '../informers.ts';
-import type { WakeSource } from '../wakes.ts';
-import { callDriver, watchCsiDrivers, chooseCsiDriverNode, readCsiSecret, capabilityOnNode } from './calls.ts';
-import { isLeftToSidecar } from './sidecars.ts';
+import type { ReconcileWakeSource } from '../wakes.ts';
+import {
+  callCsiController,
+  watchCsiDrivers,
+  chooseCsiDriverNode,
+  readCsiSecret,
+  volumeCapabilityOnNode,
+} from './calls.ts';
+import { isHandledByCsiSidecar } from './sidecars.ts';
 
 /**
  * The annotation of a VolumeAttachment with the driver's id of the node, as csi-attacher writes it. It is needed when the node
@@ -29,8 +35,8 @@ const NODE_ID = 'csi.alpha.kubernetes.io/node-id';
 export const volumeAttachmentController = defineController<
   VolumeAttachment,
   VolumeAttachmentInput,
-  AttachmentPlan,
-  AttachmentIntent
+  VolumeAttachmentPlan,
+  VolumeAttachmentIntent
 >({
   kind: 'VolumeAttachment',
   apiVersion: 'storage.k8s.io/v1',
@@ -47,26 +53,30 @@ export const volumeAttachmentController = defineController<
       isRegistered: drivers.some(({ name }) => name === attacher),
     };
   },
-  plan: planAttachment,
-  life: ATTACHMENT_STATES,
+  plan: planVolumeAttachment,
+  life: VOLUME_ATTACHMENT_STATES,
   perform: {
     async protect(_, { object, write, context }) {
       const metadata = {
         ...object.metadata,
         annotations: { ...object.metadata.annotations, [NODE_ID]: nodeIdOf(object, context.informers) },
-        finalizers: [...(object.metadata.finalizers ?? []), ATTACHMENT_FINALIZER],
+        finalizers: [...(object.metadata.finalizers ?? []), VOLUME_ATTACHMENT_FINALIZER],
       };
       await write([{ verb: 'update', resource: VOLUME_ATTACHMENTS, object: { ...object, metadata } }]);
     },
     async attach({ node }, act) {
       const { volume, request, driver } = await requestOf(act);
       const more = {
-        volumeCapability: capabilityOnNode(act.context.informers, { node, driver }, volumeAttachCapability(volume)),
+        volumeCapability: volumeCapabilityOnNode(
+          act.context.informers,
+          { node, driver },
+          volumeAttachCapability(volume),
+        ),
         volumeContext: volume.spec?.csi?.volumeAttributes ?? {},
         readonly: false,
       };
       const method = 'ControllerPublishVolume';
-      const answer = await callDriver(act.context, { node, driver, method, request: { ...request, ...more } });
+      const answer = await callCsiController(act.context, { node, driver, method, request: { ...request, ...more } });
       const { publishContext } = answer as { publishContext: Record<string, string> };
       const status = { attached: true, attachmentMetadata: publishContext };
       const object = { ...act.object, status };
@@ -78,9 +88,9 @@ export const volumeAttachmentController = defineController<
         act.note({ type: 'Warning', reason: 'FailedDetachVolume', message: `${why} to detach it` });
       } else {
         const { request, driver } = await requestOf(act);
-        await callDriver(act.context, { node, driver, method: 'ControllerUnpublishVolume', request });
+        await callCsiController(act.context, { node, driver, method: 'ControllerUnpublishVolume', request });
       }
-      const finalizers = (act.object.metadata.finalizers ?? []).filter((one) => one !== ATTACHMENT_FINALIZER);
+      const finalizers = (act.object.metadata.finalizers ?? []).filter((one) => one !== VOLUME_ATTACHMENT_FINALIZER);
       const object = { ...act.object, metadata: { ...act.object.metadata, finalizers } };
       await act.write([{ verb: 'update', resource: VOLUME_ATTACHMENTS, object }]);
     },
@@ -89,7 +99,7 @@ export const volumeAttachmentController = defineController<
 
 function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment): VolumeAttachmentInput['by'] {
   const { attacher: driver } = spec;
-  const isOurs = metadata.finalizers?.includes(ATTACHMENT_FINALIZER) === true;
+  const isOurs = metadata.finalizers?.includes(VOLUME_ATTACHMENT_FINALIZER) === true;
   const node = chooseCsiDriverNode(informers, {
     driver,
     ability: 'attach',
@@ -104,7 +114,7 @@ function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment):
   // service, the driver is assumed to have an attacher sidecar, now or later. The controller also waits for a driver
   // that attaches volumes but is temporarily unavailable.
   const needsNone = abilities.length > 0 && !abilities.includes('attach');
-  return { is: needsNone && !isLeftToSidecar(informers, driver, 'csi-attacher') ? 'nobody' : 'cluster' };
+  return { is: needsNone && !isHandledByCsiSidecar(informers, driver, 'csi-attacher') ? 'nobody' : 'cluster' };
 }
 
 function volumeOf({ object, context }: IntentContext<VolumeAttachment>): PersistentVolume | undefined {
@@ -135,7 +145,7 @@ function nodeIdOf({ spec: { attacher, nodeName } }: VolumeAttachment, informers:
 }
 
 /** Wakes the VolumeAttachments when a driver appears, since they may have been waiting for it. */
-function byCsiNodes(): WakeSource {
+function byCsiNodes(): ReconcileWakeSource {
   return (informers, wake) => {
     watchCsiDrivers(informers, () => {
       for (const { metadata } of informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS).list())

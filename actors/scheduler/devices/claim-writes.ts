@@ -10,7 +10,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodBinding } from '../binder.ts';
 import type { PodInfo } from '../pod-info.ts';
 import { writeUntilOutcomeKnown, type LeaderWriteContext } from '../write-retries.ts';
-import { RESOURCE_CLAIMS_RESOURCE } from './device-informers.ts';
+import { RESOURCE_CLAIMS_API_REF } from './device-informers.ts';
 import { CLAIM_CONSUMERS_MAX, type DeviceTracker } from './devices.ts';
 
 export interface ResourceClaimWriter {
@@ -28,7 +28,7 @@ export interface ResourceClaimWriter {
 /** The Pods for which each claim is to be reserved, keyed by the claim's `namespace/name`. */
 type Users = ReadonlyMap<string, ReadonlySet<PodInfo>>;
 
-export function createClaimWriter(setup: {
+export function createResourceClaimWriter(setup: {
   client: Client;
   clock: Clock;
   log: Log;
@@ -66,7 +66,7 @@ export function createClaimWriter(setup: {
     const slash = key.indexOf('/');
     try {
       const options = { namespace: key.slice(0, slash) };
-      devices.setClaim(await client.get<ResourceClaim>(RESOURCE_CLAIMS_RESOURCE, key.slice(slash + 1), options));
+      devices.setClaim(await client.get<ResourceClaim>(RESOURCE_CLAIMS_API_REF, key.slice(slash + 1), options));
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
     }
@@ -131,7 +131,7 @@ function protectionWrites(users: Users, devices: DeviceTracker): Map<string, Wri
     const { namespace = '', name = '', uid = '' } = metadata;
     const body = { metadata: { uid, finalizers: [RESOURCE_CLAIM_FINALIZER] } };
     const patch = { type: 'strategic', body } as const;
-    writes.set(key, { verb: 'patch', resource: RESOURCE_CLAIMS_RESOURCE, namespace, name, patch });
+    writes.set(key, { verb: 'patch', resource: RESOURCE_CLAIMS_API_REF, namespace, name, patch });
   }
   return writes;
 }
@@ -163,7 +163,7 @@ function reservations(options: {
       refused.set(info, refusal(key, new Error(`it is in use by ${CLAIM_CONSUMERS_MAX} pods`)));
     const object = reserved(claim, more.slice(0, room), { ...allocation, allocationTimestamp: formatTime(wallMs) });
     if (object !== undefined)
-      writes.set(key, { verb: 'update', resource: RESOURCE_CLAIMS_RESOURCE, subresource: 'status', object });
+      writes.set(key, { verb: 'update', resource: RESOURCE_CLAIMS_API_REF, subresource: 'status', object });
   }
   return { writes, refused };
 }
@@ -192,6 +192,6 @@ export function buildClaimReleaseWrites({ devices: own, uid }: PodInfo, devices:
     if (claim === undefined || allocation === undefined || reservedFor.some((one) => one.uid !== uid)) return [];
     const { allocation: _given, reservedFor: _users, ...status } = claim.status ?? {};
     const object: ResourceClaim = { ...claim, status };
-    return [{ verb: 'update', resource: RESOURCE_CLAIMS_RESOURCE, subresource: 'status', object }];
+    return [{ verb: 'update', resource: RESOURCE_CLAIMS_API_REF, subresource: 'status', object }];
   });
 }

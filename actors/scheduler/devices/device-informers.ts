@@ -7,7 +7,7 @@ import type { Informer } from '#src/client/informer.ts';
 import { DeviceTracker } from './devices.ts';
 
 const refOf = (resource: string): ResourceRef => ({ group: 'resource.k8s.io', version: 'v1', resource });
-export const RESOURCE_CLAIMS_RESOURCE = refOf('resourceclaims');
+export const RESOURCE_CLAIMS_API_REF = refOf('resourceclaims');
 
 export interface DeviceInformers extends Pick<Informer<never>, 'start' | 'stop'> {
   caughtUp(): Promise<unknown>;
@@ -18,7 +18,7 @@ export interface DeviceInformers extends Pick<Informer<never>, 'start' | 'stop'>
 
 export function createDeviceInformers(cache: ServerCache, onChange: () => void): DeviceInformers {
   const devices = new DeviceTracker();
-  const claims = cache.whole<ResourceClaim>(RESOURCE_CLAIMS_RESOURCE);
+  const claims = cache.whole<ResourceClaim>(RESOURCE_CLAIMS_API_REF);
   const classes = cache.whole<DeviceClass>(refOf('deviceclasses'));
   const slices = cache.whole<ResourceSlice>(refOf('resourceslices'));
   const all = [claims, classes, slices];

@@ -13,7 +13,7 @@ import { deviceId, DevicePools } from './pools.ts';
 /** The maximum number of Pods that may use one claim at a time, as in Kubernetes. */
 export const CLAIM_CONSUMERS_MAX = 256;
 
-export interface DeviceLists {
+export interface SchedulerDeviceLists {
   claims: readonly ResourceClaim[];
   classes: readonly DeviceClass[];
   slices: readonly ResourceSlice[];
@@ -72,7 +72,7 @@ export class DeviceTracker implements DeviceInventory {
     this.#pools = undefined;
   }
 
-  refill({ claims, classes, slices }: DeviceLists): void {
+  refill({ claims, classes, slices }: SchedulerDeviceLists): void {
     this.#claims.clear();
     this.#classes.clear();
     this.#slices.clear();
@@ -83,7 +83,7 @@ export class DeviceTracker implements DeviceInventory {
     this.#pools = undefined;
   }
 
-  lists(): DeviceLists {
+  lists(): SchedulerDeviceLists {
     return {
       claims: [...this.#claims.values()],
       classes: [...this.#classes.values()],

@@ -7,7 +7,7 @@ import type { NodeSelector } from '#src/api/objects/placement.ts';
 import { allocateDevices } from '../devices/allocate.ts';
 import { CLAIM_CONSUMERS_MAX, type DeviceTracker } from '../devices/devices.ts';
 import { nodeMatchesSelector } from '../devices/pools.ts';
-import type { FilterFailure, SchedulerPlugin } from '../framework.ts';
+import type { NodeFilterFailure, SchedulerPlugin } from '../framework.ts';
 import type { PodInfo } from '../pod-info.ts';
 
 export const VOLUME_ZONE_MISMATCH = { reasons: ['node(s) had no available volume zone'], unresolvable: true };
@@ -17,11 +17,11 @@ export const VOLUME_ZONE_MISMATCH = { reasons: ['node(s) had no available volume
  * few milliseconds.
  */
 const GIVEN_UP_MAX = 3;
-const TOO_MANY: FilterFailure = { reasons: ['too many combinations of devices to try'], unresolvable: true };
+const TOO_MANY: NodeFilterFailure = { reasons: ['too many combinations of devices to try'], unresolvable: true };
 
 /** The reason for a claim whose devices are on another node. */
 export const CLAIM_NOT_ON_NODE_REASON = 'resourceclaim not available on the node';
-const DEVICES_ELSEWHERE: FilterFailure = { reasons: [CLAIM_NOT_ON_NODE_REASON], unresolvable: true };
+const DEVICES_ELSEWHERE: NodeFilterFailure = { reasons: [CLAIM_NOT_ON_NODE_REASON], unresolvable: true };
 
 export const dynamicResourcesPlugin: SchedulerPlugin = {
   name: 'DynamicResources',
@@ -37,7 +37,7 @@ export const dynamicResourcesPlugin: SchedulerPlugin = {
       if (allocation?.nodeSelector !== undefined) places.push(allocation.nodeSelector);
       if (allocation === undefined && claim !== undefined) open.push(claim);
     }
-    const refusals = new Map<string, FilterFailure>();
+    const refusals = new Map<string, NodeFilterFailure>();
     let givenUp = 0;
     return {
       refuse({ node }) {

@@ -4,7 +4,7 @@
  */
 import { formatBinaryQuantity } from '#src/api/quantity.ts';
 import { canonicalQuantity } from '#src/api/scalars.ts';
-import type { FilterFailure, NodeFilter, SchedulerPlugin } from '../framework.ts';
+import type { NodeFilter, NodeFilterFailure, SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
 
@@ -18,8 +18,8 @@ function quantityText(name: string, amount: number): string {
 
 function filter({ wants }: PodInfo): NodeFilter {
   // Share the rejection objects, since thousands of nodes lack the same resources.
-  const refusals = new Map<string, FilterFailure>();
-  const lacking = (node: NodeInfo): FilterFailure => {
+  const refusals = new Map<string, NodeFilterFailure>();
+  const lacking = (node: NodeInfo): NodeFilterFailure => {
     const reasons: string[] = [];
     let unresolvable = false;
     if (isFull(node)) reasons.push(TOO_MANY);

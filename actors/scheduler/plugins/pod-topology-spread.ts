@@ -6,7 +6,7 @@ import { matchesNodeSelection, toleratesAllTaints } from '#src/api/node-fit.ts';
 import type { TopologySpreadConstraint } from '#src/api/objects/placement.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
-import type { DomainCountQuery } from '../domain-counts.ts';
+import type { TopologyDomainQuery } from '../domain-counts.ts';
 import { NODE_SCORE_MAX, type NodeScore, type SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
@@ -144,7 +144,7 @@ function domainsOf(
   { pod }: PodInfo,
   constraint: TopologySpreadConstraint,
   all: readonly TopologySpreadConstraint[],
-): Omit<DomainCountQuery, 'selection'> {
+): Omit<TopologyDomainQuery, 'selection'> {
   const { topologyKey, nodeAffinityPolicy = 'Honor', nodeTaintsPolicy = 'Ignore' } = constraint;
   const { nodeSelector, affinity, tolerations } = pod.spec ?? {};
   const isSelecting = nodeAffinityPolicy === 'Honor' && (nodeSelector ?? affinity?.nodeAffinity) !== undefined;

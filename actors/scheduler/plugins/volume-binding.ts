@@ -1,5 +1,5 @@
 /** Restricts a Pod to the nodes on which the volumes of its claims exist or can be provisioned. */
-import type { FilterFailure, SchedulerPlugin } from '../framework.ts';
+import type { NodeFilterFailure, SchedulerPlugin } from '../framework.ts';
 import { computeVolumeConstraints } from '../volume-needs.ts';
 
 export const volumeBindingPlugin: SchedulerPlugin = {
@@ -8,7 +8,7 @@ export const volumeBindingPlugin: SchedulerPlugin = {
     if (pod.claims.length === 0) return undefined;
     const needs = computeVolumeConstraints(pod.pod, storage);
     if (needs.obstacle !== undefined) return { obstacle: needs.obstacle };
-    const refusals = new Map<string, FilterFailure>();
+    const refusals = new Map<string, NodeFilterFailure>();
     return {
       refuse({ node }) {
         const reason = needs.refuse(node);

@@ -2,13 +2,13 @@
  * Decides what a Pod's containers do next: which start, which stop, and which events the Pod's state machine gets.
  * Pure.
  */
-import type { PodEvent } from '#actors/pod/pod.ts';
+import type { PodMachineEvent } from '#actors/pod/pod.ts';
 import { hasContainerSucceeded, isContainerInactive, isMainContainer, type TrackedContainer } from './tracked.ts';
 
 export interface ContainerSteps {
   start?: TrackedContainer[];
   stop?: TrackedContainer[];
-  event?: PodEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
+  event?: PodMachineEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
 }
 
 /** Plans the next steps. `phase` is the state of the Pod's state machine. */

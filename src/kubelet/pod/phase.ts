@@ -2,7 +2,7 @@
  * Computes the phase of a Pod from the state of its state machine and the outcomes of its containers
  * (actors/container/outcome.ts). Pure.
  */
-import { isSuccessfulExit, type StopCause } from '#actors/container/outcome.ts';
+import { type ContainerStopCause, isSuccessfulExit } from '#actors/container/outcome.ts';
 import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
@@ -11,7 +11,7 @@ import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 interface ContainerFacts {
   isInit: boolean;
   isEphemeral: boolean;
-  stopCause: StopCause | undefined;
+  stopCause: ContainerStopCause | undefined;
   current: RuntimeContainerState | undefined;
   previous: RuntimeContainerState | undefined;
 }

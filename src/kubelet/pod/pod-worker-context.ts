@@ -1,6 +1,6 @@
 /** The interface of a Pod's worker that its components, the sandbox and the containers, depend on. */
-import type { ContainerEvent } from '#actors/container/container.ts';
-import type { PodEvent } from '#actors/pod/pod.ts';
+import type { ContainerMachineEvent } from '#actors/container/container.ts';
+import type { PodMachineEvent } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { KubeletDependencies } from '../parts.ts';
 import { isStaticPod } from '../static-pods.ts';
@@ -23,9 +23,9 @@ export interface PodWorkerContext {
   readonly ending: EarlyPodTermination;
   readonly stops: StopRecord;
   /** Sends an event to the Pod's state machine. */
-  dispatch(event: PodEvent): void;
+  dispatch(event: PodMachineEvent): void;
   /** Sends an event to a container's state machine. */
-  send(tracked: TrackedContainer, event: ContainerEvent): void;
+  send(tracked: TrackedContainer, event: ContainerMachineEvent): void;
   /** Re-evaluates the Pod's other containers, which may have been waiting for this container's state change. */
   progress(): void;
   /** Reports the Pod's status, which may have changed. */

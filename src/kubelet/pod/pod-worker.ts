@@ -5,17 +5,17 @@
  * Read next: pod-sandbox.ts, pod-containers.ts, pod-removal.ts (the operations), tracked.ts (the state of each
  * container), pod-reports.ts (what is reported).
  */
-import { containerStepper, type ContainerEvent } from '#actors/container/container.ts';
+import { containerStepper, type ContainerMachineEvent } from '#actors/container/container.ts';
 import {
   derivePodState,
   podEntryIntents,
   STOPPED_POD_STATES,
   podStepper,
-  type PodContext,
-  type PodEvent,
+  type PodMachineContext,
+  type PodMachineEvent,
   type PodIntent,
 } from '#actors/pod/pod.ts';
-import type { MachineState } from '#actors/container/stepper.ts';
+import type { StateMachineSnapshot } from '#actors/container/stepper.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
@@ -52,7 +52,7 @@ export class PodWorker implements PodWorkerContext {
   isAdmitted: boolean;
   readonly #kubelet: KubeletDependencies;
   #pod: Pod;
-  #state: MachineState<PodContext>;
+  #state: StateMachineSnapshot<PodMachineContext>;
   readonly #sandbox: PodSandbox;
   readonly containers: TrackedContainer[] = [];
   readonly #parts: PodContainers;
@@ -299,7 +299,7 @@ export class PodWorker implements PodWorkerContext {
   }
 
   /** Sends an event to the Pod's state machine. */
-  dispatch(event: PodEvent): void {
+  dispatch(event: PodMachineEvent): void {
     if (this.#closed) return;
     const { state, intents, changed } = podStepper.step(this.#state, event);
     if (changed) this.#journal.note(event.type, this.#state.value, state.value);
@@ -310,7 +310,7 @@ export class PodWorker implements PodWorkerContext {
   }
 
   /** Sends an event to a container's state machine. */
-  send(tracked: TrackedContainer, event: ContainerEvent): void {
+  send(tracked: TrackedContainer, event: ContainerMachineEvent): void {
     if (this.#closed) return;
     const { state, intents, changed } = containerStepper.step(tracked.state, event);
     if (changed) this.#journal.note(`${tracked.spec.name}.${event.type}`, tracked.state.value, state.value);

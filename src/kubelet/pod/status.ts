@@ -1,5 +1,5 @@
 /** Computes a Pod's status from what its node observes, with Kubernetes' rules and messages. Pure. */
-import type { StopCause } from '#actors/container/outcome.ts';
+import type { ContainerStopCause } from '#actors/container/outcome.ts';
 import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
 import { isSemanticallyEqual } from '#src/api/always-written.ts';
 import { formatTime } from '#src/api/object.ts';
@@ -28,7 +28,7 @@ export interface ContainerView {
   machine: string;
   attempt: number;
   /** The reason why the node stopped the `current` attempt. */
-  stopCause: StopCause | undefined;
+  stopCause: ContainerStopCause | undefined;
   reason: string;
   message: string;
   current: RuntimeContainerState | undefined;

@@ -3,7 +3,7 @@
  * codes, so a node that restarts during a grace period would otherwise mistake a killed container for one that has
  * finished, or run an evicted Pod again.
  */
-import { isStopCause, type StopCause } from '#actors/container/outcome.ts';
+import { type ContainerStopCause, isContainerStopCause } from '#actors/container/outcome.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { KubeletDependencies } from '../parts.ts';
@@ -18,7 +18,7 @@ const NOT_SAVED: ExpiringProblemKind = {
 
 export interface ContainerStop {
   containerId: string;
-  cause: StopCause;
+  cause: ContainerStopCause;
   /** A grace period that replaces the Pod's. */
   graceSeconds?: number | undefined;
 }
@@ -84,7 +84,7 @@ export class StopRecord {
 function parseStops(text: string | undefined): Stops {
   try {
     const { pod, containers } = JSON.parse(text ?? '{"containers":{}}') as Stops;
-    const known = Object.entries(containers).filter(([, stop]) => isStopCause(stop.cause));
+    const known = Object.entries(containers).filter(([, stop]) => isContainerStopCause(stop.cause));
     return { ...(typeof pod?.ending.reason === 'string' && { pod }), containers: Object.fromEntries(known) };
   } catch {
     return { containers: {} };

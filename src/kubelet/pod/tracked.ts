@@ -2,9 +2,18 @@
  * The state that a Pod's worker tracks for each container: its spec, its state machine, and its state in the runtime.
  * Values and pure functions.
  */
-import { type ContainerContext, type ContainerObservation, deriveContainerState } from '#actors/container/container.ts';
-import { isSuccessfulExit, mayRestart, type RestartPolicy, type RestartRule } from '#actors/container/outcome.ts';
-import type { MachineState } from '#actors/container/stepper.ts';
+import {
+  type ContainerMachineContext,
+  type ContainerObservation,
+  deriveContainerState,
+} from '#actors/container/container.ts';
+import {
+  type ExitCodeRestartRule,
+  isSuccessfulExit,
+  mayRestartContainer,
+  type RestartPolicy,
+} from '#actors/container/outcome.ts';
+import type { StateMachineSnapshot } from '#actors/container/stepper.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements } from '#src/api/objects/container.ts';
 import type { ContainerStateTerminated, ContainerStatus, Pod } from '#src/api/objects/pod.ts';
@@ -27,7 +36,7 @@ export interface TrackedContainer {
    * True for a container added to the running Pod (`kubectl debug`). It runs once, and does not affect the Pod's phase.
    */
   isEphemeral: boolean;
-  state: MachineState<ContainerContext>;
+  state: StateMachineSnapshot<ContainerMachineContext>;
   current: RuntimeContainerState | undefined;
   previous: RuntimeContainerState | undefined;
   /** The resources from the container's spec that the node has granted. */
@@ -114,7 +123,7 @@ export function trackContainer(spec: Container, role: ContainerRole, from: Conta
     remembered !== undefined &&
     ((from.sandboxId !== undefined && stored?.state?.terminated !== undefined) ||
       !mayRunAgain ||
-      !mayRestart({ restartPolicy, rules, stopCause: stop?.cause }, remembered.exitCode ?? 0));
+      !mayRestartContainer({ restartPolicy, rules, stopCause: stop?.cause }, remembered.exitCode ?? 0));
   const current = found ?? (isKept ? remembered : undefined);
   // The resources that the node last granted to the container. If the spec has changed since, it is evaluated again.
   const granted = current?.state === 'running' ? stored?.resources : undefined;
@@ -213,7 +222,7 @@ function rememberedOf(stored: ContainerStatus | undefined, sandboxId = ''): Runt
   };
 }
 
-function rulesOf({ restartPolicyRules }: Container): { rules?: RestartRule[] } {
+function rulesOf({ restartPolicyRules }: Container): { rules?: ExitCodeRestartRule[] } {
   if (!restartPolicyRules?.length) return {};
   return {
     rules: restartPolicyRules.map(({ exitCodes }) => ({

@@ -10,7 +10,7 @@ import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { createEventTraceHash, type EventTraceHash } from '#src/lab/sim/state-checks.ts';
 import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
 import type { NodeInfo } from '#actors/scheduler/node-info.ts';
-import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
+import { FeasibleNodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';
 import { buildPodInfo, type PodInfo } from '#actors/scheduler/pod-info.ts';
 import { compilePolicy, type PolicyNode, type PolicyPod, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
@@ -199,7 +199,7 @@ class Cluster {
   unplaced = 0;
   readonly #snapshot = new SchedulerSnapshot();
   readonly #profile: SchedulerProfile;
-  readonly #search: NodeSearchState;
+  readonly #search: FeasibleNodeSearchState;
   readonly #policy: WorkloadPolicy | undefined;
   readonly #fragments: GpuFragmentationMeter;
   readonly #used = { cpu: 0, memory: 0, gpu: 0 };
@@ -232,7 +232,7 @@ class Cluster {
     }
     if (profile === undefined) throw new Error(`there is no profile ${name}`);
     this.#profile = { ...profile, filters: [...profile.filters, sharedGpus] };
-    this.#search = new NodeSearchState({
+    this.#search = new FeasibleNodeSearchState({
       percentageOfNodesToScore: Number(percentageOfNodesToScore),
       kindsMax: KINDS_MAX,
     });

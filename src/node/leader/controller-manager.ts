@@ -9,7 +9,7 @@ import {
   type ControllersSetup,
   createControllers,
 } from '#actors/controllers/controllers.ts';
-import { createScheduler, type PolicyReport, type SchedulerSetup } from '#actors/scheduler/scheduler.ts';
+import { createScheduler, type SchedulerPolicyReport, type SchedulerSetup } from '#actors/scheduler/scheduler.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
@@ -55,7 +55,7 @@ export interface ControllerViews {
   viewActor(of: { kind: string; namespace: string; name: string }): Promise<ActorView | undefined>;
   explainPlacement(pod: { namespace: string; name: string }): Promise<SchedulingExplanation | undefined>;
   /** Returns the configured scheduling policies, both the active one and the shadow. */
-  schedulingPolicies(): Promise<PolicyReport[]>;
+  schedulingPolicies(): Promise<SchedulerPolicyReport[]>;
 }
 
 export interface ControllerManager {

@@ -37,7 +37,7 @@ import { serverNodeNames } from '../companions.ts';
 import type { WithFederation } from '../federation/federation.ts';
 import { agentPeerNameOf, type ServerContext } from '../shared-parts.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
-import type { PolicyReport } from '#actors/scheduler/scheduler.ts';
+import type { SchedulerPolicyReport } from '#actors/scheduler/scheduler.ts';
 
 const BACKUP_CONFIRM_MS = 5000;
 
@@ -209,14 +209,14 @@ const TIMEOUT_MS = 2_000;
 interface Scheduling {
   /** The name of the leader, or null if there is none. */
   by: string | null;
-  policies: PolicyReport[];
+  policies: SchedulerPolicyReport[];
 }
 
 /** GET /cluster/v1/scheduling, on any node: the leader's view of the active and shadow scheduling policies. */
 function createSchedulingView(options: {
   membership: RaftMembership;
   wire: Peers;
-  policies: () => Promise<PolicyReport[]>;
+  policies: () => Promise<SchedulerPolicyReport[]>;
 }): () => Promise<Scheduling> {
   const { membership, wire, policies } = options;
   const own = async (): Promise<Scheduling> => ({ by: membership.status().self, policies: await policies() });

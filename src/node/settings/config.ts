@@ -9,7 +9,7 @@ import type { IngressSettings } from '#src/network/ingress/messages.ts';
 import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/log-file.ts';
 import { parseAuditPolicy, type AuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { dns1123SubdomainErrors, isIpv4, isIpv6, labelValueErrors, qualifiedNameErrors } from '#src/api/names.ts';
-import type { PolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
+import type { SchedulerPolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
 import type { ContainerDefaults } from '#src/kubelet/spec/security.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import { parseAuthSettings } from './access-settings.ts';
@@ -99,7 +99,7 @@ export interface NodeConfig {
   /** Whether the leader runs its controllers in a separate process; by default only in a large cluster. */
   controllers?: { process: ControllerProcessMode };
   /** The files of the active and the shadow scheduling policy, and the settings of the built-in rules. */
-  scheduler?: PolicyFiles & SchedulerSettings;
+  scheduler?: SchedulerPolicyFiles & SchedulerSettings;
   /** The settings of the audit log. If absent, nothing is recorded. */
   audit?: AuditSettings;
   /** Defaults and exemptions of Pod Security admission. */

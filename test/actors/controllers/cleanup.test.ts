@@ -1,6 +1,6 @@
 /** Tests garbage collection, Namespace deletion and housekeeping against the real registry, in virtual time. */
 import test from 'ava';
-import { EVENTS_PER_SWEEP } from '#actors/controllers/event-expiry.ts';
+import { EVENT_DELETIONS_PER_SWEEP } from '#actors/controllers/event-expiry.ts';
 import { deleteNamespaceContent } from '#actors/namespace/namespace-content.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { findCondition, type KubeObject } from '#src/api/object.ts';
@@ -436,14 +436,14 @@ test("the Event sweep deletes an expired Event that is listed after more than on
   // No Event expires until the controller has observed the clock for the whole Event TTL.
   await plane.pass(3_600_000 - 30_000);
   const nowMs = plane.clock.wallMs();
-  for (let at = 0; at < EVENTS_PER_SWEEP + 100; at += 100) {
+  for (let at = 0; at < EVENT_DELETIONS_PER_SWEEP + 100; at += 100) {
     const lot = Array.from({ length: 100 }, (_, i) => plane.admin.create(EVENTS, event(`a-${at + i}`, nowMs)));
     await plane.run(Promise.all(lot));
   }
   await plane.run(plane.admin.create(EVENTS, event('z-old', nowMs - 7_200_000)));
   await plane.pass(61_000);
   const left = await eventNames(plane);
-  t.is(left.length, EVENTS_PER_SWEEP + 100);
+  t.is(left.length, EVENT_DELETIONS_PER_SWEEP + 100);
   t.false(left.includes('z-old'));
 });
 

@@ -1,6 +1,6 @@
 /** Tests `defineController` with a sample controller that writes each PriorityClass's value into a ConfigMap. */
 import test from 'ava';
-import { wakeByKey, wakeOwnerOf } from '#actors/controllers/wakes.ts';
+import { wakeActorWithSameKey, wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -19,7 +19,7 @@ const trial: ControllerDefinition<PriorityClass, { value: string; told: string |
   apiVersion: 'scheduling.k8s.io/v1',
   resource: CLASSES,
   component: 'trial',
-  wakes: [wakeByKey(CONFIG_MAPS, ({ metadata }) => metadata?.name)],
+  wakes: [wakeActorWithSameKey(CONFIG_MAPS, ({ metadata }) => metadata?.name)],
   observe: ({ value, metadata }, { configMaps }) => ({
     value: String(value),
     told: configMaps.get('default', metadata?.name ?? '')?.data?.['value'],
@@ -123,7 +123,7 @@ test('a Pod without an owner triggers a reconcile only of the objects that selec
 test('a controller that reads a kind cached only as metadata fails at startup', async (t) => {
   const careless: typeof trial = {
     ...trial,
-    wakes: [wakeByKey({ group: '', version: 'v1', resource: 'limitranges' })],
+    wakes: [wakeActorWithSameKey({ group: '', version: 'v1', resource: 'limitranges' })],
   };
   await t.throwsAsync(controlPlane({}, { more: [defineController(careless)] }), {
     message: /of limitranges only metadata/,

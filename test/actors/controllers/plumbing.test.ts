@@ -6,9 +6,9 @@ import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS, EVENTS } from '#src/api/resources.ts';
 import {
   createWorkQueue,
-  KEY_INTERVAL_MS,
-  KEY_INTERVAL_MS_MAX,
-  KEY_RETRY_MIN_MS,
+  QUEUE_KEY_INTERVAL_MS,
+  QUEUE_KEY_INTERVAL_MS_MAX,
+  QUEUE_RETRY_MIN_MS,
 } from '#actors/controllers/work-queue.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, EVENT_BURST, EVENT_FLUSH_MS } from '#src/client/event-recorder.ts';
@@ -258,10 +258,10 @@ test('a work queue gives a key to one worker at a time, coalesces repeated adds,
   }
   await runFor(world, 500);
   t.is(handled.length, 2, 'twenty changes in one wave are one more look');
-  t.true((handled[1] ?? 0) - (handled[0] ?? 0) >= KEY_INTERVAL_MS);
+  t.true((handled[1] ?? 0) - (handled[0] ?? 0) >= QUEUE_KEY_INTERVAL_MS);
   fail = true;
   queue.add('a');
-  await runFor(world, KEY_RETRY_MIN_MS * 4);
+  await runFor(world, QUEUE_RETRY_MIN_MS * 4);
   t.is(handled.length, 5, 'at 0, 110 and 320 ms');
   queue.stop();
   const before = handled.length;
@@ -342,9 +342,9 @@ test('a work queue waits longer between reconciles of a constantly changing key 
   queue.start();
   queue.add('a');
   await runFor(world, 2000);
-  t.is(lastRestMs(), KEY_INTERVAL_MS);
+  t.is(lastRestMs(), QUEUE_KEY_INTERVAL_MS);
   setBusy(true);
   await runFor(world, 2000);
-  t.is(lastRestMs(), KEY_INTERVAL_MS_MAX);
+  t.is(lastRestMs(), QUEUE_KEY_INTERVAL_MS_MAX);
   queue.stop();
 });

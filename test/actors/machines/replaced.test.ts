@@ -1,7 +1,7 @@
 /** Tests lifecycles whose guards, actions or delays are replaced by a user's module. */
 import test from 'ava';
-import { machinesFromModule } from '#actors/lifecycles.ts';
-import type { MachineArgs } from '#actors/machine.ts';
+import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
+import type { StateMachineArgs } from '#actors/machine.ts';
 import type { ReplicaSetObservation } from '#actors/replicaset/plan.ts';
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
 import { PODS, REPLICA_SETS } from '#src/api/resources.ts';
@@ -13,7 +13,7 @@ const namespace = 'default';
 async function replicaSetWith(sections: object, { ms = 1000, podSpec = {} } = {}) {
   const faults: string[] = [];
   let refusals = 0;
-  const machines = machinesFromModule({ ReplicaSet: sections }, { onFault: (why) => void faults.push(why) });
+  const machines = loadStateMachineOverrides({ ReplicaSet: sections }, { onFault: (why) => void faults.push(why) });
   const plane = await controlPlane({}, { machines, onRefusal: () => void (refusals += 1) });
   plane.controllers.start(1);
   await plane.pass(500);
@@ -38,7 +38,7 @@ test('a replaced lifecycle guard changes what the ReplicaSet controller does', a
 });
 
 test('the ReplicaSet controller carries out the intent that a replaced lifecycle action returns', async (t) => {
-  const createPods = ({ event }: MachineArgs<ReplicaSetObservation>) =>
+  const createPods = ({ event }: StateMachineArgs<ReplicaSetObservation>) =>
     event.facts.missing === 5 ? { kind: 'createPods', count: 2 } : undefined;
   t.like(await replicaSetWith({ actions: { createPods } }), {
     pods: 2,
@@ -88,6 +88,6 @@ for (const [exported, message] of [
   [{ Job: { delays: { retry: '1s' } } }, /Job.delays.retry is '1s'; it must be a function, or a number/],
 ] as const) {
   test(`an invalid lifecycle module is rejected when it is loaded: ${message.source}`, (t) => {
-    t.throws(() => machinesFromModule(exported), { code: 'LAB_LIFECYCLE', message });
+    t.throws(() => loadStateMachineOverrides(exported), { code: 'LAB_LIFECYCLE', message });
   });
 }

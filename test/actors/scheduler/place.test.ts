@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { schedulePodGroup, schedulePodGroupInSteps, type SchedulingContext } from '#actors/scheduler/decide.ts';
-import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
+import { FeasibleNodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';
@@ -288,7 +288,12 @@ test('schedulePodGroupInSteps yields after each Pod of a gang, and reserves no c
     [9, 0],
   ] as const) {
     const snapshot = SchedulerSnapshot.of([on(node('a')), on(node('b'))]);
-    const deciding: SchedulingContext = { snapshot, search: new NodeSearchState(), budgets: [], going: new Map() };
+    const deciding: SchedulingContext = {
+      snapshot,
+      search: new FeasibleNodeSearchState(),
+      budgets: [],
+      going: new Map(),
+    };
     const group = {
       name: 'g',
       needed: size,
@@ -314,7 +319,9 @@ test('a scheduling policy with `choose` sees every node, and other profiles see 
     let seen = 0;
     const count: SchedulerPlugin = { name: 'count', score: (_pod, _snapshot, fits) => void (seen = fits.length) };
     const scores = [...profile.scores, { plugin: count, weight: 1 }];
-    const search = new NodeSearchState(percentageOfNodesToScore === undefined ? {} : { percentageOfNodesToScore });
+    const search = new FeasibleNodeSearchState(
+      percentageOfNodesToScore === undefined ? {} : { percentageOfNodesToScore },
+    );
     findBestNode(buildPodInfo(pod()), SchedulerSnapshot.of(nodes), { ...profile, scores }, search);
     return seen;
   };

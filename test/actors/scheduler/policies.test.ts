@@ -10,7 +10,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
 import { schedulePodGroup } from '#actors/scheduler/decide.ts';
-import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
+import { FeasibleNodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { compilePolicy, type PolicyNode, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
@@ -204,7 +204,12 @@ test("a policy filter that throws during a preemption trial leaves the snapshot'
     buildNodeInfo({ metadata: { name: 'a' }, status: { allocatable: resources } }, [low]),
   ]);
   const high = buildPodInfo(podOf('high', { requests: { cpu: '4' }, spec: { priority: 10 } }));
-  const deciding = { snapshot, search: new NodeSearchState(), budgets: [], going: new Map<string, PreemptionVictim>() };
+  const deciding = {
+    snapshot,
+    search: new FeasibleNodeSearchState(),
+    budgets: [],
+    going: new Map<string, PreemptionVictim>(),
+  };
   t.throws(() => schedulePodGroup({ pods: [high], needed: 1 }, compilePolicy(policy), deciding), {
     message: /threw at .*undefined/,
   });

@@ -1,7 +1,7 @@
 /** Tests how a policy file is polled, loaded and abandoned, with a manually advanced clock. */
 import test from 'ava';
-import type { PolicyRequest } from '#actors/scheduler/policy-engine.ts';
-import { PolicySlot } from '#actors/scheduler/policy-slot.ts';
+import type { SchedulerPolicyRequest } from '#actors/scheduler/policy-engine.ts';
+import { SchedulerPolicyHost } from '#actors/scheduler/policy-slot.ts';
 import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import type { StorageInformers } from '#actors/scheduler/storage.ts';
 import { createSimPolicies } from '#src/lab/sim/lab/policies.ts';
@@ -28,7 +28,7 @@ function slotOf(policy: unknown) {
       return {
         ...run,
         async ask(question) {
-          if (question !== undefined) told.push((question as PolicyRequest).changes.nodes.length);
+          if (question !== undefined) told.push((question as SchedulerPolicyRequest).changes.nodes.length);
           return await run.ask(question);
         },
       };
@@ -38,7 +38,7 @@ function slotOf(policy: unknown) {
   const storage = { onChange: () => undefined, lists } as unknown as StorageInformers;
   const snapshot = new SchedulerSnapshot();
   const common = { policies, clock, log: memoryLog(), snapshot, storage, budgets: () => [] };
-  const slot = new PolicySlot({ ...common, file: 'p.ts', mode: 'live' });
+  const slot = new SchedulerPolicyHost({ ...common, file: 'p.ts', mode: 'live' });
   const pass = async (seconds: number) => {
     for (let i = 0; i < seconds; i += 1) {
       move(1_000);

@@ -8,7 +8,7 @@ import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { schedulePodGroup } from '#actors/scheduler/decide.ts';
 import { explainPodPlacement } from '#actors/scheduler/explain.ts';
-import { NodeSearchState } from '#actors/scheduler/node-result-cache.ts';
+import { FeasibleNodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { findBestNode } from '#actors/scheduler/place.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
@@ -86,7 +86,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1)
   test(`seed ${seed}: the scheduler's incremental state equals a fresh computation, and no capacity is reserved twice`, (t) => {
     const random = createPrng(seed, 'scheduler');
     const snapshot = new SchedulerSnapshot();
-    const search = new NodeSearchState();
+    const search = new FeasibleNodeSearchState();
     const going = new Map<string, PreemptionVictim>();
     const pods: string[] = [];
     for (let step = 0; step < STEPS; step += 1) {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { isFenced } from '#actors/controllers/actor-host.ts';
+import { isWriteFencedError } from '#actors/controllers/actor-host.ts';
 import type { Client, WriteOptions } from '#src/client/client.ts';
 import { createWriteGate } from '#src/node/controller-process/write-gate.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -15,7 +15,7 @@ function gated() {
   const write = (term?: number): Promise<string> =>
     client.batch([], term === undefined ? {} : { term }).then(
       () => 'written',
-      (error: unknown) => (isFenced(error) ? 'fenced' : String(error)),
+      (error: unknown) => (isWriteFencedError(error) ? 'fenced' : String(error)),
     );
   return { gate, passed, write, move };
 }

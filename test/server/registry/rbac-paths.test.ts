@@ -1,5 +1,5 @@
 import test from 'ava';
-import { aggregateRules } from '#actors/controllers/cluster-roles.ts';
+import { aggregateClusterRoleRules } from '#actors/controllers/cluster-roles.ts';
 import type { ClusterRole } from '#src/api/objects/access.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
@@ -109,6 +109,6 @@ test('role aggregation selects ClusterRoles by label in name order, deduplicates
     aggregationRule: { clusterRoleSelectors: [{ matchLabels: { part: 'yes' } }] },
   };
   const other: ClusterRole = { metadata: { name: 'other' }, rules: [rule('secrets')] };
-  const found = aggregateRules(whole, [role('b', ['pods', 'nodes']), whole, other, role('a', ['nodes'])]);
+  const found = aggregateClusterRoleRules(whole, [role('b', ['pods', 'nodes']), whole, other, role('a', ['nodes'])]);
   t.deepEqual(found, [rule('nodes'), rule('pods')]);
 });

@@ -3,7 +3,7 @@
  * All per-event checks of the nodes tier run here too.
  * Read next: cluster.ts (the nodes), run.ts (the same for consensus alone).
  */
-import { machinesFromModule } from '#actors/lifecycles.ts';
+import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
@@ -68,7 +68,8 @@ export async function runNodesExperiment(
     settle,
     onPolicyFault: (why) => onFault(`the built-in rules placed Pods instead: ${why}`),
     controllers: {
-      machines: variant.lifecycle === undefined ? undefined : machinesFromModule(lifecycle, { run: own, onFault }),
+      machines:
+        variant.lifecycle === undefined ? undefined : loadStateMachineOverrides(lifecycle, { run: own, onFault }),
       onRefusal: ({ verb }) => void (refusedCreates += verb === 'create' ? 1 : 0),
     },
   });

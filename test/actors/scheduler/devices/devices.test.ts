@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Device, ResourceClaim } from '#src/api/objects/devices.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { allocateDevices } from '#actors/scheduler/devices/allocate.ts';
-import { DeviceTracker, type DeviceLists } from '#actors/scheduler/devices/devices.ts';
+import { DeviceTracker, type SchedulerDeviceLists } from '#actors/scheduler/devices/devices.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import { Fault } from '#src/base/fault.ts';
 import { schedulerLab, type LabOptions } from '#test/support/scheduler-lab.ts';
@@ -218,7 +218,7 @@ test("a ResourceClaim's stored allocation replaces the devices that the schedule
   const pool = { name: 'n1', generation: 1, resourceSliceCount: 1 };
   const spec = { driver, nodeName: 'n1', pool, devices: [gpu('g0', '1Gi'), gpu('g1', '1Gi')] };
   const classes = [{ metadata: { name: 'gpu' }, spec: {} }];
-  devices.refill({ claims: [claim], classes, slices: [{ metadata: { name: 's' }, spec }] } as DeviceLists);
+  devices.refill({ claims: [claim], classes, slices: [{ metadata: { name: 's' }, spec }] } as SchedulerDeviceLists);
   const resourceClaims = [{ name: 'c', resourceClaimName: 'c' }];
   const pod = buildPodInfo({ metadata: { name: 'p', namespace, uid: 'p' }, spec: { containers: [], resourceClaims } });
   devices.plan(pod, { metadata: { name: 'n1' } });
@@ -281,7 +281,11 @@ test('a ResourceClaim for 32 devices is allocated the first matching ones from s
       devices: Array.from({ length: 128 }, (_, at) => gpu(`g${slice}-${at}`, '1Gi')),
     },
   }));
-  devices.refill({ claims: [claim], classes: [{ metadata: { name: 'gpu' }, spec: {} }], slices } as DeviceLists);
+  devices.refill({
+    claims: [claim],
+    classes: [{ metadata: { name: 'gpu' }, spec: {} }],
+    slices,
+  } as SchedulerDeviceLists);
   const allocated = allocateDevices([claim], { metadata: { name: 'n1' } }, devices);
   t.is('results' in allocated ? allocated.results[0]?.devices?.results?.length : allocated.why, 32);
 });
