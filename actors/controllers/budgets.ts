@@ -5,19 +5,19 @@
 import { isSemanticallyEqual } from '#src/api/always-written.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import {
-  countDisruptions,
+  computeDisruptionBudgetCounts,
   DISRUPTED_POD_TIMEOUT_MS,
   budgetNeedsOwnerScale,
   isHealthyPod,
   SCALABLE_OWNER_KINDS,
-  type DisruptionCounts,
-  type OwnerScale,
+  type DisruptionBudgetCounts,
+  type PodOwnerScale,
 } from '#src/api/disruptions.ts';
 import { controllerOf, deepEqual, formatTime, withCondition, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
-import { storedSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
+import { lenientSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
 import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
@@ -58,7 +58,7 @@ export function createDisruptionController(context: ControllerContext): ControlL
     if (owner?.metadata?.uid !== reference.uid) return undefined;
     return ownerOf(owner, namespace) ?? owner;
   };
-  const scaleOf = (pod: Pod): OwnerScale | undefined => {
+  const scaleOf = (pod: Pod): PodOwnerScale | undefined => {
     const owner = ownerOf(pod, pod.metadata.namespace ?? '');
     return owner && { uid: owner.metadata?.uid ?? '', replicas: owner.spec?.replicas ?? 1 };
   };
@@ -73,7 +73,11 @@ export function createDisruptionController(context: ControllerContext): ControlL
       .filter((pod) => !isPodTerminal(pod) && matcher.matches(pod.metadata.labels));
     const others = budgetNeedsOwnerScale(budget.spec ?? {}) ? pods.filter((pod) => scaleOf(pod) === undefined) : [];
     const custom = await customScales(client, namespace, others);
-    const counted = countDisruptions(budget, pods, (pod) => scaleOf(pod) ?? custom.get(controllerOf(pod)?.uid ?? ''));
+    const counted = computeDisruptionBudgetCounts(
+      budget,
+      pods,
+      (pod) => scaleOf(pod) ?? custom.get(controllerOf(pod)?.uid ?? ''),
+    );
     if (counted.failure !== undefined) counted.failure = withoutScale(client, others) ?? counted.failure;
     const disruptedPods = stillDisrupted(budget, pods, clock.wallMs());
     // Recheck the budget when the recorded eviction times out. A Pod that has not been deleted by then is assumed to
@@ -89,7 +93,11 @@ export function createDisruptionController(context: ControllerContext): ControlL
     await client.update(DISRUPTION_BUDGETS, { ...budget, status }, { term, subresource: 'status' });
   };
 
-  const recordEvents = (budget: PodDisruptionBudget, pods: number, { failure, unmanaged }: DisruptionCounts): void => {
+  const recordEvents = (
+    budget: PodDisruptionBudget,
+    pods: number,
+    { failure, unmanaged }: DisruptionBudgetCounts,
+  ): void => {
     const note = (type: 'Normal' | 'Warning', reason: string, message: string): void =>
       context
         .recorder('controllermanager')
@@ -143,7 +151,7 @@ export function createDisruptionController(context: ControllerContext): ControlL
 const matchers = new WeakMap<PodDisruptionBudget, LabelMatcher>();
 
 function matcherOf(budget: PodDisruptionBudget): LabelMatcher {
-  const matcher = matchers.get(budget) ?? storedSelectorMatcher(budget.spec?.selector);
+  const matcher = matchers.get(budget) ?? lenientSelectorMatcher(budget.spec?.selector);
   matchers.set(budget, matcher);
   return matcher;
 }
@@ -180,9 +188,13 @@ function withoutScale(client: Client, pods: readonly Pod[]): string | undefined 
 }
 
 /** Fetches the scales of the custom resources that own these Pods, keyed by uid. They are not cached. */
-async function customScales(client: Client, namespace: string, pods: readonly Pod[]): Promise<Map<string, OwnerScale>> {
+async function customScales(
+  client: Client,
+  namespace: string,
+  pods: readonly Pod[],
+): Promise<Map<string, PodOwnerScale>> {
   const owners = new Map(pods.flatMap((pod) => controllerOf(pod) ?? []).map((owner) => [owner.uid, owner]));
-  const found = new Map<string, OwnerScale>();
+  const found = new Map<string, PodOwnerScale>();
   for (const { apiVersion, kind, name, uid } of owners.values()) {
     const resource = client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
     if (resource?.custom?.scale === undefined) continue;
@@ -216,7 +228,7 @@ const nameOf = ({ metadata }: Pod): string => metadata.name ?? '';
 
 function statusOf(
   budget: PodDisruptionBudget,
-  { failure, expectedPods, desiredHealthy, currentHealthy, disruptionsAllowed }: DisruptionCounts,
+  { failure, expectedPods, desiredHealthy, currentHealthy, disruptionsAllowed }: DisruptionBudgetCounts,
   now: string,
 ): PodDisruptionBudget['status'] {
   const { generation = 1 } = budget.metadata;

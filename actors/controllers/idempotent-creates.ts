@@ -6,7 +6,7 @@
  * terms.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import { GENERATED_SUFFIX_LENGTH, generateObjectName } from '#src/api/names.ts';
+import { GENERATED_NAME_SUFFIX_LENGTH, generateObjectName } from '#src/api/names.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -39,7 +39,7 @@ export function withIdempotentCreates(from: {
     const { metadata } = create.object;
     const earlier = open.take(term, create);
     const name =
-      earlier ?? generateObjectName(metadata?.generateName ?? '', from.random.bytes(GENERATED_SUFFIX_LENGTH));
+      earlier ?? generateObjectName(metadata?.generateName ?? '', from.random.bytes(GENERATED_NAME_SUFFIX_LENGTH));
     try {
       return await from.write(term, { ...create, object: { ...create.object, metadata: { ...metadata, name } } });
     } catch (error) {

@@ -13,7 +13,7 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { Deployment, ReplicaSet, ReplicationController } from '#src/api/objects/workloads.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { ACCOUNT_NAME_ANNOTATION, ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
+import { SERVICE_ACCOUNT_NAME_ANNOTATION, SERVICE_ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
 import { assert } from '#src/base/fault.ts';
 import { type CacheSetup, createCache, type MetadataOnly, type ServerCache } from '#src/client/cache.ts';
 import {
@@ -109,7 +109,7 @@ function collectedKinds(): ApiKind[] {
 }
 
 const byAccount = ({ metadata }: Secret) => [
-  `${metadata.namespace}/${metadata.annotations?.[ACCOUNT_NAME_ANNOTATION] ?? ''}`,
+  `${metadata.namespace}/${metadata.annotations?.[SERVICE_ACCOUNT_NAME_ANNOTATION] ?? ''}`,
 ];
 const byType = ({ type }: Secret) => [type ?? ''];
 
@@ -154,7 +154,7 @@ export function createInformers(
   hold<PersistentVolumeClaim>(resources.VOLUME_CLAIMS, { ...EVERY_INDEX, [BY_VOLUME_SOURCE_INDEX]: byVolumeSource });
   const tokenSecrets = cache.whole<Secret>(resources.SECRETS, {
     indices: { [BY_SERVICE_ACCOUNT_INDEX]: byAccount },
-    only: { index: byType, key: ACCOUNT_TOKEN_TYPE },
+    only: { index: byType, key: SERVICE_ACCOUNT_TOKEN_TYPE },
   });
   // CustomResourceDefinitions determine which custom kinds exist, and APIServices determine where remote API groups are
   // served.

@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { isLocalClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { LOCAL_STATUS_ANNOTATION } from '#src/api/well-known.ts';
+import { FEDERATION_LOCAL_STATUS_ANNOTATION } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ReconcileContext } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
@@ -19,7 +19,7 @@ export function buildStatusWrite(resource: ResourceRef, object: KubeObject, stat
     return { verb: 'update', resource, subresource: 'status', object: { ...object, status } as KubeObject };
   }
   const { namespace, name = '', uid } = object.metadata ?? {};
-  const body = { metadata: { uid, annotations: { [LOCAL_STATUS_ANNOTATION]: JSON.stringify(status) } } };
+  const body = { metadata: { uid, annotations: { [FEDERATION_LOCAL_STATUS_ANNOTATION]: JSON.stringify(status) } } };
   return {
     verb: 'patch',
     resource,

@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Secret, ServiceAccount } from '#src/api/objects/namespace.ts';
 import { SECRETS, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
-import { ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
+import { SERVICE_ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
@@ -35,7 +35,7 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
    */
   const accountOf = async ({ metadata }: Secret): Promise<ServiceAccount | undefined> => {
     const { namespace = '', annotations = {} } = metadata;
-    const name = annotations[ACCOUNT_NAME_ANNOTATION] ?? '';
+    const name = annotations[SERVICE_ACCOUNT_NAME_ANNOTATION] ?? '';
     const uid = annotations[ACCOUNT_UID] ?? '';
     const isMeant = (one: ServiceAccount | undefined): boolean =>
       one !== undefined && (uid === '' || uid === one.metadata.uid);

@@ -2,7 +2,7 @@
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { type LabelMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
+import { type LabelMatcher, lenientSelectorMatcher } from '#src/api/selectors.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import { BY_NAMESPACE_INDEX, type Informers } from './informers.ts';
 import type { TriggeringChange } from './transitions.ts';
@@ -42,8 +42,8 @@ type Selecting = KubeObject & { spec?: { selector?: LabelSelector | Record<strin
 
 /** The selector of a ReplicationController is a map of labels. */
 function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
-  if (kind !== 'ReplicationController') return storedSelectorMatcher(spec?.selector);
-  return storedSelectorMatcher({ matchLabels: spec?.selector as Record<string, string> });
+  if (kind !== 'ReplicationController') return lenientSelectorMatcher(spec?.selector);
+  return lenientSelectorMatcher({ matchLabels: spec?.selector as Record<string, string> });
 }
 
 /**

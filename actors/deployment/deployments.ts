@@ -8,7 +8,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, controllerReference } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, REPLICA_SETS } from '#src/api/resources.ts';
-import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
+import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
 import { type DeploymentInput, observeDeployment } from './facts.ts';
@@ -72,7 +72,7 @@ export const deploymentController = defineStateMachineController<Deployment, Dep
       });
       if (revision !== undefined) {
         const { namespace = '', name = '' } = act.object.metadata;
-        const body = { metadata: { annotations: { [REVISION_ANNOTATION]: revision } } };
+        const body = { metadata: { annotations: { [DEPLOYMENT_REVISION_ANNOTATION]: revision } } };
         writes.push({ verb: 'patch', resource: DEPLOYMENTS, namespace, name, patch: { type: 'merge', body } });
       }
       await act.write(writes);

@@ -7,7 +7,7 @@ import { isSemanticallyEqual } from '#src/api/always-written.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { LAST_APPLIED_ANNOTATION, REVISION_ANNOTATION } from '#src/api/well-known.ts';
+import { DEPLOYMENT_REVISION_ANNOTATION, LAST_APPLIED_ANNOTATION } from '#src/api/well-known.ts';
 import {
   compareReplicaSetAge,
   deploymentSizeAnnotations,
@@ -31,7 +31,7 @@ const DEFAULT_HISTORY_LIMIT = 10;
 /** The Deployment annotations that are not copied to its ReplicaSets. */
 const NOT_COPIED = new Set([
   LAST_APPLIED_ANNOTATION,
-  REVISION_ANNOTATION,
+  DEPLOYMENT_REVISION_ANNOTATION,
   REVISION_HISTORY_ANNOTATION,
   DESIRED_REPLICAS_ANNOTATION,
   MAX_REPLICAS_ANNOTATION,
@@ -89,7 +89,7 @@ export function prunableReplicaSetNames(deployment: Deployment, old: readonly Re
  * Returns the revision annotation as a bigint. It is an int64 in Kubernetes, and other clients write values above 2^53.
  */
 export function deploymentRevisionOf(object: ReplicaSet | Deployment): bigint {
-  const text = object.metadata.annotations?.[REVISION_ANNOTATION] ?? '';
+  const text = object.metadata.annotations?.[DEPLOYMENT_REVISION_ANNOTATION] ?? '';
   return /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
 }
 
@@ -109,9 +109,9 @@ export function planRevisionAnnotations(
   const has = fresh.metadata.annotations ?? {};
   // A template restored by `rollout undo` becomes the newest revision. Its former numbers are kept for users to read.
   const revision = deploymentRevisionOf(fresh) < next ? String(next) : String(deploymentRevisionOf(fresh));
-  const want: Record<string, string> = { ...copied(deployment), [REVISION_ANNOTATION]: revision };
-  if (has[REVISION_ANNOTATION] !== undefined && has[REVISION_ANNOTATION] !== revision) {
-    const history = [...(has[REVISION_HISTORY_ANNOTATION]?.split(',') ?? []), has[REVISION_ANNOTATION]];
+  const want: Record<string, string> = { ...copied(deployment), [DEPLOYMENT_REVISION_ANNOTATION]: revision };
+  if (has[DEPLOYMENT_REVISION_ANNOTATION] !== undefined && has[DEPLOYMENT_REVISION_ANNOTATION] !== revision) {
+    const history = [...(has[REVISION_HISTORY_ANNOTATION]?.split(',') ?? []), has[DEPLOYMENT_REVISION_ANNOTATION]];
     while (history.join(',').length > REVISION_HISTORY_CHARS_MAX) history.shift();
     want[REVISION_HISTORY_ANNOTATION] = history.join(',');
   }
@@ -122,7 +122,7 @@ export function planRevisionAnnotations(
     steps.push({ name: fresh.metadata.name ?? '', annotations: differing, ...waits });
   return {
     steps,
-    revision: deployment.metadata.annotations?.[REVISION_ANNOTATION] === revision ? undefined : revision,
+    revision: deployment.metadata.annotations?.[DEPLOYMENT_REVISION_ANNOTATION] === revision ? undefined : revision,
   };
 }
 
@@ -151,7 +151,7 @@ export function makeReplicaSet(deployment: Deployment, replicaSets: readonly Rep
       annotations: {
         ...copied(deployment),
         ...deploymentSizeAnnotations(deployment),
-        [REVISION_ANNOTATION]: String(nextRevision(replicaSets)),
+        [DEPLOYMENT_REVISION_ANNOTATION]: String(nextRevision(replicaSets)),
       },
       ownerReferences: [controllerReference({ ...deployment, apiVersion: 'apps/v1', kind: 'Deployment' })],
     },

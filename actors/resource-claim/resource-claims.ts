@@ -19,7 +19,7 @@ import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import type { ReconcilePlan } from '../plan.ts';
 import type { LifecycleStateTable } from '../life.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { GENERATED_BASE_LENGTH_MAX, generateObjectName } from '#src/api/names.ts';
+import { GENERATED_NAME_BASE_LENGTH_MAX, generateObjectName } from '#src/api/names.ts';
 import { Fault } from '#src/base/fault.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
@@ -219,8 +219,8 @@ function claimFor(pod: Pod, name: string, { spec }: ResourceClaimTemplate): Reso
   // Shorten a claim name that is too long so that it keeps parts of both the Pod's name and the `resourceClaims`
   // entry's name.
   const share = (text: string): string =>
-    text.slice(0, Math.floor((text.length * (GENERATED_BASE_LENGTH_MAX - 2)) / whole.length));
-  const base = whole.length <= GENERATED_BASE_LENGTH_MAX ? whole : `${share(podName)}-${share(name)}-`;
+    text.slice(0, Math.floor((text.length * (GENERATED_NAME_BASE_LENGTH_MAX - 2)) / whole.length));
+  const base = whole.length <= GENERATED_NAME_BASE_LENGTH_MAX ? whole : `${share(podName)}-${share(name)}-`;
   const owner: KubeObject & { apiVersion: string; kind: string } = { ...pod, apiVersion: 'v1', kind: 'Pod' };
   return {
     apiVersion: 'resource.k8s.io/v1',

@@ -4,7 +4,7 @@
  */
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { labelSelectorMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
+import { labelSelectorMatcher, lenientSelectorMatcher } from '#src/api/selectors.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
 export type LabelValues = Readonly<Record<string, string>>;
@@ -41,8 +41,8 @@ export function compileAffinityTerm(term: PodAffinityTerm, namespace: string): A
   const key = JSON.stringify([topologyKey, namespaces, namespaceSelector, labelSelector]);
   const known = compiled.get(key);
   if (known !== undefined) return known;
-  const pods = storedSelectorMatcher(labelSelector);
-  const places = namespaceSelector === undefined ? undefined : storedSelectorMatcher(namespaceSelector);
+  const pods = lenientSelectorMatcher(labelSelector);
+  const places = namespaceSelector === undefined ? undefined : lenientSelectorMatcher(namespaceSelector);
   const isHere = (name: string, labelsOf: NamespaceLabels): boolean =>
     namespaces.includes(name) || (places !== undefined && (places.everything || places.matches(labelsOf(name) ?? {})));
   const made: AffinityTerm = {

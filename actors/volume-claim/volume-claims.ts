@@ -25,7 +25,7 @@ import {
 } from '#src/api/volume-binding.ts';
 import { findCondition, formatTime, withCondition, deepEqual } from '#src/api/object.ts';
 import { parseQuantity, quantityWholeValue, compareQuantity } from '#src/api/quantity.ts';
-import { claimDataSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
+import { claimDataSourceOf, VOLUME_SNAPSHOTS } from '#src/api/snapshots.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -432,7 +432,7 @@ function bySources(): ReconcileWakeSource {
       if (source?.kind === 'claim' && (isNew || type === 'DELETED')) wake(namespacedCacheKey(namespace, source.name));
     });
     informers.custom.follow((kind, informer) => {
-      if (kind.group !== SNAPSHOTS.group || kind.resource !== SNAPSHOTS.resource) return () => undefined;
+      if (kind.group !== VOLUME_SNAPSHOTS.group || kind.resource !== VOLUME_SNAPSHOTS.resource) return () => undefined;
       return informer.onChange((type, { metadata }) => {
         if (type !== 'DELETED') wakeCopies('snapshot', metadata?.namespace ?? '', metadata?.name ?? '');
       });

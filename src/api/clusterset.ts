@@ -26,4 +26,4 @@ export function importedServiceName(name: string): string {
  * Returns the name of the EndpointSlice that points to the relays, which forward a multi-cluster Service's traffic to
  * other clusters.
  */
-export const relaySliceName = (service: string): string => `${service}-far`;
+export const relayEndpointSliceName = (service: string): string => `${service}-far`;

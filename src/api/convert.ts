@@ -1,7 +1,7 @@
 /** Conversion between the versions of one stored object: Events of both groups, HorizontalPodAutoscalers of v1 and v2. */
 import { addAlwaysSerializedFields } from './always-written.ts';
 import { hpaToV1, hpaToV2 } from './convert-autoscaling.ts';
-import { defaultAutoscalerV2 } from './defaults/workloads.ts';
+import { applyAutoscalerV2Defaults } from './defaults/workloads.ts';
 import type { ApiKind } from './kind.ts';
 import type { KubeObject } from './object.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV1 } from './objects/autoscaling-v1.ts';
@@ -31,7 +31,7 @@ function whole({ typeName }: { typeName: string }, object: KubeObject): KubeObje
 }
 
 /** Converts an object of kind `from` to its stored form; returns the same object if it has that form already. */
-export function convertToStored(from: ApiKind, object: KubeObject): KubeObject {
+export function convertToStorageVersion(from: ApiKind, object: KubeObject): KubeObject {
   if (from.custom !== undefined) return from.custom.toStored(object);
   if (from.kind === 'Event' && from.group === 'events.k8s.io')
     return whole(CORE_EVENT, toCoreV1(object as EventsV1Event));
@@ -39,7 +39,7 @@ export function convertToStored(from: ApiKind, object: KubeObject): KubeObject {
     const stored = hpaToV2(object as AutoscalerV1);
     // An autoscaling/v1 object without a target gets the v2 default. The v1 defaulting cannot set it, since the
     // annotations may hold other metrics.
-    defaultAutoscalerV2(stored);
+    applyAutoscalerV2Defaults(stored);
     return whole(AUTOSCALER_V2, stored);
   }
   return object;

@@ -7,7 +7,7 @@ import { typeNameOf } from './kinds.ts';
 import { deepEqual, type KubeObject } from './object.ts';
 import { restoreEmptyCollections } from './patch/empty-collections.ts';
 import { computeStrategicMergePatch } from './patch/strategic-difference.ts';
-import { COPY_EDITS_ANNOTATION, FEDERATION_MANAGER, OWNER_CLUSTER_LABEL } from './well-known.ts';
+import { FEDERATION_FIELD_MANAGER, OWNER_CLUSTER_LABEL, PROPAGATED_EDITS_ANNOTATION } from './well-known.ts';
 
 /**
  * The maximum size of the edits recorded on a propagated object, which a long-disconnected cluster may reach. Older
@@ -19,7 +19,7 @@ const CHANGES_CHARS_MAX = 64 * 1024;
  * The kinds whose propagated copies in a federation can be edited by users. For other kinds the API server adds more
  * than defaults, which would be mistaken for user edits.
  */
-export const EDITABLE_COPY_KINDS: ReadonlySet<string> = new Set([
+export const EDITABLE_PROPAGATED_KINDS: ReadonlySet<string> = new Set([
   'Deployment',
   'StatefulSet',
   'DaemonSet',
@@ -37,8 +37,8 @@ export interface PropagatedCopyEdit {
 }
 
 /** Returns the edits recorded on a propagated copy, oldest first. */
-export function recordedCopyEdits({ metadata }: KubeObject): PropagatedCopyEdit[] {
-  const text = metadata?.annotations?.[COPY_EDITS_ANNOTATION];
+export function propagatedCopyEditsOf({ metadata }: KubeObject): PropagatedCopyEdit[] {
+  const text = metadata?.annotations?.[PROPAGATED_EDITS_ANNOTATION];
   if (text?.startsWith('[') !== true) return [];
   try {
     return JSON.parse(text) as PropagatedCopyEdit[];
@@ -48,7 +48,7 @@ export function recordedCopyEdits({ metadata }: KubeObject): PropagatedCopyEdit[
 }
 
 /** Returns the edits that follow the edit with this id. */
-export function copyEditsAfter(changes: PropagatedCopyEdit[], id: string | undefined): PropagatedCopyEdit[] {
+export function propagatedCopyEditsAfter(changes: PropagatedCopyEdit[], id: string | undefined): PropagatedCopyEdit[] {
   return changes.slice(changes.findIndex((one) => one.id === id) + 1);
 }
 
@@ -72,18 +72,18 @@ interface Fields {
  * Computes the annotation that lists the user edits of a propagated object after a write; undefined if there are none.
  * The federation writes the id of the last edit that all clusters have received, and later edits stay recorded.
  */
-export function nextCopyEditsAnnotation(
+export function nextPropagatedEditsAnnotation(
   old: KubeObject,
   object: KubeObject,
   { manager, isScaled = false }: { manager: unknown; isScaled?: boolean },
 ): string | undefined {
-  const [before, sent] = [old, object].map(({ metadata }) => metadata?.annotations?.[COPY_EDITS_ANNOTATION]);
-  const changes = recordedCopyEdits(old);
-  if (manager === FEDERATION_MANAGER) {
+  const [before, sent] = [old, object].map(({ metadata }) => metadata?.annotations?.[PROPAGATED_EDITS_ANNOTATION]);
+  const changes = propagatedCopyEditsOf(old);
+  if (manager === FEDERATION_FIELD_MANAGER) {
     // If the federation planned its write before a user edit was recorded, the recorded edit is preserved.
     if (sent === undefined) return homeOf(object) === homeOf(old) ? before : undefined;
     if (sent === before || sent.startsWith('[')) return sent;
-    const left = copyEditsAfter(changes, sent);
+    const left = propagatedCopyEditsAfter(changes, sent);
     return left.length === 0 ? undefined : JSON.stringify(left);
   }
   const from = editableFieldsOf(old);

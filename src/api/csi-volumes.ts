@@ -37,11 +37,11 @@ export function csiControllerCapabilities({ metadata }: CSINode, driver: string)
 export const csiVolumeInUseName = (driver: string, handle: string): string => `kubernetes.io/csi/${driver}^${handle}`;
 
 /** The name of the VolumeAttachment, computed as in Kubernetes. */
-export function attachmentName(of: { driver: string; handle: string; node: string }): string {
+export function volumeAttachmentName(of: { driver: string; handle: string; node: string }): string {
   return `csi-${toHex(sha256(new TextEncoder().encode(`${of.handle}${of.driver}${of.node}`)))}`;
 }
 
-export const isAttachmentName = (name: string): boolean => /^csi-[0-9a-f]{64}$/.test(name);
+export const isVolumeAttachmentName = (name: string): boolean => /^csi-[0-9a-f]{64}$/.test(name);
 
 /** csi.v1.VolumeCapability.AccessMode.Mode. */
 const MODE = { oneNode: 1, readers: 3, oneWriterAndReaders: 4, writers: 5, onePod: 6, podsOfOneNode: 7 };
@@ -74,7 +74,7 @@ export function volumeCapabilitiesFor(of: {
  * Adapts a capability to a driver. A driver that does not distinguish single-Pod access from single-node access gets
  * the single-node mode.
  */
-export function capabilityForDriver(capability: VolumeCapability, supportsSinglePod: boolean): VolumeCapability {
+export function volumeCapabilityForDriver(capability: VolumeCapability, supportsSinglePod: boolean): VolumeCapability {
   const isForOneNode = [MODE.onePod, MODE.podsOfOneNode].includes(capability.accessMode.mode);
   return isForOneNode && !supportsSinglePod ? { ...capability, accessMode: { mode: MODE.oneNode } } : capability;
 }

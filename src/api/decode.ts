@@ -12,9 +12,9 @@ import {
   canonicalBase64,
   canonicalQuantity,
   canonicalTime,
+  InvalidScalarError,
   isGoDuration,
   isIntegerOfWidth,
-  ScalarProblem,
 } from './scalars.ts';
 
 export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
@@ -57,7 +57,7 @@ export interface DecodeResult {
 const SCHEMA = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps';
 
 /** The maximum number of field problems in one error, or of warnings in one response. */
-export const STRICT_PROBLEMS_MAX = 100;
+export const STRICT_DECODING_ERRORS_MAX = 100;
 
 /**
  * Decodes parsed JSON as the named type.
@@ -70,19 +70,19 @@ export function decodeObject(value: unknown, typeName: string, options: DecodeOp
   try {
     object = decoder.struct(requireTypeSchema(typeName), value);
   } catch (error) {
-    if (error instanceof ScalarProblem) throw refuse(error.message);
+    if (error instanceof InvalidScalarError) throw refuse(error.message);
     throw error;
   }
   if (options.fieldValidation === 'Ignore') return { object, warnings: [] };
   const duplicates = (options.duplicates ?? []).map((path) => `duplicate field "${path}"`);
-  const problems = [...duplicates, ...decoder.unknown].slice(0, STRICT_PROBLEMS_MAX);
+  const problems = [...duplicates, ...decoder.unknown].slice(0, STRICT_DECODING_ERRORS_MAX);
   if (options.fieldValidation === 'Warn') return { object, warnings: problems };
   if (problems.length > 0) throw refuse(`strict decoding error: ${problems.join(', ')}`);
   return { object, warnings: [] };
 }
 
 /** Like `decodeObject`, but for either a built-in type or a custom resource. */
-export function decodeKind(
+export function decodeObjectOfKind(
   value: unknown,
   of: { typeName: string; custom?: { decode(value: unknown, options: DecodeOptions): DecodeResult } },
   options: DecodeOptions,
@@ -169,7 +169,7 @@ class Decoder {
     } catch (error) {
       // Earlier releases stored any value here, and such a CustomResourceDefinition must remain patchable. Validation
       // rejects such a value if it is new.
-      if (this.#isBody || name === 'items' || !(error instanceof ScalarProblem)) throw error;
+      if (this.#isBody || name === 'items' || !(error instanceof InvalidScalarError)) throw error;
       return value;
     } finally {
       this.unknown.length = unknown;
@@ -244,7 +244,7 @@ class Decoder {
       case 'Time':
       case 'MicroTime':
         if (typeof value !== 'string')
-          throw new ScalarProblem(`json: cannot unmarshal ${jsonType(value)} into Go value of type string`);
+          throw new InvalidScalarError(`json: cannot unmarshal ${jsonType(value)} into Go value of type string`);
         return canonicalTime(value, type === 'Time' ? 0 : 6);
       case 'Quantity':
         if (typeof value !== 'string' && !isNumeric(value)) throw this.#wrongType(value, 'string');
@@ -252,10 +252,10 @@ class Decoder {
       case 'IntOrString':
         if (typeof value === 'string') return value;
         if (typeof value === 'number' && isIntegerOfWidth(value, 32)) return value;
-        throw new ScalarProblem(`json: cannot unmarshal ${jsonType(value)} into Go value of type int32`);
+        throw new InvalidScalarError(`json: cannot unmarshal ${jsonType(value)} into Go value of type int32`);
       case 'Duration':
         if (typeof value !== 'string' || !isGoDuration(value))
-          throw new ScalarProblem(`time: invalid duration ${JSON.stringify(value)}`);
+          throw new InvalidScalarError(`time: invalid duration ${JSON.stringify(value)}`);
         return value;
       case 'RawExtension':
       case 'FieldsV1':
@@ -267,27 +267,27 @@ class Decoder {
 
   #integer(value: unknown, bits: 32 | 64): number | bigint {
     if (isNumeric(value) && isIntegerOfWidth(value, bits)) return value;
-    if (this.#isConverter) throw new ScalarProblem(goConversionErrorMessage(value, `int${bits}`));
+    if (this.#isConverter) throw new InvalidScalarError(goConversionErrorMessage(value, `int${bits}`));
     const given = isNumeric(value) ? `number ${value}` : jsonType(value);
     throw this.#wrongTypeNamed(given, `int${bits}`);
   }
 
-  #wrongType(value: unknown, wanted: string): ScalarProblem {
-    if (this.#isConverter) return new ScalarProblem(goConversionErrorMessage(value, wanted));
+  #wrongType(value: unknown, wanted: string): InvalidScalarError {
+    if (this.#isConverter) return new InvalidScalarError(goConversionErrorMessage(value, wanted));
     return this.#wrongTypeNamed(jsonType(value), wanted);
   }
 
-  #wrongTypeNamed(given: string, wanted: string): ScalarProblem {
+  #wrongTypeNamed(given: string, wanted: string): InvalidScalarError {
     if (this.#path.length === 0)
-      return new ScalarProblem(`json: cannot unmarshal ${given} into Go value of type ${wanted}`);
+      return new InvalidScalarError(`json: cannot unmarshal ${given} into Go value of type ${wanted}`);
     const fields = this.#path.filter((step) => typeof step === 'string').join('.');
-    return new ScalarProblem(
+    return new InvalidScalarError(
       `json: cannot unmarshal ${given} into Go struct field ${this.#struct}.${fields} of type ${wanted}`,
     );
   }
 
   #noteUnknown(key: string): void {
-    if (this.unknown.length >= STRICT_PROBLEMS_MAX) return;
+    if (this.unknown.length >= STRICT_DECODING_ERRORS_MAX) return;
     let path = '';
     for (const step of [...this.#path, key]) {
       if (typeof step === 'number') path += `[${step}]`;

@@ -4,12 +4,18 @@
  */
 import type { KubeObject } from './object.ts';
 import type { PersistentVolumeClaim } from './objects/storage.ts';
-import { BETA_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION } from './well-known.ts';
+import {
+  BETA_DEFAULT_CLASS_ANNOTATION,
+  BETA_STORAGE_CLASS_ANNOTATION,
+  DEFAULT_STORAGE_CLASS_ANNOTATION,
+} from './well-known.ts';
 
 /** Returns true if this StorageClass is marked as the default. */
 export function isDefaultStorageClass({ metadata }: KubeObject): boolean {
   const annotations = metadata?.annotations;
-  return [annotations?.[DEFAULT_CLASS_ANNOTATION], annotations?.[BETA_DEFAULT_CLASS_ANNOTATION]].includes('true');
+  return [annotations?.[DEFAULT_STORAGE_CLASS_ANNOTATION], annotations?.[BETA_DEFAULT_CLASS_ANNOTATION]].includes(
+    'true',
+  );
 }
 
 /** Returns the name of the default StorageClass, or of the newest if there are several. */
@@ -24,4 +30,4 @@ export function defaultStorageClassName(classes: readonly KubeObject[]): string 
  * volume without a class.
  */
 export const hasUnsetStorageClass = ({ metadata, spec }: PersistentVolumeClaim): boolean =>
-  spec?.storageClassName === undefined && metadata.annotations?.[BETA_CLASS_ANNOTATION] === undefined;
+  spec?.storageClassName === undefined && metadata.annotations?.[BETA_STORAGE_CLASS_ANNOTATION] === undefined;

@@ -15,7 +15,7 @@ import type { Node } from './objects/node.ts';
 import type { Pod } from './objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service, ServicePort } from './objects/service.ts';
 import type { Deployment, ReplicaSet } from './objects/workloads.ts';
-import { defaultPodSpec } from './pod-defaults.ts';
+import { applyPodSpecDefaults } from './pod-defaults.ts';
 import { NAMESPACE_NAME_LABEL } from './well-known.ts';
 
 type Writer<T> = (object: T) => void;
@@ -23,7 +23,7 @@ type Writer<T> = (object: T) => void;
 /** The defaulting functions, keyed by apiVersion and kind, since other groups may have kinds of the same name. */
 const DEFAULTS: Record<string, Writer<never>> = {
   'v1 Pod': ((pod: Pod) => {
-    if (pod.spec !== undefined) defaultPodSpec(pod.spec, 'pod');
+    if (pod.spec !== undefined) applyPodSpecDefaults(pod.spec, 'pod');
   }) satisfies Writer<Pod>,
   'apps/v1 Deployment': defaultDeployment satisfies Writer<Deployment>,
   'apps/v1 ReplicaSet': defaultReplicaSet satisfies Writer<ReplicaSet>,
@@ -33,34 +33,34 @@ const DEFAULTS: Record<string, Writer<never>> = {
   'v1 Secret': defaultSecret satisfies Writer<Secret>,
   'v1 Endpoints': defaultEndpoints satisfies Writer<Endpoints>,
   'discovery.k8s.io/v1 EndpointSlice': defaultEndpointSlice satisfies Writer<EndpointSlice>,
-  'v1 PodTemplate': workloads.defaultPodTemplate,
-  'v1 ReplicationController': workloads.defaultReplicationController,
-  'v1 PersistentVolumeClaim': workloads.defaultClaim,
-  'v1 PersistentVolume': policy.defaultPersistentVolume,
-  'v1 LimitRange': policy.defaultLimitRange,
-  'apps/v1 StatefulSet': workloads.defaultStatefulSet,
-  'apps/v1 DaemonSet': workloads.defaultDaemonSet,
-  'batch/v1 Job': workloads.defaultJob,
-  'batch/v1 CronJob': workloads.defaultCronJob,
-  'autoscaling/v1 HorizontalPodAutoscaler': workloads.defaultAutoscalerV1,
-  'autoscaling/v2 HorizontalPodAutoscaler': workloads.defaultAutoscalerV2,
-  'networking.k8s.io/v1 NetworkPolicy': policy.defaultNetworkPolicy,
+  'v1 PodTemplate': workloads.applyPodTemplateDefaults,
+  'v1 ReplicationController': workloads.applyReplicationControllerDefaults,
+  'v1 PersistentVolumeClaim': workloads.applyVolumeClaimDefaults,
+  'v1 PersistentVolume': policy.applyPersistentVolumeDefaults,
+  'v1 LimitRange': policy.applyLimitRangeDefaults,
+  'apps/v1 StatefulSet': workloads.applyStatefulSetDefaults,
+  'apps/v1 DaemonSet': workloads.applyDaemonSetDefaults,
+  'batch/v1 Job': workloads.applyJobDefaults,
+  'batch/v1 CronJob': workloads.applyCronJobDefaults,
+  'autoscaling/v1 HorizontalPodAutoscaler': workloads.applyAutoscalerV1Defaults,
+  'autoscaling/v2 HorizontalPodAutoscaler': workloads.applyAutoscalerV2Defaults,
+  'networking.k8s.io/v1 NetworkPolicy': policy.applyNetworkPolicyDefaults,
   'networking.k8s.io/v1 IngressClass': policy.applyIngressClassDefaults,
-  'rbac.authorization.k8s.io/v1 RoleBinding': policy.defaultRoleBinding,
-  'rbac.authorization.k8s.io/v1 ClusterRoleBinding': policy.defaultRoleBinding,
+  'rbac.authorization.k8s.io/v1 RoleBinding': policy.applyRoleBindingDefaults,
+  'rbac.authorization.k8s.io/v1 ClusterRoleBinding': policy.applyRoleBindingDefaults,
   'storage.k8s.io/v1 StorageClass': policy.applyStorageClassDefaults,
-  'storage.k8s.io/v1 CSIDriver': policy.defaultCsiDriver,
-  'scheduling.k8s.io/v1 PriorityClass': policy.defaultPriorityClass,
-  'flowcontrol.apiserver.k8s.io/v1 FlowSchema': policy.defaultFlowSchema,
-  'flowcontrol.apiserver.k8s.io/v1 PriorityLevelConfiguration': policy.defaultPriorityLevel,
-  'admissionregistration.k8s.io/v1 MutatingWebhookConfiguration': policy.defaultMutatingWebhooks,
-  'admissionregistration.k8s.io/v1 ValidatingWebhookConfiguration': policy.defaultWebhooks,
-  'admissionregistration.k8s.io/v1 MutatingAdmissionPolicy': policy.defaultAdmissionPolicy,
-  'admissionregistration.k8s.io/v1 ValidatingAdmissionPolicy': policy.defaultAdmissionPolicy,
-  'admissionregistration.k8s.io/v1 MutatingAdmissionPolicyBinding': policy.defaultPolicyBinding,
-  'admissionregistration.k8s.io/v1 ValidatingAdmissionPolicyBinding': policy.defaultPolicyBinding,
-  'resource.k8s.io/v1 ResourceClaim': devices.defaultResourceClaim,
-  'resource.k8s.io/v1 ResourceClaimTemplate': devices.defaultResourceClaimTemplate,
+  'storage.k8s.io/v1 CSIDriver': policy.applyCsiDriverDefaults,
+  'scheduling.k8s.io/v1 PriorityClass': policy.applyPriorityClassDefaults,
+  'flowcontrol.apiserver.k8s.io/v1 FlowSchema': policy.applyFlowSchemaDefaults,
+  'flowcontrol.apiserver.k8s.io/v1 PriorityLevelConfiguration': policy.applyPriorityLevelDefaults,
+  'admissionregistration.k8s.io/v1 MutatingWebhookConfiguration': policy.applyMutatingWebhookDefaults,
+  'admissionregistration.k8s.io/v1 ValidatingWebhookConfiguration': policy.applyWebhookDefaults,
+  'admissionregistration.k8s.io/v1 MutatingAdmissionPolicy': policy.applyAdmissionPolicyDefaults,
+  'admissionregistration.k8s.io/v1 ValidatingAdmissionPolicy': policy.applyAdmissionPolicyDefaults,
+  'admissionregistration.k8s.io/v1 MutatingAdmissionPolicyBinding': policy.applyPolicyBindingDefaults,
+  'admissionregistration.k8s.io/v1 ValidatingAdmissionPolicyBinding': policy.applyPolicyBindingDefaults,
+  'resource.k8s.io/v1 ResourceClaim': devices.applyResourceClaimDefaults,
+  'resource.k8s.io/v1 ResourceClaimTemplate': devices.applyClaimTemplateDefaults,
 };
 
 /** Applies a kind's defaults to `object` in place. It never fails; validation reports what is wrong. */
@@ -88,14 +88,14 @@ function defaultDeployment(deployment: Deployment): void {
   }
   spec.revisionHistoryLimit ??= 10;
   spec.progressDeadlineSeconds ??= 600;
-  if (spec.template?.spec !== undefined) defaultPodSpec(spec.template.spec, 'template');
+  if (spec.template?.spec !== undefined) applyPodSpecDefaults(spec.template.spec, 'template');
 }
 
 function defaultReplicaSet(replicaSet: ReplicaSet): void {
   const spec = replicaSet.spec;
   if (spec === undefined) return;
   spec.replicas ??= 1;
-  if (spec.template?.spec !== undefined) defaultPodSpec(spec.template.spec, 'template');
+  if (spec.template?.spec !== undefined) applyPodSpecDefaults(spec.template.spec, 'template');
 }
 
 function defaultService(service: Service): void {

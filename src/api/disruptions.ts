@@ -7,7 +7,7 @@ import { controllerOf } from './object.ts';
 import type { Pod } from './objects/pod.ts';
 import type { PodDisruptionBudget } from './objects/policy.ts';
 import { isPodBeingDeleted, isPodReady } from './pod-state.ts';
-import { storedSelectorMatcher } from './selectors.ts';
+import { lenientSelectorMatcher } from './selectors.ts';
 
 /** The apiVersion of each kind that owns Pods and has a replica count, keyed by kind. */
 export const SCALABLE_OWNER_KINDS: Readonly<Record<string, string>> = {
@@ -27,12 +27,12 @@ export const DISRUPTED_POD_TIMEOUT_MS = 2 * 60_000;
  * The replica count of the topmost owner of a Pod. The direct owner's count is unsuitable, since a ReplicaSet is scaled
  * during a rollout.
  */
-export interface OwnerScale {
+export interface PodOwnerScale {
   uid: string;
   replicas: number;
 }
 
-export interface DisruptionCounts {
+export interface DisruptionBudgetCounts {
   expectedPods: number;
   desiredHealthy: number;
   currentHealthy: number;
@@ -45,7 +45,7 @@ export interface DisruptionCounts {
 
 /** Returns true if a budget selects the Pod. An absent selector matches no Pod, and an empty one matches every Pod. */
 export function budgetSelectsPod({ spec }: PodDisruptionBudget, pod: Pod): boolean {
-  return spec?.selector !== undefined && storedSelectorMatcher(spec.selector).matches(pod.metadata.labels);
+  return spec?.selector !== undefined && lenientSelectorMatcher(spec.selector).matches(pod.metadata.labels);
 }
 
 /** Returns true if the budget is computed from the owners' desired replicas rather than from the existing Pods. */
@@ -64,11 +64,11 @@ export function isHealthyPod(pod: Pod): boolean {
  * Computes a budget's status. `pods` are the Pods that the budget selects and counts. `scaleOf` returns undefined if a
  * Pod's owner is unknown.
  */
-export function countDisruptions(
+export function computeDisruptionBudgetCounts(
   { spec = {} }: PodDisruptionBudget,
   pods: readonly Pod[],
-  scaleOf: (pod: Pod) => OwnerScale | undefined,
-): DisruptionCounts {
+  scaleOf: (pod: Pod) => PodOwnerScale | undefined,
+): DisruptionBudgetCounts {
   const { minAvailable, maxUnavailable } = spec;
   const currentHealthy = pods.filter(isHealthyPod).length;
   // A budget with neither minAvailable nor maxUnavailable allows no eviction.
@@ -99,7 +99,7 @@ function countOf(value: IntOrString, total: number): number {
 /** Returns the sum of the replica counts of the Pods' owners. Each owner is counted once. */
 function sumOf(
   pods: readonly Pod[],
-  scaleOf: (pod: Pod) => OwnerScale | undefined,
+  scaleOf: (pod: Pod) => PodOwnerScale | undefined,
 ): { total: number; unmanaged: string[]; failure: string | undefined } {
   const replicas = new Map<string, number>();
   const unmanaged: string[] = [];

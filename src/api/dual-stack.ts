@@ -27,7 +27,7 @@ export function cidrBaseAddress({ address, prefix, family }: Cidr): bigint {
   return (address >> hostBits) << hostBits;
 }
 
-/** Derives the IPv6 address that corresponds to an IPv4 address. `range` must be one that `ipv6RangeFault` accepts. */
+/** Derives the IPv6 address that corresponds to an IPv4 address. `range` must be one that `ipv6RangeErrorMessage` accepts. */
 export function ipv6AddressFor(range: string, ipv4: string): string {
   const outer = parseCidr(range);
   const inner = parseCidr(`${ipv4}/32`);
@@ -41,7 +41,7 @@ export function ipv6PodRangeFor(range: string, ipv4Range: string): string {
 }
 
 /** Returns the error message for an invalid IPv6 range setting; undefined if it is valid. */
-export function ipv6RangeFault(name: keyof Ipv6Ranges, text: unknown): string | undefined {
+export function ipv6RangeErrorMessage(name: keyof Ipv6Ranges, text: unknown): string | undefined {
   const max = name === 'pods' ? PODS_PREFIX_MAX : SERVICES_PREFIX_MAX;
   const want = `an IPv6 range such as ${name === 'pods' ? 'fd00:10:64::/64' : 'fd00:10:65::/112'}, from /32 to /${max}`;
   const range = typeof text === 'string' ? parseCidr(text) : undefined;

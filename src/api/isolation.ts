@@ -9,11 +9,11 @@ import type { Pod } from './objects/pod.ts';
 /**
  * The annotation that holds the Pod Security level enforced when the Pod was created. It cannot be changed or removed.
  */
-export const ISOLATION_ANNOTATION = 'kontiki/pod-security';
+export const POD_SECURITY_LEVEL_ANNOTATION = 'kontiki/pod-security';
 
 /** Returns the Pod Security level that requires isolation; undefined if the Pod may run as a host process. */
 export const enforcedPodSecurityLevel = ({ metadata }: Pod): string | undefined =>
-  metadata.annotations?.[ISOLATION_ANNOTATION];
+  metadata.annotations?.[POD_SECURITY_LEVEL_ANNOTATION];
 
 export const usesProcessRuntime = ({ status }: Node): boolean =>
   status?.nodeInfo?.containerRuntimeVersion?.startsWith('kontiki-process:') === true;

@@ -1,11 +1,15 @@
 /** The table of served kinds, one row each. kinds.ts fills in the defaults. */
-import type { KindRow, Subresource } from './kind.ts';
-import { NETWORKING_KIND_ROWS } from './rows/networking.ts';
-import { POLICY_KIND_ROWS } from './rows/policy.ts';
-import { STORAGE_KIND_ROWS } from './rows/storage.ts';
+import type { ApiKindDefinition, Subresource } from './kind.ts';
+import { NETWORKING_KIND_DEFINITIONS } from './rows/networking.ts';
+import { POLICY_KIND_DEFINITIONS } from './rows/policy.ts';
+import { STORAGE_KIND_DEFINITIONS } from './rows/storage.ts';
 import { SCALE_SUBRESOURCE, STATUS_SUBRESOURCE } from './rows/subresources.ts';
-import { COMPONENT_STATUS_KIND_ROWS, METRICS_KIND_ROWS, VIRTUAL_KIND_ROWS } from './rows/virtual.ts';
-import { WORKLOAD_KIND_ROWS } from './rows/workloads.ts';
+import {
+  COMPONENT_STATUS_KIND_DEFINITIONS,
+  METRICS_KIND_DEFINITIONS,
+  VIRTUAL_KIND_DEFINITIONS,
+} from './rows/virtual.ts';
+import { WORKLOAD_KIND_DEFINITIONS } from './rows/workloads.ts';
 import * as core from './tables/core.ts';
 import * as events from './tables/events.ts';
 import * as extensions from './tables/extensions.ts';
@@ -29,7 +33,7 @@ const proxied = (kind: string): Subresource => ({
   typeName: `io.k8s.api.core.v1.${kind}`,
 });
 
-const POD: KindRow = {
+const POD: ApiKindDefinition = {
   group: '',
   version: 'v1',
   kind: 'Pod',
@@ -73,7 +77,7 @@ const POD: KindRow = {
   ...pods.podPrinter,
 };
 
-const EVENT: Omit<KindRow, 'group' | 'selectableFields'> = {
+const EVENT: Omit<ApiKindDefinition, 'group' | 'selectableFields'> = {
   version: 'v1',
   kind: 'Event',
   resource: 'events',
@@ -85,7 +89,7 @@ const EVENT: Omit<KindRow, 'group' | 'selectableFields'> = {
   ...events.coreEventPrinter,
 };
 
-const FIRST_ROWS: readonly KindRow[] = [
+const FIRST_ROWS: readonly ApiKindDefinition[] = [
   {
     group: '',
     version: 'v1',
@@ -298,13 +302,13 @@ const GROUP_ORDER: readonly string[] = [
   'metrics.k8s.io',
 ];
 
-export const BUILT_IN_KIND_ROWS: readonly KindRow[] = [
+export const BUILT_IN_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   ...FIRST_ROWS,
-  ...STORAGE_KIND_ROWS,
-  ...WORKLOAD_KIND_ROWS,
-  ...NETWORKING_KIND_ROWS,
-  ...POLICY_KIND_ROWS,
-  ...COMPONENT_STATUS_KIND_ROWS,
-  ...VIRTUAL_KIND_ROWS,
-  ...METRICS_KIND_ROWS,
+  ...STORAGE_KIND_DEFINITIONS,
+  ...WORKLOAD_KIND_DEFINITIONS,
+  ...NETWORKING_KIND_DEFINITIONS,
+  ...POLICY_KIND_DEFINITIONS,
+  ...COMPONENT_STATUS_KIND_DEFINITIONS,
+  ...VIRTUAL_KIND_DEFINITIONS,
+  ...METRICS_KIND_DEFINITIONS,
 ].toSorted((a, b) => GROUP_ORDER.indexOf(a.group) - GROUP_ORDER.indexOf(b.group));

@@ -137,7 +137,7 @@ export interface ApiKind {
 }
 
 /** A row of kind-rows.ts; kinds.ts derives the rest. */
-export interface KindRow {
+export interface ApiKindDefinition {
   readonly group: string;
   readonly version: string;
   readonly kind: string;

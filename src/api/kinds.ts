@@ -7,8 +7,8 @@
  * Read next: facts/facts.ts (the table), kind-rows.ts (the rows), objects/ (the shapes in TypeScript), decode.ts.
  */
 import { findTypeSchema } from './facts/facts.ts';
-import { BUILT_IN_KIND_ROWS } from './kind-rows.ts';
-import type { ApiKind, ApiVerb, KindRow } from './kind.ts';
+import { BUILT_IN_KIND_DEFINITIONS } from './kind-rows.ts';
+import type { ApiKind, ApiKindDefinition, ApiVerb } from './kind.ts';
 
 export type { ApiKind, ApiVerb, CustomResourceType, Subresource } from './kind.ts';
 
@@ -84,7 +84,7 @@ export function joinApiVersion(group: string, version: string): string {
   return group === '' ? version : `${group}/${version}`;
 }
 
-function complete(row: KindRow): ApiKind {
+function complete(row: ApiKindDefinition): ApiKind {
   const apiVersion = joinApiVersion(row.group, row.version);
   const prefix = row.group === '' ? '' : `${row.group}/`;
   return {
@@ -108,7 +108,7 @@ function complete(row: KindRow): ApiKind {
 }
 
 /** The kinds in the order of discovery. */
-export const BUILT_IN_KINDS: readonly ApiKind[] = BUILT_IN_KIND_ROWS.map(complete);
+export const BUILT_IN_KINDS: readonly ApiKind[] = BUILT_IN_KIND_DEFINITIONS.map(complete);
 
 const BY_RESOURCE: ReadonlyMap<string, readonly ApiKind[]> = Map.groupBy(BUILT_IN_KINDS, ({ resource }) => resource);
 const BY_KIND: ReadonlyMap<string, ApiKind> = new Map(

@@ -5,7 +5,11 @@
  */
 import type { KubeObject } from './object.ts';
 import { applyMergePatch } from './patch/merge-patch.ts';
-import { ACCEPTED_EDITS_ANNOTATION, LOCAL_SHARE_ANNOTATION, LOCAL_STATUS_ANNOTATION } from './well-known.ts';
+import {
+  ACCEPTED_EDITS_ANNOTATION,
+  FEDERATION_LOCAL_SHARE_ANNOTATION,
+  FEDERATION_LOCAL_STATUS_ANNOTATION,
+} from './well-known.ts';
 
 const known = new WeakMap<KubeObject, KubeObject>();
 /** The local views that `localClusterView` has created. */
@@ -16,8 +20,8 @@ const shown = new WeakSet<KubeObject>();
  */
 export function localClusterView<T extends KubeObject>(object: T): T {
   const {
-    [LOCAL_SHARE_ANNOTATION]: patch,
-    [LOCAL_STATUS_ANNOTATION]: status,
+    [FEDERATION_LOCAL_SHARE_ANNOTATION]: patch,
+    [FEDERATION_LOCAL_STATUS_ANNOTATION]: status,
     [ACCEPTED_EDITS_ANNOTATION]: _receipts,
     ...annotations
   } = object.metadata?.annotations ?? {};
@@ -43,7 +47,7 @@ function parsed(text: string | undefined): unknown {
 }
 
 /** Returns the spec patch that makes a workload run no Pods in its owner cluster while it runs elsewhere. */
-export function idleSpecPatch({ kind }: { kind?: string }): Record<string, unknown> {
+export function noPodsSpecPatch({ kind }: { kind?: string }): Record<string, unknown> {
   if (kind === 'Deployment' || kind === 'ReplicaSet' || kind === 'StatefulSet') return { replicas: 0 };
   if (kind === 'Job' || kind === 'CronJob') return { suspend: true };
   if (kind === 'DaemonSet') return { template: { spec: { nodeSelector: { 'kontiki/elsewhere': 'true' } } } };

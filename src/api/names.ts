@@ -192,9 +192,9 @@ export function ipAddressErrors(value: string): string[] {
   return isIpv4(value) || isIpv6(value) ? [] : ['must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)'];
 }
 
-export const GENERATED_SUFFIX_LENGTH = 5;
+export const GENERATED_NAME_SUFFIX_LENGTH = 5;
 /** The maximum length of a generated name before its suffix, so that the whole name fits a DNS label. */
-export const GENERATED_BASE_LENGTH_MAX = LABEL_LENGTH_MAX - GENERATED_SUFFIX_LENGTH;
+export const GENERATED_NAME_BASE_LENGTH_MAX = LABEL_LENGTH_MAX - GENERATED_NAME_SUFFIX_LENGTH;
 /**
  * Kubernetes' alphabet for name suffixes. It has no vowels, so that no words appear, and no characters that look alike.
  */
@@ -203,14 +203,14 @@ const SUFFIX_ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
 /** `generateName` plus five characters made from at least five random bytes. */
 export function generateObjectName(generateName: string, random: Uint8Array): string {
   const suffix = Array.from(
-    random.subarray(0, GENERATED_SUFFIX_LENGTH),
+    random.subarray(0, GENERATED_NAME_SUFFIX_LENGTH),
     (byte) => SUFFIX_ALPHABET[byte % SUFFIX_ALPHABET.length],
   );
-  return generateName.slice(0, GENERATED_BASE_LENGTH_MAX) + suffix.join('');
+  return generateName.slice(0, GENERATED_NAME_BASE_LENGTH_MAX) + suffix.join('');
 }
 
 /** Validates a controller name such as `acme.io/foo`, and returns the problems. */
-export function prefixedPathErrors(name: string): string[] {
+export function domainPrefixedPathErrors(name: string): string[] {
   const [, domain] = /^([^/]+)\/./s.exec(name) ?? [];
   return domain === undefined
     ? ['must be a domain-prefixed path (such as "acme.io/foo")']

@@ -9,7 +9,7 @@ import { MIRROR_POD_ANNOTATION } from './well-known.ts';
 
 type Ports = Pick<Container, 'name' | 'ports'>;
 
-export interface NetworkPod {
+export interface PodNetworkView {
   apiVersion?: string;
   kind?: string;
   metadata: ObjectMeta;
@@ -23,12 +23,12 @@ export interface NetworkPod {
 const portsOf = ({ name, ports }: Ports): Ports => ({ name, ...(ports === undefined ? {} : { ports }) });
 
 /** Reduces a Pod to the part that every node may see. */
-export function toNetworkPod({ apiVersion, kind, metadata, spec, status }: Pod): NetworkPod {
+export function toPodNetworkView({ apiVersion, kind, metadata, spec, status }: Pod): PodNetworkView {
   const { name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels, annotations } = metadata;
   const mirror = annotations?.[MIRROR_POD_ANNOTATION];
   const { nodeName, hostNetwork, dnsPolicy, dnsConfig, containers = [], initContainers } = spec ?? {};
   const { phase, podIP, podIPs } = status ?? {};
-  const kept: NetworkPod = {
+  const kept: PodNetworkView = {
     apiVersion: apiVersion ?? 'v1',
     kind: kind ?? 'Pod',
     metadata: {
@@ -48,8 +48,8 @@ export function toNetworkPod({ apiVersion, kind, metadata, spec, status }: Pod):
       dnsConfig,
       containers: containers.map(portsOf),
       ...(initContainers === undefined ? {} : { initContainers: initContainers.map(portsOf) }),
-    } as NetworkPod['spec'] & object,
-    status: { phase, podIP, podIPs } as NetworkPod['status'] & object,
+    } as PodNetworkView['spec'] & object,
+    status: { phase, podIP, podIPs } as PodNetworkView['status'] & object,
   };
   return kept;
 }

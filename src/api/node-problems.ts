@@ -4,12 +4,12 @@ import { findCondition, isConditionTrue } from './object.ts';
 import type { Node } from './objects/node.ts';
 
 /** The Node annotation that lists the node's problems as JSON. It is absent while there are none. */
-export const PROBLEMS_ANNOTATION = 'kontiki/problems';
+export const NODE_PROBLEMS_ANNOTATION = 'kontiki/problems';
 /** The Node condition that is True while the node has problems, and absent otherwise. */
-export const PROBLEM_CONDITION = 'KontikiProblem';
+export const NODE_PROBLEM_CONDITION = 'KontikiProblem';
 export const NETWORK_UNAVAILABLE = 'NetworkUnavailable';
 /** The reasons with which Kontiki sets NetworkUnavailable. Network plugins write that condition too. */
-export const OWN_NETWORK_REASONS = { True: 'KontikiPodsCannotWork', False: 'KontikiRecovered' } as const;
+export const NETWORK_UNAVAILABLE_REASONS = { True: 'KontikiPodsCannotWork', False: 'KontikiRecovered' } as const;
 const BLOCKS_TRAFFIC = 'BlocksTraffic';
 const PROBLEMS_MAX = 20;
 const TEXT_LENGTH_MAX = 1000;
@@ -47,14 +47,14 @@ export function parseNodeProblems(value: unknown): Problem[] {
 export function nodeProblemsOf({ metadata, status }: Node): Problem[] {
   if (findCondition(status?.conditions, 'Ready')?.status === 'Unknown') return [];
   try {
-    return parseNodeProblems(JSON.parse(metadata.annotations?.[PROBLEMS_ANNOTATION] ?? '[]'));
+    return parseNodeProblems(JSON.parse(metadata.annotations?.[NODE_PROBLEMS_ANNOTATION] ?? '[]'));
   } catch {
     return []; // The annotation was corrupted by an edit; the node will write it again.
   }
 }
 
 /** Reason and message of the condition `KontikiProblem`. */
-export const problemCondition = (problems: readonly Problem[]): { reason: string; message: string } => ({
+export const nodeProblemCondition = (problems: readonly Problem[]): { reason: string; message: string } => ({
   reason: problems.some(({ blocks }) => blocks !== undefined) ? BLOCKS_TRAFFIC : 'Degraded',
   message: problems.map(problemText).join(' '),
 });
@@ -62,7 +62,7 @@ export const problemCondition = (problems: readonly Problem[]): { reason: string
 /** Returns true if load balancers should avoid the node. */
 export const nodeBlocksTraffic = ({ status }: Node): boolean =>
   isConditionTrue(status?.conditions, NETWORK_UNAVAILABLE) ||
-  findCondition(status?.conditions, PROBLEM_CONDITION)?.reason === BLOCKS_TRAFFIC;
+  findCondition(status?.conditions, NODE_PROBLEM_CONDITION)?.reason === BLOCKS_TRAFFIC;
 
 /**
  * Returns the nodes that should receive external traffic. If every node is blocked, it returns them all, since some

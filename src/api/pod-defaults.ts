@@ -11,7 +11,7 @@ const DEFAULT_MODE = 0o644;
  * Applies a PodSpec's defaults in place. Requests are copied from limits only in Pods: a template stays as the user
  * wrote it, so that its hash is unaffected.
  */
-export function defaultPodSpec(spec: PodSpec, where: 'pod' | 'template'): void {
+export function applyPodSpecDefaults(spec: PodSpec, where: 'pod' | 'template'): void {
   spec.restartPolicy ??= 'Always';
   spec.terminationGracePeriodSeconds ??= 30;
   spec.dnsPolicy ??= 'ClusterFirst';

@@ -5,7 +5,7 @@
 import { controllerOf, deepEqual, type KubeObject } from './object.ts';
 import type { LabelSelector } from './objects/reference.ts';
 import { labelSelectorMatcher } from './selectors.ts';
-import { ACCOUNT_TOKEN_TYPE } from './well-known.ts';
+import { SERVICE_ACCOUNT_TOKEN_TYPE } from './well-known.ts';
 
 export interface ResourceSelector {
   apiVersion: string;
@@ -19,7 +19,7 @@ export interface ResourceSelector {
  * The fields of a PropagationPolicy or ClusterPropagationPolicy that decide which objects it governs. The latter has no
  * namespace.
  */
-export interface SelectingPolicy extends KubeObject {
+export interface PropagationPolicySelectors extends KubeObject {
   spec: { resourceSelectors: ResourceSelector[]; priority?: number; preemption?: 'Always' | 'Never' } & Suspending;
 }
 
@@ -61,14 +61,14 @@ export const isPropagatable = (object: KubeObject): boolean => {
 const isMadeHere = (object: KubeObject & { type?: string }): boolean =>
   controllerOf(object)?.apiVersion.includes('.') === false ||
   (object.kind === 'ConfigMap' && object.metadata?.name === OWN_AUTHORITY) ||
-  (object.kind === 'Secret' && object.type === ACCOUNT_TOKEN_TYPE);
+  (object.kind === 'Secret' && object.type === SERVICE_ACCOUNT_TOKEN_TYPE);
 
 /** The precision with which a selector matches an object. A higher value is more precise. */
 const BY_NAME = 3;
 const BY_LABELS = 2;
 const BY_KIND = 1;
 
-const isNamespaced = (policy: SelectingPolicy): boolean => policy.metadata?.namespace !== undefined;
+const isNamespaced = (policy: PropagationPolicySelectors): boolean => policy.metadata?.namespace !== undefined;
 
 function precision(selector: ResourceSelector, object: KubeObject): number {
   const { apiVersion, kind, metadata = {} } = object;
@@ -89,7 +89,7 @@ export function selectorMatchPrecision(selectors: ResourceSelector[], object: Ku
  * Returns the PropagationPolicy that governs an object. `holder` is the uid of the current policy, which keeps the
  * object unless another policy may preempt it.
  */
-export function findGoverningPolicy<P extends SelectingPolicy>(
+export function findGoverningPropagationPolicy<P extends PropagationPolicySelectors>(
   object: KubeObject,
   policies: readonly P[],
   holder?: string,
@@ -114,13 +114,13 @@ export function findGoverningPolicy<P extends SelectingPolicy>(
   return fitting.find((one) => mayTake(one, held)) ?? held;
 }
 
-const priorityOf = (policy: SelectingPolicy): number => policy.spec.priority ?? 0;
+const priorityOf = (policy: PropagationPolicySelectors): number => policy.spec.priority ?? 0;
 
 /**
  * Returns true if a policy may preempt the object's current policy: it must have `preemption: Always` and take
  * precedence.
  */
-function mayTake(policy: SelectingPolicy, held: SelectingPolicy): boolean {
+function mayTake(policy: PropagationPolicySelectors, held: PropagationPolicySelectors): boolean {
   if (policy === held || policy.spec.preemption !== 'Always') return false;
   if (isNamespaced(policy) !== isNamespaced(held)) return isNamespaced(policy);
   return priorityOf(policy) > priorityOf(held);

@@ -53,7 +53,7 @@ export function protobufTypeOf(apiVersion: string, kind: string): string | undef
 }
 
 /** A WatchEvent of meta/v1 {1 type, 2 object {1 raw}}, after its length in four bytes, big-endian. */
-export function encodeProtobufEvent(type: string, object: Uint8Array): Uint8Array {
+export function encodeProtobufWatchEvent(type: string, object: Uint8Array): Uint8Array {
   const event = new ProtobufWriter(object.length + 64)
     .raw(new Uint8Array(4))
     .text(1, type)

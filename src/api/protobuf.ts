@@ -6,7 +6,7 @@ import { ApiError } from './api-error.ts';
 import { decodeObject } from './decode.ts';
 import { requireTypeSchema, type FieldSchema, type TypeSchema } from './facts/facts.ts';
 import { typeNameOf } from './kinds.ts';
-import { timeFromUnix, ScalarProblem } from './scalars.ts';
+import { timeFromUnix, InvalidScalarError } from './scalars.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { ProtobufReader } from '#src/base/protobuf.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
@@ -45,7 +45,7 @@ export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedBodyType): 
     return decodeEnvelope(bytes, fallback);
   } catch (error) {
     if (error instanceof ApiError) throw error;
-    if (error instanceof ScalarProblem || error instanceof Fault) {
+    if (error instanceof InvalidScalarError || error instanceof Fault) {
       throw new ApiError(400, 'BadRequest', `the protobuf body cannot be decoded: ${errorMessageOf(error)}`, {
         cause: error,
       });
@@ -56,7 +56,7 @@ export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedBodyType): 
 
 /** Decodes the envelope runtime.Unknown: 1 typeMeta {1 apiVersion, 2 kind}, 2 raw, 3 contentEncoding, 4 contentType. */
 function decodeEnvelope(bytes: Uint8Array, fallback?: ExpectedBodyType): DecodedProtobuf {
-  if (!isProtobufEnvelope(bytes)) throw new ScalarProblem('it does not start with the magic number "k8s\\0"');
+  if (!isProtobufEnvelope(bytes)) throw new InvalidScalarError('it does not start with the magic number "k8s\\0"');
   let apiVersion = '';
   let kind = '';
   let raw = new Uint8Array(0);
@@ -77,7 +77,7 @@ function decodeEnvelope(bytes: Uint8Array, fallback?: ExpectedBodyType): Decoded
     else envelope.skip();
   }
   if (encoding !== '')
-    throw new ScalarProblem(`the content encoding ${JSON.stringify(encoding)} is not known; send it plain`);
+    throw new InvalidScalarError(`the content encoding ${JSON.stringify(encoding)} is not known; send it plain`);
   const isOlder = kind === fallback?.kind && fallback.olderApiVersions?.includes(apiVersion) === true;
   if (fallback !== undefined && (kind === '' || isOlder)) ({ apiVersion, kind } = fallback);
   const typeName = typeNameOf(apiVersion, kind);
@@ -102,7 +102,7 @@ function emptyMessage(): Message {
 
 function message(type: TypeSchema, bytes: Uint8Array, depth: number): Message {
   if (depth > PROTOBUF_DEPTH_MAX)
-    throw new ScalarProblem(`messages are nested deeper than ${PROTOBUF_DEPTH_MAX} levels`);
+    throw new InvalidScalarError(`messages are nested deeper than ${PROTOBUF_DEPTH_MAX} levels`);
   const result = emptyMessage();
   const wire = new ProtobufReader(bytes);
   while (wire.next()) {
@@ -166,7 +166,7 @@ function element(packed: ProtobufReader, type: string): unknown {
 
 /** Rejects NaN and infinities, which JSON cannot represent. */
 function finite(value: number): number {
-  if (!Number.isFinite(value)) throw new ScalarProblem(`${value} is no finite number`);
+  if (!Number.isFinite(value)) throw new InvalidScalarError(`${value} is no finite number`);
   return value;
 }
 
@@ -211,7 +211,7 @@ function time(bytes: Uint8Array, type: 'Time' | 'MicroTime'): string | undefined
     else if (wire.field === 2) nanos = wire.number();
     else wire.skip();
   }
-  if (nanos < 0 || nanos > 999_999_999) throw new ScalarProblem(`a time has ${nanos} nanoseconds`);
+  if (nanos < 0 || nanos > 999_999_999) throw new InvalidScalarError(`a time has ${nanos} nanoseconds`);
   return timeFromUnix(seconds, Math.floor(nanos / 1000), type === 'Time' ? 0 : 6);
 }
 

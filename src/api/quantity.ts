@@ -80,7 +80,7 @@ const INT64_BINARY_DIGITS = 14;
  * Returns true if Kubernetes stores this quantity exactly as it is written. Its parser has a fast path that treats some
  * texts as canonical, such as `1.125` and `1.500G`, although its formatter would write `1125m` and `1500M`.
  */
-export function keepsSpelling(text: string): boolean {
+export function isQuantityStoredVerbatim(text: string): boolean {
   const [, , padded = '', fraction = '', , suffix = ''] = QUANTITY.exec(text) ?? [];
   const whole = padded.replace(/^0+/, '');
   if (whole === '') return false;

@@ -1,9 +1,9 @@
 /** Leaf values in canonical form: times in UTC, quantities shortened, base64 without line breaks. */
 import { isInt64 } from '#src/base/exact-integers.ts';
-import { formatQuantity, isQuantity, keepsSpelling, parseQuantity, QUANTITY_PATTERN } from './quantity.ts';
+import { formatQuantity, isQuantity, isQuantityStoredVerbatim, parseQuantity, QUANTITY_PATTERN } from './quantity.ts';
 
 /** The reason why a leaf value is refused; the caller adds its path. */
-export class ScalarProblem extends Error {
+export class InvalidScalarError extends Error {
   override readonly name = 'ScalarProblem';
 }
 
@@ -12,18 +12,18 @@ const SECONDS_LAYOUT = '2006-01-02T15:04:05Z07:00';
 const MICROS_LAYOUT = '2006-01-02T15:04:05.000000Z07:00';
 
 /**
- * Converts RFC 3339 with any offset to UTC, in whole seconds or with six decimals. @throws `ScalarProblem` with Go's
+ * Converts RFC 3339 with any offset to UTC, in whole seconds or with six decimals. @throws `InvalidScalarError` with Go's
  * message.
  */
 export function canonicalTime(text: string, digits: 0 | 6): string {
   const match = RFC3339.exec(text);
   const wrong = match === null ? undefined : outOfRange(match);
-  if (wrong !== undefined) throw new ScalarProblem(`parsing time ${JSON.stringify(text)}: ${wrong} out of range`);
+  if (wrong !== undefined) throw new InvalidScalarError(`parsing time ${JSON.stringify(text)}: ${wrong} out of range`);
   const fraction = (match?.[7] ?? '').padEnd(6, '0').slice(0, 6);
   const ms = match === null ? Number.NaN : Date.parse(`${text.slice(0, 19)}${match[8]}`);
   if (Number.isNaN(ms) || new Date(ms).getUTCFullYear() > 9999 || new Date(ms).getUTCFullYear() < 0) {
     const layout = digits === 0 ? SECONDS_LAYOUT : MICROS_LAYOUT;
-    throw new ScalarProblem(
+    throw new InvalidScalarError(
       `parsing time ${JSON.stringify(text)} as ${JSON.stringify(layout)}: cannot parse ${JSON.stringify(text)} as "2006"`,
     );
   }
@@ -47,7 +47,7 @@ export function timeFromUnix(seconds: number, micros: number, digits: 0 | 6): st
   const ms = seconds * 1000;
   // RFC 3339 has only the years 0 to 9999; Date could hold more.
   if (!(ms >= -62167219200000 && ms <= 253402300799000)) {
-    throw new ScalarProblem(`the time ${seconds} s since 1970 has no year between 0 and 9999`);
+    throw new InvalidScalarError(`the time ${seconds} s since 1970 has no year between 0 and 9999`);
   }
   const text = new Date(ms).toISOString().slice(0, 19);
   return digits === 0 ? `${text}Z` : `${text}.${String(micros).padStart(6, '0')}Z`;
@@ -60,18 +60,18 @@ export function timeFromUnix(seconds: number, micros: number, digits: 0 | 6): st
 export function canonicalQuantity(value: string | number | bigint): string {
   const text = String(value).trim();
   if (!isQuantity(text)) {
-    throw new ScalarProblem(`quantities must match the regular expression '${QUANTITY_PATTERN}'`);
+    throw new InvalidScalarError(`quantities must match the regular expression '${QUANTITY_PATTERN}'`);
   }
-  return keepsSpelling(text) ? text : formatQuantity(parseQuantity(text));
+  return isQuantityStoredVerbatim(text) ? text : formatQuantity(parseQuantity(text));
 }
 
-/** Returns standard padded base64 with line breaks removed. @throws `ScalarProblem` with Go's message. */
+/** Returns standard padded base64 with line breaks removed. @throws `InvalidScalarError` with Go's message. */
 export function canonicalBase64(text: string): string {
   const joined = text.includes('\n') || text.includes('\r') ? text.replaceAll(/[\r\n]/g, '') : text;
   if (isPaddedBase64(joined)) return joined;
   // Search once for an invalid character. A pattern with repeated groups would need memory for every group.
   const wrong = joined.search(/[^A-Za-z0-9+/]/);
-  throw new ScalarProblem(`illegal base64 data at input byte ${wrong < 0 ? joined.length : wrong}`);
+  throw new InvalidScalarError(`illegal base64 data at input byte ${wrong < 0 ? joined.length : wrong}`);
 }
 
 /**

@@ -339,7 +339,7 @@ const ZERO_TEXTS: Record<string, string> = {
  * Like `labelSelectorMatcher`, but an invalid selector matches nothing. It is for code that iterates over stored
  * objects: earlier releases did not validate all selectors, and one such object must not block the others.
  */
-export function storedSelectorMatcher(selector: LabelSelector | undefined): LabelMatcher {
+export function lenientSelectorMatcher(selector: LabelSelector | undefined): LabelMatcher {
   try {
     return labelSelectorMatcher(selector);
   } catch (error) {

@@ -8,11 +8,11 @@ import type { PersistentVolumeClaim } from './objects/storage.ts';
 import type { ObjectReference } from './objects/reference.ts';
 import type { ResourceRef } from './resources.ts';
 
-export const SNAPSHOT_GROUP = 'snapshot.storage.k8s.io';
-const snapshot = (resource: string): ResourceRef => ({ group: SNAPSHOT_GROUP, version: 'v1', resource });
-export const SNAPSHOTS = snapshot('volumesnapshots');
-export const SNAPSHOT_CONTENTS = snapshot('volumesnapshotcontents');
-export const SNAPSHOT_CLASSES = snapshot('volumesnapshotclasses');
+export const VOLUME_SNAPSHOT_API_GROUP = 'snapshot.storage.k8s.io';
+const snapshot = (resource: string): ResourceRef => ({ group: VOLUME_SNAPSHOT_API_GROUP, version: 'v1', resource });
+export const VOLUME_SNAPSHOTS = snapshot('volumesnapshots');
+export const VOLUME_SNAPSHOT_CONTENTS = snapshot('volumesnapshotcontents');
+export const VOLUME_SNAPSHOT_CLASSES = snapshot('volumesnapshotclasses');
 
 const PREFIX = 'snapshot.storage.kubernetes.io/';
 /** The finalizer that keeps a VolumeSnapshot while claims may be restored from it. */
@@ -41,9 +41,9 @@ export const SNAPSHOT_DELETING_ANNOTATION = `${PREFIX}volumesnapshot-being-delet
  */
 export const SNAPSHOT_DELETION_SECRET = `${PREFIX}deletion-secret`;
 /** The VolumeSnapshotContent annotation that allows restoring the snapshot to a claim with a different volumeMode. */
-export const ALLOW_MODE_CHANGE_ANNOTATION = `${PREFIX}allow-volume-mode-change`;
+export const VOLUME_MODE_CHANGE_ANNOTATION = `${PREFIX}allow-volume-mode-change`;
 
-export interface SnapshotError {
+export interface VolumeSnapshotError {
   time?: string;
   message?: string;
 }
@@ -60,7 +60,7 @@ export interface VolumeSnapshot extends KubeObject {
     creationTime?: string;
     readyToUse?: boolean;
     restoreSize?: string;
-    error?: SnapshotError;
+    error?: VolumeSnapshotError;
   };
 }
 
@@ -85,7 +85,7 @@ export interface VolumeSnapshotContent extends KubeObject {
     readyToUse?: boolean;
     /** The minimum size of a restored volume, in bytes. */
     restoreSize?: number | bigint;
-    error?: SnapshotError;
+    error?: VolumeSnapshotError;
   };
 }
 
@@ -119,7 +119,7 @@ export function isContentOfSnapshot(one: VolumeSnapshot, content: VolumeSnapshot
  * Returns true if the claim was created no later than the snapshot's deletion. A terminating snapshot waits only for
  * such claims.
  */
-export function isClaimCreatedBefore(
+export function claimPredatesSnapshotDeletion(
   { metadata }: PersistentVolumeClaim,
   deletionTimestamp: string | undefined,
 ): boolean {
@@ -133,7 +133,7 @@ export function claimDataSourceOf({
   const source = spec?.dataSourceRef ?? spec?.dataSource;
   if (source === undefined) return undefined;
   const { apiGroup = '', kind, name } = source;
-  if (apiGroup === SNAPSHOT_GROUP && kind === 'VolumeSnapshot') return { kind: 'snapshot', name };
+  if (apiGroup === VOLUME_SNAPSHOT_API_GROUP && kind === 'VolumeSnapshot') return { kind: 'snapshot', name };
   if (apiGroup === '' && kind === 'PersistentVolumeClaim') return { kind: 'claim', name };
   return { kind: 'other', name: `${kind} ${name}` };
 }

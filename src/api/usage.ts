@@ -23,7 +23,7 @@ export interface CpuMemoryUsage {
 }
 
 /** A node's response to the `kubelet.usage` request. */
-export interface UsageReport {
+export interface NodeUsageReport {
   /** The wall time at the end of the window. */
   atMs: number;
   windowMs: number;
@@ -32,7 +32,7 @@ export interface UsageReport {
 }
 
 /** Requests the resource usage of a node and its Pods; undefined if the node does not respond. Never rejects. */
-export type FetchNodeUsage = (node: string) => Promise<UsageReport | undefined>;
+export type FetchNodeUsage = (node: string) => Promise<NodeUsageReport | undefined>;
 
 const PODS_MAX = 10_000;
 const CONTAINERS_MAX = 1000;
@@ -49,27 +49,27 @@ const REPORT = {
 };
 
 /** Validates a usage report received from a node. @throws Fault USAGE_REPORT. */
-export function validateUsageReport(value: unknown): UsageReport {
+export function validateNodeUsageReport(value: unknown): NodeUsageReport {
   const wrong = findInvalidField(value, REPORT);
   if (wrong !== undefined) throw new Fault('USAGE_REPORT', `a report of usage has no good ${wrong}`, 'never');
-  return value as UsageReport;
+  return value as NodeUsageReport;
 }
 
 /** Builds a NodeMetrics object; undefined if the node has not been measured. */
-export function buildNodeMetrics(node: KubeObject, report: UsageReport | undefined): KubeObject | undefined {
+export function buildNodeMetrics(node: KubeObject, report: NodeUsageReport | undefined): KubeObject | undefined {
   if (report?.node === undefined) return undefined;
   return { kind: 'NodeMetrics', ...measured(node, report), usage: quantities(report.node) } as KubeObject;
 }
 
 /** Builds a PodMetrics object; undefined if the Pod is not running or has not been measured. */
-export function buildPodMetrics(pod: Pod, report: UsageReport | undefined): KubeObject | undefined {
+export function buildPodMetrics(pod: Pod, report: NodeUsageReport | undefined): KubeObject | undefined {
   const found = report?.pods.find(({ uid }) => uid === pod.metadata.uid);
   if (report === undefined || found === undefined || pod.status?.phase !== 'Running') return undefined;
   const containers = found.containers.map(({ name, ...usage }) => ({ name, usage: quantities(usage) }));
   return { kind: 'PodMetrics', ...measured(pod, report), containers } as KubeObject;
 }
 
-function measured(object: KubeObject, { atMs, windowMs }: UsageReport): object {
+function measured(object: KubeObject, { atMs, windowMs }: NodeUsageReport): object {
   const { name, namespace, labels } = object.metadata ?? {};
   const timestamp = formatTime(atMs);
   const metadata: ObjectMeta = {

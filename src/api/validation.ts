@@ -19,11 +19,11 @@ import type { ApiKind } from './kind.ts';
 import { deepEqual, type KubeObject } from './object.ts';
 import type { Pod } from './objects/pod.ts';
 import { VALIDATION_CAUSES_MAX, ValidationCauses } from './validation/causes.ts';
-import { validateEphemeralUpdate } from './validation/ephemeral.ts';
+import { validateEphemeralContainersUpdate } from './validation/ephemeral.ts';
 import { valueAtPath } from './validation/field-path.ts';
 import { validateMetadata, validateMetadataUpdate } from './validation/metadata.ts';
 import { toKubernetesCauses } from './validation/kubernetes-causes.ts';
-import { validateResize } from './validation/resize.ts';
+import { validatePodResize } from './validation/resize.ts';
 import { validatorsOfKind } from './validation/rules.ts';
 import { checkImmutableFields } from './validation/fields/changes.ts';
 import { checkFieldRules } from './validation/fields/walk.ts';
@@ -135,8 +135,9 @@ function causesOfUpdate(kind: ApiKind, updated: KubeObject, current: KubeObject,
   const { always, update, status, approval } = validatorsOfKind(kind);
   if (always !== undefined && CHANGE_THE_SPEC.has(subresource)) addNews(causes, always, updated, current);
   if (subresource === '' || subresource === 'scale') update?.(causes, updated, current);
-  else if (subresource === 'ephemeralcontainers') validateEphemeralUpdate(causes, updated as Pod, current as Pod);
-  else if (subresource === 'resize') validateResize(causes, updated as Pod, current as Pod);
+  else if (subresource === 'ephemeralcontainers')
+    validateEphemeralContainersUpdate(causes, updated as Pod, current as Pod);
+  else if (subresource === 'resize') validatePodResize(causes, updated as Pod, current as Pod);
   else if (subresource === 'approval') approval?.(causes, updated, current);
   else status?.(causes, updated, current);
   return causes.list;

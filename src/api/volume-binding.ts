@@ -9,7 +9,7 @@ import type { PersistentVolume, PersistentVolumeClaim, StorageClass, TopologySel
 import type { Volume } from './objects/volume.ts';
 import { compareQuantity, parseQuantity } from './quantity.ts';
 import { labelSelectorMatcher } from './selectors.ts';
-import { BETA_CLASS_ANNOTATION, HOSTNAME_LABEL } from './well-known.ts';
+import { BETA_STORAGE_CLASS_ANNOTATION, HOSTNAME_LABEL } from './well-known.ts';
 
 /**
  * The provisioner for directories on the node of a claim's first Pod. Its volumes also use this as their driver name.
@@ -22,7 +22,7 @@ export const LOCAL_PATH_FINALIZER = `${LOCAL_PATH_DRIVER}/directory`;
 /**
  * The marker for a local-path volume whose directory has existed. If the directory is missing later, the data is lost.
  */
-export const LOCAL_PATH_USED_MARKER = `${LOCAL_PATH_DRIVER}/used`;
+export const LOCAL_PATH_EXISTED_MARKER = `${LOCAL_PATH_DRIVER}/used`;
 /**
  * The annotation on a volume whose data a cluster restore has yet to bring back. No Pod can use the volume until then.
  */
@@ -42,11 +42,11 @@ export const SELECTED_NODE_ANNOTATION = 'volume.kubernetes.io/selected-node';
  * The annotation that marks a claim's data as disposable, so that the copies of its replicated volume are not retained
  * after its deletion.
  */
-export const SCRATCH_ANNOTATION = 'kontiki/scratch';
+export const SCRATCH_VOLUME_ANNOTATION = 'kontiki/scratch';
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
 export function storageClassNameOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string {
-  return metadata.annotations?.[BETA_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
+  return metadata.annotations?.[BETA_STORAGE_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
 }
 
 export function waitsForFirstConsumer(storageClass: StorageClass | undefined): boolean {

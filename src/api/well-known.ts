@@ -30,20 +30,20 @@ export const REVISION_HASH_LABEL = 'controller-revision-hash';
  */
 export const MIRROR_POD_ANNOTATION = 'kubernetes.io/config.mirror';
 export const INGRESS_CLASS_ANNOTATION = 'kubernetes.io/ingress.class';
-export const ACCOUNT_NAME_ANNOTATION = 'kubernetes.io/service-account.name';
+export const SERVICE_ACCOUNT_NAME_ANNOTATION = 'kubernetes.io/service-account.name';
 export const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration';
 /** The ReplicaSet annotation with the revision of its Deployment's template, counted from 1. */
-export const REVISION_ANNOTATION = 'deployment.kubernetes.io/revision';
+export const DEPLOYMENT_REVISION_ANNOTATION = 'deployment.kubernetes.io/revision';
 export const PROVISIONED_BY_ANNOTATION = 'pv.kubernetes.io/provisioned-by';
 /** The legacy annotation for a claim's class, which predates spec.storageClassName. */
-export const BETA_CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
+export const BETA_STORAGE_CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
 /** The annotation on a federated object in its owner cluster that holds this cluster's share, as a JSON merge patch. */
-export const LOCAL_SHARE_ANNOTATION = 'kontiki/here';
+export const FEDERATION_LOCAL_SHARE_ANNOTATION = 'kontiki/here';
 /**
  * The annotation on a federated object that holds the status of this cluster's share, as JSON. `status` itself covers
  * all clusters.
  */
-export const LOCAL_STATUS_ANNOTATION = 'kontiki/status-here';
+export const FEDERATION_LOCAL_STATUS_ANNOTATION = 'kontiki/status-here';
 /**
  * A condition of a federation binding that is present only while False. It means that the federation has no majority,
  * so other clusters' reports about the object are stale.
@@ -58,15 +58,15 @@ export const OWNER_CLUSTER_LABEL = 'kontiki/home';
  * The annotation on an object that a federation has propagated. It records user edits until all clusters have received
  * them (`src/api/copy-changes.ts`).
  */
-export const COPY_EDITS_ANNOTATION = 'kontiki/changes';
+export const PROPAGATED_EDITS_ANNOTATION = 'kontiki/changes';
 /**
  * The annotation on an object in its owner cluster that records the last edit accepted from each cluster's copy
  * (`src/federation/workloads/edit-log.ts`).
  */
 export const ACCEPTED_EDITS_ANNOTATION = 'kontiki/taken';
 /** The field manager name of the federation's writes. */
-export const FEDERATION_MANAGER = 'kontiki-federation';
-export const DEFAULT_CLASS_ANNOTATION = 'storageclass.kubernetes.io/is-default-class';
+export const FEDERATION_FIELD_MANAGER = 'kontiki-federation';
+export const DEFAULT_STORAGE_CLASS_ANNOTATION = 'storageclass.kubernetes.io/is-default-class';
 export const BETA_DEFAULT_CLASS_ANNOTATION = 'storageclass.beta.kubernetes.io/is-default-class';
 
 export const NOT_READY_TAINT = 'node.kubernetes.io/not-ready';
@@ -76,7 +76,7 @@ export const UNSCHEDULABLE_TAINT = 'node.kubernetes.io/unschedulable';
 export const OUT_OF_SERVICE_TAINT = 'node.kubernetes.io/out-of-service';
 
 /** The type of a Secret that holds the token of a ServiceAccount. */
-export const ACCOUNT_TOKEN_TYPE = 'kubernetes.io/service-account-token';
+export const SERVICE_ACCOUNT_TOKEN_TYPE = 'kubernetes.io/service-account-token';
 
 export const CLUSTER_DOMAIN = 'cluster.local';
 

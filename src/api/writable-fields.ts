@@ -43,7 +43,7 @@ const STATUS: Paths = [['status']];
 /**
  * Returns the fields that a write to the main resource (not a subresource) cannot change, apart from system metadata.
  */
-export function resetFieldPaths(kind: ApiKind): Paths {
+export function fieldPathsIgnoredOnWrite(kind: ApiKind): Paths {
   if (kind.group === '' && kind.resource === 'namespaces') return [...STATUS, ['spec', 'finalizers']];
   // The spec of a CertificateSigningRequest records the requester and is immutable.
   if (kind.group === 'certificates.k8s.io' && kind.resource === 'certificatesigningrequests')

@@ -13,8 +13,8 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import {
   AWAITS_RESTORE_ANNOTATION,
   LOCAL_PATH_DRIVER,
+  LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_NODE_ATTRIBUTE,
-  LOCAL_PATH_USED_MARKER,
   REPLICATED_VOLUME_DRIVER,
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
@@ -209,7 +209,7 @@ async function fateOf(
   if (!isWanted) return { ...about, fate: 'empty', why: 'its claim needs no backup' };
   const isUnused =
     record === undefined
-      ? volume.metadata.annotations?.[LOCAL_PATH_USED_MARKER] === undefined
+      ? volume.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] === undefined
       : record.generation === 0 && record.source === undefined;
   if (isUnused) return { ...about, fate: 'empty', why: 'no Pod had used it' };
   return { ...about, fate: 'lost', why: missingContentReason(claim, volume) };
@@ -219,7 +219,7 @@ function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string;
   spec!.csi!.volumeAttributes = { ...spec!.csi!.volumeAttributes, [LOCAL_PATH_NODE_ATTRIBUTE]: to.node };
   const host = { key: HOSTNAME_LABEL, operator: 'In', values: [to.node] };
   spec!.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [host] }] } };
-  if (to.isEmpty) delete metadata.annotations?.[LOCAL_PATH_USED_MARKER];
+  if (to.isEmpty) delete metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER];
 }
 
 /**

@@ -7,8 +7,8 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import {
   isClaimBound,
   LOCAL_PATH_DRIVER,
+  LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_NODE_ATTRIBUTE,
-  LOCAL_PATH_USED_MARKER,
   REPLICATED_VOLUME_DRIVER,
 } from '#src/api/volume-binding.ts';
 import type { LocalPathDirectory } from './claim-files.ts';
@@ -64,7 +64,7 @@ export function computeBackupCoverage(
     const { volumeHandle: id = '', volumeAttributes = {} } = volume.spec?.csi ?? {};
     if (!isCoveredByBackups(one, volume)) coverage.uncovered.push(claim);
     else if (!requestsFileBackup(one, volume)) coverage.replicated.push(claim);
-    else if (volume.metadata.annotations?.[LOCAL_PATH_USED_MARKER] !== undefined)
+    else if (volume.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] !== undefined)
       coverage.directories.push({ claim, id, node: volumeAttributes[LOCAL_PATH_NODE_ATTRIBUTE] ?? '' });
   }
   return coverage;

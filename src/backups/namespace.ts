@@ -20,13 +20,13 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import {
-  ACCOUNT_TOKEN_TYPE,
   JOB_UID_LABEL,
   LAST_APPLIED_ANNOTATION,
   MIRROR_POD_ANNOTATION,
   OWNER_CLUSTER_LABEL,
+  SERVICE_ACCOUNT_TOKEN_TYPE,
 } from '#src/api/well-known.ts';
-import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
+import { VOLUME_SNAPSHOT_API_GROUP } from '#src/api/snapshots.ts';
 import { unpauseWorkload } from './paused.ts';
 
 /** An object as it is stored, with its kind. */
@@ -114,7 +114,7 @@ export const isClaimItem = ({ kind }: { kind: ApiKind }): boolean =>
   kind.group === '' && kind.resource === 'persistentvolumeclaims';
 export const isPodItem = ({ kind }: { kind: ApiKind }): boolean => kind.group === '' && kind.resource === 'pods';
 export const isVolumeSnapshotItem = ({ kind }: { kind: ApiKind }): boolean =>
-  kind.group === SNAPSHOT_GROUP && kind.resource === 'volumesnapshots';
+  kind.group === VOLUME_SNAPSHOT_API_GROUP && kind.resource === 'volumesnapshots';
 
 /** Returns a key that identifies an owner across instances of the object and versions of its kind. */
 export const ownerIdentityKey = ({
@@ -228,7 +228,7 @@ function cleaned({ kind, object }: ObjectWithKind, to: string): RestoreItem['obj
     for (const subject of (rest['subjects'] ?? []) as { kind: string; namespace?: string }[])
       if (subject.kind === 'ServiceAccount' && subject.namespace === from) subject.namespace = to;
   // Drop a ServiceAccount token, since the cluster issues a new one.
-  if (kind.resource === 'secrets' && (object as Secret).type === ACCOUNT_TOKEN_TYPE) delete rest['data'];
+  if (kind.resource === 'secrets' && (object as Secret).type === SERVICE_ACCOUNT_TOKEN_TYPE) delete rest['data'];
   return {
     ...rest,
     apiVersion: kind.apiVersion,

@@ -6,7 +6,7 @@
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
+import { BETA_STORAGE_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import { isClaimItem, isPodItem, type RestoreItem, type UntypedFields, type UntypedObjectBody } from './namespace.ts';
 
 /**
@@ -58,7 +58,7 @@ export function withRehearsalStorage(item: RestoreItem): RestoreItem {
 }
 
 function separate(claim: Partial<PersistentVolumeClaim>): void {
-  delete claim.metadata?.annotations?.[BETA_CLASS_ANNOTATION];
+  delete claim.metadata?.annotations?.[BETA_STORAGE_CLASS_ANNOTATION];
   const { resources = {}, volumeMode = 'Filesystem' } = claim.spec ?? {};
   claim.spec = { resources, volumeMode, accessModes: ['ReadWriteOnce'], storageClassName: REHEARSAL_CLASS_NAME };
 }

@@ -10,9 +10,9 @@ import { compareQuantity, formatQuantity, parseQuantity, quantityWholeValue } fr
 import { claimDataSourceOf } from '#src/api/snapshots.ts';
 import {
   LOCAL_PATH_DRIVER,
+  LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_FINALIZER,
   LOCAL_PATH_NODE_ATTRIBUTE,
-  LOCAL_PATH_USED_MARKER,
   PV_PROTECTION_FINALIZER,
   REPLICATED_VOLUME_DRIVER,
   storageClassNameOf,
@@ -124,7 +124,7 @@ export function unrestoredDataReason(
   const { driver } = then.spec?.csi ?? {};
   if (!isEmpty && (facts.keepsVolumes || (driver !== REPLICATED_VOLUME_DRIVER && driver !== LOCAL_PATH_DRIVER)))
     return undefined;
-  if (driver === LOCAL_PATH_DRIVER && then.metadata.annotations?.[LOCAL_PATH_USED_MARKER] === undefined)
+  if (driver === LOCAL_PATH_DRIVER && then.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] === undefined)
     return undefined;
   return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? missingContentReason(claim, then);
 }
@@ -233,7 +233,7 @@ function fillOf(
       annotations: {
         [PROVISIONED_BY_ANNOTATION]: driver,
         [FILLED_BY_RESTORE_ANNOTATION]: '',
-        ...(node && { [LOCAL_PATH_USED_MARKER]: 'yes' }),
+        ...(node && { [LOCAL_PATH_EXISTED_MARKER]: 'yes' }),
       },
       finalizers: [PV_PROTECTION_FINALIZER, node === undefined ? CSI_FINALIZER : LOCAL_PATH_FINALIZER],
     },

@@ -8,7 +8,7 @@
  * Imports: std, ports, api, the Client.
  * Read next: informer.ts, indices.ts.
  */
-import type { NetworkPod } from '#src/api/network-pod.ts';
+import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -73,7 +73,7 @@ export interface NodeCache {
   /** The Pods that are bound to this node, with all their fields. */
   podsOf(nodeName: string): Informer<Pod>;
   /** The Pods of the whole cluster, with only the fields that packet rules and DNS names need. */
-  networkPods(options?: ViewOptions<NetworkPod>): Informer<NetworkPod>;
+  networkPods(options?: ViewOptions<PodNetworkView>): Informer<PodNetworkView>;
   /** The PersistentVolumes that are directories on this node; on servers, all PersistentVolumes. */
   volumesOf(nodeName: string): Informer<PersistentVolume>;
 }
@@ -121,7 +121,7 @@ export function createCache(setup: CacheSetup): ServerCache {
     whole,
     shared: (name, options) => whole(SHARED[name], options),
     podsOf: (nodeName) => whole<Pod>(PODS, { only: { index: byNode, key: nodeName } }),
-    networkPods: (options) => whole<NetworkPod>(PODS, options),
+    networkPods: (options) => whole<PodNetworkView>(PODS, options),
     volumesOf: () => whole<PersistentVolume>(PERSISTENT_VOLUMES),
     metadata: (resource) => new View<MetadataOnly>(sourceOf(resource), {}),
   };

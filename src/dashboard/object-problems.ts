@@ -10,7 +10,7 @@ import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import { findCertificateIssues, type ServedCertificate } from './certificates.ts';
 import { createWorkloadFinder } from './workloads.ts';
 import { type ObjectIssue } from './answers.ts';
-import { nodeProblemsOf, OWN_NETWORK_REASONS } from '#src/api/node-problems.ts';
+import { NETWORK_UNAVAILABLE_REASONS, nodeProblemsOf } from '#src/api/node-problems.ts';
 import { problemText } from '#src/base/problems.ts';
 
 /** The objects from which the overview is built, limited to those that the user may list. */
@@ -89,7 +89,7 @@ function nodeTroubles({ nodes }: OverviewObjects): ObjectIssue[] {
     const pressures = (conditions ?? [])
       .filter(
         ({ type, status, reason }) =>
-          PRESSURES.includes(type) && status === 'True' && reason !== OWN_NETWORK_REASONS.True,
+          PRESSURES.includes(type) && status === 'True' && reason !== NETWORK_UNAVAILABLE_REASONS.True,
       )
       .map(({ type, message = '', lastTransitionTime }): ObjectIssue => {
         const sinceMs = timeOf(lastTransitionTime, node);

@@ -4,19 +4,26 @@
  */
 import {
   NETWORK_UNAVAILABLE,
-  OWN_NETWORK_REASONS,
-  PROBLEM_CONDITION,
-  problemCondition,
+  NETWORK_UNAVAILABLE_REASONS,
+  NODE_PROBLEM_CONDITION,
+  nodeProblemCondition,
   truncateNodeProblems,
 } from '#src/api/node-problems.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { NodeCondition, NodeStatus } from '#src/api/objects/node.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 
-const OWN_CONDITIONS = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready', 'KontikiLimited', PROBLEM_CONDITION];
+const OWN_CONDITIONS = [
+  'MemoryPressure',
+  'DiskPressure',
+  'PIDPressure',
+  'Ready',
+  'KontikiLimited',
+  NODE_PROBLEM_CONDITION,
+];
 
 const isOwnNetworkCondition = ({ type, reason = '' }: NodeCondition): boolean =>
-  type === NETWORK_UNAVAILABLE && Object.values<string>(OWN_NETWORK_REASONS).includes(reason);
+  type === NETWORK_UNAVAILABLE && Object.values<string>(NETWORK_UNAVAILABLE_REASONS).includes(reason);
 
 /**
  * Whether a resource is an extended one, such as `example.com/dongle`. Names without a domain, and those of Kubernetes
@@ -63,13 +70,20 @@ export function buildKubeletConditions(before: readonly NodeCondition[], health:
     const lastTransitionTime = old?.status === status ? (old.lastTransitionTime ?? now) : now;
     return { type, status, lastHeartbeatTime: now, lastTransitionTime, reason, message };
   };
-  const all = problemCondition(truncateNodeProblems(health.problems));
+  const all = nodeProblemCondition(truncateNodeProblems(health.problems));
   const blocking = health.problems.filter(({ blocks }) => blocks === 'new-pods');
   const network =
     blocking.length > 0
-      ? [make(NETWORK_UNAVAILABLE, true, OWN_NETWORK_REASONS.True, problemCondition(blocking).message)]
+      ? [make(NETWORK_UNAVAILABLE, true, NETWORK_UNAVAILABLE_REASONS.True, nodeProblemCondition(blocking).message)]
       : before.some(isOwnNetworkCondition)
-        ? [make(NETWORK_UNAVAILABLE, false, OWN_NETWORK_REASONS.False, 'the problem that kept new Pods away has ended')]
+        ? [
+            make(
+              NETWORK_UNAVAILABLE,
+              false,
+              NETWORK_UNAVAILABLE_REASONS.False,
+              'the problem that kept new Pods away has ended',
+            ),
+          ]
         : [];
   return [
     ...network,
@@ -78,7 +92,7 @@ export function buildKubeletConditions(before: readonly NodeCondition[], health:
       return found ? make(type, true, found.reason, found.message) : make(type, false, reason, message);
     }),
     ...(health.limits.length > 0 ? [make('KontikiLimited', true, 'HostLimits', health.limits.join('; '))] : []),
-    ...(health.problems.length > 0 ? [make(PROBLEM_CONDITION, true, all.reason, all.message)] : []),
+    ...(health.problems.length > 0 ? [make(NODE_PROBLEM_CONDITION, true, all.reason, all.message)] : []),
     health.notReady === undefined
       ? make('Ready', true, 'KubeletReady', 'kubelet is posting ready status')
       : make('Ready', false, 'KubeletNotReady', health.notReady),

@@ -1,5 +1,5 @@
 /** Builds the desired Node object from the kubelet's settings and what was observed about the machine. Pure. */
-import { PROBLEMS_ANNOTATION, truncateNodeProblems } from '#src/api/node-problems.ts';
+import { NODE_PROBLEMS_ANNOTATION, truncateNodeProblems } from '#src/api/node-problems.ts';
 import type { Node, NodeStatus } from '#src/api/objects/node.ts';
 import { ipv6PodRangeFor } from '#src/api/dual-stack.ts';
 import {
@@ -38,13 +38,13 @@ export function buildKubeletNode(config: KubeletConfig, facts: ObservedNodeState
   // The server label is dropped, because the name may have belonged to a server before.
   const labelsBefore = Object.entries(before?.metadata.labels ?? {}).filter(([label]) => label !== SERVER_NODE_LABEL);
   const limits = [...facts.health.limits, ...labelLimits(config, before)];
-  const { [PROBLEMS_ANNOTATION]: _earlier, ...others } = before?.metadata.annotations ?? {};
+  const { [NODE_PROBLEMS_ANNOTATION]: _earlier, ...others } = before?.metadata.annotations ?? {};
   const problems = truncateNodeProblems(facts.health.problems);
   const annotations = {
     [CACHE_TTL_ANNOTATION]: '0',
     ...others,
     ...facts.annotations,
-    ...(problems.length > 0 && { [PROBLEMS_ANNOTATION]: JSON.stringify(problems) }),
+    ...(problems.length > 0 && { [NODE_PROBLEMS_ANNOTATION]: JSON.stringify(problems) }),
   };
   return {
     apiVersion: 'v1',
@@ -169,7 +169,7 @@ export const isNodeStatusOverwritten = (before: Node | undefined, node: Node): b
   // A resource that was removed from the capacity must be removed from `allocatable` too.
   !isSameKeys(before?.status?.allocatable, node.status?.allocatable) ||
   readyOf(before?.status) !== readyOf(node.status) ||
-  before?.metadata.annotations?.[PROBLEMS_ANNOTATION] !== node.metadata.annotations?.[PROBLEMS_ANNOTATION];
+  before?.metadata.annotations?.[NODE_PROBLEMS_ANNOTATION] !== node.metadata.annotations?.[NODE_PROBLEMS_ANNOTATION];
 
 function isSameKeys(a: Record<string, string> = {}, b: Record<string, string> = {}): boolean {
   return Object.keys(a).toSorted().join() === Object.keys(b).toSorted().join();
@@ -182,7 +182,7 @@ export function isSameNodeExceptStatus(a: Node, b: Node): boolean {
   return (
     isIn(a.metadata.labels, b.metadata.labels) &&
     isIn(a.metadata.annotations, b.metadata.annotations) &&
-    a.metadata.annotations?.[PROBLEMS_ANNOTATION] === b.metadata.annotations?.[PROBLEMS_ANNOTATION] &&
+    a.metadata.annotations?.[NODE_PROBLEMS_ANNOTATION] === b.metadata.annotations?.[NODE_PROBLEMS_ANNOTATION] &&
     a.spec?.podCIDR === b.spec?.podCIDR &&
     a.spec?.podCIDRs?.join() === b.spec?.podCIDRs?.join()
   );

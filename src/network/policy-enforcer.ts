@@ -6,7 +6,7 @@
  * Read next: policy-rules.ts (the pure part), routes.ts (routes to other machines), explain-flow.ts (which policy
  * decides a flow).
  */
-import type { NetworkPod } from '#src/api/network-pod.ts';
+import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
@@ -130,7 +130,11 @@ export function createNetworkPolicyEnforcer(options: {
  * Pod uid.
  */
 function rulesFor(
-  { policies, pods, namespaces }: { policies: NetworkPolicy[]; pods: Informer<NetworkPod>; namespaces: Namespace[] },
+  {
+    policies,
+    pods,
+    namespaces,
+  }: { policies: NetworkPolicy[]; pods: Informer<PodNetworkView>; namespaces: Namespace[] },
   own: { given: ReadonlyMap<string, string>; nodeName: string; secondPods: string | undefined },
 ): PodNetworkPolicy[] {
   const { given, nodeName, secondPods } = own;
@@ -149,7 +153,7 @@ function rulesFor(
 }
 
 /** Waits until the cache has the Pod: the kubelet that connects it may have seen it a moment earlier. */
-async function waitForPodInCache(clock: Clock, pods: Informer<NetworkPod>, podUid: string): Promise<void> {
+async function waitForPodInCache(clock: Clock, pods: Informer<PodNetworkView>, podUid: string): Promise<void> {
   if (pods.byIndex('uid', podUid).length > 0) return;
   const { promise: done, resolve } = Promise.withResolvers<void>();
   const leave = pods.onChange((_, pod) => {
@@ -175,6 +179,6 @@ async function within(clock: Clock, deadlineMs: number, work: Promise<unknown>):
 }
 
 /** The fields of a Pod that policies depend on, as text. */
-function factsOf(pod: NetworkPod): string {
+function factsOf(pod: PodNetworkView): string {
   return JSON.stringify([pod.metadata.labels, pod.status?.podIP, isPodTerminal(pod), pod.spec?.nodeName]);
 }

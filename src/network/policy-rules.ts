@@ -5,7 +5,7 @@
  * nor matched as peers.
  */
 import { isCidrWithin, outermostCidrs, parseCidr } from '#src/api/cidr.ts';
-import type { NetworkPod } from '#src/api/network-pod.ts';
+import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
@@ -18,7 +18,7 @@ export type PolicyDirection = 'ingress' | 'egress';
 /** A Pod with an address in the Pod network. */
 export interface ConnectedPod {
   ip: string;
-  pod: NetworkPod;
+  pod: PodNetworkView;
 }
 
 export interface NetworkPolicyInputs {
@@ -34,7 +34,7 @@ export interface NetworkPolicyInputs {
  * Returns the uid that the Pod's node uses for it. For a static Pod this is the uid derived from its file, which
  * differs from that of its mirror Pod in the API.
  */
-export function kubeletPodUidOf({ metadata }: NetworkPod): string {
+export function kubeletPodUidOf({ metadata }: PodNetworkView): string {
   const hash = metadata.annotations?.[MIRROR_POD_ANNOTATION];
   return hash?.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, '$1-$2-$3-$4-$5') ?? metadata.uid ?? '';
 }
@@ -44,7 +44,7 @@ export function kubeletPodUidOf({ metadata }: NetworkPod): string {
  * `kubeletPodUidOf`.
  */
 export function connectedPods(
-  pods: readonly NetworkPod[],
+  pods: readonly PodNetworkView[],
   known: ReadonlyMap<string, string> = new Map(),
 ): ConnectedPod[] {
   const taken = new Set(known.values());
@@ -86,10 +86,10 @@ function shared(parts: readonly (readonly DataplanePolicyRule[])[]): readonly Da
 }
 
 interface Compiled {
-  selects: (pod: NetworkPod) => boolean;
+  selects: (pod: PodNetworkView) => boolean;
   /** Returns the ingress rules for a Pod. Absent if the policy does not cover this direction. */
-  ingress?: (pod: NetworkPod) => (readonly DataplanePolicyRule[])[];
-  egress?: (pod: NetworkPod) => (readonly DataplanePolicyRule[])[];
+  ingress?: (pod: PodNetworkView) => (readonly DataplanePolicyRule[])[];
+  egress?: (pod: PodNetworkView) => (readonly DataplanePolicyRule[])[];
 }
 
 export const networkPolicyKeyOf = ({ metadata }: NetworkPolicy): string => `${metadata.namespace}/${metadata.name}`;
@@ -103,7 +103,7 @@ export function policyDirectionsOf({ spec }: NetworkPolicy): Set<PolicyDirection
   return new Set(types.map((type) => type.toLowerCase() as PolicyDirection));
 }
 
-export function policySelectsPod(policy: NetworkPolicy, pod: NetworkPod): boolean {
+export function policySelectsPod(policy: NetworkPolicy, pod: PodNetworkView): boolean {
   return (
     policy.metadata.namespace === pod.metadata.namespace &&
     labelSelectorMatcher(policy.spec?.podSelector ?? {}).matches(pod.metadata.labels)
@@ -124,7 +124,7 @@ function compile(policy: NetworkPolicy, facts: NetworkPolicyInputs): Compiled {
       peers: peersOf(from, { namespace, facts }),
     }));
     const isNamed = rules.some(({ ports }) => ports.some(({ port }) => typeof port === 'string'));
-    const ofPod = (pod: NetworkPod | undefined): DataplanePolicyRule[] =>
+    const ofPod = (pod: PodNetworkView | undefined): DataplanePolicyRule[] =>
       rules.flatMap(({ ports, peers }) => ruleOf(name, peers?.value, ports, pod));
     // A named port refers to the receiving Pod and may have a different number in each, so such rules cannot be shared
     // between Pods.
@@ -203,7 +203,7 @@ function ruleOf(
   policy: string,
   peers: DataplanePolicyRule['peers'],
   ports: readonly NetworkPolicyPort[],
-  pod: NetworkPod | undefined,
+  pod: PodNetworkView | undefined,
 ): DataplanePolicyRule[] {
   const numbers = ports.flatMap((port) => portOf(port, pod));
   if (ports.length > 0 && numbers.length === 0) return [];
@@ -235,7 +235,7 @@ function egressRules(
   return rules;
 }
 
-function portOf({ protocol = 'TCP', port, endPort }: NetworkPolicyPort, pod: NetworkPod | undefined): PolicyPort[] {
+function portOf({ protocol = 'TCP', port, endPort }: NetworkPolicyPort, pod: PodNetworkView | undefined): PolicyPort[] {
   const known = protocol as PolicyPort['protocol'];
   if (port === undefined) return [{ protocol: known }];
   if (typeof port === 'number') return [{ protocol: known, from: port, to: endPort ?? port }];

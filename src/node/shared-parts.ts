@@ -2,7 +2,7 @@
  * The context that all components of a node share: the API's registry, clients, the cache and metrics.
  * Read next: parts.ts.
  */
-import { type FetchNodeUsage, type UsageReport, validateUsageReport } from '#src/api/usage.ts';
+import { type FetchNodeUsage, type NodeUsageReport, validateNodeUsageReport } from '#src/api/usage.ts';
 import { checkBackupSettings } from '#src/backups/settings.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { errorMessageOf, type Fault } from '#src/base/fault.ts';
@@ -261,14 +261,14 @@ const ANSWER_TIMEOUT_MS = 5_000;
  * clients may ask at once.
  */
 function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; log: Log }): FetchNodeUsage {
-  const asked = new BoundedCache<string, { untilMs: number; answer: Promise<UsageReport | undefined> }>({
+  const asked = new BoundedCache<string, { untilMs: number; answer: Promise<NodeUsageReport | undefined> }>({
     bytesMax: 64 * MIB,
     idle: { clock, ms: ANSWER_TIMEOUT_MS },
   });
 
-  async function requestUsage(node: string): Promise<UsageReport | undefined> {
+  async function requestUsage(node: string): Promise<NodeUsageReport | undefined> {
     try {
-      return validateUsageReport(await peers.request(node, 'kubelet.usage', {}, { timeoutMs: ANSWER_TIMEOUT_MS }));
+      return validateNodeUsageReport(await peers.request(node, 'kubelet.usage', {}, { timeoutMs: ANSWER_TIMEOUT_MS }));
     } catch (error) {
       log.debug('failed to get the resource usage of a node', { node, error: errorMessageOf(error) });
       return undefined;

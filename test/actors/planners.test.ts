@@ -13,7 +13,7 @@ import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, DeploymentStrategy, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
+import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
 
 const NOW_MS = Date.parse('2026-11-23T12:00:00Z');
 const ago = (seconds: number) => `${new Date(NOW_MS - seconds * 1000).toISOString().slice(0, 19)}Z`;
@@ -136,7 +136,7 @@ test("a Deployment's first ReplicaSet has the template hash in its name and sele
   t.is(made?.metadata.name, `web-${hash}`);
   t.deepEqual(made?.spec?.selector, { matchLabels: { app: 'web', 'pod-template-hash': hash } });
   t.is(made?.spec?.replicas, 3);
-  t.is(made?.metadata.annotations?.[REVISION_ANNOTATION], '1');
+  t.is(made?.metadata.annotations?.[DEPLOYMENT_REVISION_ANNOTATION], '1');
   t.not(templateHash({}, 0), templateHash({}, 1), 'a collision count gives another name');
   t.is(
     templateHash({ spec: { containers: [], hostNetwork: true } }),
@@ -148,10 +148,15 @@ test('a Deployment prunes only empty ReplicaSets beyond revisionHistoryLimit, lo
   const object = deployment(1);
   if (object.spec !== undefined) object.spec.revisionHistoryLimit = 1;
   const old = (image: string, revision: string, replicas = 0) =>
-    set(image, replicas, replicas, { [REVISION_ANNOTATION]: revision });
+    set(image, replicas, replicas, { [DEPLOYMENT_REVISION_ANNOTATION]: revision });
   const plan = planDeployment({
     deployment: object,
-    replicaSets: [old('c', '3'), old('a', '1'), old('b', '2'), set('new', 1, 1, { [REVISION_ANNOTATION]: '4' })],
+    replicaSets: [
+      old('c', '3'),
+      old('a', '1'),
+      old('b', '2'),
+      set('new', 1, 1, { [DEPLOYMENT_REVISION_ANNOTATION]: '4' }),
+    ],
   });
   t.deepEqual(plan.prune, ['a', 'b']);
 });
@@ -528,7 +533,7 @@ test('a ReplicaSet template that an earlier release stored without `divisor` sti
 
 test('among ReplicaSets that differ only in empty fields, the highest revision remains the current one', (t) => {
   const named = (name: string, replicas: number, revision: string, more: object) => {
-    const one = set('new', replicas, replicas, { [REVISION_ANNOTATION]: revision });
+    const one = set('new', replicas, replicas, { [DEPLOYMENT_REVISION_ANNOTATION]: revision });
     const { metadata, spec } = one;
     const template = { ...spec?.template, spec: { containers: [{ name: 'c', image: 'new', ...more }] } };
     return {
@@ -543,7 +548,7 @@ test('among ReplicaSets that differ only in empty fields, the highest revision r
 });
 
 test('Deployment revisions above 2^53 are incremented exactly', (t) => {
-  const old = set('old', 1, 1, { [REVISION_ANNOTATION]: '3546343826724305833' });
+  const old = set('old', 1, 1, { [DEPLOYMENT_REVISION_ANNOTATION]: '3546343826724305833' });
   const plan = planDeployment({ deployment: deployment(1), replicaSets: [old] });
-  t.is(plan.create?.metadata.annotations?.[REVISION_ANNOTATION], '3546343826724305834');
+  t.is(plan.create?.metadata.annotations?.[DEPLOYMENT_REVISION_ANNOTATION], '3546343826724305834');
 });

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { convertToStored, convertToVersion } from '#src/api/convert.ts';
+import { convertToStorageVersion, convertToVersion } from '#src/api/convert.ts';
 import {
   aggregatedDiscovery,
   buildApiGroup,
@@ -256,7 +256,7 @@ test('an Event converts between core/v1 and events.k8s.io/v1 without loss', (t) 
     eventTime: '2026-11-23T09:00:00.000000Z',
     deprecatedCount: 2,
   } as KubeObject;
-  const stored = convertToStored(events, given);
+  const stored = convertToStorageVersion(events, given);
   t.like(stored, {
     apiVersion: 'v1',
     involvedObject: { name: 'p' },

@@ -1,7 +1,7 @@
 /** Property tests that hold for objects of every kind, with any content. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { convertToStored, convertToVersion } from '#src/api/convert.ts';
+import { convertToStorageVersion, convertToVersion } from '#src/api/convert.ts';
 import { decodeObject } from '#src/api/decode.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
@@ -38,7 +38,7 @@ for (const kind of BUILT_IN_KINDS) {
         const fromProtobuf = decodeProtobuf(encodeProtobuf(kind.typeName, kind, object as Json));
         equal(t, [fromProtobuf.kind, plain(fromProtobuf.object)], [kind.kind, plain(object)]);
         // Converting to the served version and back does not change the stored form.
-        equal(t, convertToStored(kind, convertToVersion(kind, object)), convertToStored(kind, object));
+        equal(t, convertToStorageVersion(kind, convertToVersion(kind, object)), convertToStorageVersion(kind, object));
       }),
       { numRuns: RUNS },
     );
@@ -137,7 +137,7 @@ test('an autoscaling/v2 HorizontalPodAutoscaler is unchanged by a round trip thr
         t.is(asV1.apiVersion, 'autoscaling/v1');
         t.deepEqual(validateCreate(v1, { ...asV1, metadata: { ...asV1.metadata, namespace: 'default' } }), []);
         const sent = decoded(v1, plain(asV1) as Json);
-        const again = plain(convertToStored(v1, sent)) as { spec: { metrics: Json[] }; status: Json };
+        const again = plain(convertToStorageVersion(v1, sent)) as { spec: { metrics: Json[] }; status: Json };
         const before = plain(object) as { spec: { metrics: Json[] }; status: Json };
         before.spec.metrics = cpuFirst(before.spec.metrics);
         t.deepEqual(again.spec, before.spec);
@@ -158,7 +158,7 @@ test('converting a v1 HorizontalPodAutoscaler drops malformed autoscaling.alpha 
         ['metrics', 'behavior', 'conditions', 'current-metrics'].map((name) => [key + name, text]),
       );
       const object = decoded(v1, { metadata: { annotations }, spec: { maxReplicas: 1, scaleTargetRef: {} } });
-      const stored = convertToStored(v1, object) as { metadata: { annotations?: Json } };
+      const stored = convertToStorageVersion(v1, object) as { metadata: { annotations?: Json } };
       t.is(stored.metadata.annotations, undefined);
     }),
     { numRuns: runs(300) },

@@ -3,7 +3,7 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { findKindByName, type ApiKind } from '#src/api/kinds.ts';
-import { applyConfiguration, managedFieldsAfterUpdate } from '#src/api/managed-fields/managed-fields.ts';
+import { managedFieldsAfterUpdate, serverSideApply } from '#src/api/managed-fields/managed-fields.ts';
 import {
   fieldSetDifference,
   emptyFieldSet,
@@ -164,7 +164,7 @@ test('beyond ten managers, the oldest managedFields updates are merged into anci
 });
 
 test('server-side apply creates and changes fields, and removes those that are no longer applied', (t) => {
-  const one = applyConfiguration(CONFIGMAP, undefined, configMap({ a: '1', b: '1' }), writer('ci'));
+  const one = serverSideApply(CONFIGMAP, undefined, configMap({ a: '1', b: '1' }), writer('ci'));
   t.deepEqual(plain(one.metadata?.managedFields), [
     {
       manager: 'ci',
@@ -175,34 +175,34 @@ test('server-side apply creates and changes fields, and removes those that are n
       fieldsV1: { 'f:data': { 'f:a': {}, 'f:b': {} } },
     },
   ]);
-  const two = applyConfiguration(CONFIGMAP, one, configMap({ a: '2' }), writer('ci', { time: LATER }));
+  const two = serverSideApply(CONFIGMAP, one, configMap({ a: '2' }), writer('ci', { time: LATER }));
   t.deepEqual(dataOf(two), { a: '2' });
-  t.is(applyConfiguration(CONFIGMAP, two, configMap({ a: '2' }), writer('ci')), two, 'the same again changes nothing');
+  t.is(serverSideApply(CONFIGMAP, two, configMap({ a: '2' }), writer('ci')), two, 'the same again changes nothing');
 });
 
 test('applying a field that another manager owns is a conflict naming that manager, and force takes ownership', (t) => {
   const live = updated(CONFIGMAP, undefined, configMap({ a: '1', b: '1' }));
-  const error = t.throws(() => applyConfiguration(CONFIGMAP, live, configMap({ a: '2' }), writer('ci')));
+  const error = t.throws(() => serverSideApply(CONFIGMAP, live, configMap({ a: '2' }), writer('ci')));
   t.true(isApiError(error, 'Conflict'));
   t.is(error?.message, 'Apply failed with 1 conflict: conflict with "kubectl-create" using v1: .data.a');
   t.deepEqual((error as unknown as { details: { causes: unknown } }).details.causes, [
     { reason: 'FieldManagerConflict', message: 'conflict with "kubectl-create" using v1', field: '.data.a' },
   ]);
-  const both = t.throws(() => applyConfiguration(CONFIGMAP, live, configMap({ a: '2', b: '2' }), writer('ci')));
+  const both = t.throws(() => serverSideApply(CONFIGMAP, live, configMap({ a: '2', b: '2' }), writer('ci')));
   t.is(both?.message, 'Apply failed with 2 conflicts: conflicts with "kubectl-create" using v1:\n- .data.a\n- .data.b');
-  const same = applyConfiguration(CONFIGMAP, live, configMap({ a: '1' }), writer('ci'));
+  const same = serverSideApply(CONFIGMAP, live, configMap({ a: '1' }), writer('ci'));
   t.deepEqual(fieldsOf(same, 'ci'), { 'f:data': { 'f:a': {} } }, 'the same value is shared, not a conflict');
-  const forced = applyConfiguration(CONFIGMAP, live, configMap({ a: '2' }), writer('ci', { force: true }));
+  const forced = serverSideApply(CONFIGMAP, live, configMap({ a: '2' }), writer('ci', { force: true }));
   t.deepEqual(dataOf(forced), { a: '2', b: '1' });
   t.deepEqual(fieldsOf(forced, 'kubectl-create'), { 'f:data': { '.': {}, 'f:b': {} } });
 });
 
 test('a field shared by two appliers is removed only when both have stopped applying it', (t) => {
-  const one = applyConfiguration(CONFIGMAP, undefined, configMap({ a: '1' }), writer('x'));
-  const two = applyConfiguration(CONFIGMAP, one, configMap({ a: '1' }), writer('y'));
-  const three = applyConfiguration(CONFIGMAP, two, configMap({}), writer('x'));
+  const one = serverSideApply(CONFIGMAP, undefined, configMap({ a: '1' }), writer('x'));
+  const two = serverSideApply(CONFIGMAP, one, configMap({ a: '1' }), writer('y'));
+  const three = serverSideApply(CONFIGMAP, two, configMap({}), writer('x'));
   t.deepEqual(dataOf(three), { a: '1' });
-  const four = applyConfiguration(CONFIGMAP, three, configMap({}), writer('y'));
+  const four = serverSideApply(CONFIGMAP, three, configMap({}), writer('y'));
   t.deepEqual(dataOf(four) ?? {}, {});
 });
 
@@ -210,7 +210,7 @@ test('a field that is no longer applied remains if another manager updated it, s
   const deployment = (spec: object): KubeObject =>
     ({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'd' }, spec }) as KubeObject;
   const specOf = (object: KubeObject): unknown => plain((object as unknown as { spec: unknown }).spec);
-  const made = applyConfiguration(DEPLOYMENT, undefined, deployment({ replicas: 1, paused: true }), writer('ci'));
+  const made = serverSideApply(DEPLOYMENT, undefined, deployment({ replicas: 1, paused: true }), writer('ci'));
   const scaled = updated(
     DEPLOYMENT,
     made,
@@ -218,8 +218,8 @@ test('a field that is no longer applied remains if another manager updated it, s
     writer('hpa', { subresource: 'scale' }),
   );
   // For a while the applier and the autoscaler set the same value and share the field.
-  const shared = applyConfiguration(DEPLOYMENT, scaled, deployment({ replicas: 3, paused: true }), writer('ci'));
-  const left = applyConfiguration(DEPLOYMENT, shared, deployment({}), writer('ci'));
+  const shared = serverSideApply(DEPLOYMENT, scaled, deployment({ replicas: 3, paused: true }), writer('ci'));
+  const left = serverSideApply(DEPLOYMENT, shared, deployment({}), writer('ci'));
   t.deepEqual(specOf(left), { replicas: 3 });
   t.deepEqual(fieldsOf(left, 'hpa'), { 'f:spec': { 'f:replicas': {} } });
 });
@@ -227,13 +227,13 @@ test('a field that is no longer applied remains if another manager updated it, s
 test('server-side apply merges list items by key, in the order of the applied configuration', (t) => {
   const containers = (...list: object[]): KubeObject =>
     ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec: { containers: list } }) as KubeObject;
-  const live = applyConfiguration(
+  const live = serverSideApply(
     POD,
     undefined,
     containers({ name: 'a', image: '1' }, { name: 'b', image: '1' }),
     writer('x'),
   );
-  const other = applyConfiguration(
+  const other = serverSideApply(
     POD,
     live,
     containers({ name: 'c', image: '1' }, { name: 'b', image: '1' }),
@@ -242,11 +242,9 @@ test('server-side apply merges list items by key, in the order of the applied co
   const names = (object: KubeObject): string[] =>
     (object as unknown as { spec: { containers: { name: string }[] } }).spec.containers.map(({ name }) => name);
   t.deepEqual(names(other), ['a', 'c', 'b']);
-  const less = applyConfiguration(POD, other, containers({ name: 'b', image: '1' }), writer('x'));
+  const less = serverSideApply(POD, other, containers({ name: 'b', image: '1' }), writer('x'));
   t.deepEqual(names(less), ['c', 'b'], 'a was only x’s');
-  const twice = t.throws(() =>
-    applyConfiguration(POD, undefined, containers({ name: 'a' }, { name: 'a' }), writer('x')),
-  );
+  const twice = t.throws(() => serverSideApply(POD, undefined, containers({ name: 'a' }, { name: 'a' }), writer('x')));
   t.regex(twice?.message ?? '', /\.spec\.containers: duplicate entries for key \[name="a"\]/);
 });
 
@@ -271,11 +269,11 @@ for (const [live, config, merged] of ORDERS) {
         spec: { containers: Array.from(names, (name) => ({ name, image: 'i' })) },
       }) as KubeObject;
     const before = updated(POD, undefined, pod(live), writer('other'));
-    const after = applyConfiguration(POD, before, pod(config), writer('x')) as unknown as {
+    const after = serverSideApply(POD, before, pod(config), writer('x')) as unknown as {
       spec: { containers: { name: string }[] };
     };
     t.is(after.spec.containers.map(({ name }) => name).join(''), merged);
-    const again = applyConfiguration(POD, after as unknown as KubeObject, pod(config), writer('x'));
+    const again = serverSideApply(POD, after as unknown as KubeObject, pod(config), writer('x'));
     t.is(again as unknown, after, 'the same configuration changes nothing');
   });
 }
@@ -285,21 +283,21 @@ test('kubectl switches from client-side to server-side apply without conflicts o
   const annotations = { 'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify(sent) };
   const withAnnotation = { ...sent, metadata: { ...sent.metadata, annotations } };
   const live = updated(CONFIGMAP, undefined, withAnnotation, writer('kubectl-client-side-apply'));
-  const taken = applyConfiguration(CONFIGMAP, live, configMap({ a: '2' }), writer('kubectl'));
+  const taken = serverSideApply(CONFIGMAP, live, configMap({ a: '2' }), writer('kubectl'));
   t.deepEqual(dataOf(taken), { a: '2', b: '1' });
-  t.throws(() => applyConfiguration(CONFIGMAP, live, configMap({ a: '2' }), writer('ci')), { message: /1 conflict/ });
+  t.throws(() => serverSideApply(CONFIGMAP, live, configMap({ a: '2' }), writer('ci')), { message: /1 conflict/ });
   const edited = updated(
     CONFIGMAP,
     live,
     { ...withAnnotation, data: { a: '3', b: '1' } } as KubeObject,
     writer('editor'),
   );
-  const refused = t.throws(() => applyConfiguration(CONFIGMAP, edited, configMap({ a: '2' }), writer('kubectl')));
+  const refused = t.throws(() => serverSideApply(CONFIGMAP, edited, configMap({ a: '2' }), writer('kubectl')));
   t.is(refused?.message, 'Apply failed with 1 conflict: conflict with "editor" using v1: .data.a');
 });
 
 test('fields of an object without managedFields are assigned to before-first-apply on the first apply', (t) => {
-  const applied = applyConfiguration(CONFIGMAP, configMap({ a: '1', b: '1' }), configMap({ b: '1' }), writer('ci'));
+  const applied = serverSideApply(CONFIGMAP, configMap({ a: '1', b: '1' }), configMap({ b: '1' }), writer('ci'));
   t.deepEqual(fieldsOf(applied, 'before-first-apply'), { 'f:data': { '.': {}, 'f:a': {}, 'f:b': {} } });
 });
 
@@ -390,7 +388,7 @@ test('any sequence of forced applies and updates gives the same data and ownersh
         model(state, act, live === undefined || (live.metadata?.managedFields ?? []).length > 0);
         const by = writer(act.manager, { force: true });
         live = act.apply
-          ? applyConfiguration(CONFIGMAP, live, configMap(act.data), by)
+          ? serverSideApply(CONFIGMAP, live, configMap(act.data), by)
           : updated(CONFIGMAP, live, configMap(act.data), by);
         t.deepEqual(Object.fromEntries(state.data), (dataOf(live) as object | null) ?? {});
         for (const [name, keys] of state.owned) {
@@ -419,12 +417,12 @@ test('the nested structs of a new list item are owned by its writer, and that ow
 
 test('a struct that its only applier stops applying is removed together with its defaulted fields', (t) => {
   const strategy = { rollingUpdate: { maxSurge: 1 } };
-  const applied = applyConfiguration(DEPLOYMENT, undefined, deployment({ replicas: 1, strategy }), writer('ann'));
+  const applied = serverSideApply(DEPLOYMENT, undefined, deployment({ replicas: 1, strategy }), writer('ann'));
   const live = {
     ...applied,
     spec: { replicas: 1, strategy: { rollingUpdate: { maxSurge: 1, maxUnavailable: '25%' } } },
   };
-  const after = applyConfiguration(DEPLOYMENT, live, deployment({ replicas: 1 }), writer('ann'));
+  const after = serverSideApply(DEPLOYMENT, live, deployment({ replicas: 1 }), writer('ann'));
   t.like(plain(after), { metadata: { name: 'web' }, spec: { replicas: 1, strategy: undefined } });
 });
 
@@ -446,21 +444,21 @@ test('list items with a duplicate key have one manager, and an apply keeps or re
   const first = { name: 'A', value: '1' };
   const second = { name: 'A', value: '2' };
   const other = { name: 'B' };
-  const applied = applyConfiguration(POD, undefined, withEnv(first), writer('ann'));
+  const applied = serverSideApply(POD, undefined, withEnv(first), writer('ann'));
   const twice = updated(POD, applied, withEnv(first, second), writer('bob'));
   t.deepEqual(fieldsOf(twice, 'bob'), {
     'f:spec': { 'f:containers': { 'k:{"name":"c"}': { 'f:env': { 'k:{"name":"A"}': {} } } } },
   });
-  t.deepEqual(envOf(applyConfiguration(POD, twice, withEnv(other), writer('cy'))), [first, second, other]);
-  const replaced = applyConfiguration(POD, twice, withEnv({ name: 'A' }), writer('cy', { force: true }));
+  t.deepEqual(envOf(serverSideApply(POD, twice, withEnv(other), writer('cy'))), [first, second, other]);
+  const replaced = serverSideApply(POD, twice, withEnv({ name: 'A' }), writer('cy', { force: true }));
   t.deepEqual(envOf(replaced), [{ name: 'A' }]);
 });
 
 test('a map entry is removed when its last owner stops applying it, even if another manager changed a field in it', (t) => {
   const kind = { ...CONFIGMAP, custom: { managedSchema: { shape: 'untyped' } } } as ApiKind;
   const withRooms = (rooms: object) => ({ metadata: { name: 'x' }, rooms }) as KubeObject;
-  const applied = applyConfiguration(kind, undefined, withRooms({ a: 1, b: { c: 3 } }), writer('ann'));
+  const applied = serverSideApply(kind, undefined, withRooms({ a: 1, b: { c: 3 } }), writer('ann'));
   const changed = updated(kind, applied, withRooms({ a: 1, b: { c: 3, d: 4 } }), writer('bob'));
-  const result = applyConfiguration(kind, changed, withRooms({ a: 1 }), writer('ann'));
+  const result = serverSideApply(kind, changed, withRooms({ a: 1 }), writer('ann'));
   t.deepEqual(plain((result as { rooms?: object }).rooms), { a: 1 });
 });

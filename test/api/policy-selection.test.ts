@@ -1,6 +1,6 @@
 /** Tests which federation policy applies to an object, and when a placement must leave a cluster. */
 import test from 'ava';
-import { findGoverningPolicy } from '#src/api/policy-selection.ts';
+import { findGoverningPropagationPolicy } from '#src/api/policy-selection.ts';
 import type { PropagationPolicy, PropagationSpec } from '#src/federation/placement/policy.ts';
 import { clusterEvictionTimeMs, isClusterTaintTolerated } from '#src/federation/placement/taints.ts';
 
@@ -49,14 +49,14 @@ const CASES: [title: string, policies: PropagationPolicy[], want: string | undef
   ['a policy that is gone leaves it to the others', [policy('a')], 'a', 'b'],
 ];
 for (const [title, policies, want, holder] of CASES) {
-  test(`policies: ${title}`, (t) => t.is(findGoverningPolicy(web, policies, holder)?.metadata?.name, want));
+  test(`policies: ${title}`, (t) => t.is(findGoverningPropagationPolicy(web, policies, holder)?.metadata?.name, want));
 }
 
 test('no federation policy applies to system objects such as the kube-system Namespace', (t) => {
   const all = [policy('all', { resourceSelectors: [{ apiVersion: 'v1', kind: 'Namespace' }] }, '')];
   const namespace = (name: string) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
-  t.is(findGoverningPolicy(namespace('kube-system'), all), undefined);
-  t.is(findGoverningPolicy(namespace('shop'), all)?.metadata?.name, 'all');
+  t.is(findGoverningPropagationPolicy(namespace('kube-system'), all), undefined);
+  t.is(findGoverningPropagationPolicy(namespace('shop'), all)?.metadata?.name, 'all');
 });
 
 test('clusterEvictionTimeMs returns the earliest deadline among the NoExecute taints that are not tolerated forever', (t) => {

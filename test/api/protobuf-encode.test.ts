@@ -7,7 +7,7 @@ import fc from '#test/support/fast-check.ts';
 import { decodeObject } from '#src/api/decode.ts';
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
-import { encodeProtobufEvent, encodeProtobufObject } from '#src/api/protobuf-encode.ts';
+import { encodeProtobufObject, encodeProtobufWatchEvent } from '#src/api/protobuf-encode.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { equal } from '#test/support/equal.ts';
 import { arbitraryObject } from './arbitrary-object.ts';
@@ -85,7 +85,7 @@ test('a protobuf watch frame contains its length, the event type and the object'
   const object = Uint8Array.of(1, 2, 3);
   equal(
     t,
-    [...encodeProtobufEvent('ADDED', object)],
+    [...encodeProtobufWatchEvent('ADDED', object)],
     [...[0, 0, 0, 14], ...[0x0a, 5, ...Buffer.from('ADDED')], ...[0x12, 5, 0x0a, 3, 1, 2, 3]],
   );
 });

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_USED_MARKER } from '#src/api/volume-binding.ts';
+import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_EXISTED_MARKER } from '#src/api/volume-binding.ts';
 import { planClusterRestore, type ClusterRestorePlan } from '#src/backups/cluster-restore-plan.ts';
 import { isRestoreRunning, readClusterRestore, RESTORING_TAINT } from '#src/backups/cluster-restore-record.ts';
 import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
@@ -43,7 +43,8 @@ async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterRestor
     claimOf.set(id, claim);
     const record = { id, bytes: 2 ** 30, wanted: 3, generation: 1, copies: [], snapshots: [] };
     if (world.copies.has(id)) await propose(world, [putClusterRecord(`/kontiki/volumes/${id}`, record)]);
-    else await world.patch('PersistentVolume', id, { metadata: { annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } });
+    else
+      await world.patch('PersistentVolume', id, { metadata: { annotations: { [LOCAL_PATH_EXISTED_MARKER]: 'yes' } } });
   }
   const found = { id: 'pvc-found', bytes: 2 ** 30, wanted: 1, generation: 1, copies: [], snapshots: [], isFound: true };
   await propose(world, [putClusterRecord('/kontiki/volumes/pvc-found', found)]);
@@ -84,11 +85,11 @@ test('a cluster restore plan names each volume without data, moves the others to
   const data = await volumeOf(world, 'data');
   t.not(data.spec?.csi?.volumeHandle, data.metadata.name, 'a disk that turns up later is not overwritten');
   t.like(await volumeOf(world, 'files'), {
-    metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: '', [LOCAL_PATH_USED_MARKER]: 'yes' } },
+    metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: '', [LOCAL_PATH_EXISTED_MARKER]: 'yes' } },
     spec: { csi: { volumeAttributes: { node: 'new' } } },
   });
   t.like(await volumeOf(world, 'cache'), {
-    metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: undefined, [LOCAL_PATH_USED_MARKER]: undefined } },
+    metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: undefined, [LOCAL_PATH_EXISTED_MARKER]: undefined } },
   });
 });
 

@@ -1,6 +1,6 @@
 /** Tests of the object problems and recent changes shown on the dashboard's overview page. */
 import test from 'ava';
-import { PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
+import { NODE_PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ServedCertificate } from '#src/dashboard/certificates.ts';
@@ -260,7 +260,7 @@ test("the overview shows a node's long problem message in full, including the su
   const cause = `${'a long cause; '.repeat(40)}its Pods: 'kubectl get pods -n shop'`;
   const problems = JSON.stringify([{ part: 'elections', sinceMs: NOW, cause, effect: 'Requests wait.' }]);
   const node = {
-    metadata: { name: 'n1', annotations: { [PROBLEMS_ANNOTATION]: problems } },
+    metadata: { name: 'n1', annotations: { [NODE_PROBLEMS_ANNOTATION]: problems } },
     status: { conditions: [{ type: 'Ready', status: 'True' }] },
   };
   t.like(findObjectIssues({ ...none, nodes: [node] }, NOW), [{ reason: `elections: ${cause}. Requests wait.` }]);

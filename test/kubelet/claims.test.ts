@@ -10,8 +10,8 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import {
   AWAITS_RESTORE_ANNOTATION,
   LOCAL_PATH_DRIVER,
+  LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_FINALIZER,
-  LOCAL_PATH_USED_MARKER,
 } from '#src/api/volume-binding.ts';
 import { EVENTS, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
@@ -124,7 +124,7 @@ test('the kubelet retries marking a PersistentVolume as used when the API reject
   await b.create(using('data'));
   const isMarked = async (): Promise<boolean> => {
     const { metadata } = await b.run(b.admin.get<PersistentVolume>(PERSISTENT_VOLUMES, 'data'));
-    return metadata.annotations?.[LOCAL_PATH_USED_MARKER] !== undefined;
+    return metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] !== undefined;
   };
   await b.pass(5_000);
   t.is((await b.pod()).status?.phase, 'Running');
@@ -247,9 +247,9 @@ test('a node may change only its own finalizer and the in-use annotation, and on
   };
   t.is(await patch('mine', { spec: { persistentVolumeReclaimPolicy: 'Retain' } }), 'forbidden');
   t.is(await patch('other', { metadata: { finalizers: null } }), 'forbidden');
-  t.is(await patch('other', { metadata: { annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } }), 'forbidden');
+  t.is(await patch('other', { metadata: { annotations: { [LOCAL_PATH_EXISTED_MARKER]: 'yes' } } }), 'forbidden');
   t.is(await patch('mine', { metadata: { annotations: { note: 'yes' } } }), 'forbidden');
-  t.is(await patch('mine', { metadata: { annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } }), 'done');
+  t.is(await patch('mine', { metadata: { annotations: { [LOCAL_PATH_EXISTED_MARKER]: 'yes' } } }), 'done');
   t.is(await patch('mine', { metadata: { finalizers: null } }), 'done');
 });
 

@@ -1,6 +1,6 @@
 /** Test fixture: the kubelet fixture extended with CSI drivers that follow the CSI protocol. */
 import type { ExecutionContext } from 'ava';
-import { attachmentName } from '#src/api/csi-volumes.ts';
+import { volumeAttachmentName } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { memoryPlugins, TestDriver } from '#test/support/csi-driver.ts';
@@ -37,7 +37,7 @@ export async function csiLab(t: ExecutionContext, driverName = 'disk.example.com
       const claimRef = { ...place, name, uid: metadata?.uid ?? '' };
       const spec = { ...common, capacity: requests, claimRef, csi };
       await b.run(b.admin.create(PERSISTENT_VOLUMES, { apiVersion: 'v1', metadata: { name }, spec } as KubeObject));
-      const attachment = attachmentName({ driver: of.name, handle: name, node: 'n1' });
+      const attachment = volumeAttachmentName({ driver: of.name, handle: name, node: 'n1' });
       await b.run(
         b.admin.create(VOLUME_ATTACHMENTS, {
           apiVersion: 'storage.k8s.io/v1',

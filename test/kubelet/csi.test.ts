@@ -1,6 +1,6 @@
 /** Tests of CSI volumes on a node, in virtual time, with a driver that follows the CSI protocol. */
 import test from 'ava';
-import { attachmentName } from '#src/api/csi-volumes.ts';
+import { volumeAttachmentName } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';
@@ -116,7 +116,7 @@ test('the file system of an expanded CSI volume is resized while its Pod runs', 
 test('a CSI volume that is being detached is not mounted, and the Pod waits until it is attached again', async (t) => {
   const l = await csiLab(t);
   await l.addVolume('data');
-  const attachment = attachmentName({ driver: l.driver.name, handle: 'data', node: 'n1' });
+  const attachment = volumeAttachmentName({ driver: l.driver.name, handle: 'data', node: 'n1' });
   const hold = (finalizers: string[]) =>
     l.run(l.admin.patch(VOLUME_ATTACHMENTS, attachment, { type: 'merge', body: { metadata: { finalizers } } }));
   await hold(['example.com/driver']);

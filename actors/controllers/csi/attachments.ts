@@ -3,7 +3,7 @@
  * released it. The attach call itself is made by calls.ts, or by the driver's csi-attacher.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { attachmentName, csiVolumeInUseName } from '#src/api/csi-volumes.ts';
+import { csiVolumeInUseName, volumeAttachmentName } from '#src/api/csi-volumes.ts';
 import { LOCAL_PATH_DRIVER, REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -83,7 +83,7 @@ export function createAttachDetachController(context: ControllerContext): Contro
     const { csi } = volume.spec ?? {};
     if (csi === undefined) return;
     const { driver, volumeHandle } = csi;
-    const existing = attachments.get(undefined, attachmentName({ driver, handle: volumeHandle, node }));
+    const existing = attachments.get(undefined, volumeAttachmentName({ driver, handle: volumeHandle, node }));
     const isNeeded = drivers.get(undefined, driver)?.spec.attachRequired !== false;
     const user = isNeeded ? userOf(copies, node, name) : undefined;
     if (user === undefined && existing !== undefined) await leave(existing, volumeHandle, term);
@@ -137,7 +137,7 @@ async function attach(
     return;
   }
   const { driver = '', volumeHandle = '' } = csi ?? {};
-  const metadata = { name: attachmentName({ driver, handle: volumeHandle, node }) };
+  const metadata = { name: volumeAttachmentName({ driver, handle: volumeHandle, node }) };
   const spec = { attacher: driver, nodeName: node, source: { persistentVolumeName: name } };
   const object = { apiVersion: 'storage.k8s.io/v1', kind: 'VolumeAttachment', metadata, spec };
   given.set(name, node);
@@ -181,7 +181,7 @@ function handleOf({ metadata, spec }: VolumeAttachment, node: Node | undefined):
   const handles = (node?.status?.volumesInUse ?? []).flatMap((one) =>
     one.startsWith(prefix) ? [one.slice(prefix.length)] : [],
   );
-  return handles.find((handle) => attachmentName({ driver, handle, node: nodeName }) === metadata.name) ?? '';
+  return handles.find((handle) => volumeAttachmentName({ driver, handle, node: nodeName }) === metadata.name) ?? '';
 }
 
 /** Calls `look` with the key of each volume attachment that must be reconciled after a watch event. */

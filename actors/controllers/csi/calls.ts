@@ -7,8 +7,8 @@ import { VOLUME_ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
 import {
   csiControllerCapabilities,
   type CsiControllerCapability,
-  isAttachmentName,
-  capabilityForDriver,
+  isVolumeAttachmentName,
+  volumeCapabilityForDriver,
   type VolumeCapability,
 } from '#src/api/csi-volumes.ts';
 import { isConditionTrue } from '#src/api/object.ts';
@@ -112,7 +112,7 @@ export function volumeCapabilityOnNode(
   capability: VolumeCapability,
 ): VolumeCapability {
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  return capabilityForDriver(
+  return volumeCapabilityForDriver(
     capability,
     csiNode !== undefined && csiControllerCapabilities(csiNode, driver).includes('onePod'),
   );
@@ -131,7 +131,7 @@ export async function callCsiController(
  * no volume.
  */
 export function isOwnVolumeAttachment({ metadata: { name = '', finalizers = [] } }: VolumeAttachment): boolean {
-  return isAttachmentName(name) || finalizers.includes(VOLUME_ATTACHMENT_FINALIZER);
+  return isVolumeAttachmentName(name) || finalizers.includes(VOLUME_ATTACHMENT_FINALIZER);
 }
 
 /** Returns true if the driver has no capacity in the requested topology, by its gRPC status. */

@@ -7,13 +7,13 @@ import type { CSINode, PersistentVolume, PersistentVolumeClaim } from '#src/api/
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import {
-  ALLOW_MODE_CHANGE_ANNOTATION,
   claimDataSourceOf,
-  isClaimCreatedBefore,
+  claimPredatesSnapshotDeletion,
   isContentOfSnapshot,
-  SNAPSHOT_CONTENTS,
   snapshotContentNameOf,
-  SNAPSHOTS,
+  VOLUME_MODE_CHANGE_ANNOTATION,
+  VOLUME_SNAPSHOT_CONTENTS,
+  VOLUME_SNAPSHOTS,
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
@@ -59,14 +59,14 @@ async function ofSnapshot(
   name: string,
 ): Promise<ContentSource> {
   const { namespace = '' } = claim.metadata;
-  const snapshot = await findStoredObject<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name });
+  const snapshot = await findStoredObject<VolumeSnapshot>(client, VOLUME_SNAPSHOTS, { namespace, name });
   if (snapshot === undefined) throw new Error(`volumesnapshot "${namespace}/${name}" not found`);
   const refuse = (why: string): never => {
     throw new Error(`snapshot ${namespace}/${name} ${why}`);
   };
-  if (!isClaimCreatedBefore(claim, snapshot.metadata.deletionTimestamp)) refuse('is being deleted');
+  if (!claimPredatesSnapshotDeletion(claim, snapshot.metadata.deletionTimestamp)) refuse('is being deleted');
   if (snapshot.status?.readyToUse !== true) refuse('is not ready to use yet');
-  const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, {
+  const content = await findStoredObject<VolumeSnapshotContent>(client, VOLUME_SNAPSHOT_CONTENTS, {
     name: snapshotContentNameOf(snapshot),
   });
   if (content === undefined) return refuse('has no content any more');
@@ -76,7 +76,7 @@ async function ofSnapshot(
   const { snapshotHandle, restoreSize = 0 } = content.status ?? {};
   if (snapshotHandle === undefined) return refuse('has no id at its driver yet');
   refuseSmaller(claim, Number(restoreSize), `snapshot ${name}`);
-  if (content.metadata.annotations?.[ALLOW_MODE_CHANGE_ANNOTATION] !== 'true')
+  if (content.metadata.annotations?.[VOLUME_MODE_CHANGE_ANNOTATION] !== 'true')
     refuseOtherMode(claim, content.spec.sourceVolumeMode, `snapshot ${name}`);
   return { snapshot: { snapshotId: snapshotHandle } };
 }

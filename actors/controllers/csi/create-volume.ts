@@ -16,7 +16,7 @@ import { CSI_NODES } from '#src/api/resources.ts';
 import {
   PV_PROTECTION_FINALIZER,
   REPLICATED_VOLUME_DRIVER,
-  SCRATCH_ANNOTATION,
+  SCRATCH_VOLUME_ANNOTATION,
   SELECTED_NODE_ANNOTATION,
 } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
@@ -51,7 +51,7 @@ export async function provisionCsiVolume(
   const chosen = annotations?.[SELECTED_NODE_ANNOTATION];
   const driver = storageClass.provisioner;
   // The volume's name is derived from the claim's uid, so that the driver recognises a retry.
-  const isScratch = driver === REPLICATED_VOLUME_DRIVER && annotations?.[SCRATCH_ANNOTATION] === 'true';
+  const isScratch = driver === REPLICATED_VOLUME_DRIVER && annotations?.[SCRATCH_VOLUME_ANNOTATION] === 'true';
   const volumeName = `${isScratch ? SCRATCH_VOLUME_PREFIX : 'pvc-'}${uid}`;
   const parameters = storageClass.parameters ?? {};
   const given = (key: string): string | undefined => parameters[`${PREFIX}${key}`];

@@ -5,7 +5,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { CSI_DRIVERS, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
-import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
+import { VOLUME_SNAPSHOT_API_GROUP } from '#src/api/snapshots.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { Informers } from '../informers.ts';
 
@@ -52,7 +52,9 @@ const SILENT_MS = 60_000;
  * is renewed.
  */
 export function externalSnapshotterValidMs(informers: Informers, nowMs: number): number {
-  const definition = informers.whole(CUSTOM_RESOURCE_DEFINITIONS).get(undefined, `volumesnapshots.${SNAPSHOT_GROUP}`);
+  const definition = informers
+    .whole(CUSTOM_RESOURCE_DEFINITIONS)
+    .get(undefined, `volumesnapshots.${VOLUME_SNAPSHOT_API_GROUP}`);
   const listed = listedIn(definition);
   if (listed !== undefined) return listed.includes('snapshot-controller') ? SILENT_MS : 0;
   const { renewTime = '' } = informers.leases.get(LEASE_NAMESPACE, 'snapshot-controller-leader')?.spec ?? {};

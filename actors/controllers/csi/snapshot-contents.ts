@@ -10,13 +10,13 @@ import { formatTime } from '#src/api/object.ts';
 import type { CSINode, PersistentVolume, SecretReference } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES } from '#src/api/resources.ts';
 import {
-  SNAPSHOT_CLASSES,
   SNAPSHOT_CONTENT_FINALIZER,
-  SNAPSHOT_CONTENTS,
   SNAPSHOT_CREATING_ANNOTATION,
   SNAPSHOT_DELETING_ANNOTATION,
   SNAPSHOT_DELETION_SECRET,
-  SNAPSHOT_GROUP,
+  VOLUME_SNAPSHOT_API_GROUP,
+  VOLUME_SNAPSHOT_CLASSES,
+  VOLUME_SNAPSHOT_CONTENTS,
   type VolumeSnapshotClass,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
@@ -196,7 +196,7 @@ async function callDriverForContent(
     const [reason, message] = isEnding
       ? ['SnapshotDeleteError', `Failed to delete snapshot: ${errorMessageOf(error)}`]
       : ['SnapshotCreationFailed', failureOf(content, error)];
-    const subject = { ...content, apiVersion: `${SNAPSHOT_GROUP}/v1`, kind: 'VolumeSnapshotContent' };
+    const subject = { ...content, apiVersion: `${VOLUME_SNAPSHOT_API_GROUP}/v1`, kind: 'VolumeSnapshotContent' };
     duty.context.recorder('csi-snapshotter').record(subject, { type: 'Warning', reason, message });
     if (content.status?.error?.message !== message) {
       // Earlier writes have changed the content's resourceVersion, so set the status with a patch.
@@ -247,7 +247,7 @@ async function create(
 ): Promise<Snapshot> {
   const { context } = duty;
   const { driver, source, volumeSnapshotRef, volumeSnapshotClassName: name = '' } = content.spec;
-  const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
+  const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, VOLUME_SNAPSHOT_CLASSES, { name });
   if (snapshotClass === undefined && name !== '') throw new Error(`volumesnapshotclass "${name}" not found`);
   const parameters = Object.entries(snapshotClass?.parameters ?? {}).filter(([key]) => !key.startsWith(PREFIX));
   const request = {
@@ -286,7 +286,7 @@ async function find(
   const csiNode = context.informers.whole<CSINode>(CSI_NODES).get(undefined, node);
   if (csiNode === undefined || !csiControllerCapabilities(csiNode, driver).includes('listSnapshots'))
     return { snapshotId: snapshotHandle, readyToUse: true, sizeBytes: 0, creationTime: null };
-  const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
+  const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, VOLUME_SNAPSHOT_CLASSES, { name });
   const secrets = await readCsiSecret(
     context,
     snapshotClass && snapshotSecretOf(snapshotClass, content, 'snapshotter-list'),
@@ -326,13 +326,13 @@ async function release(
   { context, term }: VolumeSnapshotStepContext,
   { metadata }: VolumeSnapshotContent,
 ): Promise<void> {
-  const stored = await findStoredObject<VolumeSnapshotContent>(context.client, SNAPSHOT_CONTENTS, {
+  const stored = await findStoredObject<VolumeSnapshotContent>(context.client, VOLUME_SNAPSHOT_CONTENTS, {
     name: metadata.name ?? '',
   });
   if (stored?.metadata.uid !== metadata.uid || stored === undefined) return;
   const finalizers = (stored.metadata.finalizers ?? []).filter((one) => one !== SNAPSHOT_CONTENT_FINALIZER);
   const object = { ...stored, metadata: { ...stored.metadata, finalizers } };
-  await context.write(term, { verb: 'update', resource: SNAPSHOT_CONTENTS, object });
+  await context.write(term, { verb: 'update', resource: VOLUME_SNAPSHOT_CONTENTS, object });
 }
 
 async function patch(
@@ -345,7 +345,7 @@ async function patch(
   const body = { ...change, metadata: { uid, ...change.metadata } };
   await context.write(term, {
     verb: 'patch',
-    resource: SNAPSHOT_CONTENTS,
+    resource: VOLUME_SNAPSHOT_CONTENTS,
     name,
     patch: { type: 'merge', body },
     ...(subresource === undefined ? {} : { subresource }),

@@ -15,18 +15,18 @@ import {
   isContentOfSnapshot,
   CLAIM_SNAPSHOT_FINALIZER,
   claimDataSourceOf,
-  isClaimCreatedBefore,
+  claimPredatesSnapshotDeletion,
   SNAPSHOT_CONTENT_FINALIZER,
   generatedSnapshotContentName,
   snapshotContentNameOf,
   DEFAULT_SNAPSHOT_CLASS_ANNOTATION,
-  SNAPSHOT_CLASSES,
-  SNAPSHOT_CONTENTS,
+  VOLUME_SNAPSHOT_CLASSES,
+  VOLUME_SNAPSHOT_CONTENTS,
   SNAPSHOT_DELETION_SECRET,
-  SNAPSHOT_GROUP,
+  VOLUME_SNAPSHOT_API_GROUP,
   SNAPSHOT_BOUND_FINALIZER,
   SNAPSHOT_SOURCE_FINALIZER,
-  SNAPSHOTS,
+  VOLUME_SNAPSHOTS,
   type VolumeSnapshot,
   type VolumeSnapshotClass,
   type VolumeSnapshotContent,
@@ -60,7 +60,7 @@ const WORKERS = 64;
  */
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 60_000;
-const API_VERSION = `${SNAPSHOT_GROUP}/v1`;
+const API_VERSION = `${VOLUME_SNAPSHOT_API_GROUP}/v1`;
 
 type Subject = 'snapshot' | 'content' | 'claim';
 const keyFor = (subject: Subject, key: string): string => `${subject}:${key}`;
@@ -90,11 +90,11 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
       if (isOurs && claim !== undefined) await releaseClaim(duty, claim);
     } else if (subject === 'snapshot') {
       const snapshot = isOurs
-        ? await findStoredObject<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name })
+        ? await findStoredObject<VolumeSnapshot>(client, VOLUME_SNAPSHOTS, { namespace, name })
         : undefined;
       if (snapshot === undefined) return;
       const of = snapshotContentNameOf(snapshot);
-      const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: of });
+      const content = await findStoredObject<VolumeSnapshotContent>(client, VOLUME_SNAPSHOT_CONTENTS, { name: of });
       // The map entry is removed when the VolumeSnapshotContent is deleted.
       if (content !== undefined) bound.set(of, objectCacheKey(snapshot));
       const trouble = await reconcileSnapshot(duty, snapshot, content);
@@ -102,7 +102,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
       const source = snapshot.spec.source.persistentVolumeClaimName;
       if (source !== undefined) enqueue('claim', `${namespace}/${source}`);
     } else {
-      const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name });
+      const content = await findStoredObject<VolumeSnapshotContent>(client, VOLUME_SNAPSHOT_CONTENTS, { name });
       if (content === undefined) return contents.forget(name);
       const isNext = isOurs && (await reconcileContent(duty, content));
       const { volumeSnapshotRef: of } = content.spec;
@@ -170,7 +170,7 @@ const isHeld = ({ metadata }: PersistentVolumeClaim): boolean =>
 async function releaseClaim({ context, term }: VolumeSnapshotStepContext, claim: PersistentVolumeClaim): Promise<void> {
   if (!isHeld(claim)) return;
   const { namespace = '', name = '', uid = '' } = claim.metadata;
-  const { items } = await context.client.list<VolumeSnapshot>(SNAPSHOTS, { namespace });
+  const { items } = await context.client.list<VolumeSnapshot>(VOLUME_SNAPSHOTS, { namespace });
   const isTaken = items.some(
     ({ metadata, spec, status }) =>
       spec.source.persistentVolumeClaimName === name &&
@@ -203,7 +203,7 @@ async function reconcileSnapshot(
   const finalizers = new Set(metadata.finalizers).union(new Set([SNAPSHOT_SOURCE_FINALIZER, SNAPSHOT_BOUND_FINALIZER]));
   if (finalizers.size > (metadata.finalizers?.length ?? 0)) {
     const object = { ...snapshot, metadata: { ...metadata, finalizers: [...finalizers] } };
-    await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
+    await context.write(term, { verb: 'update', resource: VOLUME_SNAPSHOTS, object });
     return undefined; // The watch event of this write requeues the snapshot.
   }
   try {
@@ -254,7 +254,7 @@ async function makeContent(
   const snapshotClass = await classFor(duty, snapshot, driver);
   if (spec.volumeSnapshotClassName === undefined) {
     const object = { ...snapshot, spec: { ...spec, volumeSnapshotClassName: snapshotClass.metadata.name ?? '' } };
-    await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
+    await context.write(term, { verb: 'update', resource: VOLUME_SNAPSHOTS, object });
     return undefined;
   }
   if (!isHeld(claim)) {
@@ -286,7 +286,7 @@ async function makeContent(
       [`${SNAPSHOT_DELETION_SECRET}-name`]: secret.name ?? '',
       [`${SNAPSHOT_DELETION_SECRET}-namespace`]: secret.namespace ?? '',
     };
-  const made = await context.write(term, { verb: 'create', resource: SNAPSHOT_CONTENTS, object: content });
+  const made = await context.write(term, { verb: 'create', resource: VOLUME_SNAPSHOT_CONTENTS, object: content });
   const message = `Waiting for a snapshot ${namespace}/${name} to be created by the CSI driver.`;
   recordEvent(context, snapshot, { type: 'Normal', reason: 'CreatingSnapshot', message });
   return made as VolumeSnapshotContent;
@@ -320,12 +320,12 @@ async function classFor(
   const { client } = context;
   const name = spec.volumeSnapshotClassName;
   if (name !== undefined) {
-    const named = await findStoredObject<VolumeSnapshotClass>(client, SNAPSHOT_CLASSES, { name });
+    const named = await findStoredObject<VolumeSnapshotClass>(client, VOLUME_SNAPSHOT_CLASSES, { name });
     if (named === undefined) throw failed(`volumesnapshotclass "${name}" not found`);
     if (named.driver === driver) return named;
     throw failed(`VolumeSnapshotClass ${name} is for the driver ${named.driver}, and the volume is from ${driver}`);
   }
-  const { items } = await client.list<VolumeSnapshotClass>(SNAPSHOT_CLASSES);
+  const { items } = await client.list<VolumeSnapshotClass>(VOLUME_SNAPSHOT_CLASSES);
   const defaults = items.filter(
     (one) => one.driver === driver && one.metadata.annotations?.[DEFAULT_SNAPSHOT_CLASS_ANNOTATION] === 'true',
   );
@@ -367,7 +367,7 @@ async function bindContent(
   const object = { ...content, spec: changed };
   return (await context.write(term, {
     verb: 'update',
-    resource: SNAPSHOT_CONTENTS,
+    resource: VOLUME_SNAPSHOT_CONTENTS,
     object,
   })) as VolumeSnapshotContent;
 }
@@ -426,7 +426,7 @@ async function writeStatus(
   const now: Record<string, unknown> = { ...status };
   if ([...names].every((name) => JSON.stringify(before[name]) === JSON.stringify(now[name]))) return false;
   const object = { ...snapshot, status };
-  await context.write(term, { verb: 'update', resource: SNAPSHOTS, subresource: 'status', object });
+  await context.write(term, { verb: 'update', resource: VOLUME_SNAPSHOTS, subresource: 'status', object });
   return true;
 }
 
@@ -443,7 +443,7 @@ async function endSnapshot(
   const isUsed = context.informers
     .whole<PersistentVolumeClaim>(VOLUME_CLAIMS)
     .byIndex(BY_VOLUME_SOURCE_INDEX, `snapshot/${namespace}/${name}`)
-    .some((claim) => isClaimCreatedBefore(claim, metadata.deletionTimestamp));
+    .some((claim) => claimPredatesSnapshotDeletion(claim, metadata.deletionTimestamp));
   if (its !== undefined && isUsed && finalizers.includes(SNAPSHOT_SOURCE_FINALIZER)) {
     const message = 'Snapshot is being used to restore a PVC';
     recordEvent(context, snapshot, { type: 'Warning', reason: 'SnapshotDeletePending', message });
@@ -453,7 +453,12 @@ async function endSnapshot(
   const goesAlong = its?.spec.deletionPolicy === 'Delete';
   if (its !== undefined && goesAlong && its.metadata.deletionTimestamp === undefined) {
     const options = { preconditions: { uid: its.metadata.uid ?? '' } };
-    const write = { verb: 'delete', resource: SNAPSHOT_CONTENTS, name: its.metadata.name ?? '', options } as const;
+    const write = {
+      verb: 'delete',
+      resource: VOLUME_SNAPSHOT_CONTENTS,
+      name: its.metadata.name ?? '',
+      options,
+    } as const;
     await context.write(term, write);
   }
   const ended = new Set(
@@ -462,7 +467,7 @@ async function endSnapshot(
   const kept = finalizers.filter((one) => !ended.has(one));
   if (kept.length === finalizers.length) return;
   const object = { ...snapshot, metadata: { ...metadata, finalizers: kept } };
-  await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
+  await context.write(term, { verb: 'update', resource: VOLUME_SNAPSHOTS, object });
 }
 
 /** Annotates a VolumeSnapshotContent to allow the deletion of its data. Returns true if the annotation is new. */
@@ -473,7 +478,12 @@ async function markDeleted(
   if (metadata.annotations?.[SNAPSHOT_DELETING_ANNOTATION] !== undefined) return false;
   const { name = '', uid = '' } = metadata;
   const body = { metadata: { uid, annotations: { [SNAPSHOT_DELETING_ANNOTATION]: 'yes' } } };
-  await context.write(term, { verb: 'patch', resource: SNAPSHOT_CONTENTS, name, patch: { type: 'merge', body } });
+  await context.write(term, {
+    verb: 'patch',
+    resource: VOLUME_SNAPSHOT_CONTENTS,
+    name,
+    patch: { type: 'merge', body },
+  });
   return true;
 }
 
@@ -484,12 +494,12 @@ async function reconcileContent(duty: VolumeSnapshotStepContext, content: Volume
   const { finalizers = [], deletionTimestamp } = metadata;
   if (deletionTimestamp === undefined && !finalizers.includes(SNAPSHOT_CONTENT_FINALIZER)) {
     const object = { ...content, metadata: { ...metadata, finalizers: [...finalizers, SNAPSHOT_CONTENT_FINALIZER] } };
-    await context.write(term, { verb: 'update', resource: SNAPSHOT_CONTENTS, object });
+    await context.write(term, { verb: 'update', resource: VOLUME_SNAPSHOT_CONTENTS, object });
     return true;
   }
   const { namespace, name = '', uid = '' } = spec.volumeSnapshotRef;
   if (uid === '') return false;
-  const snapshot = await findStoredObject<VolumeSnapshot>(context.client, SNAPSHOTS, { namespace, name });
+  const snapshot = await findStoredObject<VolumeSnapshot>(context.client, VOLUME_SNAPSHOTS, { namespace, name });
   if (snapshot?.metadata.uid === uid) return false;
   // The VolumeSnapshotContent itself remains until a user deletes it, because its missing VolumeSnapshot may be
   // restored from a backup.

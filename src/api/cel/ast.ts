@@ -6,7 +6,7 @@ interface Base {
   readonly at: number;
 }
 
-export type ComprehensionKind =
+export type CelComprehensionKind =
   | 'all'
   | 'exists'
   | 'existsOne'
@@ -44,7 +44,7 @@ export type CelExpr = Base &
       }
     | {
         readonly op: 'comprehension';
-        readonly kind: ComprehensionKind;
+        readonly kind: CelComprehensionKind;
         readonly range: CelExpr;
         /** The loop variables: either one, or two (the index or key, then the value). */
         readonly names: readonly [string] | readonly [string, string];

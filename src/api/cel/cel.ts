@@ -7,7 +7,7 @@
  *
  *   const compiled = compileCel('self.replicas <= self.maxReplicas', { variables: { self: 'dyn' }, result: 'bool' });
  *   if (!compiled.ok) return compiled.errors;      // CelError[]
- *   const outcome = compiled.program.evaluate({ self: celFromJson(object) }, { costLimit: PER_CALL_COST_LIMIT });
+ *   const outcome = compiled.program.evaluate({ self: celFromJson(object) }, { costLimit: CEL_PER_CALL_COST_LIMIT });
  *   if (!outcome.ok) return outcome.error.message; // also if the budget is spent: outcome.error.kind === 'budget'
  *   outcome.value; outcome.cost;                   // a CelValue (celToJson converts it) and the units spent
  */
@@ -26,12 +26,12 @@ import { type CelValue, LazyCelMap } from './values.ts';
 export { celFromJson, celToJson } from './json.ts';
 export { type CelObjectType, type CelType, formatCelType } from './types.ts';
 export { CelMap, CelEntryMap, CelOptional, CelTimestamp, CelDuration, type CelValue } from './values.ts';
-export { authorizerValue } from './functions/authorizer.ts';
+export { celAuthorizerValue } from './functions/authorizer.ts';
 
 /** Cost units that one expression may use, as in Kubernetes. */
-export const PER_CALL_COST_LIMIT = 1_000_000;
+export const CEL_PER_CALL_COST_LIMIT = 1_000_000;
 /** Cost units that all expressions of one object or policy may use in a request, as in Kubernetes. */
-export const RUNTIME_COST_BUDGET = 10_000_000;
+export const CEL_RUNTIME_COST_BUDGET = 10_000_000;
 
 export interface CelCompileOptions {
   /** The variables with their types; `dyn` for a type that is known only at evaluation. */

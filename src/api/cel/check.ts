@@ -4,7 +4,7 @@
  */
 import type { CelExpr } from './ast.ts';
 import type { CelLibrary, CelOverload } from './library.ts';
-import { qualifiedName } from './parser.ts';
+import { celQualifiedNameOf } from './parser.ts';
 import { type CelType, formatCelType, outerCelKind } from './types.ts';
 import { celKindOf, type CelValue } from './values.ts';
 
@@ -116,7 +116,7 @@ class Checker {
   }
 
   #select(expr: CelExpr & { op: 'select' }, locals: Locals): CelType {
-    const path = qualifiedName(expr);
+    const path = celQualifiedNameOf(expr);
     if (path !== undefined && CEL_TYPE_NAMES.has(path) && !this.#isName('google', locals)) return 'type';
     const type = this.#field(this.typeOf(expr.operand, locals), expr);
     return expr.optional && !isOptional(type) ? { optional: type } : type;
@@ -203,7 +203,7 @@ class Checker {
     const args = expr.args.map((arg) => this.typeOf(arg, locals));
     if (expr.name === '_==_' || expr.name === '_!=_' || expr.name === '_in_') return this.#relation(expr, args);
     const { library } = this.#declared;
-    const space = expr.target === undefined ? undefined : qualifiedName(expr.target);
+    const space = expr.target === undefined ? undefined : celQualifiedNameOf(expr.target);
     if (space !== undefined && !this.#isName(space.split('.')[0] as string, locals)) {
       const overloads = library.get(`${space}.${expr.name}`);
       if (overloads !== undefined) return this.#resolve(expr.at, `${space}.${expr.name}`, overloads, args);

@@ -1,7 +1,7 @@
 /** The comprehensions over lists and maps: all, exists, exists_one, map, filter and the transforms. */
 import type { CelExpr } from './ast.ts';
 import { CelFailure, noSuchOverload } from './failure.ts';
-import { type CelEvaluationFrame, type CelEvaluator, type CelScope, withLocalVariables } from './frame.ts';
+import { type CelEvaluationFrame, type CelEvaluator, type CelScope, withCelLocalVariables } from './frame.ts';
 import { CelEntryMap, CelMap, type CelValue } from './values.ts';
 
 /** The cost of each iteration in addition to the body, equal to that of the accumulators in cel-go. */
@@ -10,13 +10,13 @@ const APPEND_COST = 12;
 
 type Build = (expr: CelExpr, scope: CelScope) => CelEvaluator;
 
-export function compileComprehension(
+export function compileCelComprehension(
   expr: CelExpr & { op: 'comprehension' },
   scope: CelScope,
   build: Build,
 ): CelEvaluator {
   const range = build(expr.range, scope);
-  const inner = withLocalVariables(scope, ...expr.names);
+  const inner = withCelLocalVariables(scope, ...expr.names);
   const step = build(expr.step, inner.scope);
   const filter = expr.filter === undefined ? undefined : build(expr.filter, inner.scope);
   const loop: Loop = {

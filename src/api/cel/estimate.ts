@@ -4,7 +4,7 @@
  * Kubernetes.
  * Source: the limits at which kube-apiserver 1.34 rejects a rule (test/kubernetes/requests/cases/schemas.ts).
  */
-import { type CelExpr, celExprChildren, type ComprehensionKind } from './ast.ts';
+import { type CelComprehensionKind, type CelExpr, celExprChildren } from './ast.ts';
 import { parseCelExpression } from './parser.ts';
 
 /** An upper bound on the size of an expression's value. */
@@ -24,12 +24,12 @@ interface Estimate {
 type Variables = ReadonlyMap<string, CelSizeBound>;
 
 const SCALAR: CelSizeBound = { kind: 'scalar', size: 1 };
-export const UNKNOWN_SIZE_BOUND: CelSizeBound = { kind: 'unknown', size: 0 };
+export const UNKNOWN_CEL_SIZE_BOUND: CelSizeBound = { kind: 'unknown', size: 0 };
 const LIST_COST = 10;
 const MAP_COST = 30;
 
 /** The overhead of each comprehension: a fixed cost, and a cost per item in addition to the body. */
-const LOOPS: Record<ComprehensionKind, readonly [once: number, each: number]> = {
+const LOOPS: Record<CelComprehensionKind, readonly [once: number, each: number]> = {
   all: [1, 3],
   exists: [1, 4],
   existsOne: [2, 2],
@@ -47,7 +47,7 @@ type CallCost = (first: CelSizeBound, second: CelSizeBound) => number;
 
 const compare: CallCost = (a, b) => (a.kind === 'text' && b.kind === 'text' ? scan(Math.min(a.size, b.size)) : 1);
 const eachItem: CallCost = ({ kind, size, part }) => {
-  const item = part?.() ?? UNKNOWN_SIZE_BOUND;
+  const item = part?.() ?? UNKNOWN_CEL_SIZE_BOUND;
   return kind === 'text' ? scan(size) : size * (1 + (item.kind === 'text' ? scan(item.size) : 0));
 };
 
@@ -88,31 +88,34 @@ function estimate(expr: CelExpr, variables: Variables): Estimate {
     const { value } = expr;
     return { cost: 0, extent: typeof value === 'string' ? { kind: 'text', size: Array.from(value).length } : SCALAR };
   }
-  if (expr.op === 'ident') return { cost: 1, extent: variables.get(expr.name) ?? UNKNOWN_SIZE_BOUND };
+  if (expr.op === 'ident') return { cost: 1, extent: variables.get(expr.name) ?? UNKNOWN_CEL_SIZE_BOUND };
   if (expr.op === 'call') return ofCall(expr, variables);
   if (expr.op === 'comprehension') return ofLoop(expr, variables);
   if (expr.op === 'bind' || expr.op === 'optMap') {
     const value = estimate(expr.op === 'bind' ? expr.value : expr.operand, variables);
-    const body = estimate(expr.body, new Map(variables).set(expr.name, UNKNOWN_SIZE_BOUND));
-    return { cost: value.cost + body.cost, extent: UNKNOWN_SIZE_BOUND };
+    const body = estimate(expr.body, new Map(variables).set(expr.name, UNKNOWN_CEL_SIZE_BOUND));
+    return { cost: value.cost + body.cost, extent: UNKNOWN_CEL_SIZE_BOUND };
   }
   const parts = celExprChildren(expr).map((child) => estimate(child, variables));
   const cost = sumOf(parts);
-  const first = parts[0]?.extent ?? UNKNOWN_SIZE_BOUND;
+  const first = parts[0]?.extent ?? UNKNOWN_CEL_SIZE_BOUND;
   switch (expr.op) {
     case 'select':
-      if (first.kind === 'unknown') return { cost, extent: UNKNOWN_SIZE_BOUND };
-      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.(expr.field)) ?? UNKNOWN_SIZE_BOUND };
+      if (first.kind === 'unknown') return { cost, extent: UNKNOWN_CEL_SIZE_BOUND };
+      return {
+        cost: cost + 1,
+        extent: (expr.optional ? undefined : first.part?.(expr.field)) ?? UNKNOWN_CEL_SIZE_BOUND,
+      };
     case 'index':
-      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.()) ?? UNKNOWN_SIZE_BOUND };
+      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.()) ?? UNKNOWN_CEL_SIZE_BOUND };
     case 'conditional':
-      return { cost: cost - Math.min(...parts.slice(1).map((branch) => branch.cost)), extent: UNKNOWN_SIZE_BOUND };
+      return { cost: cost - Math.min(...parts.slice(1).map((branch) => branch.cost)), extent: UNKNOWN_CEL_SIZE_BOUND };
     case 'list':
       return { cost: cost + LIST_COST, extent: { kind: 'list', size: expr.items.length } };
     case 'map':
       return { cost: cost + MAP_COST, extent: { kind: 'map', size: expr.entries.length } };
     case 'struct':
-      return { cost, extent: UNKNOWN_SIZE_BOUND };
+      return { cost, extent: UNKNOWN_CEL_SIZE_BOUND };
     case 'has':
     case 'and':
     case 'or':
@@ -125,7 +128,7 @@ function ofCall(expr: CelExpr & { op: 'call' }, variables: Variables): Estimate 
   const space = target?.op === 'ident' && !variables.has(target.name) ? target.name : undefined;
   const name = space === undefined ? expr.name : `${space}.${expr.name}`;
   const parts = (space === undefined ? celExprChildren(expr) : expr.args).map((child) => estimate(child, variables));
-  const [first = UNKNOWN_SIZE_BOUND, second = UNKNOWN_SIZE_BOUND] = parts.map(({ extent }) => extent);
+  const [first = UNKNOWN_CEL_SIZE_BOUND, second = UNKNOWN_CEL_SIZE_BOUND] = parts.map(({ extent }) => extent);
   // Kubernetes does not charge for the string when `matches` is called as a function rather than as a method.
   const own = name === 'matches' && target === undefined ? undefined : CALLS.get(name)?.(first, second);
   const cost = sumOf(parts) + (own ?? 1);
@@ -133,20 +136,20 @@ function ofCall(expr: CelExpr & { op: 'call' }, variables: Variables): Estimate 
   if (name === 'split' && parts.length === 2) return { cost, extent: { kind: 'list', size: first.size } };
   if (name === '_+_' && first.kind !== 'scalar' && first.kind === second.kind)
     return { cost, extent: { kind: first.kind, size: first.size + second.size } };
-  return { cost, extent: GIVES_SCALAR.test(name) ? SCALAR : UNKNOWN_SIZE_BOUND };
+  return { cost, extent: GIVES_SCALAR.test(name) ? SCALAR : UNKNOWN_CEL_SIZE_BOUND };
 }
 
 function ofLoop(expr: CelExpr & { op: 'comprehension' }, variables: Variables): Estimate {
   const range = estimate(expr.range, variables);
   const { kind, size, part } = range.extent;
   const inner = new Map(variables);
-  for (const name of expr.names) inner.set(name, UNKNOWN_SIZE_BOUND);
-  if (kind === 'list' && expr.names.length === 1) inner.set(expr.names[0], part?.() ?? UNKNOWN_SIZE_BOUND);
+  for (const name of expr.names) inner.set(name, UNKNOWN_CEL_SIZE_BOUND);
+  if (kind === 'list' && expr.names.length === 1) inner.set(expr.names[0], part?.() ?? UNKNOWN_CEL_SIZE_BOUND);
   const step = sumOf([expr.step, expr.filter ?? []].flat().map((child) => estimate(child, inner)));
   const [once, each] = LOOPS[expr.kind];
   const givesList = expr.kind === 'map' || expr.kind === 'filter';
   return {
     cost: range.cost + once + size * (each + step),
-    extent: givesList ? { kind: 'list', size } : UNKNOWN_SIZE_BOUND,
+    extent: givesList ? { kind: 'list', size } : UNKNOWN_CEL_SIZE_BOUND,
   };
 }

@@ -38,7 +38,10 @@ export interface CelScope {
   readonly locals: ReadonlyMap<string, number>;
 }
 
-export function withLocalVariables(scope: CelScope, ...names: readonly string[]): { scope: CelScope; slots: number[] } {
+export function withCelLocalVariables(
+  scope: CelScope,
+  ...names: readonly string[]
+): { scope: CelScope; slots: number[] } {
   const locals = new Map(scope.locals);
   const first = scope.locals.size === 0 ? 0 : Math.max(...scope.locals.values()) + 1;
   const slots = names.map((name, i) => {

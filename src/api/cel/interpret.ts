@@ -4,9 +4,9 @@
  */
 import type { CelExpr } from './ast.ts';
 import { CEL_TYPE_NAMES } from './check.ts';
-import { compileComprehension } from './comprehensions.ts';
+import { compileCelComprehension } from './comprehensions.ts';
 import { CelFailure, noSuchOverload } from './failure.ts';
-import { type CelEvaluator, type CelScope, withLocalVariables } from './frame.ts';
+import { type CelEvaluator, type CelScope, withCelLocalVariables } from './frame.ts';
 import { callCelFunction } from './library.ts';
 import {
   CEL_OPTIONAL_NONE,
@@ -22,7 +22,7 @@ import {
   type CelValue,
   describeCelValue,
 } from './values.ts';
-import { qualifiedName } from './parser.ts';
+import { celQualifiedNameOf } from './parser.ts';
 
 export function compileCelNode(expr: CelExpr, scope: CelScope): CelEvaluator {
   const run = buildNode(expr, scope);
@@ -78,10 +78,10 @@ function buildNode(expr: CelExpr, scope: CelScope): CelEvaluator {
     case 'struct':
       return struct(expr, scope);
     case 'comprehension':
-      return compileComprehension(expr, scope, compileCelNode);
+      return compileCelComprehension(expr, scope, compileCelNode);
     case 'bind': {
       const value = compileCelNode(expr.value, scope);
-      const inner = withLocalVariables(scope, expr.name);
+      const inner = withCelLocalVariables(scope, expr.name);
       const body = compileCelNode(expr.body, inner.scope);
       const slot = inner.slots[0] as number;
       return (frame) => {
@@ -91,7 +91,7 @@ function buildNode(expr: CelExpr, scope: CelScope): CelEvaluator {
     }
     case 'optMap': {
       const operand = compileCelNode(expr.operand, scope);
-      const inner = withLocalVariables(scope, expr.name);
+      const inner = withCelLocalVariables(scope, expr.name);
       const body = compileCelNode(expr.body, inner.scope);
       const slot = inner.slots[0] as number;
       return (frame) => {
@@ -128,7 +128,7 @@ function isName(name: string, scope: CelScope): boolean {
 }
 
 function select(expr: CelExpr & { op: 'select' }, scope: CelScope): CelEvaluator {
-  const path = qualifiedName(expr);
+  const path = celQualifiedNameOf(expr);
   if (path !== undefined && CEL_TYPE_NAMES.has(path) && !isName('google', scope)) return () => new CelTypeValue(path);
   const operand = compileCelNode(expr.operand, scope);
   const { field, optional } = expr;
@@ -201,7 +201,7 @@ function call(expr: CelExpr & { op: 'call' }, scope: CelScope): CelEvaluator {
   if (name === '_==_' || name === '_!=_') return equality(name === '_==_', args as [CelEvaluator, CelEvaluator]);
   if (name === '_in_') return membership(args as [CelEvaluator, CelEvaluator]);
   // In `math.greatest(…)` the first part is a namespace, unless a variable has that name.
-  const space = target === undefined ? undefined : qualifiedName(target);
+  const space = target === undefined ? undefined : celQualifiedNameOf(target);
   const root = space?.split('.')[0];
   const qualified = space !== undefined && !isName(root as string, scope) ? `${space}.${name}` : undefined;
   const isQualified = qualified !== undefined && scope.library.has(qualified);

@@ -47,7 +47,7 @@ export function defineCelLibrary(...parts: readonly CelFunctionDefinitions[]): C
   return library;
 }
 
-export function findOverload(
+export function findCelOverload(
   overloads: readonly CelOverload[],
   member: boolean,
   args: readonly CelValue[],
@@ -68,19 +68,19 @@ export function callCelFunction(
   args: readonly CelValue[],
   context: CelCallContext,
 ): CelValue {
-  const overload = findOverload(overloads, member, args);
+  const overload = findCelOverload(overloads, member, args);
   if (overload === undefined) throw noSuchOverload(name);
   return overload.call(args, context);
 }
 
 /** Narrows an argument to an int, which overload dispatch has already checked. */
-export function intArgument(value: CelValue | undefined): bigint {
+export function celIntArgument(value: CelValue | undefined): bigint {
   if (typeof value !== 'bigint') throw new CelFailure('no such overload: an int is wanted');
   return value;
 }
 
 /** Converts an int argument to an index or count. Very large values are clamped, since they have the same effect. */
-export function countArgument(value: CelValue | undefined): number {
-  const given = intArgument(value);
+export function celCountArgument(value: CelValue | undefined): number {
+  const given = celIntArgument(value);
   return given > 2n ** 31n ? 2 ** 31 : given < -(2n ** 31n) ? -(2 ** 31) : Number(given);
 }

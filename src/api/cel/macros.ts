@@ -1,5 +1,5 @@
 /** Expands CEL macros, which look like calls: has, all, exists, map, filter, cel.bind, optMap and others. */
-import type { CelExpr, ComprehensionKind } from './ast.ts';
+import type { CelComprehensionKind, CelExpr } from './ast.ts';
 import { CelSyntaxProblem } from './lexer.ts';
 
 interface Call {
@@ -9,7 +9,7 @@ interface Call {
   readonly at: number;
 }
 
-const ONE_OR_TWO: Record<string, ComprehensionKind> = {
+const ONE_OR_TWO: Record<string, CelComprehensionKind> = {
   all: 'all',
   exists: 'exists',
   exists_one: 'existsOne',
@@ -18,7 +18,7 @@ const ONE_OR_TWO: Record<string, ComprehensionKind> = {
 const TRANSFORMS: ReadonlySet<string> = new Set(['transformList', 'transformMap', 'transformMapEntry']);
 
 /** Expands a macro call; returns undefined for an ordinary call. @throws `CelSyntaxProblem`. */
-export function expandMacro(call: Call): CelExpr | undefined {
+export function expandCelMacro(call: Call): CelExpr | undefined {
   const { name, target, args, at } = call;
   if (target === undefined) return name === 'has' && args.length === 1 ? has(args[0] as CelExpr) : undefined;
   if (name === 'bind' && target.op === 'ident' && target.name === 'cel' && args.length === 3) {
@@ -30,7 +30,7 @@ export function expandMacro(call: Call): CelExpr | undefined {
   }
   const base = { op: 'comprehension', range: target, at } as const;
   if (Object.hasOwn(ONE_OR_TWO, name) && (args.length === 2 || args.length === 3)) {
-    const kind = ONE_OR_TWO[name] as ComprehensionKind;
+    const kind = ONE_OR_TWO[name] as CelComprehensionKind;
     // The two-variable form of this macro is named only `existsOne`; the older one-variable form is named `exists_one`
     // or `existsOne`.
     return { ...base, kind, names: variables(args.slice(0, -1)), filter: undefined, step: args.at(-1) as CelExpr };
@@ -44,7 +44,7 @@ export function expandMacro(call: Call): CelExpr | undefined {
   }
   if (TRANSFORMS.has(name) && (args.length === 3 || args.length === 4)) {
     const filter = args.length === 4 ? args[2] : undefined;
-    const kind = name as ComprehensionKind;
+    const kind = name as CelComprehensionKind;
     return { ...base, kind, names: variables(args.slice(0, 2)), filter, step: args.at(-1) as CelExpr };
   }
   return undefined;

@@ -1,7 +1,7 @@
 /** Turns tokens into the syntax tree and expands macros. Nesting and length are bounded; the grammar is langdef of cel-spec. */
 import { type CelExpr, celExprChildren } from './ast.ts';
 import { CelSyntaxProblem, tokenizeCel, type CelToken } from './lexer.ts';
-import { expandMacro } from './macros.ts';
+import { expandCelMacro } from './macros.ts';
 import { CEL_INT_MAX, CEL_INT_MIN, CEL_UINT_MAX, CelUint } from './values.ts';
 
 /** The maximum length of an expression in UTF-16 units (cel-go counts code points). */
@@ -227,7 +227,7 @@ class Parser {
     this.#take();
     if (token.type === 'quoted' || optional || !this.#is('(')) {
       if (token.type === 'ident' && !optional && this.#is('{')) {
-        const name = qualifiedName(operand);
+        const name = celQualifiedNameOf(operand);
         if (name !== undefined) return this.#struct(`${name}.${token.text}`, at);
       }
       return { op: 'select', operand, field: token.text, optional, at };
@@ -235,7 +235,7 @@ class Parser {
     this.#take();
     const args = this.#arguments(')');
     return (
-      expandMacro({ name: token.text, target: operand, args, at: token.at }) ?? {
+      expandCelMacro({ name: token.text, target: operand, args, at: token.at }) ?? {
         op: 'call',
         name: token.text,
         target: operand,
@@ -292,7 +292,7 @@ class Parser {
     if (this.#is('{')) return this.#struct(name, at);
     if (this.#accept('(') === undefined) return { op: 'ident', name, at };
     const args = this.#arguments(')');
-    return expandMacro({ name, target: undefined, args, at }) ?? { op: 'call', name, target: undefined, args, at };
+    return expandCelMacro({ name, target: undefined, args, at }) ?? { op: 'call', name, target: undefined, args, at };
   }
 
   #list(at: number): CelExpr {
@@ -353,9 +353,9 @@ class Parser {
 }
 
 /** The text `a.b.c` of an expression that consists of names only. */
-export function qualifiedName(expr: CelExpr): string | undefined {
+export function celQualifiedNameOf(expr: CelExpr): string | undefined {
   if (expr.op === 'ident') return expr.name;
   if (expr.op !== 'select' || expr.optional) return undefined;
-  const operand = qualifiedName(expr.operand);
+  const operand = celQualifiedNameOf(expr.operand);
   return operand === undefined ? undefined : `${operand}.${expr.field}`;
 }

@@ -2,7 +2,7 @@
 import { deepEqual } from '#src/api/object.ts';
 import { dns1035LabelErrors, dns1123SubdomainErrors } from '#src/api/names.ts';
 import type { ValidationCauses } from '#src/api/validation/causes.ts';
-import { validateClientConfig, validateReviewVersions } from '#src/api/validation/webhook-client.ts';
+import { validateWebhookClientConfig, validateWebhookReviewVersions } from '#src/api/validation/webhook-client.ts';
 import { validateStructuralSchema } from './check-schema.ts';
 import { isCrdEstablished, type CustomResourceDefinition, type CrdVersion } from './definition.ts';
 import { parseJsonPath, parseSimpleJsonPath } from './json-path.ts';
@@ -217,8 +217,8 @@ function checkConversion(causes: ValidationCauses, { spec }: CustomResourceDefin
   const client = webhook.clientConfig;
   const at = `${path}.webhook.clientConfig`;
   if (client === undefined) causes.required(at, 'required when strategy is set to Webhook');
-  else validateClientConfig(causes, at, client);
+  else validateWebhookClientConfig(causes, at, client);
   const versions = webhook.conversionReviewVersions ?? [];
   if (versions.length === 0) causes.required(`${path}.webhook.conversionReviewVersions`);
-  else validateReviewVersions(causes, `${path}.webhook.conversionReviewVersions`, versions);
+  else validateWebhookReviewVersions(causes, `${path}.webhook.conversionReviewVersions`, versions);
 }

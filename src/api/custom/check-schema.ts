@@ -6,7 +6,7 @@ import { tryCompileRegexp } from '#src/base/re2.ts';
 import { validateAgainstSchema } from './check-value.ts';
 import { SchemaPatternCache } from './patterns.ts';
 import { pruneUnknownFields } from './prune.ts';
-import { checkRuleCosts } from './rule-costs.ts';
+import { checkCelRuleCosts } from './rule-costs.ts';
 import { compileValidationRules } from './rules.ts';
 import { isEmbeddedResource, type JsonSchema, preservesUnknownFields } from './schema.ts';
 
@@ -32,7 +32,7 @@ export function validateStructuralSchema(causes: ValidationCauses, schema: JsonS
   } else if (schema.type !== 'object') causes.invalid(`${path}.type`, schema.type, 'must be object at the root');
   for (const judgement of judgementsOf(schema)) checkDefined(causes, path, { schema, judgement });
   const { node, problems } = compileValidationRules(schema, { isStrict: true });
-  if (node !== undefined) checkRuleCosts(causes, node, path);
+  if (node !== undefined) checkCelRuleCosts(causes, node, path);
   for (const problem of problems) {
     if (String(problem.value).trim() === '') causes.required(`${path}${problem.path}`, 'must not be blank');
     else causes.invalid(`${path}${problem.path}`, problem.value, problem.message);

@@ -10,7 +10,7 @@ import { decodeObject } from '../decode.ts';
 import type { SchemaPatternCache } from './patterns.ts';
 import {
   additionalPropertiesSchema,
-  childPath,
+  childFieldPath,
   IMPLICIT_OBJECT_FIELDS,
   isEmbeddedResource,
   type JsonObjectValue,
@@ -128,7 +128,7 @@ function checkItems(here: Here, schema: JsonSchema, value: readonly unknown[], o
   if (items === undefined) return;
   const before = correlateListItems(schema, old);
   value.forEach((item, i) => {
-    checkAt({ ...here, path: childPath(path, i), isRoot: false }, items, item, before(item));
+    checkAt({ ...here, path: childFieldPath(path, i), isRoot: false }, items, item, before(item));
   });
 }
 
@@ -149,7 +149,7 @@ function checkDistinct({ causes, path }: Here, schema: JsonSchema, value: readon
   value.forEach((item, i) => {
     const key = listType === 'set' ? JSON.stringify(item) : listMapItemKey(schema, item);
     if (key === undefined) return;
-    if (seen.has(key)) causes.duplicate(childPath(path, i), JSON.parse(key));
+    if (seen.has(key)) causes.duplicate(childFieldPath(path, i), JSON.parse(key));
     seen.add(key);
   });
 }
@@ -157,7 +157,7 @@ function checkDistinct({ causes, path }: Here, schema: JsonSchema, value: readon
 function checkMembers(here: Here, schema: JsonSchema, value: JsonObjectValue, old: unknown): void {
   const { causes, path } = here;
   for (const name of schema.required ?? []) {
-    if (value[name] === undefined) causes.required(childPath(path, name));
+    if (value[name] === undefined) causes.required(childFieldPath(path, name));
   }
   const count = Object.keys(value).length;
   if (schema.maxProperties !== undefined && count > schema.maxProperties) {
@@ -172,19 +172,19 @@ function checkMembers(here: Here, schema: JsonSchema, value: JsonObjectValue, ol
     const property = propertySchemaOf(schema, key);
     if (property === undefined) {
       const unnamed = schema.additionalProperties === false && additionalPropertiesSchema(schema) === undefined;
-      if (unnamed) causes.forbidden(childPath(path, key), 'additional properties are not allowed');
+      if (unnamed) causes.forbidden(childFieldPath(path, key), 'additional properties are not allowed');
       continue;
     }
     const before = isRecord(old) ? old[key] : undefined;
-    checkAt({ ...here, path: childPath(path, key), isRoot: false }, property, member, before);
+    checkAt({ ...here, path: childFieldPath(path, key), isRoot: false }, property, member, before);
   }
 }
 
 function checkEmbedded({ causes, path }: Here, value: JsonObjectValue): void {
   for (const field of ['apiVersion', 'kind']) {
     const given = value[field];
-    if (given === undefined || given === '') causes.required(childPath(path, field), 'must not be empty');
-    else if (typeof given !== 'string') causes.invalid(childPath(path, field), given, 'must be a string');
+    if (given === undefined || given === '') causes.required(childFieldPath(path, field), 'must not be empty');
+    else if (typeof given !== 'string') causes.invalid(childFieldPath(path, field), given, 'must be a string');
   }
   if (value['metadata'] === undefined) return;
   // Embedded metadata must decode as ObjectMeta, because one undecodable object fails a Go client's whole list.
@@ -193,7 +193,7 @@ function checkEmbedded({ causes, path }: Here, value: JsonObjectValue): void {
   } catch (error) {
     if (!isApiError(error)) throw error;
     causes.invalid(
-      childPath(path, 'metadata'),
+      childFieldPath(path, 'metadata'),
       value['metadata'],
       isRecord(value['metadata']) ? error.message : 'must be an object',
     );

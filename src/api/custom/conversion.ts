@@ -1,6 +1,6 @@
 /** Webhook conversion of custom resources: the request, the validation of the response, and the cache of results. */
 import type { KubeObject } from '#src/api/object.ts';
-import type { ReviewVersion } from '#src/api/review-versions.ts';
+import type { WebhookReviewVersion } from '#src/api/review-versions.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { WebhookConversion } from './definition.ts';
 
@@ -8,7 +8,7 @@ import type { WebhookConversion } from './definition.ts';
  * Thrown when an object has another version and has not been converted yet. The registry catches it and calls the
  * webhook.
  */
-export class ConversionNeeded extends Error {
+export class CrdConversionNeeded extends Error {
   override readonly name = 'ConversionNeeded';
   readonly stored: KubeObject;
   readonly conversion: WebhookConversionCache;
@@ -51,7 +51,7 @@ export class WebhookConversionCache {
     this.storedVersion = of.storedVersion;
   }
 
-  /** Returns a stored object in the target version. @throws `ConversionNeeded` */
+  /** Returns a stored object in the target version. @throws `CrdConversionNeeded` */
   of(stored: KubeObject): KubeObject {
     if (stored.apiVersion === this.apiVersion) return stored;
     return this.#known(stored, keyOf(stored));
@@ -59,7 +59,7 @@ export class WebhookConversionCache {
 
   /**
    * Converts an object that is about to be written to the target version. The cached result is looked up by the
-   * object's content alone. @throws `ConversionNeeded`
+   * object's content alone. @throws `CrdConversionNeeded`
    */
   ofWritten(object: KubeObject): KubeObject {
     if (object.apiVersion === this.apiVersion) return object;
@@ -78,7 +78,7 @@ export class WebhookConversionCache {
 
   #known(object: KubeObject, key: string): KubeObject {
     const known = this.#converted.get(key);
-    if (known === undefined) throw new ConversionNeeded(object, this, key);
+    if (known === undefined) throw new CrdConversionNeeded(object, this, key);
     return known;
   }
 
@@ -100,7 +100,7 @@ export function buildConversionReview(asked: ConversionRequest): unknown {
 
 export interface ConversionRequest {
   /** The API version of the ConversionReview. */
-  version: ReviewVersion;
+  version: WebhookReviewVersion;
   uid: string;
   /** The API version to which the objects must be converted. */
   apiVersion: string;

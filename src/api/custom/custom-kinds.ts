@@ -7,7 +7,7 @@
  */
 import { ALL_VERBS, type ApiKind, type Subresource } from '#src/api/kinds.ts';
 import type { TableColumn } from '../kind.ts';
-import { buildCustomType, printerColumns } from './custom-type.ts';
+import { buildCustomResourceType, printerColumns } from './custom-type.ts';
 import { type CrdVersion, type CustomResourceDefinition, isCrdEstablished, storageVersionOf } from './definition.ts';
 
 const STATUS: Subresource = { name: 'status', verbs: ['get', 'patch', 'update'] };
@@ -43,7 +43,7 @@ export function kindOfCrdVersion(definition: CustomResourceDefinition, version: 
   const typeName = `${group.split('.').toReversed().join('.')}.${version.name}.${names.kind}`;
   const hasStatus = version.subresources?.status !== undefined;
   const hasScale = version.subresources?.scale !== undefined;
-  const custom = buildCustomType({ definition, version, typeName });
+  const custom = buildCustomResourceType({ definition, version, typeName });
   return {
     group,
     version: version.name,

@@ -1,6 +1,6 @@
 /** One version of a custom resource as the rest of the server uses it: decoding, defaults, validation, table cells. */
 import { ApiError } from '#src/api/api-error.ts';
-import { decodeObject, type DecodeOptions, type DecodeResult, STRICT_PROBLEMS_MAX } from '#src/api/decode.ts';
+import { decodeObject, type DecodeOptions, type DecodeResult, STRICT_DECODING_ERRORS_MAX } from '#src/api/decode.ts';
 import { formatObjectAge } from '#src/api/human-duration.ts';
 import type { CustomResourceType } from '#src/api/kinds.ts';
 import { type MergeSchema, mergeSchemaOfType } from '#src/api/managed-fields/schema.ts';
@@ -14,7 +14,7 @@ import { firstValueAtJsonPath, type JsonPath, parseJsonPath, parseSimpleJsonPath
 import { customResourceOpenApi } from './openapi.ts';
 import { SchemaPatternCache } from './patterns.ts';
 import { dropNonNullableNulls, fillSchemaDefaults, pruneUnknownFields, schemaHasDefaults } from './prune.ts';
-import { compileValidationRules, evaluateValidationRules, type ValidationRuleTree } from './rules.ts';
+import { type CelRuleTree, compileValidationRules, evaluateValidationRules } from './rules.ts';
 import { additionalPropertiesSchema, type JsonObjectValue, type JsonSchema, preservesUnknownFields } from './schema.ts';
 
 const OBJECT_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';
@@ -25,7 +25,7 @@ interface Setup {
   typeName: string;
 }
 
-export function buildCustomType({ definition, version, typeName }: Setup): CustomResourceType {
+export function buildCustomResourceType({ definition, version, typeName }: Setup): CustomResourceType {
   const { spec } = definition;
   const schema = version.schema?.openAPIV3Schema ?? {};
   const apiVersion = `${spec.group}/${version.name}`;
@@ -40,7 +40,7 @@ export function buildCustomType({ definition, version, typeName }: Setup): Custo
   const scale = version.subresources?.scale;
   const warning = version.deprecationWarning ?? `${apiVersion} ${spec.names.kind} is deprecated`;
   // The rules are compiled at first use, since most kinds are read far more often than written.
-  let rules: { node: ValidationRuleTree | undefined } | undefined;
+  let rules: { node: CelRuleTree | undefined } | undefined;
   const fitted = (object: KubeObject): KubeObject => {
     pruneUnknownFields(object, schema);
     dropNonNullableNulls(object, schema);
@@ -115,7 +115,7 @@ function decode(value: unknown, options: DecodeOptions, schema: JsonSchema): Dec
   if (options.asGiven !== true) dropNonNullableNulls(object, schema);
   const inMeta = meta.warnings.map((text) => text.replace('unknown field "', 'unknown field "metadata.'));
   const duplicates = (options.duplicates ?? []).map((path) => `duplicate field "${path}"`);
-  const problems = [...duplicates, ...inMeta, ...unknown].slice(0, STRICT_PROBLEMS_MAX);
+  const problems = [...duplicates, ...inMeta, ...unknown].slice(0, STRICT_DECODING_ERRORS_MAX);
   if (options.fieldValidation === 'Ignore' || problems.length === 0) return { object, warnings: [] };
   if (options.fieldValidation === 'Warn') return { object, warnings: problems };
   const problem = `strict decoding error: ${problems.join(', ')}`;

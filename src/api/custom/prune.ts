@@ -4,7 +4,7 @@ import { deepCopy } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
   additionalPropertiesSchema,
-  childPath,
+  childFieldPath,
   IMPLICIT_OBJECT_FIELDS,
   isEmbeddedResource,
   type JsonSchema,
@@ -39,7 +39,12 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
     const { items } = schema;
     if (items === undefined) return;
     value.forEach((item: unknown, i) => {
-      pruneAt(item, items, { ...here, path: childPath(here.path, i), isObject: isEmbeddedResource(items) }, unknown);
+      pruneAt(
+        item,
+        items,
+        { ...here, path: childFieldPath(here.path, i), isObject: isEmbeddedResource(items) },
+        unknown,
+      );
     });
     return;
   }
@@ -48,12 +53,12 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
   const kept = preservesUnknownFields(schema) || typeof schema.additionalProperties === 'boolean';
   for (const key of Object.keys(value)) {
     if (here.isObject && here.path !== '' && key === 'metadata') {
-      here.onMetadata?.(value[key], childPath(here.path, key));
-      pruneMetadata(value[key], childPath(here.path, key), unknown);
+      here.onMetadata?.(value[key], childFieldPath(here.path, key));
+      pruneMetadata(value[key], childFieldPath(here.path, key), unknown);
     }
     if (here.isObject && IMPLICIT_OBJECT_FIELDS.has(key)) continue;
     const member = propertySchemaOf(schema, key);
-    const path = childPath(here.path, key);
+    const path = childFieldPath(here.path, key);
     if (member !== undefined)
       pruneAt(value[key], member, { ...here, path, isObject: isEmbeddedResource(member), kept: false }, unknown);
     else if (!kept) {
@@ -68,7 +73,7 @@ function pruneMetadata(metadata: unknown, path: string, unknown: string[]): void
   if (!isRecord(metadata)) return;
   const { byName } = requireTypeSchema('io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta');
   for (const key of Object.keys(metadata).filter((name) => !byName.has(name))) {
-    if (unknown.length < UNKNOWN_MAX) unknown.push(childPath(path, key));
+    if (unknown.length < UNKNOWN_MAX) unknown.push(childFieldPath(path, key));
     delete metadata[key];
   }
 }

@@ -3,11 +3,11 @@
  * instead of a user getting it later for a large object. A value without a limit in the schema is assumed to be as
  * large as a request allows.
  */
-import { estimateCelCost, UNKNOWN_SIZE_BOUND, type CelSizeBound } from '#src/api/cel/estimate.ts';
+import { estimateCelCost, UNKNOWN_CEL_SIZE_BOUND, type CelSizeBound } from '#src/api/cel/estimate.ts';
 import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { celFieldName } from './cel-types.ts';
-import type { ValidationRuleTree } from './rules.ts';
+import type { CelRuleTree } from './rules.ts';
 import { type JsonSchema } from './schema.ts';
 
 const REQUEST_BYTES = 3 * 1024 * 1024;
@@ -23,7 +23,7 @@ interface Cost {
   units: number;
 }
 
-export function checkRuleCosts(causes: ValidationCauses, root: ValidationRuleTree, path: string): void {
+export function checkCelRuleCosts(causes: ValidationCauses, root: CelRuleTree, path: string): void {
   const costs = [...costsOf(root, path, 1)];
   // The messages contain no numbers, so that a stored rule yields the same cause after a change elsewhere (ratchet.ts).
   for (const { field, what, units } of costs)
@@ -39,11 +39,11 @@ export function checkRuleCosts(causes: ValidationCauses, root: ValidationRuleTre
  * Yields the estimated cost of each rule. `count` is the maximum number of values that an object can have at this path;
  * undefined below an unbounded list or map.
  */
-function* costsOf(node: ValidationRuleTree, path: string, count: number | undefined): Generator<Cost> {
+function* costsOf(node: CelRuleTree, path: string, count: number | undefined): Generator<Cost> {
   const { schema } = node;
   for (const { rule, message } of node.rules) {
     const self = extentOf(schema);
-    const variables = { self, oldSelf: rule.optionalOldSelf === true ? UNKNOWN_SIZE_BOUND : self };
+    const variables = { self, oldSelf: rule.optionalOldSelf === true ? UNKNOWN_CEL_SIZE_BOUND : self };
     const at = `${path}.x-kubernetes-validations[${schema['x-kubernetes-validations']?.indexOf(rule)}]`;
     const times = count ?? Math.floor(REQUEST_BYTES / (leastBytesOf(schema) + 1));
     yield { field: `${at}.rule`, what: 'rule', units: times * estimateCelCost(rule.rule, variables) };
@@ -75,7 +75,7 @@ function extentOf(schema: JsonSchema): CelSizeBound {
   const { type, items, additionalProperties: rest } = schema;
   /** Returns how many items of this size fit into the largest request, between two brackets. */
   const fitting = (bytes: number): number => Math.floor((REQUEST_BYTES - 2) / bytes);
-  if (type === undefined || schema['x-kubernetes-int-or-string'] === true) return UNKNOWN_SIZE_BOUND;
+  if (type === undefined || schema['x-kubernetes-int-or-string'] === true) return UNKNOWN_CEL_SIZE_BOUND;
   if (type === 'string') {
     if (TIME_BYTES.has(schema.format)) return FIXED;
     // A character has up to four bytes.

@@ -1,13 +1,13 @@
 /** x-kubernetes-validations: CEL rules over values and their old state (KEP-2876, KEP-4008). */
 import {
+  CEL_PER_CALL_COST_LIMIT,
+  CEL_RUNTIME_COST_BUDGET,
   celFromJson,
   CelOptional,
   type CelProgram,
   type CelType,
   type CelValue,
   compileCel,
-  PER_CALL_COST_LIMIT,
-  RUNTIME_COST_BUDGET,
 } from '#src/api/cel/cel.ts';
 import { findCelLiteralError } from '#src/api/cel/literals.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -15,7 +15,7 @@ import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { celTypeOfSchema } from './cel-types.ts';
 import { correlateListItems } from './check-value.ts';
-import { additionalPropertiesSchema, childPath, type JsonSchema, type ValidationRule } from './schema.ts';
+import { additionalPropertiesSchema, childFieldPath, type JsonSchema, type ValidationRule } from './schema.ts';
 
 interface CompiledRule {
   rule: ValidationRule;
@@ -34,7 +34,7 @@ interface Node {
   items: Node | undefined;
 }
 
-export interface ValidationRuleProblem {
+export interface CelRuleProblem {
   /** The path in the schema: `properties[spec].x-kubernetes-validations[0].rule`. */
   path: string;
   value: string;
@@ -42,7 +42,7 @@ export interface ValidationRuleProblem {
 }
 
 interface Compilation {
-  problems: ValidationRuleProblem[];
+  problems: CelRuleProblem[];
   isStrict: boolean;
 }
 
@@ -54,8 +54,8 @@ interface Compilation {
 export function compileValidationRules(
   schema: JsonSchema,
   { isStrict = false } = {},
-): { node: Node | undefined; problems: ValidationRuleProblem[] } {
-  const problems: ValidationRuleProblem[] = [];
+): { node: Node | undefined; problems: CelRuleProblem[] } {
+  const problems: CelRuleProblem[] = [];
   const node = compileNode(schema, { path: '', isRoot: true }, { problems, isStrict });
   return { node, problems };
 }
@@ -131,7 +131,7 @@ interface Run {
 
 /** Evaluates the CEL rules on an object. `old` is undefined for a create. */
 export function evaluateValidationRules(causes: ValidationCauses, root: Node, value: unknown, old: unknown): void {
-  checkNode({ causes, budget: { left: RUNTIME_COST_BUDGET } }, root, { value, old, path: '' });
+  checkNode({ causes, budget: { left: CEL_RUNTIME_COST_BUDGET } }, root, { value, old, path: '' });
 }
 
 interface Place {
@@ -152,7 +152,7 @@ function checkNode(run: Run, node: Node, place: Place): void {
     if (items === undefined) return;
     const before = correlateListItems(node.schema, old);
     value.forEach((item: unknown, i) => {
-      checkNode(run, items, { value: item, old: before(item), path: childPath(path, i) });
+      checkNode(run, items, { value: item, old: before(item), path: childFieldPath(path, i) });
     });
     return;
   }
@@ -160,7 +160,11 @@ function checkNode(run: Run, node: Node, place: Place): void {
   for (const [key, member] of Object.entries(value)) {
     const inner = node.properties.get(key) ?? node.rest;
     if (inner === undefined || (node.properties.has(key) === false && isNamed(node.schema, key))) continue;
-    checkNode(run, inner, { value: member, old: isRecord(old) ? old[key] : undefined, path: childPath(path, key) });
+    checkNode(run, inner, {
+      value: member,
+      old: isRecord(old) ? old[key] : undefined,
+      path: childFieldPath(path, key),
+    });
   }
 }
 
@@ -181,7 +185,7 @@ function checkRule(run: Run, node: Node, compiled: CompiledRule, { value, old, p
   const before = old === undefined ? undefined : celFromJson(old, node.type);
   if (optional) bindings['oldSelf'] = new CelOptional(before);
   else if (before !== undefined) bindings['oldSelf'] = before;
-  const outcome = program.evaluate(bindings, { costLimit: Math.min(PER_CALL_COST_LIMIT, run.budget.left) });
+  const outcome = program.evaluate(bindings, { costLimit: Math.min(CEL_PER_CALL_COST_LIMIT, run.budget.left) });
   run.budget.left -= outcome.cost;
   const where = `${path}${rule.fieldPath ?? ''}`.replace(/^\./, '');
   const type = node.schema.type ?? 'object';
@@ -209,7 +213,7 @@ function messageOf(run: Run, { rule, message }: CompiledRule, bindings: Record<s
   const fallback = (rule.message ?? '') === '' ? `failed rule: ${rule.rule.trim()}` : (rule.message ?? '');
   if (message === undefined) return fallback;
   const outcome = message.evaluate(bindings, {
-    costLimit: Math.max(0, Math.min(PER_CALL_COST_LIMIT, run.budget.left)),
+    costLimit: Math.max(0, Math.min(CEL_PER_CALL_COST_LIMIT, run.budget.left)),
   });
   run.budget.left -= outcome.cost;
   if (!outcome.ok || typeof outcome.value !== 'string') return fallback;
@@ -219,4 +223,4 @@ function messageOf(run: Run, { rule, message }: CompiledRule, bindings: Record<s
 
 const MESSAGE_LENGTH_MAX = 5 * 1024;
 
-export type ValidationRuleTree = Node;
+export type CelRuleTree = Node;

@@ -90,7 +90,7 @@ export function listMapItemKey(schema: JsonSchema, item: unknown): string | unde
 }
 
 /** Appends a key or index to a field path, giving `spec.a` or `spec.list[0]`. The root is ''. */
-export function childPath(path: string, key: string | number): string {
+export function childFieldPath(path: string, key: string | number): string {
   if (typeof key === 'number') return `${path}[${key}]`;
   return path === '' ? key : `${path}.${key}`;
 }

@@ -10,11 +10,11 @@ interface DeviceRequests {
   devices?: { requests?: { exactly?: Request; firstAvailable?: Request[] }[] };
 }
 
-export function defaultResourceClaim(object: KubeObject): void {
+export function applyResourceClaimDefaults(object: KubeObject): void {
   defaultDevices((object as { spec?: DeviceRequests }).spec);
 }
 
-export function defaultResourceClaimTemplate(object: KubeObject): void {
+export function applyClaimTemplateDefaults(object: KubeObject): void {
   defaultDevices((object as { spec?: { spec?: DeviceRequests } }).spec?.spec);
 }
 

@@ -18,14 +18,14 @@ import type { CSIDriver, PersistentVolume, StorageClass } from '../objects/stora
 
 const RBAC_GROUP = 'rbac.authorization.k8s.io';
 
-export function defaultRoleBinding(binding: RoleBinding | ClusterRoleBinding): void {
+export function applyRoleBindingDefaults(binding: RoleBinding | ClusterRoleBinding): void {
   if (binding.roleRef !== undefined) binding.roleRef.apiGroup ||= RBAC_GROUP;
   for (const subject of binding.subjects ?? []) {
     if ((subject.kind === 'User' || subject.kind === 'Group') && !subject.apiGroup) subject.apiGroup = RBAC_GROUP;
   }
 }
 
-export function defaultNetworkPolicy(policy: NetworkPolicy): void {
+export function applyNetworkPolicyDefaults(policy: NetworkPolicy): void {
   const spec = policy.spec;
   if (spec === undefined) return;
   if ((spec.policyTypes?.length ?? 0) === 0) {
@@ -46,7 +46,7 @@ export function applyStorageClassDefaults(storageClass: StorageClass): void {
   storageClass.volumeBindingMode ??= 'Immediate';
 }
 
-export function defaultCsiDriver(driver: CSIDriver): void {
+export function applyCsiDriverDefaults(driver: CSIDriver): void {
   const spec = driver.spec;
   if (spec === undefined) return;
   spec.attachRequired ??= true;
@@ -58,7 +58,7 @@ export function defaultCsiDriver(driver: CSIDriver): void {
   spec.seLinuxMount ??= false;
 }
 
-export function defaultPersistentVolume(volume: PersistentVolume): void {
+export function applyPersistentVolumeDefaults(volume: PersistentVolume): void {
   volume.status ??= {};
   volume.status.phase ??= 'Pending';
   const spec = volume.spec;
@@ -68,7 +68,7 @@ export function defaultPersistentVolume(volume: PersistentVolume): void {
   if (spec.hostPath !== undefined) spec.hostPath.type ??= '';
 }
 
-export function defaultPriorityClass(priorityClass: PriorityClass): void {
+export function applyPriorityClassDefaults(priorityClass: PriorityClass): void {
   priorityClass.preemptionPolicy ??= 'PreemptLowerPriority';
 }
 
@@ -76,7 +76,7 @@ export function defaultPriorityClass(priorityClass: PriorityClass): void {
  * Applies the defaults of a LimitRange, which exist only for container limits: the default limit is the maximum, and
  * the default request is the default limit or the minimum.
  */
-export function defaultLimitRange(range: LimitRange): void {
+export function applyLimitRangeDefaults(range: LimitRange): void {
   for (const item of range.spec?.limits ?? []) if (item.type === 'Container') defaultLimits(item);
 }
 
@@ -87,12 +87,12 @@ function defaultLimits(item: LimitRangeItem): void {
   if (Object.keys(requests).length > 0) item.defaultRequest = requests;
 }
 
-export function defaultFlowSchema(schema: FlowSchema): void {
+export function applyFlowSchemaDefaults(schema: FlowSchema): void {
   const spec = schema.spec;
   if (spec !== undefined && !spec.matchingPrecedence) spec.matchingPrecedence = 1000;
 }
 
-export function defaultPriorityLevel(level: PriorityLevelConfiguration): void {
+export function applyPriorityLevelDefaults(level: PriorityLevelConfiguration): void {
   const { limited, exempt } = level.spec ?? {};
   if (exempt !== undefined) {
     exempt.nominalConcurrencyShares ??= 0;
@@ -108,7 +108,9 @@ export function defaultPriorityLevel(level: PriorityLevelConfiguration): void {
   queuing.queueLengthLimit ||= 50;
 }
 
-export function defaultWebhooks(configuration: MutatingWebhookConfiguration | ValidatingWebhookConfiguration): void {
+export function applyWebhookDefaults(
+  configuration: MutatingWebhookConfiguration | ValidatingWebhookConfiguration,
+): void {
   for (const webhook of configuration.webhooks ?? []) {
     webhook.failurePolicy ??= 'Fail';
     webhook.matchPolicy ??= 'Equivalent';
@@ -120,8 +122,8 @@ export function defaultWebhooks(configuration: MutatingWebhookConfiguration | Va
   }
 }
 
-export function defaultMutatingWebhooks(configuration: MutatingWebhookConfiguration): void {
-  defaultWebhooks(configuration);
+export function applyMutatingWebhookDefaults(configuration: MutatingWebhookConfiguration): void {
+  applyWebhookDefaults(configuration);
   for (const webhook of configuration.webhooks ?? []) webhook.reinvocationPolicy ??= 'Never';
 }
 
@@ -133,13 +135,13 @@ function defaultMatch(match: MatchResources | undefined): void {
   for (const rule of [...(match.resourceRules ?? []), ...(match.excludeResourceRules ?? [])]) rule.scope ??= '*';
 }
 
-export function defaultAdmissionPolicy(policy: ValidatingAdmissionPolicy | MutatingAdmissionPolicy): void {
+export function applyAdmissionPolicyDefaults(policy: ValidatingAdmissionPolicy | MutatingAdmissionPolicy): void {
   if (policy.spec === undefined) return;
   policy.spec.failurePolicy ??= 'Fail';
   defaultMatch(policy.spec.matchConstraints);
 }
 
 /** Applies the defaults of an admission policy binding. Validating and mutating bindings have the same defaults. */
-export function defaultPolicyBinding(binding: ValidatingAdmissionPolicyBinding): void {
+export function applyPolicyBindingDefaults(binding: ValidatingAdmissionPolicyBinding): void {
   defaultMatch(binding.spec?.matchResources);
 }

@@ -4,7 +4,7 @@ import type { HorizontalPodAutoscaler, HPAScalingRules } from '../objects/autosc
 import type { PersistentVolumeClaim } from '../objects/storage.ts';
 import type { CronJob, Job } from '../objects/jobs.ts';
 import type { DaemonSet, PodTemplate, ReplicationController, StatefulSet } from '../objects/workloads.ts';
-import { defaultPodSpec } from '../pod-defaults.ts';
+import { applyPodSpecDefaults } from '../pod-defaults.ts';
 
 /**
  * The backoffLimit that Kubernetes sets for a Job with backoffLimitPerIndex, which means no limit for the Job as a
@@ -14,14 +14,14 @@ const BACKOFF_LIMIT_NONE = 2_147_483_647;
 const METRICS_ANNOTATION = 'autoscaling.alpha.kubernetes.io/metrics';
 
 function defaultTemplate(template: PodTemplate['template']): void {
-  if (template?.spec !== undefined) defaultPodSpec(template.spec, 'template');
+  if (template?.spec !== undefined) applyPodSpecDefaults(template.spec, 'template');
 }
 
-export function defaultPodTemplate(object: PodTemplate): void {
+export function applyPodTemplateDefaults(object: PodTemplate): void {
   defaultTemplate(object.template);
 }
 
-export function defaultReplicationController(object: ReplicationController): void {
+export function applyReplicationControllerDefaults(object: ReplicationController): void {
   const spec = object.spec;
   if (spec === undefined) return;
   const labels = spec.template?.metadata?.labels;
@@ -35,7 +35,7 @@ export function defaultReplicationController(object: ReplicationController): voi
   defaultTemplate(spec.template);
 }
 
-export function defaultStatefulSet(object: StatefulSet): void {
+export function applyStatefulSetDefaults(object: StatefulSet): void {
   const spec = object.spec;
   if (spec === undefined) return;
   spec.podManagementPolicy ??= 'OrderedReady';
@@ -55,17 +55,17 @@ export function defaultStatefulSet(object: StatefulSet): void {
   for (const claim of spec.volumeClaimTemplates ?? []) {
     claim.apiVersion ??= 'v1';
     claim.kind ??= 'PersistentVolumeClaim';
-    defaultClaim(claim);
+    applyVolumeClaimDefaults(claim);
   }
 }
 
-export function defaultClaim(claim: PersistentVolumeClaim): void {
+export function applyVolumeClaimDefaults(claim: PersistentVolumeClaim): void {
   claim.status ??= {};
   claim.status.phase ??= 'Pending';
   if (claim.spec !== undefined) claim.spec.volumeMode ??= 'Filesystem';
 }
 
-export function defaultDaemonSet(object: DaemonSet): void {
+export function applyDaemonSetDefaults(object: DaemonSet): void {
   const spec = object.spec;
   if (spec === undefined) return;
   spec.updateStrategy ??= {};
@@ -81,12 +81,12 @@ export function defaultDaemonSet(object: DaemonSet): void {
 
 const defaultedLabels = new WeakSet<object>();
 
-/** Returns true if the Job has no labels, or only those that `defaultJob` has just copied from its template. */
+/** Returns true if the Job has no labels, or only those that `applyJobDefaults` has just copied from its template. */
 export function jobHasNoOwnLabels({ metadata: { labels = {} } }: Job): boolean {
   return Object.keys(labels).length === 0 || defaultedLabels.has(labels);
 }
 
-export function defaultJob(object: Job): void {
+export function applyJobDefaults(object: Job): void {
   const spec = object.spec;
   if (spec === undefined) return;
   if (spec.completions === undefined && spec.parallelism === undefined) spec.completions = 1;
@@ -108,7 +108,7 @@ export function defaultJob(object: Job): void {
   defaultTemplate(spec.template);
 }
 
-export function defaultCronJob(object: CronJob): void {
+export function applyCronJobDefaults(object: CronJob): void {
   const spec = object.spec;
   if (spec === undefined) return;
   spec.concurrencyPolicy ??= 'Allow';
@@ -118,7 +118,7 @@ export function defaultCronJob(object: CronJob): void {
   defaultTemplate(spec.jobTemplate?.spec?.template);
 }
 
-export function defaultAutoscalerV1(object: AutoscalerV1): void {
+export function applyAutoscalerV1Defaults(object: AutoscalerV1): void {
   const spec = object.spec;
   if (spec === undefined) return;
   spec.minReplicas ??= 1;
@@ -126,7 +126,7 @@ export function defaultAutoscalerV1(object: AutoscalerV1): void {
   if (object.metadata?.annotations?.[METRICS_ANNOTATION] === undefined) spec.targetCPUUtilizationPercentage ??= 80;
 }
 
-export function defaultAutoscalerV2(object: HorizontalPodAutoscaler): void {
+export function applyAutoscalerV2Defaults(object: HorizontalPodAutoscaler): void {
   const spec = object.spec;
   if (spec === undefined) return;
   spec.minReplicas ??= 1;

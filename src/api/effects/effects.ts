@@ -10,8 +10,8 @@ import {
   securityFieldSupport,
   serviceFieldSupport,
   volumeFieldSupport,
-  sameSupportFor,
-  supportByRuntime,
+  fieldsWithSameSupport,
+  fieldSupportByRuntime,
   ignoredField,
   inapplicableField,
   rejectedField,
@@ -22,33 +22,36 @@ import {
 
 const container: FieldSupportByType[string] = {
   name: supportedField(),
-  image: supportByRuntime(
+  image: fieldSupportByRuntime(
     supportedField(),
     supportedField('programs of the host run; `kontiki/demo` is inside Kontiki'),
   ),
-  ...sameSupportFor('command args workingDir env envFrom', supportedField()),
+  ...fieldsWithSameSupport('command args workingDir env envFrom', supportedField()),
   ports: supportedField(),
-  resources: supportByRuntime(supportedField(), supportedField('the scheduler counts them; nothing enforces them')),
-  resizePolicy: supportByRuntime(supportedField(), supportedField('a resize is counted, not enforced')),
+  resources: fieldSupportByRuntime(
+    supportedField(),
+    supportedField('the scheduler counts them; nothing enforces them'),
+  ),
+  resizePolicy: fieldSupportByRuntime(supportedField(), supportedField('a resize is counted, not enforced')),
   restartPolicy: supportedField(),
   restartPolicyRules: supportedField(),
-  volumeMounts: supportByRuntime(
+  volumeMounts: fieldSupportByRuntime(
     supportedField(),
     supportedField('a directory of the host, named by `KONTIKI_VOLUME_<NAME>`'),
   ),
-  volumeDevices: supportByRuntime(
+  volumeDevices: fieldSupportByRuntime(
     supportedField('with volumes of CSI drivers, and `local` ones'),
     rejectedField('programs of the host cannot be given devices; containers can, with Docker or containerd'),
   ),
-  ...sameSupportFor('livenessProbe readinessProbe startupProbe lifecycle', supportedField()),
-  terminationMessagePath: supportByRuntime(
+  ...fieldsWithSameSupport('livenessProbe readinessProbe startupProbe lifecycle', supportedField()),
+  terminationMessagePath: fieldSupportByRuntime(
     supportedField(),
     supportedField('the file is named by `KONTIKI_TERMINATION_MESSAGE`'),
   ),
   terminationMessagePolicy: supportedField(),
   imagePullPolicy: supportedField(),
   securityContext: supportedField(),
-  ...sameSupportFor('stdin stdinOnce tty', supportedField()),
+  ...fieldsWithSameSupport('stdin stdinOnce tty', supportedField()),
 };
 
 /** The support status of the fields of all kinds of containers, and of their probes, hooks and environment. */
@@ -56,66 +59,69 @@ const containerEffects: FieldSupportByType = {
   Container: container,
   EphemeralContainer: { ...container, targetContainerName: supportedField() },
   ContainerPort: {
-    ...sameSupportFor('name containerPort protocol', supportedField()),
-    ...sameSupportFor(
+    ...fieldsWithSameSupport('name containerPort protocol', supportedField()),
+    ...fieldsWithSameSupport(
       'hostPort hostIP',
       supportedField('without nftables the node forwards the connections, and servers see its address'),
     ),
   },
-  ContainerResizePolicy: sameSupportFor('resourceName restartPolicy', supportedField()),
-  EnvFromSource: sameSupportFor('prefix configMapRef secretRef', supportedField()),
-  ConfigMapEnvSource: sameSupportFor('name optional', supportedField()),
-  SecretEnvSource: sameSupportFor('name optional', supportedField()),
-  EnvVar: sameSupportFor('name value valueFrom', supportedField()),
-  EnvVarSource: sameSupportFor('fieldRef resourceFieldRef configMapKeyRef secretKeyRef fileKeyRef', supportedField()),
-  FileKeySelector: sameSupportFor('volumeName path key optional', supportedField()),
-  ConfigMapKeySelector: sameSupportFor('name key optional', supportedField()),
-  SecretKeySelector: sameSupportFor('name key optional', supportedField()),
+  ContainerResizePolicy: fieldsWithSameSupport('resourceName restartPolicy', supportedField()),
+  EnvFromSource: fieldsWithSameSupport('prefix configMapRef secretRef', supportedField()),
+  ConfigMapEnvSource: fieldsWithSameSupport('name optional', supportedField()),
+  SecretEnvSource: fieldsWithSameSupport('name optional', supportedField()),
+  EnvVar: fieldsWithSameSupport('name value valueFrom', supportedField()),
+  EnvVarSource: fieldsWithSameSupport(
+    'fieldRef resourceFieldRef configMapKeyRef secretKeyRef fileKeyRef',
+    supportedField(),
+  ),
+  FileKeySelector: fieldsWithSameSupport('volumeName path key optional', supportedField()),
+  ConfigMapKeySelector: fieldsWithSameSupport('name key optional', supportedField()),
+  SecretKeySelector: fieldsWithSameSupport('name key optional', supportedField()),
   ResourceRequirements: {
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'limits requests',
       supportedField(
         'for cpu, memory, ephemeral-storage and [device plug-ins](../volumes.md#device-plug-ins); others are counted, not enforced',
       ),
     ),
-    claims: supportByRuntime(
+    claims: fieldSupportByRuntime(
       supportedField('the container gets these devices of `resourceClaims`'),
       inapplicableField('programs have the devices of the host'),
     ),
   },
-  ResourceClaim: sameSupportFor('name request', supportedField()),
-  VolumeDevice: sameSupportFor('name devicePath', supportedField()),
+  ResourceClaim: fieldsWithSameSupport('name request', supportedField()),
+  VolumeDevice: fieldsWithSameSupport('name devicePath', supportedField()),
   VolumeMount: {
-    ...sameSupportFor('name mountPath', supportedField()),
-    ...sameSupportFor('subPath subPathExpr', supportedField()),
-    readOnly: supportByRuntime(supportedField(), ignoredField('programs of the host write where their user may')),
-    recursiveReadOnly: supportByRuntime(
+    ...fieldsWithSameSupport('name mountPath', supportedField()),
+    ...fieldsWithSameSupport('subPath subPathExpr', supportedField()),
+    readOnly: fieldSupportByRuntime(supportedField(), ignoredField('programs of the host write where their user may')),
+    recursiveReadOnly: fieldSupportByRuntime(
       supportedField('with Docker 25 or containerd 2, and Linux 5.12'),
       rejectedField('programs of the host write where their user may', 'Disabled', 'IfPossible'),
     ),
-    mountPropagation: supportByRuntime(supportedField(), inapplicableField('nothing is mounted')),
+    mountPropagation: fieldSupportByRuntime(supportedField(), inapplicableField('nothing is mounted')),
   },
   Probe: {
-    ...sameSupportFor('exec httpGet tcpSocket initialDelaySeconds timeoutSeconds', supportedField()),
-    ...sameSupportFor('periodSeconds successThreshold failureThreshold', supportedField()),
-    ...sameSupportFor('grpc terminationGracePeriodSeconds', supportedField()),
+    ...fieldsWithSameSupport('exec httpGet tcpSocket initialDelaySeconds timeoutSeconds', supportedField()),
+    ...fieldsWithSameSupport('periodSeconds successThreshold failureThreshold', supportedField()),
+    ...fieldsWithSameSupport('grpc terminationGracePeriodSeconds', supportedField()),
   },
-  GRPCAction: sameSupportFor('port service', supportedField()),
-  ExecAction: sameSupportFor('command', supportedField()),
-  HTTPGetAction: sameSupportFor('path port host scheme httpHeaders', supportedField()),
-  HTTPHeader: sameSupportFor('name value', supportedField()),
-  TCPSocketAction: sameSupportFor('port host', supportedField()),
-  Lifecycle: { ...sameSupportFor('postStart preStop stopSignal', supportedField()) },
+  GRPCAction: fieldsWithSameSupport('port service', supportedField()),
+  ExecAction: fieldsWithSameSupport('command', supportedField()),
+  HTTPGetAction: fieldsWithSameSupport('path port host scheme httpHeaders', supportedField()),
+  HTTPHeader: fieldsWithSameSupport('name value', supportedField()),
+  TCPSocketAction: fieldsWithSameSupport('port host', supportedField()),
+  Lifecycle: { ...fieldsWithSameSupport('postStart preStop stopSignal', supportedField()) },
   LifecycleHandler: {
-    ...sameSupportFor('exec httpGet sleep', supportedField()),
+    ...fieldsWithSameSupport('exec httpGet sleep', supportedField()),
     tcpSocket: rejectedField('a hook needs exec, httpGet or sleep'),
   },
   ContainerRestartRule: {
     action: rejectedField('a rule restarts its own container only', 'Restart'),
     exitCodes: supportedField(),
   },
-  ContainerRestartRuleOnExitCodes: sameSupportFor('operator values', supportedField()),
-  SleepAction: sameSupportFor('seconds', supportedField()),
+  ContainerRestartRuleOnExitCodes: fieldsWithSameSupport('operator values', supportedField()),
+  SleepAction: fieldsWithSameSupport('seconds', supportedField()),
 };
 
 export type { FieldSupport, RuntimeFieldSupport } from './pod.ts';

@@ -20,31 +20,33 @@ export const supportedField = (note = ''): FieldSupport => ({ is: 'works', note 
 export const rejectedField = (note: string, ...except: unknown[]): FieldSupport => ({ is: 'refused', note, except });
 export const inapplicableField = (note: string): FieldSupport => ({ is: 'meaningless', note });
 export const ignoredField = (note = ''): FieldSupport => ({ is: 'ignored', note });
-export const supportByRuntime = (docker: FieldSupport, process: FieldSupport): RuntimeFieldSupport => ({
+export const fieldSupportByRuntime = (docker: FieldSupport, process: FieldSupport): RuntimeFieldSupport => ({
   docker,
   process,
 });
 
 /** Assigns the same support status to several fields, whose names are separated by spaces. */
-export const sameSupportFor = (names: string, effect: RuntimeFieldSupport): Record<string, RuntimeFieldSupport> =>
-  Object.fromEntries(names.split(' ').map((name) => [name, effect]));
+export const fieldsWithSameSupport = (
+  names: string,
+  effect: RuntimeFieldSupport,
+): Record<string, RuntimeFieldSupport> => Object.fromEntries(names.split(' ').map((name) => [name, effect]));
 
 const SEEN = supportedField('processes of the host see each other in any case');
 const NAMED = supportedField('the name is in `$HOSTNAME`');
 
 export const podFieldSupport: FieldSupportByType = {
   PodSpec: {
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'volumes initContainers containers ephemeralContainers restartPolicy terminationGracePeriodSeconds',
       supportedField(),
     ),
     activeDeadlineSeconds: supportedField(),
-    dnsPolicy: supportByRuntime(
+    dnsPolicy: fieldSupportByRuntime(
       supportedField(),
       supportedField('on a node that is root; elsewhere programs use the DNS servers of the host'),
     ),
-    dnsConfig: supportByRuntime(supportedField(), supportedField('on a node that is root')),
-    ...sameSupportFor(
+    dnsConfig: fieldSupportByRuntime(supportedField(), supportedField('on a node that is root')),
+    ...fieldsWithSameSupport(
       'nodeSelector nodeName affinity tolerations topologySpreadConstraints schedulerName schedulingGates',
       supportedField(),
     ),
@@ -52,28 +54,31 @@ export const podFieldSupport: FieldSupportByType = {
     serviceAccount: supportedField('the old name of serviceAccountName'),
     automountServiceAccountToken: supportedField(),
     hostNetwork: supportedField(),
-    ...sameSupportFor('hostPID hostIPC shareProcessNamespace', supportByRuntime(supportedField(), SEEN)),
+    ...fieldsWithSameSupport('hostPID hostIPC shareProcessNamespace', fieldSupportByRuntime(supportedField(), SEEN)),
     securityContext: supportedField(),
-    imagePullSecrets: supportByRuntime(supportedField(), inapplicableField('no images are pulled')),
-    ...sameSupportFor(
+    imagePullSecrets: fieldSupportByRuntime(supportedField(), inapplicableField('no images are pulled')),
+    ...fieldsWithSameSupport(
       'hostname subdomain setHostnameAsFQDN hostnameOverride',
-      supportByRuntime(supportedField(), NAMED),
+      fieldSupportByRuntime(supportedField(), NAMED),
     ),
-    hostAliases: supportByRuntime(supportedField(), inapplicableField('programs of the host read its `/etc/hosts`')),
+    hostAliases: fieldSupportByRuntime(
+      supportedField(),
+      inapplicableField('programs of the host read its `/etc/hosts`'),
+    ),
     priorityClassName: supportedField(),
     priority: supportedField(
       'waiting Pods are placed in this order, and less important Pods are evicted for more important ones',
     ),
     preemptionPolicy: supportedField(),
     readinessGates: supportedField(),
-    runtimeClassName: supportByRuntime(
+    runtimeClassName: fieldSupportByRuntime(
       supportedField("its handler is one of the engine's runtimes (`docker info`)"),
       rejectedField('the process runtime has no handlers'),
     ),
     enableServiceLinks: supportedField(),
     overhead: supportedField('counted by the scheduler'),
     os: rejectedField('only Linux runs here', { name: 'linux' }),
-    hostUsers: supportByRuntime(
+    hostUsers: fieldSupportByRuntime(
       supportedField('`false` needs a Docker engine with `userns-remap`'),
       rejectedField('no user namespaces are made here', true),
     ),
@@ -83,37 +88,37 @@ export const podFieldSupport: FieldSupportByType = {
       'with the policy `gang` in its PodGroup, no Pod is placed until `minCount` Pods can be',
     ),
   },
-  HostAlias: sameSupportFor('ip hostnames', supportedField()),
-  LocalObjectReference: sameSupportFor('name', supportedField()),
-  PodDNSConfig: sameSupportFor('nameservers searches options', supportedField()),
-  PodDNSConfigOption: sameSupportFor('name value', supportedField()),
-  PodReadinessGate: sameSupportFor('conditionType', supportedField()),
-  PodSchedulingGate: sameSupportFor('name', supportedField()),
-  PodResourceClaim: sameSupportFor('name resourceClaimName resourceClaimTemplateName', supportedField()),
-  PodSchedulingGroup: sameSupportFor('podGroupName', supportedField()),
+  HostAlias: fieldsWithSameSupport('ip hostnames', supportedField()),
+  LocalObjectReference: fieldsWithSameSupport('name', supportedField()),
+  PodDNSConfig: fieldsWithSameSupport('nameservers searches options', supportedField()),
+  PodDNSConfigOption: fieldsWithSameSupport('name value', supportedField()),
+  PodReadinessGate: fieldsWithSameSupport('conditionType', supportedField()),
+  PodSchedulingGate: fieldsWithSameSupport('name', supportedField()),
+  PodResourceClaim: fieldsWithSameSupport('name resourceClaimName resourceClaimTemplateName', supportedField()),
+  PodSchedulingGroup: fieldsWithSameSupport('podGroupName', supportedField()),
 };
 
 const TERMS = 'requiredDuringSchedulingIgnoredDuringExecution preferredDuringSchedulingIgnoredDuringExecution';
 
 /** The fields that decide on which node a Pod may run. The scheduler reads them. */
 export const placementFieldSupport: FieldSupportByType = {
-  Affinity: sameSupportFor('nodeAffinity podAffinity podAntiAffinity', supportedField()),
-  NodeAffinity: sameSupportFor(TERMS, supportedField()),
-  PodAffinity: sameSupportFor(TERMS, supportedField()),
-  PodAntiAffinity: sameSupportFor(TERMS, supportedField()),
-  NodeSelector: sameSupportFor('nodeSelectorTerms', supportedField()),
-  NodeSelectorTerm: sameSupportFor('matchExpressions matchFields', supportedField()),
-  NodeSelectorRequirement: sameSupportFor('key operator values', supportedField()),
-  PreferredSchedulingTerm: sameSupportFor('weight preference', supportedField()),
+  Affinity: fieldsWithSameSupport('nodeAffinity podAffinity podAntiAffinity', supportedField()),
+  NodeAffinity: fieldsWithSameSupport(TERMS, supportedField()),
+  PodAffinity: fieldsWithSameSupport(TERMS, supportedField()),
+  PodAntiAffinity: fieldsWithSameSupport(TERMS, supportedField()),
+  NodeSelector: fieldsWithSameSupport('nodeSelectorTerms', supportedField()),
+  NodeSelectorTerm: fieldsWithSameSupport('matchExpressions matchFields', supportedField()),
+  NodeSelectorRequirement: fieldsWithSameSupport('key operator values', supportedField()),
+  PreferredSchedulingTerm: fieldsWithSameSupport('weight preference', supportedField()),
   PodAffinityTerm: {
-    ...sameSupportFor('labelSelector namespaces namespaceSelector topologyKey', supportedField()),
-    ...sameSupportFor('matchLabelKeys mismatchLabelKeys', supportedField()),
+    ...fieldsWithSameSupport('labelSelector namespaces namespaceSelector topologyKey', supportedField()),
+    ...fieldsWithSameSupport('matchLabelKeys mismatchLabelKeys', supportedField()),
   },
-  WeightedPodAffinityTerm: sameSupportFor('weight podAffinityTerm', supportedField()),
-  Toleration: sameSupportFor('key operator value effect tolerationSeconds', supportedField()),
+  WeightedPodAffinityTerm: fieldsWithSameSupport('weight podAffinityTerm', supportedField()),
+  Toleration: fieldsWithSameSupport('key operator value effect tolerationSeconds', supportedField()),
   TopologySpreadConstraint: {
-    ...sameSupportFor('maxSkew topologyKey whenUnsatisfiable labelSelector minDomains', supportedField()),
-    ...sameSupportFor('nodeAffinityPolicy nodeTaintsPolicy matchLabelKeys', supportedField()),
+    ...fieldsWithSameSupport('maxSkew topologyKey whenUnsatisfiable labelSelector minDomains', supportedField()),
+    ...fieldsWithSameSupport('nodeAffinityPolicy nodeTaintsPolicy matchLabelKeys', supportedField()),
   },
 };
 
@@ -122,7 +127,7 @@ const NO_PROFILES = rejectedField('the process runtime has no profiles', { type:
 /**
  * The support status of user and group fields. A node's data directory is closed to other users because it holds keys.
  */
-const WHO = supportByRuntime(
+const WHO = fieldSupportByRuntime(
   supportedField(),
   supportedField(
     'a node that is not root refuses another user or group than its own; another user cannot reach the volumes, since the data directory is closed to other users',
@@ -130,16 +135,19 @@ const WHO = supportByRuntime(
 );
 
 const shared: Record<string, RuntimeFieldSupport> = {
-  ...sameSupportFor('runAsUser runAsGroup', WHO),
+  ...fieldsWithSameSupport('runAsUser runAsGroup', WHO),
   runAsNonRoot: supportedField(),
-  seccompProfile: supportByRuntime(
+  seccompProfile: fieldSupportByRuntime(
     supportedField(
       'the default is the profile of the engine, or the setting [`containers.seccompDefault`](../settings.md); put profiles of your own into `/var/lib/kubelet/seccomp`',
     ),
     NO_PROFILES,
   ),
-  appArmorProfile: supportByRuntime(supportedField('refused by an engine that does not enforce them'), NO_PROFILES),
-  seLinuxOptions: supportByRuntime(
+  appArmorProfile: fieldSupportByRuntime(
+    supportedField('refused by an engine that does not enforce them'),
+    NO_PROFILES,
+  ),
+  seLinuxOptions: fieldSupportByRuntime(
     supportedField('where the engine has SELinux; no meaning on other machines'),
     inapplicableField('no SELinux labels are set here'),
   ),
@@ -157,7 +165,7 @@ export const securityFieldSupport: FieldSupportByType = {
     supplementalGroupsPolicy: rejectedField('the groups that the image gives its user are kept', 'Merge'),
     fsGroup: WHO,
     fsGroupChangePolicy: supportedField('for `local` volumes; others are given to a group once'),
-    sysctls: supportByRuntime(
+    sysctls: fieldSupportByRuntime(
       supportedField('only those that Kubernetes calls safe'),
       rejectedField('the process runtime sets none'),
     ),
@@ -166,21 +174,24 @@ export const securityFieldSupport: FieldSupportByType = {
   SecurityContext: {
     ...shared,
     allowPrivilegeEscalation: supportedField(),
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'capabilities privileged',
-      supportByRuntime(supportedField(), supportedField('a node that is not root cannot grant them, and refuses')),
+      fieldSupportByRuntime(supportedField(), supportedField('a node that is not root cannot grant them, and refuses')),
     ),
-    readOnlyRootFilesystem: supportByRuntime(
+    readOnlyRootFilesystem: fieldSupportByRuntime(
       supportedField(),
       rejectedField('the process runtime runs on the file system of the host', false),
     ),
-    procMount: supportByRuntime(supportedField(), inapplicableField('programs of the host see all of its `/proc`')),
+    procMount: fieldSupportByRuntime(
+      supportedField(),
+      inapplicableField('programs of the host see all of its `/proc`'),
+    ),
   },
-  Capabilities: sameSupportFor('add drop', supportedField()),
-  SELinuxOptions: sameSupportFor('user role type level', supportedField()),
-  Sysctl: sameSupportFor('name value', supportedField()),
-  SeccompProfile: sameSupportFor('type localhostProfile', supportedField()),
-  AppArmorProfile: sameSupportFor('type localhostProfile', supportedField()),
+  Capabilities: fieldsWithSameSupport('add drop', supportedField()),
+  SELinuxOptions: fieldsWithSameSupport('user role type level', supportedField()),
+  Sysctl: fieldsWithSameSupport('name value', supportedField()),
+  SeccompProfile: fieldsWithSameSupport('type localhostProfile', supportedField()),
+  AppArmorProfile: fieldsWithSameSupport('type localhostProfile', supportedField()),
 };
 
 const NOT_HERE = 'this kind of volume is not supported here';
@@ -188,39 +199,42 @@ const NOT_HERE = 'this kind of volume is not supported here';
 /** The support status of the fields of volumes and their sources. */
 export const volumeFieldSupport: FieldSupportByType = {
   Volume: {
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'name emptyDir hostPath persistentVolumeClaim configMap secret downwardAPI projected',
       supportedField(),
     ),
     csi: supportedField('with drivers that know the mode `Ephemeral`'),
     ephemeral: supportedField(),
-    ...sameSupportFor('nfs iscsi fc gitRepo flexVolume', rejectedField(NOT_HERE)),
-    ...sameSupportFor(
+    ...fieldsWithSameSupport('nfs iscsi fc gitRepo flexVolume', rejectedField(NOT_HERE)),
+    ...fieldsWithSameSupport(
       'gcePersistentDisk awsElasticBlockStore azureFile azureDisk vsphereVolume cinder',
       rejectedField(NOT_HERE),
     ),
-    image: supportByRuntime(
+    image: fieldSupportByRuntime(
       supportedField('with Docker a copy for each Pod'),
       rejectedField('there are no images here'),
     ),
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'glusterfs rbd cephfs flocker quobyte photonPersistentDisk portworxVolume',
       rejectedField(NOT_HERE),
     ),
-    ...sameSupportFor('scaleIO storageos', rejectedField(NOT_HERE)),
+    ...fieldsWithSameSupport('scaleIO storageos', rejectedField(NOT_HERE)),
   },
-  EphemeralVolumeSource: sameSupportFor('volumeClaimTemplate', supportedField()),
-  PersistentVolumeClaimTemplate: sameSupportFor('metadata spec', supportedField('as for a PersistentVolumeClaim')),
+  EphemeralVolumeSource: fieldsWithSameSupport('volumeClaimTemplate', supportedField()),
+  PersistentVolumeClaimTemplate: fieldsWithSameSupport(
+    'metadata spec',
+    supportedField('as for a PersistentVolumeClaim'),
+  ),
   PersistentVolumeClaimSpec: {
-    ...sameSupportFor('accessModes selector resources volumeName storageClassName', supportedField()),
-    volumeMode: supportByRuntime(
+    ...fieldsWithSameSupport('accessModes selector resources volumeName storageClassName', supportedField()),
+    volumeMode: fieldSupportByRuntime(
       supportedField(),
       rejectedField(
         'programs of the host cannot be given devices; containers can, with Docker or containerd',
         'Filesystem',
       ),
     ),
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'dataSource dataSourceRef',
       supportedField(
         'for [`replicated` volumes, and CSI drivers that can do that](../volumes.md#snapshots-and-copies)',
@@ -228,38 +242,41 @@ export const volumeFieldSupport: FieldSupportByType = {
     ),
     volumeAttributesClassName: rejectedField('attributes of volumes are not changed here'),
   },
-  TypedLocalObjectReference: sameSupportFor('apiGroup kind name', supportedField()),
+  TypedLocalObjectReference: fieldsWithSameSupport('apiGroup kind name', supportedField()),
   TypedObjectReference: {
-    ...sameSupportFor('apiGroup kind name', supportedField()),
+    ...fieldsWithSameSupport('apiGroup kind name', supportedField()),
     namespace: rejectedField('a volume is made from a snapshot or claim of its own namespace'),
   },
-  VolumeResourceRequirements: sameSupportFor('limits requests', supportedField()),
-  CSIVolumeSource: sameSupportFor('driver readOnly fsType volumeAttributes nodePublishSecretRef', supportedField()),
+  VolumeResourceRequirements: fieldsWithSameSupport('limits requests', supportedField()),
+  CSIVolumeSource: fieldsWithSameSupport(
+    'driver readOnly fsType volumeAttributes nodePublishSecretRef',
+    supportedField(),
+  ),
   EmptyDirVolumeSource: { medium: supportedField(), sizeLimit: supportedField() },
-  ImageVolumeSource: sameSupportFor('reference pullPolicy', supportedField()),
+  ImageVolumeSource: fieldsWithSameSupport('reference pullPolicy', supportedField()),
   HostPathVolumeSource: {
     path: supportedField(
       'below `/var/log` and `/var/lib/kubelet` a Pod gets [folders of its own node](../volumes.md#what-pods-find-on-their-host)',
     ),
     type: supportedField(),
   },
-  PersistentVolumeClaimVolumeSource: sameSupportFor('claimName readOnly', supportedField()),
-  ConfigMapVolumeSource: sameSupportFor('name items defaultMode optional', supportedField()),
-  SecretVolumeSource: sameSupportFor('secretName items defaultMode optional', supportedField()),
-  KeyToPath: sameSupportFor('key path mode', supportedField()),
-  DownwardAPIVolumeSource: sameSupportFor('items defaultMode', supportedField()),
-  DownwardAPIVolumeFile: sameSupportFor('path fieldRef resourceFieldRef mode', supportedField()),
-  ObjectFieldSelector: sameSupportFor('apiVersion fieldPath', supportedField()),
-  ResourceFieldSelector: sameSupportFor('containerName resource divisor', supportedField()),
-  ProjectedVolumeSource: sameSupportFor('sources defaultMode', supportedField()),
+  PersistentVolumeClaimVolumeSource: fieldsWithSameSupport('claimName readOnly', supportedField()),
+  ConfigMapVolumeSource: fieldsWithSameSupport('name items defaultMode optional', supportedField()),
+  SecretVolumeSource: fieldsWithSameSupport('secretName items defaultMode optional', supportedField()),
+  KeyToPath: fieldsWithSameSupport('key path mode', supportedField()),
+  DownwardAPIVolumeSource: fieldsWithSameSupport('items defaultMode', supportedField()),
+  DownwardAPIVolumeFile: fieldsWithSameSupport('path fieldRef resourceFieldRef mode', supportedField()),
+  ObjectFieldSelector: fieldsWithSameSupport('apiVersion fieldPath', supportedField()),
+  ResourceFieldSelector: fieldsWithSameSupport('containerName resource divisor', supportedField()),
+  ProjectedVolumeSource: fieldsWithSameSupport('sources defaultMode', supportedField()),
   VolumeProjection: {
-    ...sameSupportFor('configMap secret downwardAPI serviceAccountToken', supportedField()),
-    ...sameSupportFor('clusterTrustBundle podCertificate', rejectedField('this source is not supported here')),
+    ...fieldsWithSameSupport('configMap secret downwardAPI serviceAccountToken', supportedField()),
+    ...fieldsWithSameSupport('clusterTrustBundle podCertificate', rejectedField('this source is not supported here')),
   },
-  ConfigMapProjection: sameSupportFor('name items optional', supportedField()),
-  SecretProjection: sameSupportFor('name items optional', supportedField()),
-  DownwardAPIProjection: sameSupportFor('items', supportedField()),
-  ServiceAccountTokenProjection: sameSupportFor('audience expirationSeconds path', supportedField()),
+  ConfigMapProjection: fieldsWithSameSupport('name items optional', supportedField()),
+  SecretProjection: fieldsWithSameSupport('name items optional', supportedField()),
+  DownwardAPIProjection: fieldsWithSameSupport('items', supportedField()),
+  ServiceAccountTokenProjection: fieldsWithSameSupport('audience expirationSeconds path', supportedField()),
 };
 
 /**
@@ -268,7 +285,7 @@ export const volumeFieldSupport: FieldSupportByType = {
  */
 export const serviceFieldSupport: FieldSupportByType = {
   ServiceSpec: {
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'ports selector clusterIP clusterIPs type externalName publishNotReadyAddresses sessionAffinity',
       supportedField(),
     ),
@@ -281,7 +298,7 @@ export const serviceFieldSupport: FieldSupportByType = {
     loadBalancerClass: inapplicableField('read by the load balancer that you install'),
     allocateLoadBalancerNodePorts: supportedField(),
     healthCheckNodePort: supportedField(),
-    ...sameSupportFor(
+    ...fieldsWithSameSupport(
       'ipFamilies ipFamilyPolicy',
       supportedField('IPv6 with the setting `network.ipv6`; without it, it is refused'),
     ),
@@ -290,9 +307,9 @@ export const serviceFieldSupport: FieldSupportByType = {
   ServicePort: {
     name: supportedField(),
     protocol: supportedField('SCTP needs nftables; the userspace proxy lacks it'),
-    ...sameSupportFor('port targetPort nodePort', supportedField()),
+    ...fieldsWithSameSupport('port targetPort nodePort', supportedField()),
     appProtocol: supportedField('passed on to the EndpointSlices'),
   },
-  SessionAffinityConfig: sameSupportFor('clientIP', supportedField()),
-  ClientIPConfig: sameSupportFor('timeoutSeconds', supportedField()),
+  SessionAffinityConfig: fieldsWithSameSupport('clientIP', supportedField()),
+  ClientIPConfig: fieldsWithSameSupport('timeoutSeconds', supportedField()),
 };

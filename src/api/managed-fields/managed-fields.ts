@@ -6,8 +6,8 @@
  * Read next: field-set.ts (sets of paths), schema.ts (which values are atomic), walk.ts (fields, difference, merge).
  */
 import { parseStrictJson } from '#src/base/strict-json.ts';
-import { decodeKind } from '../decode.ts';
-import { resetFieldPaths, subresourceWritablePaths } from '../writable-fields.ts';
+import { decodeObjectOfKind } from '../decode.ts';
+import { fieldPathsIgnoredOnWrite, subresourceWritablePaths } from '../writable-fields.ts';
 import type { ApiKind } from '../kind.ts';
 import { deepEqual, type KubeObject, type ManagedFieldsEntry } from '../object.ts';
 import {
@@ -29,7 +29,7 @@ import {
   type FieldsV1,
 } from './field-set.ts';
 import { mergeSchemaOfKind, type MergeSchema } from './schema.ts';
-import { diffFieldSets, fieldSetOfValue, mergeAppliedValue, removeFields, withNamedParents } from './walk.ts';
+import { diffFieldSets, fieldSetOfValue, mergeAppliedValue, removeFields, withParentFields } from './walk.ts';
 import { LAST_APPLIED_ANNOTATION } from '../well-known.ts';
 import { ApiError, type StatusCause } from '../api-error.ts';
 
@@ -142,7 +142,7 @@ export function beginManagedFieldsUpdate(
  * Server-side apply: returns the merged object with its entries, or `live` itself when nothing changes.
  * @throws ApiError 409 with a cause for each field that others manage, unless `force`.
  */
-export function applyConfiguration(
+export function serverSideApply(
   kind: ApiKind,
   live: KubeObject | undefined,
   config: KubeObject,
@@ -336,7 +336,8 @@ function ownableAt(kind: ApiKind, subresource: string): (set: FieldSet) => Field
     const kept = setOfNames(written);
     return (set) => withinFieldSubtrees(set, kept);
   }
-  const cut = subresource === '' ? fieldSetUnion(SYSTEM_FIELDS, setOfNames(resetFieldPaths(kind))) : SYSTEM_FIELDS;
+  const cut =
+    subresource === '' ? fieldSetUnion(SYSTEM_FIELDS, setOfNames(fieldPathsIgnoredOnWrite(kind))) : SYSTEM_FIELDS;
   return (set) => withoutFieldSubtrees(set, cut);
 }
 
@@ -368,7 +369,7 @@ function lastAppliedFields(kind: ApiKind, live: KubeObject | undefined, schema: 
   if (text === undefined) return emptyFieldSet();
   let applied: Json;
   try {
-    applied = decodeKind(parseStrictJson(text).value, kind, {
+    applied = decodeObjectOfKind(parseStrictJson(text).value, kind, {
       fieldValidation: 'Ignore',
       asGiven: true,
     }).object;
@@ -409,7 +410,7 @@ function prune(at: {
 }): unknown {
   const { merged, last, managers, schema } = at;
   if (last === undefined || isEmptyFieldSet(last)) return merged;
-  const named = (set: FieldSet): FieldSet => withNamedParents(set, schema);
+  const named = (set: FieldSet): FieldSet => withParentFields(set, schema);
   const mergedSet = named(fieldSetOfValue(merged, schema));
   const wanted = managers.reduce((set, entry) => fieldSetUnion(set, entry.set), emptyFieldSet());
   // A struct in which no field is owned any more is removed together with its defaults. The metadata is always kept.

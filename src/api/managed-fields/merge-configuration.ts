@@ -1,5 +1,5 @@
 /** Merges an apply configuration into an object without managedFields, as mutating policies do (KEP-3962). */
-import { decodeKind } from '../decode.ts';
+import { decodeObjectOfKind } from '../decode.ts';
 import type { CustomResourceType } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import { mergeSchemaOfKind, mergeSchemaOfMember, type MergeSchema } from './schema.ts';
@@ -10,21 +10,21 @@ import { mergeAppliedValue } from './walk.ts';
  * ApiError or Error for a value that does not fit its type, and for atomic values, whose other content would be lost
  * silently.
  */
-export function mergeConfiguration(
+export function mergeApplyConfiguration(
   type: { typeName: string; custom?: CustomResourceType },
   object: KubeObject,
   configuration: Record<string, unknown>,
 ): KubeObject {
   const { apiVersion, kind } = object;
   const given = { ...configuration, apiVersion, kind };
-  const decoded = decodeKind(given, type, { fieldValidation: 'Strict', asGiven: true }).object;
+  const decoded = decodeObjectOfKind(given, type, { fieldValidation: 'Strict', asGiven: true }).object;
   const schema = mergeSchemaOfKind(type);
   const atomics = atomicsOf(decoded, schema, '');
   if (atomics.length > 0) {
     throw new Error(`invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: ${atomics.join(', ')}`);
   }
   const merged = mergeAppliedValue(object, decoded, schema);
-  return decodeKind(merged, type, { fieldValidation: 'Ignore' }).object as unknown as KubeObject;
+  return decodeObjectOfKind(merged, type, { fieldValidation: 'Ignore' }).object as unknown as KubeObject;
 }
 
 function atomicsOf(value: unknown, schema: MergeSchema, path: string): string[] {

@@ -14,7 +14,7 @@ const PROBLEMS_MAX = 100;
 
 type Path = readonly string[];
 
-export function applyConfigurationProblems(
+export function validateApplyConfiguration(
   value: unknown,
   kind: { typeName: string; custom?: { managedSchema: MergeSchema } },
 ): string[] {

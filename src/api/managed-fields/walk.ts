@@ -129,11 +129,11 @@ const isDeclared = (schema: MergeSchema, element: string): boolean =>
  * Extends a set by every declared field that has members below it, since a struct exists when it has content. An item
  * of a list or map exists only while a manager owns the item itself.
  */
-export function withNamedParents(set: FieldSet, schema: MergeSchema): FieldSet {
+export function withParentFields(set: FieldSet, schema: MergeSchema): FieldSet {
   const children = new Map<string, FieldSet>();
   for (const [element, child] of set.children) {
     const its = schema.shape === 'list' ? schema.element : mergeSchemaOfMember(schema, element.slice(2));
-    const { member, children: below } = withNamedParents(child, its);
+    const { member, children: below } = withParentFields(child, its);
     children.set(element, { member: member || (below.size > 0 && isDeclared(schema, element)), children: below });
   }
   return { member: set.member, children };

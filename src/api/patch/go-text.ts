@@ -1,11 +1,11 @@
 /** Prints decoded JSON like Go's %+v, which Kubernetes uses to show a refused patch. Pure. */
 
 /** The maximum length of the patch text that an error shows. */
-export const GO_TEXT_MAX = 16 * 1024;
+export const GO_VALUE_TEXT_LENGTH_MAX = 16 * 1024;
 
 export function formatAsGoValue(value: unknown): string {
   const text = print(value);
-  return text.length <= GO_TEXT_MAX ? text : `${text.slice(0, GO_TEXT_MAX)} …`;
+  return text.length <= GO_VALUE_TEXT_LENGTH_MAX ? text : `${text.slice(0, GO_VALUE_TEXT_LENGTH_MAX)} …`;
 }
 
 function print(value: unknown): string {

@@ -1,11 +1,11 @@
 /** The kind table rows of networking.k8s.io. */
-import type { KindRow } from '../kind.ts';
+import type { ApiKindDefinition } from '../kind.ts';
 import * as networking from '../tables/networking.ts';
 import { STATUS_SUBRESOURCE } from './subresources.ts';
 
 const GROUP = { group: 'networking.k8s.io', version: 'v1' };
 
-export const NETWORKING_KIND_ROWS: readonly KindRow[] = [
+export const NETWORKING_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   {
     ...GROUP,
     kind: 'IngressClass',

@@ -2,7 +2,7 @@
  * The kind table rows for the core group's limits, and for scheduling, node, flow control, certificates, RBAC,
  * admission and devices.
  */
-import type { KindRow } from '../kind.ts';
+import type { ApiKindDefinition } from '../kind.ts';
 import * as access from '../tables/access.ts';
 import * as admission from '../tables/admission.ts';
 import * as policy from '../tables/policy.ts';
@@ -26,7 +26,7 @@ const FLOW = {
 };
 const DEVICES = { group: 'resource.k8s.io', version: 'v1' };
 
-export const POLICY_KIND_ROWS: readonly KindRow[] = [
+export const POLICY_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   {
     group: '',
     version: 'v1',

@@ -1,11 +1,11 @@
 /** The kind table rows for the core group's volumes and for storage.k8s.io. */
-import type { KindRow } from '../kind.ts';
+import type { ApiKindDefinition } from '../kind.ts';
 import * as storage from '../tables/storage.ts';
 import { STATUS_SUBRESOURCE } from './subresources.ts';
 
 const GROUP = { group: 'storage.k8s.io', version: 'v1' };
 
-export const STORAGE_KIND_ROWS: readonly KindRow[] = [
+export const STORAGE_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   {
     group: '',
     version: 'v1',

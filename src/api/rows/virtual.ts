@@ -1,5 +1,5 @@
 /** Kinds that are served but never stored: reviews, Binding, metrics.k8s.io and ComponentStatus. */
-import type { KindRow } from '../kind.ts';
+import type { ApiKindDefinition } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import { addQuantity, formatQuantity, parseQuantity } from '../quantity.ts';
 import { defaultTablePrinter, defineColumn, defineTablePrinter, NAME_COLUMN, nameCell } from '../tables/printer.ts';
@@ -18,7 +18,7 @@ const AUTHORIZATION = {
 } as const;
 
 /** The rows for the authentication and authorization reviews and for Binding, none of which is stored. */
-export const VIRTUAL_KIND_ROWS: readonly KindRow[] = [
+export const VIRTUAL_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   {
     group: '',
     version: 'v1',
@@ -61,7 +61,7 @@ const printed = defineTablePrinter<Metrics>(
 const GROUP = { group: 'metrics.k8s.io', version: 'v1beta1', verbs: ['get', 'list'], ...printed } as const;
 
 /** The kind table rows of metrics.k8s.io. Nodes serve these requests, and nothing is stored (registry/verbs.ts). */
-export const METRICS_KIND_ROWS: readonly KindRow[] = [
+export const METRICS_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   { ...GROUP, kind: 'NodeMetrics', resource: 'nodes', namespaced: false },
   { ...GROUP, kind: 'PodMetrics', resource: 'pods', namespaced: true },
 ];
@@ -91,7 +91,7 @@ const printedColumns = defineTablePrinter<ComponentStatus>(
 );
 
 /** ComponentStatus, which is computed for each request and not stored (registry/verbs.ts). */
-export const COMPONENT_STATUS_KIND_ROWS: readonly KindRow[] = [
+export const COMPONENT_STATUS_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   {
     group: '',
     version: 'v1',

@@ -1,11 +1,11 @@
 /** The kind table rows for apps, batch, autoscaling, policy, and the core group's workloads. */
-import type { KindRow } from '../kind.ts';
+import type { ApiKindDefinition } from '../kind.ts';
 import * as autoscaling from '../tables/autoscaling.ts';
 import * as policy from '../tables/policy.ts';
 import * as workloads from '../tables/workloads.ts';
 import { SCALE_SUBRESOURCE, STATUS_SUBRESOURCE } from './subresources.ts';
 
-const AUTOSCALER: Omit<KindRow, 'version' | 'columns' | 'cells'> = {
+const AUTOSCALER: Omit<ApiKindDefinition, 'version' | 'columns' | 'cells'> = {
   group: 'autoscaling',
   kind: 'HorizontalPodAutoscaler',
   resource: 'horizontalpodautoscalers',
@@ -16,7 +16,7 @@ const AUTOSCALER: Omit<KindRow, 'version' | 'columns' | 'cells'> = {
   storedAs: { apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' },
 };
 
-export const WORKLOAD_KIND_ROWS: readonly KindRow[] = [
+export const WORKLOAD_KIND_DEFINITIONS: readonly ApiKindDefinition[] = [
   {
     group: '',
     version: 'v1',

@@ -62,14 +62,17 @@ interface Template {
 }
 
 /** Returns the cells for a template's container names and images. */
-export function containerCells(template: Template | undefined): TableCell[] {
+export function containerTableCells(template: Template | undefined): TableCell[] {
   const containers = template?.spec?.containers ?? [];
   return [containers.map(({ name }) => name).join(','), containers.map(({ image }) => image ?? '').join(',')];
 }
 
 /** Returns the cells for a template's container names and images, and for the selector. */
-export function templateCells(template: Template | undefined, selector: LabelSelector | undefined): TableCell[] {
-  return [...containerCells(template), selectorCell(selector)];
+export function podTemplateTableCells(
+  template: Template | undefined,
+  selector: LabelSelector | undefined,
+): TableCell[] {
+  return [...containerTableCells(template), selectorCell(selector)];
 }
 
 export function selectorCell(selector: LabelSelector | undefined): string {

@@ -19,7 +19,11 @@ import {
   NAME_COLUMN,
   nameCell,
 } from './printer.ts';
-import { BETA_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION } from '../well-known.ts';
+import {
+  BETA_DEFAULT_CLASS_ANNOTATION,
+  BETA_STORAGE_CLASS_ANNOTATION,
+  DEFAULT_STORAGE_CLASS_ANNOTATION,
+} from '../well-known.ts';
 
 const MODES: readonly (readonly [string, string])[] = [
   ['ReadWriteOnce', 'RWO'],
@@ -40,7 +44,7 @@ function modesText(modes: readonly string[] | undefined): string {
 }
 
 function classOf(object: KubeObject, name: string | undefined): string {
-  return object.metadata?.annotations?.[BETA_CLASS_ANNOTATION] ?? name ?? '';
+  return object.metadata?.annotations?.[BETA_STORAGE_CLASS_ANNOTATION] ?? name ?? '';
 }
 
 function phaseOf(object: KubeObject, phase: string | undefined): string {
@@ -109,7 +113,7 @@ export const volumeClaimPrinter = defineTablePrinter<PersistentVolumeClaim>(
   },
 );
 
-const DEFAULT_CLASS = [DEFAULT_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION];
+const DEFAULT_CLASS = [DEFAULT_STORAGE_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION];
 
 export const storageClassPrinter = defineTablePrinter<StorageClass>(
   [

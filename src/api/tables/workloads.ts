@@ -15,16 +15,16 @@ import { formatLabels } from '../selectors.ts';
 import {
   AGE_COLUMN,
   ageCell,
-  containerCells,
   CONTAINERS_COLUMN,
+  containerTableCells,
   defineColumn,
   defineTablePrinter,
   IMAGES_COLUMN,
   NAME_COLUMN,
   nameCell,
+  podTemplateTableCells,
   SELECTOR_COLUMN,
   selectorCell,
-  templateCells,
 } from './printer.ts';
 
 export const deploymentPrinter = defineTablePrinter<Deployment>(
@@ -46,7 +46,7 @@ export const deploymentPrinter = defineTablePrinter<Deployment>(
       status.updatedReplicas ?? 0,
       status.availableReplicas ?? 0,
       ageCell(deployment, nowMs),
-      ...templateCells(deployment.spec?.template, deployment.spec?.selector),
+      ...podTemplateTableCells(deployment.spec?.template, deployment.spec?.selector),
     ];
   },
 );
@@ -69,7 +69,7 @@ export const replicaSetPrinter = defineTablePrinter<ReplicaSet>(REPLICA_COLUMNS,
     replicaSet.status?.replicas ?? 0,
     replicaSet.status?.readyReplicas ?? 0,
     ageCell(replicaSet, nowMs),
-    ...templateCells(replicaSet.spec?.template, replicaSet.spec?.selector),
+    ...podTemplateTableCells(replicaSet.spec?.template, replicaSet.spec?.selector),
   ];
 });
 
@@ -82,7 +82,7 @@ export const podTemplatePrinter = defineTablePrinter<PodTemplate>(
   ],
   (object) => [
     nameCell(object),
-    ...containerCells(object.template),
+    ...containerTableCells(object.template),
     formatLabels(object.template?.metadata?.labels) || '<none>',
   ],
 );
@@ -95,7 +95,7 @@ export const replicationControllerPrinter = defineTablePrinter<ReplicationContro
     object.status?.replicas ?? 0,
     object.status?.readyReplicas ?? 0,
     ageCell(object, nowMs),
-    ...templateCells(object.spec?.template, { matchLabels: object.spec?.selector ?? {} }),
+    ...podTemplateTableCells(object.spec?.template, { matchLabels: object.spec?.selector ?? {} }),
   ],
 );
 
@@ -111,7 +111,7 @@ export const statefulSetPrinter = defineTablePrinter<StatefulSet>(
     nameCell(object),
     `${object.status?.readyReplicas ?? 0}/${object.spec?.replicas ?? 0}`,
     ageCell(object, nowMs),
-    ...containerCells(object.spec?.template),
+    ...containerTableCells(object.spec?.template),
   ],
 );
 
@@ -138,7 +138,7 @@ export const daemonSetPrinter = defineTablePrinter<DaemonSet>(
     object.status?.numberAvailable ?? 0,
     formatLabels(object.spec?.template?.spec?.nodeSelector) || '<none>',
     ageCell(object, nowMs),
-    ...templateCells(object.spec?.template, object.spec?.selector),
+    ...podTemplateTableCells(object.spec?.template, object.spec?.selector),
   ],
 );
 
@@ -174,7 +174,7 @@ export const jobPrinter = defineTablePrinter<Job>(
     jobCompletions(object),
     jobDuration(object, nowMs),
     ageCell(object, nowMs),
-    ...templateCells(object.spec?.template, object.spec?.selector),
+    ...podTemplateTableCells(object.spec?.template, object.spec?.selector),
   ],
 );
 
@@ -227,7 +227,7 @@ export const cronJobPrinter = defineTablePrinter<CronJob>(
       object.status?.active?.length ?? 0,
       last === undefined ? '<none>' : formatObjectAge(last, nowMs),
       ageCell(object, nowMs),
-      ...containerCells(template?.template),
+      ...containerTableCells(template?.template),
       selectorCell(template?.selector),
     ];
   },

@@ -202,12 +202,12 @@ function validateConditions(causes: ValidationCauses, request: CertificateSignin
  * Validates a status write of a CertificateSigningRequest. Only a write of the `approval` subresource may approve or
  * deny.
  */
-export function validateSigningStatus(
+export function validateSigningRequestStatus(
   causes: ValidationCauses,
   updated: CertificateSigningRequest,
   current: CertificateSigningRequest,
 ): void {
-  validateSigningApprovalFinal(causes, updated, current);
+  validateCsrApprovalUnchanged(causes, updated, current);
   const before = current.status?.conditions ?? [];
   for (const { type } of updated.status?.conditions ?? []) {
     if (!['Approved', 'Denied'].includes(type) || before.some((condition) => condition.type === type)) continue;
@@ -216,7 +216,7 @@ export function validateSigningStatus(
 }
 
 /** Checks that an approval or denial is not changed, in writes of `status` and of `approval`. */
-export function validateSigningApprovalFinal(
+export function validateCsrApprovalUnchanged(
   causes: ValidationCauses,
   updated: CertificateSigningRequest,
   current: CertificateSigningRequest,

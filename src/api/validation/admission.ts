@@ -18,10 +18,10 @@ import type {
   ValidatingWebhook,
   ValidatingWebhookConfiguration,
 } from '../objects/admission.ts';
-import { REVIEW_VERSIONS } from '../review-versions.ts';
+import { WEBHOOK_REVIEW_VERSIONS } from '../review-versions.ts';
 import type { ValidationCauses } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
-import { validateClientConfig, validateReviewVersions } from './webhook-client.ts';
+import { validateWebhookClientConfig, validateWebhookReviewVersions } from './webhook-client.ts';
 
 const OPERATIONS = ['*', 'CONNECT', 'CREATE', 'DELETE', 'UPDATE'];
 const MATCH_CONDITIONS_MAX = 64;
@@ -48,7 +48,7 @@ function validateWebhook(causes: ValidationCauses, field: string, webhook: Mutat
       causes.invalid(`${field}.name`, name, 'should be a domain with at least three segments separated by dots');
     }
   }
-  validateClientConfig(causes, `${field}.clientConfig`, webhook.clientConfig ?? {});
+  validateWebhookClientConfig(causes, `${field}.clientConfig`, webhook.clientConfig ?? {});
   for (const [index, rule] of (webhook.rules ?? []).entries()) {
     validateRule(causes, `${field}.rules[${index}]`, rule);
   }
@@ -70,8 +70,8 @@ function validateWebhook(causes: ValidationCauses, field: string, webhook: Mutat
   }
   const versions = webhook.admissionReviewVersions ?? [];
   if (versions.length === 0) {
-    causes.required(`${field}.admissionReviewVersions`, `must specify one of ${REVIEW_VERSIONS.join(', ')}`);
-  } else validateReviewVersions(causes, `${field}.admissionReviewVersions`, versions);
+    causes.required(`${field}.admissionReviewVersions`, `must specify one of ${WEBHOOK_REVIEW_VERSIONS.join(', ')}`);
+  } else validateWebhookReviewVersions(causes, `${field}.admissionReviewVersions`, versions);
   if ('reinvocationPolicy' in webhook) {
     causes.oneOf(`${field}.reinvocationPolicy`, webhook.reinvocationPolicy, ['IfNeeded', 'Never']);
   }
@@ -230,7 +230,7 @@ export function validatePolicyBinding(causes: ValidationCauses, binding: Validat
 }
 
 /** Validates a MutatingAdmissionPolicyBinding, which has only the rules common to all bindings. */
-export function validateMutatingBinding(
+export function validateMutatingPolicyBinding(
   causes: ValidationCauses,
   binding: { spec?: { policyName?: string; paramRef?: ParamRef; matchResources?: MatchResources } },
 ): void {

@@ -2,7 +2,7 @@
 import { isFault } from '#src/base/fault.ts';
 import { isTimeZone } from '../cron-times.ts';
 import { parseCron } from '../cron.ts';
-import { dns1123LabelErrors, prefixedPathErrors, qualifiedNameErrors } from '../names.ts';
+import { dns1123LabelErrors, domainPrefixedPathErrors, qualifiedNameErrors } from '../names.ts';
 import { deepCopy, isConditionTrue } from '../object.ts';
 import type { CronJob, Job, JobSpec, PodFailurePolicyRule } from '../objects/jobs.ts';
 import type { Affinity } from '../objects/placement.ts';
@@ -111,7 +111,7 @@ function validateJobSpec(causes: ValidationCauses, field: string, spec: Partial<
   }
   if (spec.managedBy === '') causes.required(`${field}.managedBy`);
   else if (spec.managedBy !== undefined)
-    causes.invalidEach(`${field}.managedBy`, spec.managedBy, prefixedPathErrors(spec.managedBy));
+    causes.invalidEach(`${field}.managedBy`, spec.managedBy, domainPrefixedPathErrors(spec.managedBy));
   validateFailurePolicy(causes, `${field}.podFailurePolicy`, spec);
   validateSuccessPolicy(causes, `${field}.successPolicy`, spec);
   validatePodTemplate(causes, `${field}.template`, spec.template);

@@ -11,7 +11,7 @@ import type { ConfigMap, Lease, Secret } from '../objects/namespace.ts';
 import type { Node } from '../objects/node.ts';
 import { REDACTED_SECRET_TEXT, type ValidationCauses } from './causes.ts';
 import { utf8Length } from './metadata.ts';
-import { ACCOUNT_NAME_ANNOTATION, ACCOUNT_TOKEN_TYPE } from '../well-known.ts';
+import { SERVICE_ACCOUNT_NAME_ANNOTATION, SERVICE_ACCOUNT_TOKEN_TYPE } from '../well-known.ts';
 
 /** The maximum total size of the values in a ConfigMap or a Secret. */
 export const CONFIG_DATA_BYTES_MAX = 1_048_576;
@@ -84,8 +84,8 @@ export function validateSecret(causes: ValidationCauses, secret: Secret): void {
     causes.required('data[username]');
     causes.required('data[password]');
   }
-  const account = ACCOUNT_NAME_ANNOTATION;
-  if (type === ACCOUNT_TOKEN_TYPE && !secret.metadata?.annotations?.[account]) {
+  const account = SERVICE_ACCOUNT_NAME_ANNOTATION;
+  if (type === SERVICE_ACCOUNT_TOKEN_TYPE && !secret.metadata?.annotations?.[account]) {
     causes.required(`metadata.annotations[${account}]`);
   }
 }

@@ -18,7 +18,7 @@ import type {
   ResourceSlice,
 } from '../objects/devices.ts';
 import type { ValidationCauses } from './causes.ts';
-import { validateDriverName } from './storage.ts';
+import { validateCsiDriverName } from './storage.ts';
 
 const REQUESTS_MAX = 32;
 const SELECTORS_MAX = 32;
@@ -95,7 +95,7 @@ export function validateResourceClaimTemplateUpdate(
 
 export function validateResourceSlice(causes: ValidationCauses, { spec }: ResourceSlice): void {
   const { driver, pool, devices = [] } = spec;
-  validateDriverName(causes, 'spec.driver', driver ?? '');
+  validateCsiDriverName(causes, 'spec.driver', driver ?? '');
   if (!pool?.name) causes.required('spec.pool.name');
   else
     for (const part of pool.name.split('/'))
@@ -241,7 +241,7 @@ function validateConfigs(
       causes.required(at);
       continue;
     }
-    validateDriverName(causes, `${at}.driver`, opaque.driver ?? '');
+    validateCsiDriverName(causes, `${at}.driver`, opaque.driver ?? '');
     if (opaque.parameters === undefined) causes.required(`${at}.parameters`);
   }
 }

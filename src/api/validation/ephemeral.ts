@@ -42,7 +42,7 @@ function isSet(container: EphemeralContainer, key: (typeof FORBIDDEN)[number]): 
 }
 
 /** Ephemeral containers may be added through their subresource, but never changed or removed. */
-export function validateEphemeralUpdate(causes: ValidationCauses, updated: Pod, current: Pod): void {
+export function validateEphemeralContainersUpdate(causes: ValidationCauses, updated: Pod, current: Pod): void {
   const after = updated.spec?.ephemeralContainers ?? [];
   for (const old of current.spec?.ephemeralContainers ?? []) {
     const same = after.find(({ name }) => name === old.name);

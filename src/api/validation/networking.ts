@@ -8,7 +8,7 @@ import {
   isIpv6,
   portNameErrors,
   portNumberErrors,
-  prefixedPathErrors,
+  domainPrefixedPathErrors,
   pathSegmentNameErrors,
 } from '../names.ts';
 import { deepEqual } from '../object.ts';
@@ -124,7 +124,7 @@ function validateBackend(causes: ValidationCauses, field: string, backend: Ingre
 export function validateIngressClass(causes: ValidationCauses, ingressClass: IngressClass): void {
   const { controller = '', parameters } = ingressClass.spec ?? {};
   causes.atMostBytes('spec.controller', controller, CONTROLLER_LENGTH_MAX);
-  causes.requiredAndValid('spec.controller', controller, prefixedPathErrors);
+  causes.requiredAndValid('spec.controller', controller, domainPrefixedPathErrors);
   if (parameters === undefined) return;
   const field = 'spec.parameters';
   if (!parameters.kind) causes.required(`${field}.kind`, 'kind is required');

@@ -12,7 +12,7 @@ import type { ValidationCauses } from './causes.ts';
 const GROUPS = ['containers', 'initContainers'] as const;
 const RESIZABLE = ['cpu', 'memory'];
 
-export function validateResize(causes: ValidationCauses, updated: Pod, current: Pod): void {
+export function validatePodResize(causes: ValidationCauses, updated: Pod, current: Pod): void {
   if (current.metadata?.annotations?.[MIRROR_POD_ANNOTATION] !== undefined)
     causes.forbidden('', 'static pods cannot be resized');
   if (current.spec?.os?.name === 'windows') causes.forbidden('', 'windows pods cannot be resized');

@@ -109,8 +109,8 @@ export const KIND_VALIDATORS: Record<string, KindValidators> = {
   },
   'certificates.k8s.io/v1 CertificateSigningRequest': {
     always: access.validateSigningRequest,
-    status: access.validateSigningStatus,
-    approval: access.validateSigningApprovalFinal,
+    status: access.validateSigningRequestStatus,
+    approval: access.validateCsrApprovalUnchanged,
   },
   [`${STORAGE} StorageClass`]: { always: storage.validateStorageClass, update: storage.validateStorageClassUpdate },
   [`${STORAGE} CSIDriver`]: { always: storage.validateCsiDriver, update: storage.validateCsiDriverUpdate },
@@ -120,9 +120,9 @@ export const KIND_VALIDATORS: Record<string, KindValidators> = {
     update: storage.validateStorageCapacityUpdate,
   },
   [`${STORAGE} VolumeAttachment`]: {
-    always: storage.validateAttachment,
+    always: storage.validateVolumeAttachment,
     create: storage.validateAttacher,
-    update: storage.validateAttachmentUpdate,
+    update: storage.validateVolumeAttachmentUpdate,
   },
   [`${STORAGE} VolumeAttributesClass`]: {
     always: storage.validateAttributesClass,
@@ -141,7 +141,7 @@ export const KIND_VALIDATORS: Record<string, KindValidators> = {
   [`${ADMISSION} ValidatingAdmissionPolicy`]: { always: admission.validateAdmissionPolicy },
   [`${ADMISSION} ValidatingAdmissionPolicyBinding`]: { always: admission.validatePolicyBinding },
   [`${ADMISSION} MutatingAdmissionPolicy`]: { always: admission.validateMutatingPolicy },
-  [`${ADMISSION} MutatingAdmissionPolicyBinding`]: { always: admission.validateMutatingBinding },
+  [`${ADMISSION} MutatingAdmissionPolicyBinding`]: { always: admission.validateMutatingPolicyBinding },
   [`${DEVICES} DeviceClass`]: { always: devices.validateDeviceClass },
   [`${DEVICES} ResourceClaim`]: {
     always: devices.validateResourceClaim,

@@ -222,14 +222,14 @@ export function validateStorageClassUpdate(
   causes.unchanged('volumeBindingMode', updated.volumeBindingMode, current.volumeBindingMode, null);
 }
 
-export function validateDriverName(causes: ValidationCauses, field: string, name: string): void {
+export function validateCsiDriverName(causes: ValidationCauses, field: string, name: string): void {
   if (name === '') causes.required(field);
   causes.atMostBytes(field, name, DRIVER_NAME_LENGTH_MAX);
   causes.invalidEach(field, name, dns1123SubdomainErrors(name.toLowerCase()));
 }
 
 export function validateCsiDriver(causes: ValidationCauses, driver: CSIDriver): void {
-  validateDriverName(causes, 'metadata.name', driver.metadata?.name ?? '');
+  validateCsiDriverName(causes, 'metadata.name', driver.metadata?.name ?? '');
   const spec = driver.spec ?? {};
   for (const key of ['attachRequired', 'podInfoOnMount', 'storageCapacity'] as const) {
     if (spec[key] === undefined) causes.required(`spec.${key}`);
@@ -262,14 +262,14 @@ export function validateCsiNode(causes: ValidationCauses, node: CSINode): void {
   const names = new Set<string>();
   for (const [index, driver] of (node.spec?.drivers ?? []).entries()) {
     const field = `spec.drivers[${index}]`;
-    validateDriverName(causes, `${field}.name`, driver.name ?? '');
+    validateCsiDriverName(causes, `${field}.name`, driver.name ?? '');
     if (!driver.nodeID) causes.required(`${field}.nodeID`);
     causes.unique(`${field}.name`, driver.name, names);
     causes.nonNegative(`${field}.allocatable.count`, driver.allocatable?.count);
   }
 }
 
-export function validateAttachment(causes: ValidationCauses, attachment: VolumeAttachment): void {
+export function validateVolumeAttachment(causes: ValidationCauses, attachment: VolumeAttachment): void {
   const spec: Partial<VolumeAttachment['spec']> = attachment.spec ?? {};
   if (!spec.attacher) causes.required('spec.attacher');
   const { persistentVolumeName: name, inlineVolumeSpec: inline } = spec.source ?? {};
@@ -282,10 +282,10 @@ export function validateAttachment(causes: ValidationCauses, attachment: VolumeA
 }
 
 export function validateAttacher(causes: ValidationCauses, { spec }: Partial<VolumeAttachment>): void {
-  validateDriverName(causes, 'spec.attacher', spec?.attacher ?? '');
+  validateCsiDriverName(causes, 'spec.attacher', spec?.attacher ?? '');
 }
 
-export function validateAttachmentUpdate(
+export function validateVolumeAttachmentUpdate(
   causes: ValidationCauses,
   updated: VolumeAttachment,
   current: VolumeAttachment,

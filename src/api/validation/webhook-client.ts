@@ -4,22 +4,30 @@
  */
 import { dns1035LabelErrors, dns1123SubdomainErrors } from '../names.ts';
 import type { WebhookClientConfig } from '../objects/admission.ts';
-import { REVIEW_VERSIONS } from '../review-versions.ts';
+import { WEBHOOK_REVIEW_VERSIONS } from '../review-versions.ts';
 import type { ValidationCauses } from './causes.ts';
 
-export function validateReviewVersions(causes: ValidationCauses, field: string, versions: readonly string[]): void {
+export function validateWebhookReviewVersions(
+  causes: ValidationCauses,
+  field: string,
+  versions: readonly string[],
+): void {
   const seen = new Set<string>();
   for (const [index, version] of versions.entries()) {
     if (seen.has(version)) causes.invalid(`${field}[${index}]`, version, 'duplicate version');
     else causes.invalidEach(`${field}[${index}]`, version, dns1035LabelErrors(version));
     seen.add(version);
   }
-  if (!REVIEW_VERSIONS.some((known) => seen.has(known))) {
-    causes.invalid(field, versions, `must include at least one of ${REVIEW_VERSIONS.join(', ')}`);
+  if (!WEBHOOK_REVIEW_VERSIONS.some((known) => seen.has(known))) {
+    causes.invalid(field, versions, `must include at least one of ${WEBHOOK_REVIEW_VERSIONS.join(', ')}`);
   }
 }
 
-export function validateClientConfig(causes: ValidationCauses, field: string, config: WebhookClientConfig): void {
+export function validateWebhookClientConfig(
+  causes: ValidationCauses,
+  field: string,
+  config: WebhookClientConfig,
+): void {
   const { url, service } = config;
   if ((url === undefined) === (service === undefined)) {
     causes.required(field, 'exactly one of url or service is required');

@@ -7,7 +7,7 @@ import {
   LOCAL_PATH_DRIVER,
   NO_PROVISIONER,
   REPLICATED_VOLUME_DRIVER,
-  SCRATCH_ANNOTATION,
+  SCRATCH_VOLUME_ANNOTATION,
   storageClassNameOf,
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
@@ -94,7 +94,7 @@ async function testClaim(
     await createCheckObject(own, checkCollectionPath(run, 'persistentvolumeclaims'), {
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
-      metadata: { name, annotations: { [SCRATCH_ANNOTATION]: 'true' } },
+      metadata: { name, annotations: { [SCRATCH_VOLUME_ANNOTATION]: 'true' } },
       spec: {
         storageClassName: storageClass.metadata.name,
         accessModes: ['ReadWriteOnce'],

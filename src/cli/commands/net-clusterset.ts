@@ -2,7 +2,12 @@
  * `kontiki net why POD NAME.NAMESPACE.svc.clusterset.local`: traces a connection to a multi-cluster Service into each
  * of its clusters.
  */
-import { CLUSTERSET_ZONE, importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
+import {
+  CLUSTERSET_ZONE,
+  importedServiceName,
+  relayEndpointSliceName,
+  SOURCE_CLUSTER_LABEL,
+} from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { explainFlow, type FlowInputs, type FlowObjectRef, type FlowVerdict } from '#src/network/explain-flow.ts';
@@ -67,7 +72,7 @@ async function follow(
   const { metadata } = way.service;
   const to = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
   const here = explainFlow(facts, { from, to, port });
-  const relayed = slicesOf(facts, way.service).find((slice) => slice.metadata.name === relaySliceName(to.name));
+  const relayed = slicesOf(facts, way.service).find((slice) => slice.metadata.name === relayEndpointSliceName(to.name));
   const served = portOf(way.service, port);
   const isRelayed = relayed?.ports?.some(
     (one) => (one.name ?? '') === (served?.name ?? '') && one.protocol === (served?.protocol ?? 'TCP'),

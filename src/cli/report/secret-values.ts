@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import { ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
+import { SERVICE_ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 
@@ -44,7 +44,7 @@ export async function valuesOfSecrets(layout: ClusterFileLayout): Promise<string
     };
     for (const { type, data = {} } of list.items)
       for (const [key, value] of Object.entries(data))
-        if (type !== ACCOUNT_TOKEN_TYPE || key !== 'namespace')
+        if (type !== SERVICE_ACCOUNT_TOKEN_TYPE || key !== 'namespace')
           values.push(value, Buffer.from(value, 'base64').toString());
     next = list.metadata.continue ?? '';
     if (next === '') return values;

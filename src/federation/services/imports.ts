@@ -2,7 +2,7 @@
  * The objects that a cluster derives from an exported Service: a ServiceImport, and a Service whose endpoints lead to
  * the exporting clusters. Pure.
  */
-import { importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
+import { importedServiceName, relayEndpointSliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { MULTICLUSTER_SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
@@ -136,7 +136,7 @@ const sliceOf = (
   metadata: {
     name:
       suffix === undefined
-        ? relaySliceName(importedServiceName(input.name))
+        ? relayEndpointSliceName(importedServiceName(input.name))
         : `${importedServiceName(input.name)}-${suffix}`,
     namespace: input.namespace,
     labels: {

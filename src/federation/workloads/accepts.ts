@@ -7,7 +7,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding, Subject } from '#src/api/objects/access.ts';
 import { CLUSTER_ROLES, NAMESPACES } from '#src/api/resources.ts';
-import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
+import { FEDERATION_FIELD_MANAGER } from '#src/api/well-known.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
   clusterAuthorId,
@@ -177,7 +177,7 @@ async function acceptNewCertificate(
       await client.update<KubeObject & { subjects: Subject[] }>(
         resource,
         { ...binding, subjects },
-        { term, fieldManager: FEDERATION_MANAGER },
+        { term, fieldManager: FEDERATION_FIELD_MANAGER },
       );
     }
   }
@@ -287,6 +287,6 @@ async function requireNamespace({ client }: LocalWriter, namespace: string): Pro
 
 async function apply({ client, term }: LocalWriter, object: KubeObject, resource = CLUSTER_ROLES): Promise<void> {
   const { name = '', namespace } = object.metadata ?? {};
-  const options = { ...(namespace && { namespace }), term, fieldManager: FEDERATION_MANAGER, force: true };
+  const options = { ...(namespace && { namespace }), term, fieldManager: FEDERATION_FIELD_MANAGER, force: true };
   await client.patch(resource, name, { type: 'apply', body: object }, options);
 }

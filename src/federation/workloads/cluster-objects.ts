@@ -4,15 +4,15 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { importedServiceName } from '#src/api/clusterset.ts';
-import { idleSpecPatch } from '#src/api/local-share.ts';
+import { noPodsSpecPatch } from '#src/api/local-share.ts';
 import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, ENDPOINT_SLICES, SECRETS, SERVICES, type ResourceRef } from '#src/api/resources.ts';
 import {
-  FEDERATION_MANAGER as MANAGER,
-  LOCAL_SHARE_ANNOTATION,
+  FEDERATION_FIELD_MANAGER,
+  FEDERATION_LOCAL_SHARE_ANNOTATION,
   OWNER_CLUSTER_LABEL,
   SERVICE_NAME_LABEL,
-  LOCAL_STATUS_ANNOTATION,
+  FEDERATION_LOCAL_STATUS_ANNOTATION,
   MULTICLUSTER_SERVICE_LABEL,
 } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
@@ -39,7 +39,7 @@ interface Definition extends KubeObject {
  * The field managers with which this and earlier releases created the CRDs. Earlier releases used the last part of the
  * user name.
  */
-const MANAGERS = new Set(['federation', MANAGER]);
+const MANAGERS = new Set(['federation', FEDERATION_FIELD_MANAGER]);
 const isOurs = ({ metadata }: KubeObject): boolean =>
   (metadata?.managedFields ?? []).every(
     ({ subresource = '', manager = '' }) => subresource !== '' || MANAGERS.has(manager),
@@ -56,7 +56,7 @@ export async function installFederationCrds({ client, term }: LocalWriter, objec
       const known = await client.get<Definition>(resource, object.metadata?.name ?? '');
       const { spec } = object as Definition;
       if (spec === undefined || !isOurs(known) || covers(known.spec, spec)) continue;
-      await client.update(resource, { ...known, spec } as KubeObject, { term, fieldManager: MANAGER });
+      await client.update(resource, { ...known, spec } as KubeObject, { term, fieldManager: FEDERATION_FIELD_MANAGER });
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
       await client.create(resource, object, { term });
@@ -83,7 +83,12 @@ export async function writeClusterProperties({ client, term }: LocalWriter, { se
       metadata: { name: property },
       spec: { value },
     };
-    await client.patch(PROPERTIES, property, { type: 'apply', body }, { term, fieldManager: MANAGER, force: true });
+    await client.patch(
+      PROPERTIES,
+      property,
+      { type: 'apply', body },
+      { term, fieldManager: FEDERATION_FIELD_MANAGER, force: true },
+    );
   }
 }
 
@@ -149,7 +154,7 @@ async function writeClusterObject(
   resourceVersion: string | undefined,
 ): Promise<void> {
   const body = { ...fields, metadata: { ...fields.metadata, ...(resourceVersion && { resourceVersion }) } };
-  const options = { term, fieldManager: MANAGER, force: true };
+  const options = { term, fieldManager: FEDERATION_FIELD_MANAGER, force: true };
   const name = fields.metadata?.name ?? '';
   let stored = await client.patch<ClusterObject>(KARMADA_CLUSTERS, name, { type: 'apply', body }, options);
   // Surplus labels are removed explicitly, because an apply keeps labels that users set here even if they were removed
@@ -162,7 +167,7 @@ async function writeClusterObject(
       KARMADA_CLUSTERS,
       name,
       { type: 'merge', body: change },
-      { term, fieldManager: MANAGER },
+      { term, fieldManager: FEDERATION_FIELD_MANAGER },
     );
   }
   await client.update(KARMADA_CLUSTERS, { ...stored, ...(status && { status }) }, { subresource: 'status', term });
@@ -275,9 +280,9 @@ async function unmarkObjects(writer: LocalWriter): Promise<void> {
     }
   }
   // Objects that were still waiting for a placement have no binding, and are found by their annotation.
-  for (const kind of writer.client.kinds().filter((one) => Object.keys(idleSpecPatch(one)).length > 0)) {
+  for (const kind of writer.client.kinds().filter((one) => Object.keys(noPodsSpecPatch(one)).length > 0)) {
     for (const { metadata } of await allOf(writer, kind)) {
-      if (metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) continue;
+      if (metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined) continue;
       await unlessRefused(() =>
         performCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined }),
       );
@@ -292,7 +297,11 @@ async function unmark(
 ): Promise<void> {
   const { name, ...place } = metadata;
   const { metadata: { annotations = {} } = {} } = await writer.client.get<KubeObject>(kind, name, place);
-  if (annotations[LOCAL_SHARE_ANNOTATION] === undefined && annotations[LOCAL_STATUS_ANNOTATION] === undefined) return;
+  if (
+    annotations[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined &&
+    annotations[FEDERATION_LOCAL_STATUS_ANNOTATION] === undefined
+  )
+    return;
   await performCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined });
 }
 

@@ -3,10 +3,14 @@
  * about them. Pure.
  */
 import { isPropagationSuspended } from '#src/api/policy-selection.ts';
-import { recordedCopyEdits } from '#src/api/copy-changes.ts';
-import { idleSpecPatch, localClusterView } from '#src/api/local-share.ts';
+import { propagatedCopyEditsOf } from '#src/api/copy-changes.ts';
+import { localClusterView, noPodsSpecPatch } from '#src/api/local-share.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
-import { COPY_EDITS_ANNOTATION, LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
+import {
+  FEDERATION_LOCAL_SHARE_ANNOTATION,
+  OWNER_CLUSTER_LABEL,
+  PROPAGATED_EDITS_ANNOTATION,
+} from '#src/api/well-known.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -154,7 +158,7 @@ function planCopy(
     if (takesOver && !isFormer && !mayTakeOver(record)) {
       return refusal(`${key} exists in this cluster already; conflictResolution: Overwrite would take it over`);
     }
-    const last = object === undefined || takesOver ? undefined : recordedCopyEdits(object).at(-1);
+    const last = object === undefined || takesOver ? undefined : propagatedCopyEditsOf(object).at(-1);
     if (object !== undefined && !takesOver) {
       const edit = reportOf(record, { key, copy, object }, input);
       // A difference without a recorded user change is reverted, because it can only have been left by a leader that
@@ -168,7 +172,7 @@ function planCopy(
     const annotations = {
       ...copy.metadata?.annotations,
       [COPY_FORM_ANNOTATION]: form,
-      ...(last === undefined ? {} : { [COPY_EDITS_ANNOTATION]: last.id }),
+      ...(last === undefined ? {} : { [PROPAGATED_EDITS_ANNOTATION]: last.id }),
     };
     const wanted = { ...copy, metadata: { ...copy.metadata, annotations } };
     return { step: { type: 'apply', key, copy: wanted, takesOver, over: takesOver ? undefined : object } };
@@ -273,7 +277,8 @@ function mayTakeOver({ object, policy }: ObjectRecord): boolean {
 
 /** Whether the object has not been started in its owner cluster. */
 const runsNothing = (object: KubeObject): boolean =>
-  object.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === JSON.stringify({ spec: idleSpecPatch(object) });
+  object.metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] ===
+  JSON.stringify({ spec: noPodsSpecPatch(object) });
 
 function marking(
   key: PropagatedObjectKey,
@@ -286,7 +291,7 @@ function marking(
   const patch = ownerClusterPatch(record, placement, self, { isFinished });
   // If the status is not aggregated, an object that is unchanged here needs no annotation.
   const here = hasAggregatedStatus(object) || Object.keys(patch).length > 0 ? JSON.stringify(patch) : undefined;
-  return object.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === here
+  return object.metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === here
     ? undefined
     : { type: 'mark', key, object, here };
 }
@@ -349,7 +354,7 @@ function leftOver(key: PropagatedObjectKey, object: KubeObject, input: CopyPlanI
   if (deletionTimestamp !== undefined) return undefined;
   if (home === undefined) {
     const isSpread = record?.home === self.name || input.awaiting.has(key);
-    return annotations?.[LOCAL_SHARE_ANNOTATION] === undefined || isSpread
+    return annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined || isSpread
       ? undefined
       : { type: 'mark', key, object, here: undefined };
   }
@@ -397,7 +402,7 @@ function lastEdit(
   const { self, objects } = input;
   const object = objects.get(key);
   if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home || record.sealed !== undefined) return undefined;
-  if (recordedCopyEdits(object).length === 0) return undefined;
+  if (propagatedCopyEditsOf(object).length === 0) return undefined;
   // The copy is compared using its current replica count, so that losing its share of the replicas is not mistaken for
   // a user's edit.
   const shares = { ...placement.shares, [self.name]: { replicas: desiredWorkloadReplicas(object) ?? 0 } };

@@ -19,7 +19,7 @@ import {
   VOLUME_CLAIMS,
   type ResourceRef,
 } from '#src/api/resources.ts';
-import { FEDERATION_MANAGER, MULTICLUSTER_SERVICE_LABEL, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
+import { FEDERATION_FIELD_MANAGER, MULTICLUSTER_SERVICE_LABEL, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
@@ -165,7 +165,7 @@ export async function shareNamespace(
     bindingOf('RoleBinding', federationGroupName(name), FEDERATION_WORKLOADS_ROLE, senders),
     bindingOf('RoleBinding', remoteUsersGroupName(name), REMOTE_USERS_ROLE, visitors),
   ]) {
-    const options = { namespace, term, fieldManager: FEDERATION_MANAGER };
+    const options = { namespace, term, fieldManager: FEDERATION_FIELD_MANAGER };
     await ignoreExisting(client.create(FEDERATION_ROLE_BINDINGS, binding, options));
     const { subjects } = binding as RoleBinding;
     if (homes === undefined)
@@ -250,11 +250,11 @@ export async function setUpDefaultAccess(
     group(anyRemoteUserGroupName(name)),
   ]);
   await ignoreExisting(
-    client.create(FEDERATION_CLUSTER_BINDINGS, discovery, { term, fieldManager: FEDERATION_MANAGER }),
+    client.create(FEDERATION_CLUSTER_BINDINGS, discovery, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
   );
   const everybody = bindingOf('ClusterRoleBinding', CLUSTER_NAMES, CLUSTER_NAMES, [group('system:authenticated')]);
   await ignoreExisting(
-    client.create(FEDERATION_CLUSTER_BINDINGS, everybody, { term, fieldManager: FEDERATION_MANAGER }),
+    client.create(FEDERATION_CLUSTER_BINDINGS, everybody, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
   );
   // The last write marks the setup as complete.
   await setNewNamespacesAllowed(writer, name, true);
@@ -275,9 +275,11 @@ export async function setNewNamespacesAllowed(
     subjects,
   ) as ClusterRoleBinding;
   const { name = '' } = body.metadata;
-  await ignoreExisting(client.create(FEDERATION_CLUSTER_BINDINGS, body, { term, fieldManager: FEDERATION_MANAGER }));
+  await ignoreExisting(
+    client.create(FEDERATION_CLUSTER_BINDINGS, body, { term, fieldManager: FEDERATION_FIELD_MANAGER }),
+  );
   const patch = { type: 'merge', body: { subjects: body.subjects } } as const;
-  await client.patch(FEDERATION_CLUSTER_BINDINGS, name, patch, { term, fieldManager: FEDERATION_MANAGER });
+  await client.patch(FEDERATION_CLUSTER_BINDINGS, name, patch, { term, fieldManager: FEDERATION_FIELD_MANAGER });
 }
 
 /**

@@ -11,7 +11,7 @@
  * and a leader can crash between any two. Each step therefore stores its receipt in the same write as its effect, and
  * is safe to repeat. Without the receipts, a repeated step could apply an old edit again and undo a newer change.
  */
-import { copyEditsAfter, type PropagatedCopyEdit, recordedCopyEdits } from '#src/api/copy-changes.ts';
+import { type PropagatedCopyEdit, propagatedCopyEditsAfter, propagatedCopyEditsOf } from '#src/api/copy-changes.ts';
 import { typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { restoreEmptyCollections } from '#src/api/patch/empty-collections.ts';
@@ -67,7 +67,9 @@ export function unreportedCopyChanges(
   self: ClusterAuthorId,
 ): PropagatedCopyEdit[] {
   const last = Number(heard[self] ?? -1);
-  return copyEditsAfter(recordedCopyEdits(copy), heard[clusterOfAuthor(self)]).filter(({ id }) => Number(id) > last);
+  return propagatedCopyEditsAfter(propagatedCopyEditsOf(copy), heard[clusterOfAuthor(self)]).filter(
+    ({ id }) => Number(id) > last,
+  );
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Compares a copy with its desired form, and defines the steps that bring it back to that form. Pure. */
 import { withImpliedValues } from '#src/api/always-written.ts';
-import { EDITABLE_COPY_KINDS } from '#src/api/copy-changes.ts';
+import { EDITABLE_PROPAGATED_KINDS } from '#src/api/copy-changes.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
@@ -14,7 +14,7 @@ import { toPropagatedForm } from './sent-form.ts';
  * undefined if there are none.
  */
 export function userEditOfCopy(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
-  if (!EDITABLE_COPY_KINDS.has(kind.kind)) return undefined;
+  if (!EDITABLE_PROPAGATED_KINDS.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
   return computeMergePatch(comparable(kind, given), comparable(kind, stored)) as object | undefined;
@@ -39,7 +39,7 @@ export function withLocalAdditions(form: KubeObject, stored: KubeObject): KubeOb
 
 /** The merge patch that reduces a copy to its desired form; undefined if the copy has nothing extra. */
 export function excessFieldsPatch(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
-  if (!EDITABLE_COPY_KINDS.has(kind.kind)) return undefined;
+  if (!EDITABLE_PROPAGATED_KINDS.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
   return computeMergePatch(comparable(kind, stored), comparable(kind, given)) as object | undefined;

@@ -1,10 +1,10 @@
 /** The work of an owner cluster (`home`): it publishes its objects, and applies the edits made to their copies. */
 import { isApiError } from '#src/api/api-error.ts';
-import { findGoverningPolicy, isPropagationSuspended } from '#src/api/policy-selection.ts';
-import { EDITABLE_COPY_KINDS } from '#src/api/copy-changes.ts';
+import { findGoverningPropagationPolicy, isPropagationSuspended } from '#src/api/policy-selection.ts';
+import { EDITABLE_PROPAGATED_KINDS } from '#src/api/copy-changes.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
+import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { runInTimeSlices } from '#src/base/slices.ts';
 import { type ClusterName, SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
@@ -95,7 +95,7 @@ export class ObjectPublisher {
     const waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
     for (const key of awaiting) {
       const object = objects.get(key);
-      if (object?.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) continue;
+      if (object?.metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined) continue;
       const uid = object.metadata.uid ?? '';
       const nowMs = this.#context.options.clock.monotonicMs();
       const wait = this.#waiting.get(uid) ?? { sinceMs: nowMs, isReported: false };
@@ -194,7 +194,7 @@ export class ObjectPublisher {
     if (resource === undefined) return 'conflict';
     if (change === undefined) return { object };
     const changed = applyMergePatch(object, change) as KubeObject;
-    const refusal = await acceptance.refusedEdit(object, changed, EDITABLE_COPY_KINDS.has(object.kind ?? ''));
+    const refusal = await acceptance.refusedEdit(object, changed, EDITABLE_PROPAGATED_KINDS.has(object.kind ?? ''));
     if (refusal !== undefined) return { object, refusal };
     try {
       const { apiVersion, kind } = object;
@@ -256,7 +256,7 @@ export class ObjectPublisher {
 
   #missingOverrides(object: KubeObject): string {
     const { local } = this.#context;
-    const policy = findGoverningPolicy(object, local.policies());
+    const policy = findGoverningPropagationPolicy(object, local.policies());
     const present = new Set(local.overrides().map(({ metadata }) => `${metadata?.namespace}/${metadata?.name}`));
     const missing = (policy?.spec.dependentOverrides ?? []).filter(
       (name) => !present.has(`${policy?.metadata?.namespace}/${name}`),

@@ -11,7 +11,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
+import { FEDERATION_FIELD_MANAGER } from '#src/api/well-known.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
@@ -178,7 +178,7 @@ export async function trustRejoinedCluster(
       CONFIG_MAPS,
       name,
       { type: 'merge', body },
-      { namespace, term, fieldManager: FEDERATION_MANAGER },
+      { namespace, term, fieldManager: FEDERATION_FIELD_MANAGER },
     );
   } catch (error) {
     // Without the ConfigMap no certificate is remembered, and the current ones will be trusted.
@@ -189,6 +189,6 @@ export async function trustRejoinedCluster(
 async function writeEntries({ client, term }: LocalWriter, data: Entries): Promise<void> {
   const { name, namespace } = KNOWN_CLUSTERS_CONFIG_MAP;
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: KNOWN_CLUSTERS_CONFIG_MAP, data };
-  const options = { namespace, term, fieldManager: FEDERATION_MANAGER, force: true };
+  const options = { namespace, term, fieldManager: FEDERATION_FIELD_MANAGER, force: true };
   await client.patch(CONFIG_MAPS, name, { type: 'apply', body }, options);
 }

@@ -4,11 +4,11 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES, type ResourceRef } from '#src/api/resources.ts';
 import {
-  COPY_EDITS_ANNOTATION,
-  FEDERATION_MANAGER as MANAGER,
-  LOCAL_SHARE_ANNOTATION,
-  LOCAL_STATUS_ANNOTATION,
+  FEDERATION_FIELD_MANAGER,
+  FEDERATION_LOCAL_SHARE_ANNOTATION,
+  FEDERATION_LOCAL_STATUS_ANNOTATION,
   OWNER_CLUSTER_LABEL,
+  PROPAGATED_EDITS_ANNOTATION,
 } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
 import { KEEP_COPY_ANNOTATION } from './copies.ts';
@@ -49,7 +49,7 @@ export async function performCopyStep(
       resource,
       name,
       { type: 'merge', body: { metadata: { uid, ...metadata } } },
-      { ...place, term, fieldManager: MANAGER },
+      { ...place, term, fieldManager: FEDERATION_FIELD_MANAGER },
     );
   try {
     if (step.type === 'apply') {
@@ -73,7 +73,7 @@ export async function performCopyStep(
           [COPY_FORM_ANNOTATION]: null,
           [KEEP_COPY_ANNOTATION]: null,
           [LOCAL_ADDITIONS_ANNOTATION]: null,
-          [COPY_EDITS_ANNOTATION]: null,
+          [PROPAGATED_EDITS_ANNOTATION]: null,
           ...(annotations?.[KEEP_COPY_ANNOTATION] === 'true'
             ? {}
             : { [FORMER_HOME_ANNOTATION]: labels?.[OWNER_CLUSTER_LABEL] }),
@@ -83,12 +83,12 @@ export async function performCopyStep(
       const here = step.here ?? null;
       const { status } = step.object as KubeObject & { status?: object };
       // An object that has so far run only here has this cluster's own status, which is preserved.
-      const isFirst = annotations?.[LOCAL_SHARE_ANNOTATION] === undefined && status !== undefined;
+      const isFirst = annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined && status !== undefined;
       const own =
         here === null
-          ? { [LOCAL_STATUS_ANNOTATION]: null }
-          : isFirst && { [LOCAL_STATUS_ANNOTATION]: JSON.stringify(status) };
-      await change({ annotations: { [LOCAL_SHARE_ANNOTATION]: here, ...own } });
+          ? { [FEDERATION_LOCAL_STATUS_ANNOTATION]: null }
+          : isFirst && { [FEDERATION_LOCAL_STATUS_ANNOTATION]: JSON.stringify(status) };
+      await change({ annotations: { [FEDERATION_LOCAL_SHARE_ANNOTATION]: here, ...own } });
     }
   } catch (error) {
     // A delete that conflicts is left to the next reconciliation round, which sees the copy's current state.
@@ -118,7 +118,10 @@ async function unlessEdited(
       if (!isApiError(error, 'Conflict') || tries === TRIES_MAX) throw error;
     }
     const now = (await found(client, resource, name, namespace))?.metadata;
-    if (now?.uid !== uid || now?.annotations?.[COPY_EDITS_ANNOTATION] !== annotations?.[COPY_EDITS_ANNOTATION])
+    if (
+      now?.uid !== uid ||
+      now?.annotations?.[PROPAGATED_EDITS_ANNOTATION] !== annotations?.[PROPAGATED_EDITS_ANNOTATION]
+    )
       return undefined;
     resourceVersion = now?.resourceVersion ?? '';
   }
@@ -131,7 +134,12 @@ async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeO
     if (federation !== undefined && home !== undefined) await shareNamespace(writer, name, federation, [home]);
   };
   const { name = '', namespace } = copy.metadata ?? {};
-  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER, force: true };
+  const options = {
+    ...(namespace === undefined ? {} : { namespace }),
+    term,
+    fieldManager: FEDERATION_FIELD_MANAGER,
+    force: true,
+  };
   const apply = async (): Promise<KubeObject> =>
     await client.patch(resource, name, { type: 'apply', body: copy }, options);
   if (copy.kind === 'Namespace' && (await found(client, NAMESPACES, name)) === undefined) {
@@ -175,7 +183,7 @@ export async function removeExcessFields(
   { form, written }: { form: KubeObject; written: KubeObject },
 ): Promise<KubeObject> {
   const { name = '', namespace, uid } = written.metadata ?? {};
-  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER };
+  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: FEDERATION_FIELD_MANAGER };
   const change = async (body: KubeObject): Promise<KubeObject> =>
     await client.patch(kind, name, { type: 'merge', body: { ...body, metadata: { uid, ...body.metadata } } }, options);
   let stored = written;
@@ -217,7 +225,12 @@ const bindingResource = (binding: KubeObject): ResourceRef => ({
 
 export async function writeResourceBinding({ client, term }: LocalWriter, binding: KubeObject): Promise<void> {
   const { name = '', namespace } = binding.metadata ?? {};
-  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER, force: true };
+  const options = {
+    ...(namespace === undefined ? {} : { namespace }),
+    term,
+    fieldManager: FEDERATION_FIELD_MANAGER,
+    force: true,
+  };
   const { status, ...fields } = binding as KubeObject & { status?: object };
   const resource = bindingResource(binding);
   const stored = await client.patch<KubeObject>(resource, name, { type: 'apply', body: fields }, options);
@@ -235,7 +248,7 @@ export async function writeEditToOriginal(
   change: object,
 ): Promise<KubeObject> {
   const { name = '', namespace, resourceVersion } = object.metadata ?? {};
-  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER };
+  const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: FEDERATION_FIELD_MANAGER };
   const body = { ...change, metadata: { ...(change as KubeObject).metadata, resourceVersion } };
   return await client.patch(resource, name, { type: 'merge', body }, options);
 }

@@ -1,5 +1,5 @@
 /** Computes what an owner cluster publishes: the objects that its policies select. Pure. */
-import { findGoverningPolicy, isPropagatable, selectorMatchPrecision } from '#src/api/policy-selection.ts';
+import { findGoverningPropagationPolicy, isPropagatable, selectorMatchPrecision } from '#src/api/policy-selection.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -149,7 +149,7 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
 function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
   // The record of an earlier object with this name must not cause a new object to be propagated.
   const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
-  const found = findGoverningPolicy(object, input.policies, own?.policy?.uid);
+  const found = findGoverningPropagationPolicy(object, input.policies, own?.policy?.uid);
   if (found !== undefined && own?.policy === undefined && !hasOverrides(found, input.overrides)) return 'held';
   const generation = object.metadata?.generation ?? 0;
   const isLater = found?.spec.activationPreference === 'Lazy' && own?.generation === generation;

@@ -3,7 +3,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
-import { LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
+import { FEDERATION_LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
@@ -512,7 +512,7 @@ function copyOrNone(...[record, placement, self]: Parameters<typeof buildCopyFor
 /** Whether an object is a copy, or a propagated original. */
 const isMarked = ({ metadata }: KubeObject = {}): boolean =>
   metadata?.labels?.[OWNER_CLUSTER_LABEL] !== undefined ||
-  metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] !== undefined;
+  metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] !== undefined;
 
 /**
  * Whether nothing of an object runs here any more: its copy is deleted or, in the owner cluster, its last Pod is gone.

@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
+import { FEDERATION_FIELD_MANAGER } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { LocalWriter } from './default-access.ts';
 import { decodeKeyBytes, objectOfKeyId, type SecretEncryptionKey } from './sealed-secrets.ts';
@@ -81,7 +81,12 @@ export class LegacySecretKeys {
       type: 'kontiki/federation-keys',
       data: { keys },
     };
-    const options = { namespace: LEGACY_KEYS_SECRET.namespace, term, fieldManager: FEDERATION_MANAGER, force: true };
+    const options = {
+      namespace: LEGACY_KEYS_SECRET.namespace,
+      term,
+      fieldManager: FEDERATION_FIELD_MANAGER,
+      force: true,
+    };
     await client.patch(SECRETS, LEGACY_KEYS_SECRET.name, { type: 'apply', body }, options);
     this.#stored = kept;
   }

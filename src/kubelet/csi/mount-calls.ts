@@ -1,5 +1,5 @@
 /** The calls to a CSI driver that mount a volume on this node and unmount it (CSI: NodeStageVolume to NodeUnstageVolume). */
-import { capabilityForDriver, type VolumeCapability } from '#src/api/csi-volumes.ts';
+import { type VolumeCapability, volumeCapabilityForDriver } from '#src/api/csi-volumes.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { CsiNodeDriverClient } from './driver-capabilities.ts';
@@ -84,7 +84,7 @@ const groupOf = ({ capability, isReadOnly, fsGroup }: CsiVolume): number | undef
 /** The fields that the stage and publish requests have in common. */
 function requestOf({ note, driver, folder }: CsiMountContext, volume: CsiVolume): object {
   const group = groupOf(volume);
-  const capability = capabilityForDriver(volume.capability, driver.supportsSinglePod);
+  const capability = volumeCapabilityForDriver(volume.capability, driver.supportsSinglePod);
   const volumeCapability =
     group !== undefined && driver.takesGroup
       ? { ...capability, mount: { ...capability.mount, volumeMountGroup: String(group) } }
@@ -144,7 +144,7 @@ export async function expandCsiVolumeOnNode(
     volumeId: note.handle,
     volumePath: folder.pathFor(driver.plugin, note.target),
     capacityRange: { requiredBytes: bytes },
-    volumeCapability: capabilityForDriver(capability, driver.supportsSinglePod),
+    volumeCapability: volumeCapabilityForDriver(capability, driver.supportsSinglePod),
     secrets,
     ...(note.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, note.staging) }),
   };

@@ -1,5 +1,5 @@
 /** Builds the description of a volume for its CSI driver, from the PersistentVolume or from the Pod itself. */
-import { attachmentName, type VolumeCapability, volumeMountCapability } from '#src/api/csi-volumes.ts';
+import { volumeAttachmentName, type VolumeCapability, volumeMountCapability } from '#src/api/csi-volumes.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { CSIDriver, PersistentVolume, SecretReference, VolumeAttachment } from '#src/api/objects/storage.ts';
@@ -31,7 +31,7 @@ export async function csiVolumeOf(
   let publishContext: Record<string, string> = {};
   if (driver?.spec.attachRequired !== false) {
     const { metadata, status } =
-      (await references.attachment(attachmentName({ driver: csi.driver, handle: csi.volumeHandle, node }))) ?? {};
+      (await references.attachment(volumeAttachmentName({ driver: csi.driver, handle: csi.volumeHandle, node }))) ?? {};
     // An attachment that is being deleted reports `attached` until the very end.
     if (status?.attached !== true || metadata?.deletionTimestamp !== undefined) {
       const why = status?.attachError?.message;

@@ -1,7 +1,11 @@
 /** Finds the fields of a Pod that this node does not support, using the tables in src/api/effects/. Pure. */
 import { fieldSupportOf } from '#src/api/effects/effects.ts';
 import { findTypeSchema } from '#src/api/facts/facts.ts';
-import { enforcedPodSecurityLevel, ISOLATION_ANNOTATION, processRuntimeRejection } from '#src/api/isolation.ts';
+import {
+  enforcedPodSecurityLevel,
+  POD_SECURITY_LEVEL_ANNOTATION,
+  processRuntimeRejection,
+} from '#src/api/isolation.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
@@ -13,7 +17,8 @@ const CORE = 'io.k8s.api.core.v1.';
  */
 export function findUnsupportedPodField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
   const level = containers === 'hostProcess' ? enforcedPodSecurityLevel(pod) : undefined;
-  if (level !== undefined) return `metadata.annotations[${ISOLATION_ANNOTATION}]: ${processRuntimeRejection(level)}`;
+  if (level !== undefined)
+    return `metadata.annotations[${POD_SECURITY_LEVEL_ANNOTATION}]: ${processRuntimeRejection(level)}`;
   return refusedIn(pod.spec, { type: 'PodSpec', path: 'spec', containers });
 }
 

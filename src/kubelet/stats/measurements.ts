@@ -1,6 +1,6 @@
 /** The measurements of a node, before they are formatted. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { UsageReport } from '#src/api/usage.ts';
+import type { NodeUsageReport } from '#src/api/usage.ts';
 import type { ContainerUsage, InterfaceTraffic, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { HostFreeResources, PodDiskUsage } from './disk-meter.ts';
 import type { NodeOwnUsage } from './usage.ts';
@@ -34,5 +34,5 @@ export interface NodeStats extends MeasuredNode {
   startedAtMs: number;
   imageDisk: HostFreeResources['imageDisk'] | undefined;
   /** The average usage between two samples. */
-  report: UsageReport;
+  report: NodeUsageReport;
 }

@@ -2,7 +2,7 @@
  * Serves `kubelet.usage`: the resource usage of this node and its Pods, for metrics.k8s.io. Measurements are taken only
  * on request. The first request, or a request after a long idle period, waits for two samples.
  */
-import type { CpuMemoryUsage, UsageReport } from '#src/api/usage.ts';
+import type { CpuMemoryUsage, NodeUsageReport } from '#src/api/usage.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -33,9 +33,9 @@ export interface UsageSample {
 }
 
 export interface UsageMeter {
-  report(): Promise<UsageReport>;
+  report(): Promise<NodeUsageReport>;
   /** Returns the latest report and the sample from which it was computed. */
-  latest(): Promise<{ report: UsageReport; sample: UsageSample }>;
+  latest(): Promise<{ report: NodeUsageReport; sample: UsageSample }>;
 }
 
 export function createUsageMeter(options: {
@@ -46,8 +46,8 @@ export function createUsageMeter(options: {
 }): UsageMeter {
   const { clock, runtime } = options;
   let last: UsageSample | undefined;
-  let ready: { atMs: number; report: UsageReport } | undefined;
-  let running: Promise<UsageReport> | undefined;
+  let ready: { atMs: number; report: NodeUsageReport } | undefined;
+  let running: Promise<NodeUsageReport> | undefined;
 
   async function sample(): Promise<UsageSample> {
     const containers = await measureContainers().catch((error: unknown) => {
@@ -67,7 +67,7 @@ export function createUsageMeter(options: {
     });
   }
 
-  async function measure(): Promise<UsageReport> {
+  async function measure(): Promise<NodeUsageReport> {
     let before = last;
     if (before === undefined || clock.monotonicMs() - before.monotonicMs > USAGE_WINDOW_MS_MAX) {
       before = await sample();
@@ -79,7 +79,7 @@ export function createUsageMeter(options: {
     return report;
   }
 
-  async function fresh(): Promise<UsageReport> {
+  async function fresh(): Promise<NodeUsageReport> {
     if (ready !== undefined && clock.monotonicMs() - ready.atMs < USAGE_CACHE_MS) return ready.report;
     running ??= measure().finally(() => (running = undefined));
     return await running;
@@ -95,10 +95,10 @@ export function createUsageMeter(options: {
 }
 
 /** Computes the average usage between two samples. Pure. */
-export function averageUsageBetween(before: UsageSample, now: UsageSample): UsageReport {
+export function averageUsageBetween(before: UsageSample, now: UsageSample): NodeUsageReport {
   const windowMs = Math.max(1, Math.round(now.monotonicMs - before.monotonicMs));
   const earlier = new Map(before.containers.map(({ id, used }) => [id, used.cpuMicros]));
-  const pods = new Map<string, UsageReport['pods'][number]>();
+  const pods = new Map<string, NodeUsageReport['pods'][number]>();
   const sum: CpuMemoryUsage = { cpuNanos: 0, memoryBytes: 0 };
   for (const { id, podUid, name, used, startedAtMs = 0 } of now.containers) {
     const { cpuMicros, memoryBytes } = used;

@@ -16,10 +16,10 @@ import {
   isClaimBound,
   LOCAL_PATH_DATA_DIRECTORY,
   LOCAL_PATH_DRIVER,
+  LOCAL_PATH_EXISTED_MARKER,
   LOCAL_PATH_FINALIZER,
   LOCAL_PATH_HANDLE_PATTERN,
   LOCAL_PATH_NODE_ATTRIBUTE,
-  LOCAL_PATH_USED_MARKER,
   PV_PROTECTION_FINALIZER,
 } from '#src/api/volume-binding.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -156,7 +156,7 @@ function misuseOf(pod: Pod, claim: string, volumeMode = 'Filesystem'): string | 
 }
 
 const isMarked = ({ metadata }: PersistentVolume): boolean =>
-  metadata.annotations?.[LOCAL_PATH_USED_MARKER] !== undefined;
+  metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] !== undefined;
 
 /**
  * Annotates the PersistentVolume to record that its directory was created. From then on, a missing directory means data
@@ -165,7 +165,7 @@ const isMarked = ({ metadata }: PersistentVolume): boolean =>
 async function markUsed(volume: PersistentVolume, client: Client): Promise<void> {
   if (isMarked(volume)) return;
   const { name = '', uid = '' } = volume.metadata;
-  const body = { metadata: { uid, annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } };
+  const body = { metadata: { uid, annotations: { [LOCAL_PATH_EXISTED_MARKER]: 'yes' } } };
   await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body }).catch(() => undefined);
 }
 

@@ -2,7 +2,7 @@
  * Replaces names that have random parts, such as `web-x7k2p` or `worker-3fa9c1`, with patterns such as `web-*`. The
  * random parts are learned from the fault-free runs, so it does not matter which component generates them.
  */
-import { GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
+import { GENERATED_NAME_SUFFIX_LENGTH } from '#src/api/names.ts';
 import type { ObservedSnapshot } from './observed.ts';
 
 const WORD = /[a-z0-9]+(?:-+[a-z0-9]+)*/g;
@@ -34,7 +34,7 @@ export class RandomNamePatterns {
 
   of({ name = '', generateName = '' }: { name?: string | undefined; generateName?: string | undefined }): string {
     const isGenerated =
-      generateName !== '' && (name === '' || name.length === generateName.length + GENERATED_SUFFIX_LENGTH);
+      generateName !== '' && (name === '' || name.length === generateName.length + GENERATED_NAME_SUFFIX_LENGTH);
     const whole = isGenerated ? `${generateName}?????` : name;
     if (this.#patterns.has('*') && this.#patternOf(whole) === '*') return '*';
     // The question marks stand for the generated suffix, so that the pattern matches the one learned from the

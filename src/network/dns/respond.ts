@@ -3,7 +3,7 @@
  * bytes.
  */
 import type { Answer } from 'dns-packet';
-import type { NetworkPod } from '#src/api/network-pod.ts';
+import type { PodNetworkView } from '#src/api/network-pod.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -52,13 +52,13 @@ export function createDnsResponder(options: {
     for (const [by, count] of Object.entries(counts)) total?.set({ by }, count);
   });
 
-  function clientPod(address: string, namespace: string | undefined): NetworkPod | undefined {
+  function clientPod(address: string, namespace: string | undefined): PodNetworkView | undefined {
     if (namespace === undefined) return undefined;
     const pods = view.podsAt(address.includes(':') ? (canonicalIpKey(address) ?? '') : address);
     return pods.length === 1 && pods[0]?.metadata.namespace === namespace ? pods[0] : undefined;
   }
 
-  async function lookFurther(asked: DnsQuery, pod: NetworkPod | undefined): Promise<DnsReply | undefined> {
+  async function lookFurther(asked: DnsQuery, pod: PodNetworkView | undefined): Promise<DnsReply | undefined> {
     const { question, edns } = asked;
     const dnssec = edns?.dnssec === true;
     const found = resolveClusterName(question, view);
@@ -119,7 +119,7 @@ export function createDnsResponder(options: {
 
   async function lookAndSend(
     asked: DnsQuery,
-    pod: NetworkPod | undefined,
+    pod: PodNetworkView | undefined,
     send: (reply: Uint8Array) => void,
     otherwise: () => Uint8Array,
   ): Promise<void> {

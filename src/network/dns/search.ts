@@ -4,7 +4,7 @@
  * name that the search would finally have found.
  */
 import type { Answer, Question } from 'dns-packet';
-import type { NetworkPod } from '#src/api/network-pod.ts';
+import type { PodNetworkView } from '#src/api/network-pod.ts';
 import { DNS_TTL_SECONDS, resolveClusterName } from './answer.ts';
 import { DNS_RCODE, type DnsReply } from './message.ts';
 import type { DnsView } from './view.ts';
@@ -15,7 +15,11 @@ const SEARCHES_MAX = 32;
  * Returns the search list that the kubelet writes to the Pod's resolv.conf; undefined if the Pod does not use the
  * cluster DNS.
  */
-export function podDnsSearchList(pod: NetworkPod, zone: string, ofMachine: readonly string[]): string[] | undefined {
+export function podDnsSearchList(
+  pod: PodNetworkView,
+  zone: string,
+  ofMachine: readonly string[],
+): string[] | undefined {
   const { dnsPolicy = 'ClusterFirst', dnsConfig } = pod.spec ?? {};
   if (!dnsPolicy.startsWith('ClusterFirst')) return undefined;
   const own = [`${pod.metadata.namespace}.svc.${zone}`, `svc.${zone}`, zone];

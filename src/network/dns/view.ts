@@ -3,7 +3,7 @@
  * indexed by name and by address.
  */
 import { parseCidr } from '#src/api/cidr.ts';
-import type { NetworkPod } from '#src/api/network-pod.ts';
+import type { PodNetworkView } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
@@ -28,7 +28,7 @@ export interface DnsView {
    */
   servicesAt(ip: string): readonly Service[];
   slicesAt(ip: string): readonly EndpointSlice[];
-  podsAt(ip: string): readonly NetworkPod[];
+  podsAt(ip: string): readonly PodNetworkView[];
 }
 
 /** Returns the canonical form of an IP address; undefined if the text is not an address. */
@@ -52,7 +52,7 @@ export const dnsSliceIndices: Record<string, IndexFunction<EndpointSlice>> = {
     keysOf((endpoints ?? []).filter(({ hostname }) => hostname).flatMap(({ addresses }) => addresses)),
 };
 
-export const dnsPodIndices: Record<string, IndexFunction<NetworkPod>> = {
+export const dnsPodIndices: Record<string, IndexFunction<PodNetworkView>> = {
   // Host-network Pods are not indexed by address, because they share their machine's address. Nor are finished Pods,
   // which have released their address.
   address: ({ spec, status }) =>
@@ -65,7 +65,7 @@ export interface DnsInformers {
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
   namespaces: Informer<KubeObject>;
-  pods: Informer<NetworkPod>;
+  pods: Informer<PodNetworkView>;
 }
 
 /** A view that follows the informers, which must have the indices above. */

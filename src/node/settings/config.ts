@@ -3,7 +3,7 @@
  * and what is expected.
  */
 import { isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
-import { cidrsOverlap, ipv6RangeFault, type Ipv6Ranges } from '#src/api/dual-stack.ts';
+import { cidrsOverlap, ipv6RangeErrorMessage, type Ipv6Ranges } from '#src/api/dual-stack.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/log-file.ts';
@@ -357,7 +357,7 @@ function ipv6Of(input: unknown): Ipv6Ranges {
   const given = mappingSetting(input, 'network.ipv6');
   rejectUnknownSettings(given, 'network.ipv6', ['pods', 'services']);
   for (const name of ['pods', 'services'] as const) {
-    const want = ipv6RangeFault(name, given[name]);
+    const want = ipv6RangeErrorMessage(name, given[name]);
     if (want !== undefined) failSetting(`network.ipv6.${name}`, given[name], want);
   }
   const { pods, services } = given as unknown as Ipv6Ranges;

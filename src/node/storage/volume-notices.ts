@@ -5,7 +5,7 @@
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { SNAPSHOT_CONTENTS, type VolumeSnapshotContent } from '#src/api/snapshots.ts';
+import { VOLUME_SNAPSHOT_CONTENTS, type VolumeSnapshotContent } from '#src/api/snapshots.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
@@ -34,7 +34,7 @@ export function createVolumeNotices(options: {
   let reported = new Map<string, number>();
 
   async function contents(): Promise<Map<string, VolumeSnapshotContent>> {
-    const { items } = await client.list<VolumeSnapshotContent>(SNAPSHOT_CONTENTS, {});
+    const { items } = await client.list<VolumeSnapshotContent>(VOLUME_SNAPSHOT_CONTENTS, {});
     const own = items.filter(({ spec }) => spec.driver === REPLICATED_VOLUME_DRIVER);
     return new Map(own.map((content) => [content.status?.snapshotHandle ?? '', content]));
   }
@@ -50,7 +50,7 @@ export function createVolumeNotices(options: {
       };
       const body = { status: { readyToUse: false, error } };
       await client.patch(
-        SNAPSHOT_CONTENTS,
+        VOLUME_SNAPSHOT_CONTENTS,
         content.metadata.name ?? '',
         { type: 'merge', body },
         { subresource: 'status' },

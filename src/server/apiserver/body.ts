@@ -1,6 +1,6 @@
 /** Reads request bodies: decodes JSON, YAML or protobuf into objects of a known type. */
 import { ApiError } from '#src/api/api-error.ts';
-import { decodeKind, decodeObject, type DecodeResult, type FieldValidation } from '#src/api/decode.ts';
+import { decodeObject, decodeObjectOfKind, type DecodeResult, type FieldValidation } from '#src/api/decode.ts';
 import type { CustomResourceType } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
@@ -148,7 +148,7 @@ export async function readObjectBody(
     ),
   );
   requireKind(parsed.value as KubeObject, expected);
-  const decoded: DecodeResult = decodeKind(withKind(parsed.value as KubeObject, expected), expected, {
+  const decoded: DecodeResult = decodeObjectOfKind(withKind(parsed.value as KubeObject, expected), expected, {
     fieldValidation,
     duplicates: parsed.duplicates,
     isBody: true,

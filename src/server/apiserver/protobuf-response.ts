@@ -3,9 +3,9 @@
  * resources, CRDs, tables, discovery) and large responses are sent as JSON, which these clients also read.
  */
 import {
-  encodeProtobufEvent,
   encodeProtobufList,
   encodeProtobufObject,
+  encodeProtobufWatchEvent,
   protobufTypeOf,
 } from '#src/api/protobuf-encode.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
@@ -54,5 +54,5 @@ export async function sendProtobufList(
 
 /** Encodes a watch event, bookmark or error in protobuf. */
 export function protobufWatchFrame(type: string, object: object): Uint8Array {
-  return encodeProtobufEvent(type, encodeProtobufObject(object as Record<string, unknown>) ?? new Uint8Array());
+  return encodeProtobufWatchEvent(type, encodeProtobufObject(object as Record<string, unknown>) ?? new Uint8Array());
 }

@@ -1,8 +1,8 @@
 /** PATCH: applies a patch to the current object and decodes the result as strictly as a body. */
 import { ApiError } from '#src/api/api-error.ts';
-import { decodeKind } from '#src/api/decode.ts';
+import { decodeObjectOfKind } from '#src/api/decode.ts';
 import type { ApiKind, CustomResourceType } from '#src/api/kinds.ts';
-import { formatAsGoValue, GO_TEXT_MAX } from '#src/api/patch/go-text.ts';
+import { formatAsGoValue, GO_VALUE_TEXT_LENGTH_MAX } from '#src/api/patch/go-text.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
@@ -28,7 +28,7 @@ export function applyPatch(
   if (!isRecord(patched)) {
     throw new ApiError(422, 'Invalid', 'the patch does not leave an object');
   }
-  const decoded = decodeKind(patched, type, {
+  const decoded = decodeObjectOfKind(patched, type, {
     fieldValidation: patch.fieldValidation ?? 'Ignore',
     ...(patch.duplicates === undefined ? {} : { duplicates: patch.duplicates }),
     stored: current,
@@ -62,7 +62,7 @@ function unfit(shown: string, problem: string): ApiError {
 
 function shortened(value: unknown): string {
   const text = JSON.stringify(value);
-  return text.length <= GO_TEXT_MAX ? text : `${text.slice(0, GO_TEXT_MAX)} …`;
+  return text.length <= GO_VALUE_TEXT_LENGTH_MAX ? text : `${text.slice(0, GO_VALUE_TEXT_LENGTH_MAX)} …`;
 }
 
 function applyBody(type: PatchedType, current: unknown, patch: Patch): unknown {

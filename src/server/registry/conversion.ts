@@ -3,10 +3,10 @@
  * another version waits for the conversion and is planned again. Objects are stored in the storage version.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { buildConversionReview, ConversionNeeded, readConversionReview } from '#src/api/custom/conversion.ts';
+import { buildConversionReview, CrdConversionNeeded, readConversionReview } from '#src/api/custom/conversion.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { reviewVersionOf } from '#src/api/review-versions.ts';
+import { chooseWebhookReviewVersion } from '#src/api/review-versions.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ListOptions, WatchOptions } from '#src/client/client.ts';
 import { splitAroundRevision } from './bytes.ts';
@@ -35,7 +35,7 @@ async function convert(
   const converted: KubeObject[] = [];
   for (let at = 0; at < objects.length; at += CONVERSION_LOT_OBJECTS) {
     const lot = objects.slice(at, at + CONVERSION_LOT_OBJECTS);
-    const version = reviewVersionOf(conversion.webhook.conversionReviewVersions);
+    const version = chooseWebhookReviewVersion(conversion.webhook.conversionReviewVersions);
     const asked = { version, uid: core.random.uuid(), apiVersion, objects: lot };
     const refuse = (why: string, cause?: unknown): ApiError => {
       const text = `conversion webhook for ${lot[0]?.apiVersion ?? ''}, Kind=${lot[0]?.kind ?? ''} failed: ${why}`;
@@ -120,7 +120,7 @@ export async function withConversions<T>(core: WebhookContext, plan: () => Promi
     try {
       return await plan();
     } catch (error) {
-      if (!(error instanceof ConversionNeeded) || asked >= CONVERSIONS_PER_WRITE_MAX) throw error;
+      if (!(error instanceof CrdConversionNeeded) || asked >= CONVERSIONS_PER_WRITE_MAX) throw error;
       const { conversion, stored, key } = error;
       const [converted] = await convert(core, conversion, [stored], conversion.apiVersion);
       conversion.note(stored, converted as KubeObject, key);

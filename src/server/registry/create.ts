@@ -1,7 +1,7 @@
 /** POST: starts a draft from the sent object and sets the fields that belong to the system. */
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, formatTime, type KubeObject } from '#src/api/object.ts';
-import { generateObjectName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
+import { generateObjectName, GENERATED_NAME_SUFFIX_LENGTH } from '#src/api/names.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { admissionOptionsOf } from './admission/admission.ts';
@@ -165,7 +165,7 @@ function nameFor(
   const isFree = (name: string): boolean =>
     name !== '' && view.get(objectStoreKey(kind, namespace, name)) === undefined;
   for (let i = 0; i < GENERATE_NAME_TRIES_MAX && !isFree(given.name); i += 1)
-    given.name = generateObjectName(base, core.random.bytes(GENERATED_SUFFIX_LENGTH));
+    given.name = generateObjectName(base, core.random.bytes(GENERATED_NAME_SUFFIX_LENGTH));
   return given.name;
 }
 

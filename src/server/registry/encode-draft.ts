@@ -1,5 +1,5 @@
 /** The last step of a write: a draft becomes the conditions and operations of a transaction. */
-import { convertToStored } from '#src/api/convert.ts';
+import { convertToStorageVersion } from '#src/api/convert.ts';
 import { isCrdKind } from '#src/api/custom/definition.ts';
 import { type ApiKind, missingControllerWarnings } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -38,7 +38,7 @@ function planNew(draft: WriteDraft<RegistryCoreSubset<'config' | 'random'>>): Wr
     throw draft.isGenerated === true ? generatedNameTakenError(kind, name) : alreadyExistsError(kind, name, isGoing);
   }
   const allocation = isServiceKind(kind) ? allocateServiceAddresses(draft, result, undefined) : undefined;
-  const stored = convertToStored(kind, result);
+  const stored = convertToStorageVersion(kind, result);
   // The JSON in the template fingerprint (`likeness`) is reused, since it equals the stored object's JSON unless a
   // conversion or newly allocated addresses have changed it.
   const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
@@ -96,7 +96,7 @@ function planChanged(draft: WriteDraft<RegistryCoreSubset<'clock' | 'lookups'>>,
       operations: [...removalOf(draft, old), ...(endpoints?.operations ?? []), ...(group?.operations ?? [])],
     };
   }
-  const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(convertToStored(kind, result)) };
+  const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(convertToStorageVersion(kind, result)) };
   const { deletionTimestamp } = old.metadata;
   const isMarked = deletionTimestamp === undefined && result.metadata.deletionTimestamp !== undefined;
   const marker = isMarked && isNamespaceKind(kind) ? [deleteOpenNamespaceMarker(name)] : [];

@@ -6,12 +6,12 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { findKindByName, type ApiKind } from '#src/api/kinds.ts';
 import {
-  countDisruptions,
+  computeDisruptionBudgetCounts,
   DISRUPTED_POD_TIMEOUT_MS,
   isHealthyPod,
   SCALABLE_OWNER_KINDS,
   budgetSelectsPod,
-  type OwnerScale,
+  type PodOwnerScale,
 } from '#src/api/disruptions.ts';
 import { controllerOf, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -118,7 +118,9 @@ function spend(core: RegistryCore, view: StoreView, at: Spending): WritePlan {
   const policy = budget.spec?.unhealthyPodEvictionPolicy ?? 'IfHealthyBudget';
   const healthy = isHealthyPod(pod);
   if (!healthy && policy === 'AlwaysAllow') return plan;
-  const counted = countDisruptions(budget, podsOf(core, view, request.kind, budget), (one) => scaleOf(core, view, one));
+  const counted = computeDisruptionBudgetCounts(budget, podsOf(core, view, request.kind, budget), (one) =>
+    scaleOf(core, view, one),
+  );
   const { currentHealthy, desiredHealthy, expectedPods, disruptionsAllowed } = counted;
   // A Pod that is not ready may be evicted if enough other Pods are healthy.
   if (!healthy && counted.failure === undefined && desiredHealthy > 0 && currentHealthy >= desiredHealthy) return plan;
@@ -167,7 +169,7 @@ function podsOf(core: RegistryCore, view: StoreView, kind: ApiKind, budget: Budg
     .filter((pod) => budgetSelectsPod(budget, pod) && !isPodTerminal(pod));
 }
 
-function scaleOf(core: RegistryCore, view: StoreView, pod: Pod): OwnerScale | undefined {
+function scaleOf(core: RegistryCore, view: StoreView, pod: Pod): PodOwnerScale | undefined {
   const namespace = pod.metadata.namespace ?? '';
   const owner = scaledOwner(core, view, pod, namespace);
   if (owner === undefined) return customScaleOf(core, view, pod, namespace);
@@ -176,7 +178,7 @@ function scaleOf(core: RegistryCore, view: StoreView, pod: Pod): OwnerScale | un
 }
 
 /** The scale of a custom resource that has the subresource `scale`. */
-function customScaleOf(core: RegistryCore, view: StoreView, pod: Pod, namespace: string): OwnerScale | undefined {
+function customScaleOf(core: RegistryCore, view: StoreView, pod: Pod, namespace: string): PodOwnerScale | undefined {
   const reference = controllerOf(pod);
   const kind = reference && core.kinds.of(reference.apiVersion, reference.kind);
   if (kind?.custom?.scale === undefined || !kind.namespaced) return undefined;

@@ -4,7 +4,7 @@
  * reduced lists is a rule in node-authorizer.ts.
  */
 import type { ApiKind } from '#src/api/kinds.ts';
-import { toNetworkPod } from '#src/api/network-pod.ts';
+import { toPodNetworkView } from '#src/api/network-pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
@@ -103,7 +103,7 @@ function shownTo(kind: ApiKind, node: string, raw: RawObject): RawObject | undef
 function reducedPod(kind: ApiKind, raw: RawObject): RawObject {
   const known = reduced.get(raw.value);
   if (known !== undefined) return known;
-  const pod = toNetworkPod(raw.object(true) as Pod);
+  const pod = toPodNetworkView(raw.object(true) as Pod);
   const made = computedRawObject(kind, pod);
   reduced.set(raw.value, made);
   const { resourceVersion: _each, ...metadata } = pod.metadata;

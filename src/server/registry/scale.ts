@@ -1,10 +1,6 @@
 /** The subresource `scale`: the replicas of an object as an autoscaling/v1 Scale, read and written. */
 import type { ApiKind } from '#src/api/kinds.ts';
-import {
-  applyConfiguration,
-  managedFieldsAfterUpdate,
-  managersOfField,
-} from '#src/api/managed-fields/managed-fields.ts';
+import { managedFieldsAfterUpdate, managersOfField, serverSideApply } from '#src/api/managed-fields/managed-fields.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
@@ -187,7 +183,7 @@ function showManagers(
   const writer = managedFieldsWriterOf(core, identity, { fieldManager: options.fieldManager, subresource: 'scale' });
   const config = { spec: scale.spec } as KubeObject;
   const entries = isApply
-    ? applyConfiguration(scaleKind(kind), old, config, { ...writer, force: true }).metadata?.managedFields
+    ? serverSideApply(scaleKind(kind), old, config, { ...writer, force: true }).metadata?.managedFields
     : managedFieldsAfterUpdate(scaleKind(kind), old, scale, writer);
   scale.metadata = withManagedFields(scale.metadata, entries);
 }

@@ -1,9 +1,9 @@
 /** PATCH application/apply-patch+yaml: server-side apply (KEP-555), which also creates. */
 import { ApiError } from '#src/api/api-error.ts';
-import { decodeKind } from '#src/api/decode.ts';
+import { decodeObjectOfKind } from '#src/api/decode.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import { applyConfiguration, type FieldManagerIdentity } from '#src/api/managed-fields/managed-fields.ts';
-import { applyConfigurationProblems } from '#src/api/managed-fields/typed.ts';
+import { type FieldManagerIdentity, serverSideApply } from '#src/api/managed-fields/managed-fields.ts';
+import { validateApplyConfiguration } from '#src/api/managed-fields/typed.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { Patch } from '#src/client/client.ts';
@@ -75,11 +75,11 @@ export function planApply(
   if (subresource === 'scale') return planApplyScale(core, asked, patch, writer);
   const { config, warnings } = configurationOf(asked, patch);
   requireSameName(config.metadata?.name ?? '', name);
-  const created = subresource === '' ? applyConfiguration(kind, undefined, config, writer) : undefined;
+  const created = subresource === '' ? serverSideApply(kind, undefined, config, writer) : undefined;
   return planUpdate(core, asked, {
     isApply: true,
     produce: (current) => {
-      const applied = applyConfiguration(kind, current, config, writer) as NamedObject;
+      const applied = serverSideApply(kind, current, config, writer) as NamedObject;
       const { resourceVersion } = config.metadata ?? {};
       const object = canonical(applied, kind, current);
       const metadata = { ...object.metadata };
@@ -119,7 +119,7 @@ function planApplyScale(
     isApply: true,
     write: (current, scale) => {
       const { metadata } = applyScaleToObject(kind, current, scale);
-      const applied = applyConfiguration(kind, current, scaleAsPartialObject(kind, scale), writer);
+      const applied = serverSideApply(kind, current, scaleAsPartialObject(kind, scale), writer);
       const { managedFields } = applied.metadata ?? {};
       return { ...canonical(applied, kind, current), metadata: withManagedFields(metadata, managedFields) };
     },
@@ -131,7 +131,7 @@ function planApplyScale(
  * out.
  */
 function canonical(object: KubeObject, kind: ApiKind, stored?: KubeObject): NamedObject {
-  return decodeKind(object, kind, { fieldValidation: 'Ignore', stored }).object as unknown as NamedObject;
+  return decodeObjectOfKind(object, kind, { fieldValidation: 'Ignore', stored }).object as unknown as NamedObject;
 }
 
 function configurationOf(
@@ -139,7 +139,7 @@ function configurationOf(
   patch: Patch,
 ): { config: KubeObject; warnings: string[] } {
   requireTyped(kind, { name, namespace }, patch.body);
-  const { object, warnings } = decodeKind(patch.body, kind, {
+  const { object, warnings } = decodeObjectOfKind(patch.body, kind, {
     fieldValidation: patch.fieldValidation ?? 'Ignore',
     asGiven: true,
     ...(patch.duplicates === undefined ? {} : { duplicates: patch.duplicates }),
@@ -158,7 +158,7 @@ function configurationOf(
 
 /** Requires the body to match the kind's field types. @throws ApiError 500 without a `reason`, as in Kubernetes. */
 function requireTyped(kind: ApiKind, at: { name: string; namespace: string | undefined }, body: unknown): void {
-  const problems = applyConfigurationProblems(body, kind);
+  const problems = validateApplyConfiguration(body, kind);
   if (problems.length === 0) return;
   const { group, version } = kind;
   const where = `${at.namespace === undefined ? '' : `${at.namespace}/`}${at.name}; ${group}/${version}, Kind=${kind.kind}`;

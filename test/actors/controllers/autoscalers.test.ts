@@ -5,7 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { UsageReport } from '#src/api/usage.ts';
+import type { NodeUsageReport } from '#src/api/usage.ts';
 import { API_SERVICES, AUTOSCALERS, DEPLOYMENTS, EVENTS, PODS, SERVICES } from '#src/api/resources.ts';
 import { type BuiltInMetricApis, createMetricApiFallback } from '#src/node/routes/own-metric-apis.ts';
 import { createMetricApis } from '#src/telemetry/metric-apis.ts';
@@ -52,7 +52,7 @@ interface Stage extends ControlPlane {
 async function stage(readApi?: (group: string, version: string, path: string) => Promise<unknown>): Promise<Stage> {
   const load: Stage['load'] = { milli: 100, asked: 0 };
   const holder: { plane?: ControlPlane } = {};
-  const measureNode = async (): Promise<UsageReport | undefined> => {
+  const measureNode = async (): Promise<NodeUsageReport | undefined> => {
     const { plane } = holder;
     load.asked += 1;
     if (plane === undefined || load.milli === undefined) return undefined;

@@ -7,7 +7,7 @@ import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
+import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import { DEPLOYMENTS, EVENTS, PODS, REPLICA_SETS } from '#src/api/resources.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -125,7 +125,7 @@ test('a Deployment copies minReadySeconds and annotations to its ReplicaSet with
   const [set, ...others] = await l.sets();
   t.deepEqual(others, []);
   t.is(set?.spec?.minReadySeconds, 7);
-  t.like(set?.metadata.annotations, { team: 'blue', [REVISION_ANNOTATION]: '1' });
+  t.like(set?.metadata.annotations, { team: 'blue', [DEPLOYMENT_REVISION_ANNOTATION]: '1' });
 });
 
 test('a Deployment releases a ReplicaSet whose labels no longer match, and creates a new one', async (t) => {

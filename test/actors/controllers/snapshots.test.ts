@@ -23,10 +23,10 @@ import {
 import {
   CLAIM_SNAPSHOT_FINALIZER,
   DEFAULT_SNAPSHOT_CLASS_ANNOTATION,
-  SNAPSHOT_CLASSES,
-  SNAPSHOT_CONTENTS,
-  SNAPSHOT_GROUP,
-  SNAPSHOTS,
+  VOLUME_SNAPSHOT_API_GROUP,
+  VOLUME_SNAPSHOT_CLASSES,
+  VOLUME_SNAPSHOT_CONTENTS,
+  VOLUME_SNAPSHOTS,
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
@@ -37,7 +37,7 @@ import { controlPlane } from '#test/support/control-plane.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';
 
 const place = { namespace: 'default' };
-const API = `${SNAPSHOT_GROUP}/v1`;
+const API = `${VOLUME_SNAPSHOT_API_GROUP}/v1`;
 const ABILITIES = ['create', 'attach', 'expand', 'snapshot', 'listSnapshots', 'clone'];
 
 /** Creates a cluster with a CSI driver and a bound claim `data`, whose volume contains `rows`. */
@@ -76,7 +76,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
   const disks = { apiVersion: 'storage.k8s.io/v1', metadata: { name: 'disks' }, provisioner: driver.name };
   await create(STORAGE_CLASSES, { ...disks, volumeBindingMode: 'Immediate' });
   await create(CSI_DRIVERS, { metadata: { name: driver.name, annotations: { 'csi.kontiki/sidecars': sidecars } } });
-  await create(SNAPSHOT_CLASSES, {
+  await create(VOLUME_SNAPSHOT_CLASSES, {
     apiVersion: API,
     kind: 'VolumeSnapshotClass',
     metadata: { name: 'snaps', annotations: { [DEFAULT_SNAPSHOT_CLASS_ANNOTATION]: 'true' } },
@@ -119,10 +119,10 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
     handleOf,
     calls: (method: string) => requests.filter((one) => one.method === method).length,
     take: (name: string, spec: object = { source: { persistentVolumeClaimName: 'data' } }) =>
-      create(SNAPSHOTS, { apiVersion: API, kind: 'VolumeSnapshot', metadata: { name, ...place }, spec }),
-    snapshot: (name: string) => get<VolumeSnapshot>(SNAPSHOTS, name, place),
-    content: (name: string) => get<VolumeSnapshotContent>(SNAPSHOT_CONTENTS, name),
-    contents: async () => (await run(admin.list<VolumeSnapshotContent>(SNAPSHOT_CONTENTS))).items,
+      create(VOLUME_SNAPSHOTS, { apiVersion: API, kind: 'VolumeSnapshot', metadata: { name, ...place }, spec }),
+    snapshot: (name: string) => get<VolumeSnapshot>(VOLUME_SNAPSHOTS, name, place),
+    content: (name: string) => get<VolumeSnapshotContent>(VOLUME_SNAPSHOT_CONTENTS, name),
+    contents: async () => (await run(admin.list<VolumeSnapshotContent>(VOLUME_SNAPSHOT_CONTENTS))).items,
     /** Returns one `KIND: what it waits for` line for each step from the object to the root cause. */
     async why(type: string, name: string): Promise<string[]> {
       const unasked = () => Promise.resolve(undefined);
@@ -166,7 +166,7 @@ test('a VolumeSnapshot of a claim gets the default class and a VolumeSnapshotCon
   t.deepEqual(new Set(await l.reasons('s')), new Set(['CreatingSnapshot', 'SnapshotCreated', 'SnapshotReady']));
   t.false((await l.claimed('data'))?.metadata.finalizers?.includes(CLAIM_SNAPSHOT_FINALIZER));
 
-  await l.remove(SNAPSHOTS, 's', place);
+  await l.remove(VOLUME_SNAPSHOTS, 's', place);
   await l.pass(3_000);
   t.is(await l.snapshot('s'), undefined);
   t.deepEqual(await l.contents(), []);
@@ -175,7 +175,7 @@ test('a VolumeSnapshot of a claim gets the default class and a VolumeSnapshotCon
 });
 
 const fromSnapshot = (name: string): object => ({
-  dataSource: { apiGroup: SNAPSHOT_GROUP, kind: 'VolumeSnapshot', name },
+  dataSource: { apiGroup: VOLUME_SNAPSHOT_API_GROUP, kind: 'VolumeSnapshot', name },
 });
 const fromClaim = (name: string): object => ({ dataSource: { kind: 'PersistentVolumeClaim', name } });
 
@@ -227,7 +227,7 @@ test('the snapshot controller copes with a CSI driver that is slow, that fails, 
   await l.take('lost');
   await l.pass(50);
   // The snapshot is deleted before the controller has learned the id that the driver gave it.
-  await l.remove(SNAPSHOTS, 'lost', place);
+  await l.remove(VOLUME_SNAPSHOTS, 'lost', place);
   await l.pass(5_000);
   t.is(await l.snapshot('lost'), undefined);
   t.is(l.driver.snapshots.size, 2);
@@ -242,7 +242,7 @@ test('a VolumeSnapshot reports a misconfiguration in its status until it is corr
     driver,
     deletionPolicy: 'Delete',
   });
-  await l.create(SNAPSHOT_CLASSES, class_('foreign', 'other.example.com'));
+  await l.create(VOLUME_SNAPSHOT_CLASSES, class_('foreign', 'other.example.com'));
   const source = { persistentVolumeClaimName: 'data' };
   const wrong: [name: string, spec: object, says: RegExp][] = [
     ['no-claim', { source: { persistentVolumeClaimName: 'later' } }, /persistentvolumeclaim "later" not found/],
@@ -254,11 +254,11 @@ test('a VolumeSnapshot reports a misconfiguration in its status until it is corr
   await l.pass(2_000);
   for (const [name, , says] of wrong) t.regex((await l.snapshot(name))?.status?.error?.message ?? '', says);
   await l.claim('later');
-  await l.create(SNAPSHOT_CLASSES, class_('later', l.driver.name));
+  await l.create(VOLUME_SNAPSHOT_CLASSES, class_('later', l.driver.name));
   await l.pass(30_000);
   t.true((await l.snapshot('no-claim'))?.status?.readyToUse);
   t.true((await l.snapshot('no-class'))?.status?.readyToUse);
-  for (const name of ['foreign', 'no-content']) await l.remove(SNAPSHOTS, name, place);
+  for (const name of ['foreign', 'no-content']) await l.remove(VOLUME_SNAPSHOTS, name, place);
   await l.pass(1_000);
   t.deepEqual([await l.snapshot('foreign'), await l.snapshot('no-content')], [undefined, undefined]);
 });
@@ -276,7 +276,7 @@ test('deleting a VolumeSnapshot or a claim is delayed while a new claim is being
   await l.claim('restored', fromSnapshot('s'));
   await l.claim('copy', fromClaim('data'));
   await l.pass(1_000);
-  await l.remove(SNAPSHOTS, 's', place);
+  await l.remove(VOLUME_SNAPSHOTS, 's', place);
   await l.remove(VOLUME_CLAIMS, 'data', place);
   await l.pass(5_000);
   t.is(l.driver.snapshots.size, 1);
@@ -300,18 +300,18 @@ test("Velero's workflow: a snapshot is retained in the driver, imported into ano
   const handle = (await l.content(name))?.status?.snapshotHandle ?? '';
   // The data outlives the objects.
   const retain = { spec: { deletionPolicy: 'Retain' } };
-  await run(admin.patch(SNAPSHOT_CONTENTS, name, { type: 'merge', body: retain }));
-  await l.remove(SNAPSHOTS, 'backup', place);
+  await run(admin.patch(VOLUME_SNAPSHOT_CONTENTS, name, { type: 'merge', body: retain }));
+  await l.remove(VOLUME_SNAPSHOTS, 'backup', place);
   await l.pass(1_000);
   t.is(await l.snapshot('backup'), undefined);
-  await l.remove(SNAPSHOT_CONTENTS, name);
+  await l.remove(VOLUME_SNAPSHOT_CONTENTS, name);
   await l.pass(1_000);
   t.is(await l.content(name), undefined);
   t.is(l.driver.snapshots.size, 1);
 
   const namespace = 'velero';
   await l.create({ group: '', version: 'v1', resource: 'namespaces' }, { metadata: { name: namespace } });
-  await l.create(SNAPSHOT_CONTENTS, {
+  await l.create(VOLUME_SNAPSHOT_CONTENTS, {
     apiVersion: API,
     kind: 'VolumeSnapshotContent',
     metadata: { name: 'exposed' },
@@ -329,9 +329,9 @@ test("Velero's workflow: a snapshot is retained in the driver, imported into ano
     metadata: { name: 'exposed', namespace },
     spec: { source },
   };
-  await l.create(SNAPSHOTS, exposed);
+  await l.create(VOLUME_SNAPSHOTS, exposed);
   await l.pass(3_000);
-  const snapshot = await run(admin.get<VolumeSnapshot>(SNAPSHOTS, 'exposed', { namespace }));
+  const snapshot = await run(admin.get<VolumeSnapshot>(VOLUME_SNAPSHOTS, 'exposed', { namespace }));
   t.like(snapshot.status, { readyToUse: true, restoreSize: '1Gi', boundVolumeSnapshotContentName: 'exposed' });
   t.is((await l.content('exposed'))?.spec.volumeSnapshotRef.uid, snapshot.metadata.uid);
   const spec = {
@@ -348,7 +348,7 @@ test("Velero's workflow: a snapshot is retained in the driver, imported into ano
   const claim = await run(admin.get<PersistentVolumeClaim>(VOLUME_CLAIMS, 'exposed', { namespace }));
   const volume = await run(admin.get<PersistentVolume>(PERSISTENT_VOLUMES, claim.spec?.volumeName ?? ''));
   t.is(l.driver.data.get(volume.spec?.csi?.volumeHandle ?? ''), 'rows');
-  await l.remove(SNAPSHOTS, 'exposed', { namespace });
+  await l.remove(VOLUME_SNAPSHOTS, 'exposed', { namespace });
   await l.pass(3_000);
   t.deepEqual([await l.contents(), l.driver.snapshots.size], [[], 0]);
 });
@@ -359,7 +359,7 @@ test("CloudNativePG's workflow: a VolumeSnapshot with a named class shows a tran
   const spec = { source, volumeSnapshotClassName: 'snaps' };
   const labels = { 'cnpg.io/cluster': 'pg', 'cnpg.io/pvcRole': 'PG_DATA' };
   l.lost.add('CreateSnapshot');
-  await l.create(SNAPSHOTS, {
+  await l.create(VOLUME_SNAPSHOTS, {
     apiVersion: API,
     kind: 'VolumeSnapshot',
     metadata: { name: 'pg-1', ...place, labels },
@@ -372,7 +372,7 @@ test("CloudNativePG's workflow: a VolumeSnapshot with a named class shows a tran
   t.is((await l.snapshot('pg-1'))?.status?.error, undefined);
   t.true((await l.snapshot('pg-1'))?.status?.readyToUse);
   t.is(l.driver.snapshots.size, 1);
-  const { snapshot } = { snapshot: { apiGroup: SNAPSHOT_GROUP, kind: 'VolumeSnapshot', name: 'pg-1' } };
+  const { snapshot } = { snapshot: { apiGroup: VOLUME_SNAPSHOT_API_GROUP, kind: 'VolumeSnapshot', name: 'pg-1' } };
   await l.claim('pg-restored-1', { dataSource: snapshot, dataSourceRef: snapshot });
   await l.pass(3_000);
   t.is(l.driver.data.get(await l.handleOf('pg-restored-1')), 'rows');
@@ -407,7 +407,7 @@ test('Kontiki leaves snapshot work to a snapshot-controller or csi-snapshotter t
   };
   const name = content?.metadata.name ?? '';
   await beside.run(
-    beside.admin.patch(SNAPSHOT_CONTENTS, name, { type: 'merge', body: { status } }, { subresource: 'status' }),
+    beside.admin.patch(VOLUME_SNAPSHOT_CONTENTS, name, { type: 'merge', body: { status } }, { subresource: 'status' }),
   );
   await beside.pass(1_000);
   t.like((await beside.snapshot('s'))?.status, { readyToUse: true, restoreSize: '5' });
@@ -415,9 +415,12 @@ test('Kontiki leaves snapshot work to a snapshot-controller or csi-snapshotter t
   const alone = await lab();
   const body = { metadata: { annotations: { 'csi.kontiki/sidecars': 'snapshot-controller' } } };
   await alone.run(
-    alone.admin.patch(CUSTOM_RESOURCE_DEFINITIONS, `volumesnapshots.${SNAPSHOT_GROUP}`, { type: 'merge', body }),
+    alone.admin.patch(CUSTOM_RESOURCE_DEFINITIONS, `volumesnapshots.${VOLUME_SNAPSHOT_API_GROUP}`, {
+      type: 'merge',
+      body,
+    }),
   );
-  await alone.create(SNAPSHOT_CONTENTS, {
+  await alone.create(VOLUME_SNAPSHOT_CONTENTS, {
     apiVersion: API,
     kind: 'VolumeSnapshotContent',
     metadata: { name: 'theirs' },
@@ -452,7 +455,7 @@ test('the snapshot of a node-local volume is deleted on that node, even after th
   await l.remove(VOLUME_CLAIMS, 'data', place);
   await l.pass(15_000);
   t.deepEqual((await run(admin.list(PERSISTENT_VOLUMES))).items, []);
-  await l.remove(SNAPSHOTS, 's', place);
+  await l.remove(VOLUME_SNAPSHOTS, 's', place);
   await l.pass(3_000);
   t.deepEqual(
     l.requests.slice(1).map(({ node, method }) => `${node} ${method}`),
@@ -481,7 +484,7 @@ test("`kontiki why` traces a pending claim through its VolumeSnapshot to the dri
   await l.pass(500);
   t.deepEqual(await l.why('vs', 'none'), ['VolumeSnapshot: claim none, which does not exist']);
   t.is((await l.why('vs', 'early'))[0], 'VolumeSnapshot: claim filled to be bound');
-  await l.remove(SNAPSHOTS, 's', place);
+  await l.remove(VOLUME_SNAPSHOTS, 's', place);
   await l.pass(200);
   t.is((await l.why('vs', 's'))[0], 'VolumeSnapshot: claim restored, which is being restored from it, to be bound');
 });

@@ -12,7 +12,7 @@ import { parseAddressRange } from '#src/api/address-pool.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, Service } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
+import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
 
 export interface Case {
   title: string;
@@ -88,7 +88,7 @@ function setOf(
   own: Partial<ReplicaSet['status']> = {},
   annotations = {},
 ): ReplicaSet {
-  const revision = { [REVISION_ANNOTATION]: image === 'new' ? '2' : '1' };
+  const revision = { [DEPLOYMENT_REVISION_ANNOTATION]: image === 'new' ? '2' : '1' };
   return {
     metadata: { name: image, uid: image, labels: { app: 'web' }, annotations: { ...revision, ...annotations } },
     spec: { replicas, selector: {}, template: templateOf(image) },
@@ -103,7 +103,7 @@ export function rolloutOf(
 ): DeploymentInput {
   const { metadata, status: stored, ...input } = more;
   const deployment: Deployment = {
-    metadata: { name: 'web', annotations: { [REVISION_ANNOTATION]: '2' }, ...metadata },
+    metadata: { name: 'web', annotations: { [DEPLOYMENT_REVISION_ANNOTATION]: '2' }, ...metadata },
     spec: {
       replicas: 4,
       progressDeadlineSeconds: NO_DEADLINE,

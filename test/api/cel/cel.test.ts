@@ -2,7 +2,7 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import {
-  authorizerValue,
+  celAuthorizerValue,
   compileCel,
   celFromJson,
   createLazyCelMap,
@@ -311,7 +311,7 @@ test("a lazy CEL map evaluates each accessed entry once, and propagates the entr
 });
 
 test('the CEL authorizer receives the verb, resource and namespace of the expression', (t) => {
-  const authorizer = authorizerValue({
+  const authorizer = celAuthorizerValue({
     decide: ({ verb, resource, namespace }) => ({
       allowed: verb === 'get' && resource === 'pods' && namespace === 'a',
     }),

@@ -3,7 +3,7 @@
  * it there.
  */
 import test from 'ava';
-import { importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
+import { importedServiceName, relayEndpointSliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
@@ -53,10 +53,10 @@ const here: FlowInputs = {
     slice(
       importedServiceName('web'),
       '192.0.2.1',
-      { metadata: { name: relaySliceName(importedServiceName('web')) } },
+      { metadata: { name: relayEndpointSliceName(importedServiceName('web')) } },
       'berlin',
     ),
-    slice('db-berlin-db-0', '192.0.2.1', { metadata: { name: relaySliceName('db-berlin-db-0') } }, 'berlin'),
+    slice('db-berlin-db-0', '192.0.2.1', { metadata: { name: relayEndpointSliceName('db-berlin-db-0') } }, 'berlin'),
     slice(
       importedServiceName('db'),
       '10.65.0.10',

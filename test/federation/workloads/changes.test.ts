@@ -3,7 +3,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, type ResourceRef } from '#src/api/resources.ts';
-import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
+import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { KARMADA_CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster } from './clusters.ts';
 
@@ -111,7 +111,7 @@ test('a cluster that leaves the federation runs its objects as ordinary ones, an
   await c.pass(8_000);
   t.deepEqual(await c.pods(), { a: 1, b: 3, c: 1 });
   const web = await c.deployment('b');
-  t.is(web.metadata.annotations?.[LOCAL_SHARE_ANNOTATION], undefined);
+  t.is(web.metadata.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION], undefined);
   t.is(web.status?.readyReplicas, 3);
   t.deepEqual((await b.run(b.admin.list(KARMADA_CLUSTERS))).items, []);
   c.joinAgain('b');
@@ -199,6 +199,6 @@ test('a propagated HorizontalPodAutoscaler keeps its local status, because only 
   const { metadata, status } = await a.run(
     a.admin.get<KubeObject & { status?: { conditions?: unknown[] } }>(autoscalers, 'web', { namespace }),
   );
-  t.is(metadata?.annotations?.[LOCAL_SHARE_ANNOTATION], undefined);
+  t.is(metadata?.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION], undefined);
   t.true((status?.conditions ?? []).length > 0);
 });

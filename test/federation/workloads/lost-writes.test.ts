@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
-import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
+import { FEDERATION_FIELD_MANAGER } from '#src/api/well-known.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster, type Clusters } from './clusters.ts';
 
 const namespace = NAMESPACE;
@@ -82,7 +82,7 @@ test('a cluster with a stale view of the federation does not drop its own edit a
 test("a field left in a propagated copy by a leader that died between two writes is not treated as a user's edit", async (t) => {
   const [c, , b] = await spread(t);
   b.stop();
-  await change(b, { metadata: { labels: { removed: 'at-home' } } }, { fieldManager: FEDERATION_MANAGER });
+  await change(b, { metadata: { labels: { removed: 'at-home' } } }, { fieldManager: FEDERATION_FIELD_MANAGER });
   b.leadAnew();
   await c.pass(3_000);
   for (const name of NAMES) t.is((await c.deployment(name)).metadata.labels?.['removed'], undefined, name);

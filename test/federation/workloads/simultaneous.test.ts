@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
-import { COPY_EDITS_ANNOTATION } from '#src/api/well-known.ts';
+import { PROPAGATED_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster } from './clusters.ts';
 
 const namespace = NAMESPACE;
@@ -43,7 +43,7 @@ test('concurrent edits of a Deployment in three clusters all take effect', async
     const container = spec?.template?.spec?.containers[0];
     t.like(container, { image: 'two', env: [{ name: 'X', value: '1' }], workingDir: '/tmp' }, name);
     t.is(spec?.replicas, 2, name);
-    t.is(metadata.annotations?.[COPY_EDITS_ANNOTATION], undefined, name);
+    t.is(metadata.annotations?.[PROPAGATED_EDITS_ANNOTATION], undefined, name);
   }
 });
 

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
-import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
+import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { PLACEMENT_WAIT_MS } from '#src/federation/workloads/home-objects.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster } from './clusters.ts';
 
@@ -33,7 +33,7 @@ test('a new Deployment that is placed in another cluster never starts Pods in it
   const ever = await podsEver(a);
   await createPolicy(a, { clusterAffinity: { clusterNames: ['b'] } });
   await createWeb(a, 2);
-  t.is((await c.deployment('a')).metadata.annotations?.[LOCAL_SHARE_ANNOTATION], '{"spec":{"replicas":0}}');
+  t.is((await c.deployment('a')).metadata.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION], '{"spec":{"replicas":0}}');
   await c.pass(5_000);
   t.deepEqual(await c.pods(), { a: 0, b: 2 });
   t.is(await ever(), 0);

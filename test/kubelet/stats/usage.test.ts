@@ -1,6 +1,6 @@
 /** Tests of a node's resource usage, which is the average between two samples that are taken on request. */
 import test from 'ava';
-import { validateUsageReport } from '#src/api/usage.ts';
+import { validateNodeUsageReport } from '#src/api/usage.ts';
 import {
   createUsageMeter,
   USAGE_CACHE_MS,
@@ -29,7 +29,7 @@ async function bench(own?: () => NodeOwnUsage) {
     await runtime.startContainer(id);
     return id;
   };
-  const ask = async () => validateUsageReport(await settle(world, meter.report()));
+  const ask = async () => validateNodeUsageReport(await settle(world, meter.report()));
   return { world, clock, host, runtime, start, ask };
 }
 

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
-import { SNAPSHOT_CLASSES, SNAPSHOT_GROUP, SNAPSHOTS } from '#src/api/snapshots.ts';
+import { VOLUME_SNAPSHOT_API_GROUP, VOLUME_SNAPSHOT_CLASSES, VOLUME_SNAPSHOTS } from '#src/api/snapshots.ts';
 import { createCache } from '#src/client/cache.ts';
 import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME } from '#src/client/cluster-settings.ts';
 import { readManifests } from '#src/host/manifests.ts';
@@ -15,7 +15,7 @@ import { controlPlane } from '#test/support/control-plane.ts';
 const objects = (await readManifests()).filter((one) => /snapshot|settings/i.test(`${one.kind} ${one.metadata?.name}`));
 const manifests = { read: () => structuredClone(objects), version: '1' };
 const builtIn = objects.filter(({ metadata }) =>
-  metadata?.name?.endsWith(SNAPSHOT_GROUP),
+  metadata?.name?.endsWith(VOLUME_SNAPSHOT_API_GROUP),
 ) as CustomResourceDefinition[];
 
 async function lab() {
@@ -46,15 +46,15 @@ async function lab() {
     },
     async definitions() {
       const { items } = await run(client.list<CustomResourceDefinition>(CUSTOM_RESOURCE_DEFINITIONS));
-      return items.filter(({ spec }) => spec.group === SNAPSHOT_GROUP).length;
+      return items.filter(({ spec }) => spec.group === VOLUME_SNAPSHOT_API_GROUP).length;
     },
-    classes: async () => (await run(client.list(SNAPSHOT_CLASSES))).items.map(({ metadata }) => metadata?.name),
+    classes: async () => (await run(client.list(VOLUME_SNAPSHOT_CLASSES))).items.map(({ metadata }) => metadata?.name),
   };
 }
 
 test("omitDefinitions removes the built-in snapshot CRDs, and a chart's CRDs are then kept and get the built-in VolumeSnapshotClass", async (t) => {
   const l = await lab();
-  await l.omit(SNAPSHOT_GROUP);
+  await l.omit(VOLUME_SNAPSHOT_API_GROUP);
   t.is(await l.definitions(), 0);
   await l.run(applyDefaultManifests(l.admin, { manifests: { ...manifests, version: '2' }, isNewCluster: false }));
   t.is(await l.definitions(), 0, 'the next release leaves them out');
@@ -64,7 +64,7 @@ test("omitDefinitions removes the built-in snapshot CRDs, and a chart's CRDs are
 
 test('the built-in snapshot CRDs and their VolumeSnapshotClass are restored when omitDefinitions no longer lists them', async (t) => {
   const l = await lab();
-  await l.omit(SNAPSHOT_GROUP);
+  await l.omit(VOLUME_SNAPSHOT_API_GROUP);
   await l.omit();
   t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
 });
@@ -76,7 +76,7 @@ for (const order of [
 ] as const)
   test(`the built-in VolumeSnapshotClass that was deleted with a chart's CRDs is restored after: ${order.join(', ')}`, async (t) => {
     const l = await lab();
-    await l.omit(SNAPSHOT_GROUP);
+    await l.omit(VOLUME_SNAPSHOT_API_GROUP);
     await l.installChart();
     const steps = { install: l.installChart, uninstall: l.uninstallChart, 'stop omitting': l.omit };
     for (const step of order) await steps[step]();
@@ -90,13 +90,13 @@ test("omitted CRDs are kept while a user's object of their kind exists, and a he
     spec: { source: { volumeSnapshotContentName: 'c' } },
   };
   await l.run(
-    l.admin.create(SNAPSHOTS, {
-      apiVersion: `${SNAPSHOT_GROUP}/v1`,
+    l.admin.create(VOLUME_SNAPSHOTS, {
+      apiVersion: `${VOLUME_SNAPSHOT_API_GROUP}/v1`,
       kind: 'VolumeSnapshot',
       ...snapshot,
     } as KubeObject),
   );
-  await l.omit(SNAPSHOT_GROUP);
+  await l.omit(VOLUME_SNAPSHOT_API_GROUP);
   t.is(await l.definitions(), 3);
   t.regex(JSON.stringify(l.log.problems.list()), /VolumeSnapshot default\/monday would be deleted/);
 });

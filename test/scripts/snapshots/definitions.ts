@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { JsonSchema } from '#src/api/custom/schema.ts';
-import { SNAPSHOT_GROUP as GROUP } from '#src/api/snapshots.ts';
+import { VOLUME_SNAPSHOT_API_GROUP } from '#src/api/snapshots.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PrinterColumn } from '#src/api/custom/definition.ts';
 import { oneOf, record, rule } from '../gateway-api/parts.ts';
@@ -162,9 +162,13 @@ function definitionOf({ kind, shortNames, scope, schema, columns }: Row): KubeOb
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
     kind: 'CustomResourceDefinition',
-    metadata: { name: `${plural}.${GROUP}`, annotations: ANNOTATIONS, managedFields: MANAGED_FIELDS },
+    metadata: {
+      name: `${plural}.${VOLUME_SNAPSHOT_API_GROUP}`,
+      annotations: ANNOTATIONS,
+      managedFields: MANAGED_FIELDS,
+    },
     spec: {
-      group: GROUP,
+      group: VOLUME_SNAPSHOT_API_GROUP,
       names: { kind, listKind: `${kind}List`, plural, singular, shortNames },
       scope,
       versions: [

@@ -1,7 +1,7 @@
 /** Tests of metrics.k8s.io/v1beta1 as `kubectl top` and other clients read it. */
 import test, { type ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import type { UsageReport } from '#src/api/usage.ts';
+import type { NodeUsageReport } from '#src/api/usage.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 
 const GROUP = '/apis/metrics.k8s.io/v1beta1';
@@ -20,7 +20,7 @@ interface Item {
 async function cluster(): Promise<ServerFixture & { asked: string[] }> {
   const asked: string[] = [];
   const uids = new Map<string, string>();
-  const measureNode = async (node: string): Promise<UsageReport | undefined> => {
+  const measureNode = async (node: string): Promise<NodeUsageReport | undefined> => {
     asked.push(node);
     if (node !== 'a') return undefined;
     const main = { name: 'main', cpuNanos: 1_500_000, memoryBytes: 20 * 1024 * 1024 };

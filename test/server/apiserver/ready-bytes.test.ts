@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { convertToStored, convertToVersion } from '#src/api/convert.ts';
+import { convertToStorageVersion, convertToVersion } from '#src/api/convert.ts';
 import { decodeObject } from '#src/api/decode.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -60,7 +60,7 @@ function put(f: ServerFixture, kind: ApiKind, name: string, random: Json): void 
   const [result] = f.replica.apply([
     {
       conditions: [],
-      operations: [{ type: 'put', key, ...splitAroundRevision(convertToStored(kind, object as KubeObject)) }],
+      operations: [{ type: 'put', key, ...splitAroundRevision(convertToStorageVersion(kind, object as KubeObject)) }],
     },
   ]);
   if (result?.ok !== true) throw new Error(`${name} was not stored`);

@@ -1,7 +1,11 @@
 /** Tests that the registry's caches are bounded: the oldest entry is evicted, and is recomputed when needed. */
 import test from 'ava';
 import { estimateCompiledCelBytes } from '#src/api/cel/cel.ts';
-import { CONVERSION_CACHE_ENTRIES_MAX, ConversionNeeded, WebhookConversionCache } from '#src/api/custom/conversion.ts';
+import {
+  CONVERSION_CACHE_ENTRIES_MAX,
+  CrdConversionNeeded,
+  WebhookConversionCache,
+} from '#src/api/custom/conversion.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { DECODED_CACHE_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
@@ -53,5 +57,5 @@ test('the cache of converted objects is bounded in number', (t) => {
   for (let i = 0; i <= CONVERSION_CACHE_ENTRIES_MAX; i += 1)
     conversion.note(stored(i), { ...stored(i), apiVersion: 'example.com/v2' });
   t.is(conversion.of(stored(CONVERSION_CACHE_ENTRIES_MAX / 2)).apiVersion, 'example.com/v2');
-  t.throws(() => conversion.of(stored(0)), { instanceOf: ConversionNeeded });
+  t.throws(() => conversion.of(stored(0)), { instanceOf: CrdConversionNeeded });
 });

@@ -1,7 +1,7 @@
 /** Tests of dual-stack Services: which IP families and addresses they get, and what is rejected. */
 import test from 'ava';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { ipv6AddressFor, ipv6PodRangeFor, ipv6RangeFault } from '#src/api/dual-stack.ts';
+import { ipv6AddressFor, ipv6PodRangeFor, ipv6RangeErrorMessage } from '#src/api/dual-stack.ts';
 import { formatIpv6, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
@@ -91,7 +91,7 @@ test('each IPv4 Pod address maps to one IPv6 address, formatted in canonical for
   t.is(ipv6PodRangeFor('fd00:10:64::/64', '10.64.3.0/24'), 'fd00:10:64::a40:300/120');
   for (const text of ['::', '::1', 'fd00:0:0:1::1', '2001:db8:1:2:3:4:5:6', 'fd00:0:1::1:0:0', '1:0:2:3:4:5:6:7'])
     t.is(formatIpv6(ipv6ToBigInt(text)), text);
-  t.is(ipv6RangeFault('pods', 'fd00::/64'), undefined);
+  t.is(ipv6RangeErrorMessage('pods', 'fd00::/64'), undefined);
   for (const wrong of ['10.0.0.0/8', 'fd00::/112', 'fe80::/64', 'fd00::', 7])
-    t.regex(ipv6RangeFault('pods', wrong) ?? '', /IPv6 range/);
+    t.regex(ipv6RangeErrorMessage('pods', wrong) ?? '', /IPv6 range/);
 });

@@ -5,8 +5,8 @@
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import { findKindByName } from '#src/api/kinds.ts';
-import { applyConfigurationProblems } from '#src/api/managed-fields/typed.ts';
-import { GO_TEXT_MAX } from '#src/api/patch/go-text.ts';
+import { validateApplyConfiguration } from '#src/api/managed-fields/typed.ts';
+import { GO_VALUE_TEXT_LENGTH_MAX } from '#src/api/patch/go-text.ts';
 import { applyPatch } from '#src/server/registry/apply-patch.ts';
 import type { Patch } from '#src/client/client.ts';
 import { ADMIN, apiFixture } from '#test/support/api-fixture.ts';
@@ -72,7 +72,7 @@ test('the error for a large invalid patch quotes only part of it', (t) => {
   const body = { metadata: { annotations: { a: 'x'.repeat(1024 * 1024) } }, spec: { replicas: 'x' } };
   for (const type of ['strategic', 'merge'] as const) {
     const error = t.throws(() => applyPatch(DEPLOYMENT, current, { type, body }));
-    t.true((error?.message.length ?? 0) < 2 * GO_TEXT_MAX);
+    t.true((error?.message.length ?? 0) < 2 * GO_VALUE_TEXT_LENGTH_MAX);
   }
 });
 
@@ -114,7 +114,7 @@ const untyped: [unknown, string[]][] = [
 ];
 for (const [value, problems] of untyped)
   test(`applyConfigurationProblems checks an apply configuration against its schema: ${JSON.stringify(value)}`, (t) => {
-    t.deepEqual(applyConfigurationProblems(value, DEPLOYMENT), problems);
+    t.deepEqual(validateApplyConfiguration(value, DEPLOYMENT), problems);
   });
 
 test('server-side apply rejects an undeclared field, whatever fieldValidation says', async (t) => {

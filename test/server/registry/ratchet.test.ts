@@ -5,7 +5,7 @@
  */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
-import { decodeKind } from '#src/api/decode.ts';
+import { decodeObjectOfKind } from '#src/api/decode.ts';
 import { findKindByName, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -60,7 +60,7 @@ test.serial(
       const kind = findKindByName(sent.apiVersion ?? '', sent.kind ?? '')!;
       let old: KubeObject;
       try {
-        old = decodeKind(sent, kind, { fieldValidation: 'Ignore' }).object;
+        old = decodeObjectOfKind(sent, kind, { fieldValidation: 'Ignore' }).object;
       } catch {
         continue; // Skip this case, because no release stored a value of the wrong type.
       }

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { convertToStored } from '#src/api/convert.ts';
+import { convertToStorageVersion } from '#src/api/convert.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import {
@@ -50,7 +50,7 @@ for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && 
     const meta = (object: Json): Json => ({ ...(object['metadata'] as Json | undefined), name: 'a', namespace: 'b' });
     const values = objects.map((object) =>
       stored(
-        convertToStored(kind, {
+        convertToStorageVersion(kind, {
           ...object,
           apiVersion: kind.apiVersion,
           kind: kind.kind,

@@ -79,7 +79,7 @@ const CHECK_COST = 350_000;
  * The value of the variable `authorizer`, whose type is `{ named: AUTHORIZER_TYPE }` or dyn, and of
  * `authorizer.requestResource`.
  */
-export function authorizerValue(authorizer: CelAuthorizer, requestResource?: Check): CelValue {
+export function celAuthorizerValue(authorizer: CelAuthorizer, requestResource?: Check): CelValue {
   return new AuthorizerCheckBuilder(ROOT, authorizer, {}, requestResource);
 }
 
@@ -96,7 +96,7 @@ const decide: CelFunctionDefinitions[string] = (args, context) => {
 
 const decision = (value: CelValue | undefined): ReturnType<CelAuthorizer['decide']> => (value as Decision).decision;
 
-export const authorizerFunctions: CelFunctionDefinitions = {
+export const authorizerCelFunctions: CelFunctionDefinitions = {
   [`${ROOT}.path(string): ${PATH}`]: next(PATH, (path) => ({ path })),
   [`${PATH}.check(string): ${DECISION}`]: decide,
   [`${ROOT}.group(string): ${GROUP}`]: next(GROUP, (group) => ({ group })),

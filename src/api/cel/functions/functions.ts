@@ -2,12 +2,12 @@
 import { CelFailure, noSuchOverload } from '../failure.ts';
 import {
   type CelCallContext,
+  celCountArgument,
   type CelFunctionDefinitions,
   type CelLibrary,
-  countArgument,
   defineCelLibrary,
 } from '../library.ts';
-import { authorizerFunctions } from './authorizer.ts';
+import { authorizerCelFunctions } from './authorizer.ts';
 import { kubernetesCelFunctions } from './kubernetes.ts';
 import { networkCelFunctions } from './networks.ts';
 import { checkInt64Range, standardCelFunctions } from './standard.ts';
@@ -100,8 +100,8 @@ function flatten(list: Items, depth: number, context: CelCallContext): CelValue[
 }
 
 function slice(list: Items, from: CelValue | undefined, to: CelValue | undefined): CelValue[] {
-  const start = countArgument(from);
-  const end = countArgument(to);
+  const start = celCountArgument(from);
+  const end = celCountArgument(to);
   if (start < 0 || end < 0) throw new CelFailure(`cannot slice(${start}, ${end}), negative indexes not supported`);
   if (start > end)
     throw new CelFailure(`cannot slice(${start}, ${end}), start index must be less than or equal to end index`);
@@ -133,12 +133,12 @@ const LISTS: CelFunctionDefinitions = {
   'list<A>.lastIndexOf(A): int': ([a, b], context) => find(traversed(a, context), b, true),
   'list<A>.distinct(): list<A>': ([a], context) => distinct(traversed(a, context), context),
   'list<A>.flatten(): list<dyn>': ([a], context) => flatten(items(a), 1, context),
-  'list<A>.flatten(int): list<dyn>': ([a, b], context) => flatten(items(a), countArgument(b), context),
+  'list<A>.flatten(int): list<dyn>': ([a, b], context) => flatten(items(a), celCountArgument(b), context),
   'list<A>.slice(int, int): list<A>': ([a, b, c], context) => slice(traversed(a, context), b, c),
   'list<A>.sort(): list<A>': ([a], context) => sorted(items(a), context),
   'list<A>.reverse(): list<A>': ([a], context) => [...traversed(a, context)].reverse(),
   'lists::range(int): list<int>': ([a], context) => {
-    const length = countArgument(a);
+    const length = celCountArgument(a);
     if (length > ITEMS_MAX) throw new CelFailure(`range of ${length} items is longer than ${ITEMS_MAX}`);
     context.charge(Math.max(0, length));
     return Array.from({ length: Math.max(0, length) }, (_, i) => BigInt(i));
@@ -253,5 +253,5 @@ export const CEL_LIBRARY: CelLibrary = defineCelLibrary(
   lists,
   kubernetesCelFunctions,
   networkCelFunctions,
-  authorizerFunctions,
+  authorizerCelFunctions,
 );

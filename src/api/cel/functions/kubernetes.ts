@@ -10,7 +10,7 @@ import {
 import { isFault } from '#src/base/fault.ts';
 import { CelFailure } from '../failure.ts';
 import { findAllRegexMatches } from '../json.ts';
-import { type CelFunctionDefinitions, countArgument } from '../library.ts';
+import { celCountArgument, type CelFunctionDefinitions } from '../library.ts';
 import {
   CEL_INT_MAX,
   CEL_INT_MIN,
@@ -157,7 +157,7 @@ const REGEX: CelFunctionDefinitions = {
   'string.findAll(string): list<string>': ([text, pattern], context) =>
     findAllRegexMatches(text as string, pattern as string, -1, context),
   'string.findAll(string, int): list<string>': ([text, pattern, limit], context) =>
-    findAllRegexMatches(text as string, pattern as string, countArgument(limit), context),
+    findAllRegexMatches(text as string, pattern as string, celCountArgument(limit), context),
 };
 
 const quantity = (value: CelValue | undefined): Quantity => (value as QuantityValue).quantity;

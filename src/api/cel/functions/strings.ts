@@ -1,7 +1,7 @@
 /** The CEL string functions, built-in and from the strings extension. Positions count code points. */
 import { CelFailure } from '../failure.ts';
 import { matchesCelRegex } from '../json.ts';
-import { type CelCallContext, type CelFunctionDefinitions, countArgument } from '../library.ts';
+import { type CelCallContext, celCountArgument, type CelFunctionDefinitions } from '../library.ts';
 import type { CelMap, CelValue } from '../values.ts';
 import { formatCelString } from './format.ts';
 
@@ -41,7 +41,7 @@ function checkLength(length: number): void {
 }
 
 function at(text: readonly string[] | string, index: CelValue | undefined, what: string): number {
-  const position = countArgument(index);
+  const position = celCountArgument(index);
   if (position < 0 || position > text.length) throw new CelFailure(`${what} out of range: ${position}`);
   return position;
 }
@@ -171,14 +171,14 @@ export const stringCelFunctions: CelFunctionDefinitions = {
   'string.replace(string, string): string': ([a, b, c], context) =>
     bounded(replace(text(a), [text(b), text(c)], -1), context),
   'string.replace(string, string, int): string': ([a, b, c, n], context) =>
-    bounded(replace(text(a), [text(b), text(c)], countArgument(n)), context),
+    bounded(replace(text(a), [text(b), text(c)], celCountArgument(n)), context),
   'string.split(string): list<string>': ([a, b], context) => {
     traverse(context, text(a));
     return split(text(a), text(b), -1);
   },
   'string.split(string, int): list<string>': ([a, b, n], context) => {
     traverse(context, text(a));
-    return split(text(a), text(b), countArgument(n));
+    return split(text(a), text(b), celCountArgument(n));
   },
   'list<string>.join(): string': ([a], context) => bounded(join(a as readonly CelValue[], ''), context),
   'list<string>.join(string): string': ([a, b], context) => bounded(join(a as readonly CelValue[], text(b)), context),

@@ -19,7 +19,7 @@ import { CONTAINER_RESOURCE_PATTERN } from '../vocabulary.ts';
 export type FieldCheck = (causes: ValidationCauses, field: string, value: never, facts: FieldSchema) => void;
 
 /** Validates a whole struct. `field` is '' at the root. */
-export type StructCheck = (causes: ValidationCauses, field: string, value: never) => void;
+export type StructValidator = (causes: ValidationCauses, field: string, value: never) => void;
 
 /** Marks a field that must not be absent or empty. */
 export const FIELD_REQUIRED = 'required';
@@ -32,13 +32,13 @@ export interface TypeFieldRules {
   readonly fields?: Readonly<
     Record<string, readonly (FieldCheck | typeof FIELD_REQUIRED | typeof CHECK_EVEN_IF_EMPTY)[]>
   >;
-  readonly whole?: readonly StructCheck[];
+  readonly whole?: readonly StructValidator[];
 }
 
 /** Validation rules, keyed by the end of the type's name, such as `core.v1.Container`. */
 export type FieldRuleTable = Readonly<Record<string, TypeFieldRules>>;
 
-export const stringCheck =
+export const makeStringFieldCheck =
   (problemsOf: (value: string) => readonly string[]): FieldCheck =>
   (causes, field, value: string) =>
     causes.invalidEach(field, value, problemsOf(value));
@@ -48,15 +48,15 @@ export const checkNotEmpty: FieldCheck = (causes, field, value: string) => {
   if (value === '') causes.required(field);
 };
 
-export const checkDnsLabel = stringCheck(dns1123LabelErrors);
-export const checkDnsSubdomain = stringCheck(dns1123SubdomainErrors);
-export const checkQualifiedName = stringCheck(qualifiedNameErrors);
-export const checkLabelValue = stringCheck(labelValueErrors);
+export const checkDnsLabel = makeStringFieldCheck(dns1123LabelErrors);
+export const checkDnsSubdomain = makeStringFieldCheck(dns1123SubdomainErrors);
+export const checkQualifiedName = makeStringFieldCheck(qualifiedNameErrors);
+export const checkLabelValue = makeStringFieldCheck(labelValueErrors);
 /**
  * Checks an IP address. IPv4-mapped addresses such as `::ffff:192.0.2.1` are rejected, because programs disagree on
  * their family (KEP-4858).
  */
-export const checkIpAddress = stringCheck((value) =>
+export const checkIpAddress = makeStringFieldCheck((value) =>
   isIpv6(value) && ipv6ToBigInt(value) >> 32n === 0xffffn
     ? ['must not be an IPv4-mapped IPv6 address']
     : ipAddressErrors(value),
@@ -142,13 +142,13 @@ export const mustBeUniqueBy =
   };
 
 export const mustSetExactlyOne =
-  (...members: string[]): StructCheck =>
+  (...members: string[]): StructValidator =>
   (causes, field, value: Record<string, unknown>) => {
     const given = members.filter((member) => value[member] !== undefined);
     if (given.length !== 1) causes.invalidTogether(field, `must specify exactly one of \`${members.join('`, `')}\``);
   };
 
-export const checkContainerResourceName = stringCheck((name) => {
+export const checkContainerResourceName = makeStringFieldCheck((name) => {
   if (name.includes('/')) return qualifiedNameErrors(name);
   return CONTAINER_RESOURCE_PATTERN.test(name) ? [] : ['must be a standard resource for containers'];
 });

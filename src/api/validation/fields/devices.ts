@@ -17,7 +17,7 @@ import {
   checkQualifiedName,
   FIELD_REQUIRED,
   checkDnsSubdomain,
-  stringCheck,
+  makeStringFieldCheck,
   mustHaveUniqueItems,
   mustBeUniqueBy,
   type FieldRuleTable,
@@ -25,7 +25,7 @@ import {
 
 type Fields = Record<string, unknown>;
 
-const extendedResource = stringCheck((name) =>
+const extendedResource = makeStringFieldCheck((name) =>
   isExtendedResource(name) ? qualifiedNameErrors(name) : ['must be a valid extended resource name'],
 );
 const trueOrUnset = mustSatisfy((value: boolean) => value, 'must be either unset or set to true');

@@ -15,7 +15,7 @@ import {
   mustBeOneOf,
   checkQualifiedName,
   checkDnsSubdomain,
-  stringCheck,
+  makeStringFieldCheck,
   mustHaveUniqueItems,
   mustBeUniqueBy,
   checkUrlPath,
@@ -29,7 +29,7 @@ const cidr = mustSatisfy(isCidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 
  * Rejects ambiguous CIDRs such as `192.0.2.1/24` and `::ffff:192.0.2.0/120`, on whose meaning programs disagree
  * (KEP-4858).
  */
-const network = stringCheck((value) => {
+const network = makeStringFieldCheck((value) => {
   const range = parseCidr(value.trim());
   if (range === undefined) return [];
   if (range.address >> 32n === 0xffffn) return ['must not have an IPv4-mapped IPv6 address'];

@@ -27,7 +27,7 @@ import {
   checkQualifiedName,
   FIELD_REQUIRED,
   checkDnsSubdomain,
-  stringCheck,
+  makeStringFieldCheck,
   mustHaveUniqueItems,
   mustBeUniqueBy,
   checkMapValues,
@@ -36,9 +36,11 @@ import {
 } from './checks.ts';
 
 const RULES_MAX = 20;
-const KEY_SELECTOR: TypeFieldRules = { fields: { name: [checkDnsSubdomain], key: [stringCheck(configMapKeyErrors)] } };
+const KEY_SELECTOR: TypeFieldRules = {
+  fields: { name: [checkDnsSubdomain], key: [makeStringFieldCheck(configMapKeyErrors)] },
+};
 const ENV_SOURCE: TypeFieldRules = {
-  fields: { name: [FIELD_REQUIRED, stringCheck((name) => dns1123SubdomainErrors(name.replace(/-$/, 'a')))] },
+  fields: { name: [FIELD_REQUIRED, makeStringFieldCheck((name) => dns1123SubdomainErrors(name.replace(/-$/, 'a')))] },
 };
 const localPath = mustSatisfy(isContainedRelativePath, "must be a relative path without '..'");
 
@@ -102,7 +104,7 @@ export const POD_FIELD_RULES: FieldRuleTable = {
   'core.v1.ResourceRequirements': { fields: { claims: [mustHaveUniqueItems('name', 'request')] } },
   'core.v1.ResourceClaim': { fields: { name: [FIELD_REQUIRED], request: [checkDnsLabel] } },
   'core.v1.EnvFromSource': {
-    fields: { prefix: [stringCheck(envVarNameErrors)] },
+    fields: { prefix: [makeStringFieldCheck(envVarNameErrors)] },
     whole: [mustSetExactlyOne('configMapRef', 'secretRef')],
   },
   'core.v1.ConfigMapEnvSource': ENV_SOURCE,

@@ -20,7 +20,7 @@ import {
   checkQualifiedName,
   FIELD_REQUIRED,
   checkDnsSubdomain,
-  stringCheck,
+  makeStringFieldCheck,
   mustHaveUniqueItems,
   type FieldCheck,
   type FieldRuleTable,
@@ -31,12 +31,12 @@ const starAlone = mustSatisfy(
   (items: string[]) => items.length === 1 || !items.includes('*'),
   "if '*' is present, must not specify others",
 );
-const finalizer = stringCheck((name) =>
+const finalizer = makeStringFieldCheck((name) =>
   name === 'kubernetes' || name.includes('/')
     ? qualifiedNameErrors(name)
     : ['name is neither a standard finalizer name nor is it fully qualified'],
 );
-const limitType = stringCheck((type) =>
+const limitType = makeStringFieldCheck((type) =>
   ['Pod', 'Container', 'PersistentVolumeClaim'].includes(type) || type.includes('/')
     ? []
     : ['must be a standard limit type or fully qualified'],
@@ -61,7 +61,10 @@ export const POLICY_FIELD_RULES: FieldRuleTable = {
   'flowcontrol.v1.ResourcePolicyRule': {
     fields: {
       verbs: [checkEachItem(mustBeOneOf(...VERBS))],
-      namespaces: [starAlone, checkEachItem(stringCheck((name) => (name === '*' ? [] : dns1123LabelErrors(name))))],
+      namespaces: [
+        starAlone,
+        checkEachItem(makeStringFieldCheck((name) => (name === '*' ? [] : dns1123LabelErrors(name)))),
+      ],
     },
   },
   'flowcontrol.v1.NonResourcePolicyRule': {
@@ -73,13 +76,13 @@ export const POLICY_FIELD_RULES: FieldRuleTable = {
     },
   },
   'apiregistration.v1.APIServiceSpec': {
-    fields: { group: [checkDnsSubdomain], version: [stringCheck(dns1035LabelErrors)] },
+    fields: { group: [checkDnsSubdomain], version: [makeStringFieldCheck(dns1035LabelErrors)] },
     whole: [groupOfApi],
   },
   'admissionregistration.v1.ParamKind': {
     fields: {
-      apiVersion: [stringCheck((both) => dns1035LabelErrors(both.split('/').at(-1) ?? ''))],
-      kind: [stringCheck((kind) => dns1035LabelErrors(kind.toLowerCase()))],
+      apiVersion: [makeStringFieldCheck((both) => dns1035LabelErrors(both.split('/').at(-1) ?? ''))],
+      kind: [makeStringFieldCheck((kind) => dns1035LabelErrors(kind.toLowerCase()))],
     },
   },
   'admissionregistration.v1.Validation': {

@@ -8,7 +8,7 @@ import type { Job } from '../../objects/jobs.ts';
 import type { Namespace } from '../../objects/namespace.ts';
 import type { Pod } from '../../objects/pod.ts';
 import type { ValidationCauses } from '../causes.ts';
-import { validateDriverName } from '../storage.ts';
+import { validateCsiDriverName } from '../storage.ts';
 import { isExtendedResource, isFractionalQuantity } from '../vocabulary.ts';
 import {
   mustBeAtLeast,
@@ -19,11 +19,11 @@ import {
   checkQualifiedName,
   FIELD_REQUIRED,
   checkDnsSubdomain,
-  stringCheck,
+  makeStringFieldCheck,
   mustHaveUniqueItems,
   checkMapValues,
   type FieldRuleTable,
-  type StructCheck,
+  type StructValidator,
   CHECK_EVEN_IF_EMPTY,
   checkEnumValue,
   checkDnsLabel,
@@ -32,7 +32,7 @@ import {
 import { checkOnePerIpFamily } from './network.ts';
 
 const count = [mustBeAtLeast(0)];
-const hostname = stringCheck((name) =>
+const hostname = makeStringFieldCheck((name) =>
   ipAddressErrors(name).length === 0 ? ['must be a DNS name, not an IP address'] : dns1123SubdomainErrors(name),
 );
 const RESIZE_STATES = [
@@ -45,7 +45,7 @@ const RESIZE_STATES = [
 
 /** Creates a check that none of the counts in `parts` exceeds the count `all`. */
 const within =
-  (all: string, ...parts: string[]): StructCheck =>
+  (all: string, ...parts: string[]): StructValidator =>
   (causes, field, status: Record<string, number | undefined>) => {
     for (const part of parts)
       if ((status[part] ?? 0) > (status[all] ?? 0))
@@ -140,8 +140,8 @@ export const STATUS_FIELD_RULES: FieldRuleTable = {
   'resource.v1.ResourceClaimStatus': { whole: [allocatedDevices] },
   'resource.v1.AllocatedDeviceStatus': {
     fields: {
-      driver: [CHECK_EVEN_IF_EMPTY, validateDriverName],
-      pool: [FIELD_REQUIRED, stringCheck((name) => name.split('/').flatMap(dns1123SubdomainErrors))],
+      driver: [CHECK_EVEN_IF_EMPTY, validateCsiDriverName],
+      pool: [FIELD_REQUIRED, makeStringFieldCheck((name) => name.split('/').flatMap(dns1123SubdomainErrors))],
       device: [CHECK_EVEN_IF_EMPTY, checkDnsLabel],
       shareID: [
         mustSatisfy(

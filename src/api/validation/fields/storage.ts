@@ -4,7 +4,7 @@ import type { PersistentVolume, PersistentVolumeSpec } from '../../objects/stora
 import type { PersistentVolumeClaimSpec, ProjectedVolumeSource } from '../../objects/volume.ts';
 import { isQuantity, parseQuantity } from '../../quantity.ts';
 import type { ValidationCauses } from '../causes.ts';
-import { ACCESS_MODES, validateClaimSpec, validateDriverName, validateVolumeSource } from '../storage.ts';
+import { ACCESS_MODES, validateClaimSpec, validateCsiDriverName, validateVolumeSource } from '../storage.ts';
 import {
   mustBeAtLeast,
   mustBeBetween,
@@ -17,7 +17,7 @@ import {
   checkQualifiedName,
   FIELD_REQUIRED,
   checkDnsSubdomain,
-  stringCheck,
+  makeStringFieldCheck,
   mustHaveUniqueItems,
   mustBeUniqueBy,
   type FieldRuleTable,
@@ -25,7 +25,7 @@ import {
 } from './checks.ts';
 
 const NODE_ID_MAX = 256;
-const subdomainOrEmpty = stringCheck((name) => (name === '' ? [] : dns1123SubdomainErrors(name)));
+const subdomainOrEmpty = makeStringFieldCheck((name) => (name === '' ? [] : dns1123SubdomainErrors(name)));
 const iqn = mustSatisfy(
   (name: string) => /^(?:iqn\.\d{4}-\d\d\.[a-z\d.-]+:[^,;*&$|\s]+|eui\.[a-z\d]{16}|naa\.[a-z\d]{32})$/i.test(name),
   'must be valid format starting with iqn, eui, or naa',
@@ -60,11 +60,11 @@ export const STORAGE_FIELD_RULES: FieldRuleTable = {
   'core.v1.ProjectedVolumeSource': { whole: [distinctPaths] },
   'core.v1.EphemeralVolumeSource': { fields: { volumeClaimTemplate: [FIELD_REQUIRED] } },
   'core.v1.CSIVolumeSource': {
-    fields: { driver: [CHECK_EVEN_IF_EMPTY, validateDriverName], nodePublishSecretRef: [secretName] },
+    fields: { driver: [CHECK_EVEN_IF_EMPTY, validateCsiDriverName], nodePublishSecretRef: [secretName] },
   },
   'core.v1.CSIPersistentVolumeSource': {
     fields: {
-      driver: [CHECK_EVEN_IF_EMPTY, validateDriverName],
+      driver: [CHECK_EVEN_IF_EMPTY, validateCsiDriverName],
       volumeHandle: [FIELD_REQUIRED],
       'controllerExpandSecretRef controllerPublishSecretRef nodeExpandSecretRef nodePublishSecretRef': [
         secretName,

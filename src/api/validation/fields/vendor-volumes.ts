@@ -42,7 +42,7 @@ const TWICE: Record<string, TypeFieldRules> = {
   StorageOS: needs('volumeName', { 'volumeName volumeNamespace': [checkDnsLabel] }),
 };
 
-export const VENDOR_VOLUME_RULES: FieldRuleTable = {
+export const VENDOR_VOLUME_FIELD_RULES: FieldRuleTable = {
   ...Object.fromEntries(
     Object.entries(TWICE).flatMap(([name, rules]) => [
       [`core.v1.${name}VolumeSource`, rules],

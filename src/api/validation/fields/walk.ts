@@ -13,7 +13,7 @@ import {
   FIELD_REQUIRED,
   type FieldCheck,
   type FieldRuleTable,
-  type StructCheck,
+  type StructValidator,
 } from './checks.ts';
 import { CRD_FIELD_RULES } from './definitions.ts';
 import { DEVICE_FIELD_RULES } from './devices.ts';
@@ -24,7 +24,7 @@ import { RESOURCE_FIELD_RULES } from './resources.ts';
 import { SECURITY_FIELD_RULES } from './security.ts';
 import { STATUS_FIELD_RULES } from './status.ts';
 import { STORAGE_FIELD_RULES } from './storage.ts';
-import { VENDOR_VOLUME_RULES } from './vendor-volumes.ts';
+import { VENDOR_VOLUME_FIELD_RULES } from './vendor-volumes.ts';
 import { WORKLOAD_FIELD_RULES } from './workloads.ts';
 
 export const FIELD_RULE_TABLES: readonly FieldRuleTable[] = [
@@ -33,7 +33,7 @@ export const FIELD_RULE_TABLES: readonly FieldRuleTable[] = [
     SECURITY_FIELD_RULES,
     WORKLOAD_FIELD_RULES,
     STORAGE_FIELD_RULES,
-    VENDOR_VOLUME_RULES,
+    VENDOR_VOLUME_FIELD_RULES,
     NETWORK_FIELD_RULES,
   ],
   ...[
@@ -57,7 +57,7 @@ interface Member {
 /** The fields of a type that have rules, or contain fields that do. */
 interface Plan {
   members: Member[];
-  whole: StructCheck[];
+  whole: StructValidator[];
   /**
    * True if the type has nothing to check. It is false while the validation plan is still being built, so a recursive
    * type that refers to this plan sees false.

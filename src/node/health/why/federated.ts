@@ -3,7 +3,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
-import { BINDING_CURRENT_CONDITION, LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
+import { BINDING_CURRENT_CONDITION, FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import type { ExplanationSources } from './finding.ts';
 import type { CauseChainLink, ExplainedObject, WhyExplanation, WhyObjectReader } from './read-objects.ts';
 
@@ -33,7 +33,7 @@ export async function explainFederatedObject(
 ): Promise<Spread | undefined> {
   const { kind, object } = named;
   const { name = '', namespace = '', annotations } = object.metadata ?? {};
-  if (annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) return undefined;
+  if (annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined) return undefined;
   const binding = await bindingOf(named, look);
   if (binding === 'none') return { elsewhere: unplaced(named), chain: [] };
   if (binding === undefined) return undefined;

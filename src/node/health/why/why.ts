@@ -9,7 +9,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
+import { VOLUME_SNAPSHOT_API_GROUP } from '#src/api/snapshots.ts';
 import { GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
 import type { ActorReport, ExplanationSources, ObjectExplainer, ObjectFinding } from './finding.ts';
 import { GATEWAY_API_EXPLAINERS } from './gateways.ts';
@@ -34,7 +34,7 @@ export type { SchedulingExplanation } from './read-objects.ts';
 /** The explainers for custom resources, keyed by API group and kind. */
 const CUSTOM: Readonly<Record<string, Readonly<Record<string, ObjectExplainer>>>> = {
   [GATEWAY_API_GROUP]: GATEWAY_API_EXPLAINERS,
-  [SNAPSHOT_GROUP]: SNAPSHOT_EXPLAINERS,
+  [VOLUME_SNAPSHOT_API_GROUP]: SNAPSHOT_EXPLAINERS,
 };
 
 /**

@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
+import { DEPLOYMENT_REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import type { ActorReport, ObjectExplainer, ObjectFinding } from './finding.ts';
 import type { ExplainedObject, WhyObjectReader } from './read-objects.ts';
 
@@ -42,7 +42,8 @@ async function explainDeployment(
     return { state: 'paused', waitsFor: 'the rollout to be resumed', remedy: `\`kubectl rollout resume ${place}\`` };
   if (isWhole) return withEvictions({ state: said?.state ?? 'complete' }, await podsOf(deployment, look));
   const sets = await look.owned<ReplicaSet>('replicasets.apps', deployment);
-  const revision = ({ metadata: { annotations } }: ReplicaSet) => Number(annotations?.[REVISION_ANNOTATION] ?? 0);
+  const revision = ({ metadata: { annotations } }: ReplicaSet) =>
+    Number(annotations?.[DEPLOYMENT_REVISION_ANNOTATION] ?? 0);
   const newest = sets.toSorted((a, b) => revision(b) - revision(a))[0];
   const isNewReady = newest !== undefined && (newest.status?.availableReplicas ?? 0) >= (newest.spec?.replicas ?? 0);
   // Once the new Pods are available, old Pods that do not terminate may be holding up the rollout.

@@ -1,9 +1,9 @@
 /** CEL expressions in admission: the variables that webhooks and policies may use, and the cost limit. */
 import {
-  authorizerValue,
+  celAuthorizerValue,
   celFromJson,
-  PER_CALL_COST_LIMIT,
-  RUNTIME_COST_BUDGET,
+  CEL_PER_CALL_COST_LIMIT,
+  CEL_RUNTIME_COST_BUDGET,
   type CelCompileResult,
   type CelValue,
   type CelEvaluationResult,
@@ -33,7 +33,7 @@ export function admissionCelVariablesOf(attributes: AdmissionAttributes, shown: 
       ...buildAdmissionRequest({ attributes, shown }),
     }),
     namespaceObject: celFromJson(storedNamespaceOfWrite(attributes) ?? null),
-    authorizer: authorizerValue(
+    authorizer: celAuthorizerValue(
       {
         decide: ({ verb, path, group = '', resource, subresource, namespace, name, user }) => {
           const { namespace: home = '', name: account = '' } = user?.serviceAccount ?? {};
@@ -73,7 +73,7 @@ function requestResourceOf({ kind, subresource, namespace, name }: AdmissionAttr
 
 /** The total CEL cost that all expressions of one policy or webhook may use in one write. */
 export class AdmissionCostBudget {
-  #left = RUNTIME_COST_BUDGET;
+  #left = CEL_RUNTIME_COST_BUDGET;
 
   run(
     programs: CelProgramCache,
@@ -91,7 +91,7 @@ export class AdmissionCostBudget {
   }
 
   outcome(compiled: Extract<CelCompileResult, { ok: true }>, bindings: AdmissionCelVariables): CelEvaluationResult {
-    const outcome = compiled.program.evaluate(bindings, { costLimit: Math.min(this.#left, PER_CALL_COST_LIMIT) });
+    const outcome = compiled.program.evaluate(bindings, { costLimit: Math.min(this.#left, CEL_PER_CALL_COST_LIMIT) });
     this.#left = Math.max(0, this.#left - outcome.cost);
     return outcome;
   }

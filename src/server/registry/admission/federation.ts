@@ -4,20 +4,24 @@
  * responds. While its policy suspends it, the part that runs here stays unchanged, whatever is written. Users' changes
  * to a propagated copy are recorded on that copy.
  */
-import { findGoverningPolicy, isPropagationSuspended, type SelectingPolicy } from '#src/api/policy-selection.ts';
-import { EDITABLE_COPY_KINDS, nextCopyEditsAnnotation } from '#src/api/copy-changes.ts';
-import { idleSpecPatch, localClusterView } from '#src/api/local-share.ts';
+import {
+  findGoverningPropagationPolicy,
+  isPropagationSuspended,
+  type PropagationPolicySelectors,
+} from '#src/api/policy-selection.ts';
+import { EDITABLE_PROPAGATED_KINDS, nextPropagatedEditsAnnotation } from '#src/api/copy-changes.ts';
+import { localClusterView, noPodsSpecPatch } from '#src/api/local-share.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { computeMergePatch } from '#src/api/patch/merge-patch.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import {
   ACCEPTED_EDITS_ANNOTATION,
-  COPY_EDITS_ANNOTATION,
-  FEDERATION_MANAGER,
-  LOCAL_SHARE_ANNOTATION,
-  LOCAL_STATUS_ANNOTATION,
+  FEDERATION_FIELD_MANAGER,
+  FEDERATION_LOCAL_SHARE_ANNOTATION,
+  FEDERATION_LOCAL_STATUS_ANNOTATION,
   OWNER_CLUSTER_LABEL,
+  PROPAGATED_EDITS_ANNOTATION,
 } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from './attributes.ts';
@@ -26,7 +30,7 @@ const GROUP = 'policy.karmada.io';
 const POLICIES = ['propagationpolicies', 'clusterpropagationpolicies'];
 /** The namespaced policy resources. */
 const NAMESPACED = ['propagationpolicies', 'overridepolicies'];
-const MARKS = [LOCAL_SHARE_ANNOTATION, LOCAL_STATUS_ANNOTATION];
+const MARKS = [FEDERATION_LOCAL_SHARE_ANNOTATION, FEDERATION_LOCAL_STATUS_ANNOTATION];
 
 export const federationAdmissionPlugin: AdmissionPlugin = {
   name: 'Federation',
@@ -35,20 +39,20 @@ export const federationAdmissionPlugin: AdmissionPlugin = {
     if (object === undefined || subresource === 'status') return;
     if (operation === 'CREATE') {
       if (subresource === '' && kind.custom === undefined && waitsForPlacement(attributes, object))
-        annotate(object, LOCAL_SHARE_ANNOTATION, JSON.stringify({ spec: idleSpecPatch(object) }));
+        annotate(object, FEDERATION_LOCAL_SHARE_ANNOTATION, JSON.stringify({ spec: noPodsSpecPatch(object) }));
     } else if (old !== undefined) {
       const manager = options['fieldManager'];
-      if (manager !== FEDERATION_MANAGER) keepMarks(attributes, object, old);
+      if (manager !== FEDERATION_FIELD_MANAGER) keepMarks(attributes, object, old);
       if (kind.custom === undefined && isHeld(attributes, object, old)) holdHere(object, old);
       if (
         old.metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined &&
         kind.custom === undefined &&
-        EDITABLE_COPY_KINDS.has(kind.kind)
+        EDITABLE_PROPAGATED_KINDS.has(kind.kind)
       )
         annotate(
           object,
-          COPY_EDITS_ANNOTATION,
-          nextCopyEditsAnnotation(old, object, { manager, isScaled: subresource === 'scale' }),
+          PROPAGATED_EDITS_ANNOTATION,
+          nextPropagatedEditsAnnotation(old, object, { manager, isScaled: subresource === 'scale' }),
         );
     }
   },
@@ -89,7 +93,7 @@ function requireOwnNamespace({ kind, name, namespace, object, old }: AdmissionAt
  */
 function isHeld(attributes: AdmissionAttributes, object: NamedObject, old: NamedObject): boolean {
   const { core, view } = attributes;
-  if (core.isFederated?.(view) !== true || Object.keys(idleSpecPatch(object)).length === 0) return false;
+  if (core.isFederated?.(view) !== true || Object.keys(noPodsSpecPatch(object)).length === 0) return false;
   if (object.metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return false;
   const [before, now] = [old, object].map((one) => (one as { spec?: unknown }).spec);
   if (deepEqual(before, now)) return false;
@@ -106,11 +110,15 @@ function ownName({ core, view }: AdmissionAttributes): string | undefined {
 
 function holdHere(object: NamedObject, old: NamedObject): void {
   const [wanted, running] = [object, localClusterView(old)].map((one) => (one as { spec?: object }).spec);
-  annotate(object, LOCAL_SHARE_ANNOTATION, JSON.stringify({ spec: computeMergePatch(wanted, running) ?? {} }));
+  annotate(
+    object,
+    FEDERATION_LOCAL_SHARE_ANNOTATION,
+    JSON.stringify({ spec: computeMergePatch(wanted, running) ?? {} }),
+  );
   const { status } = old as { status?: object };
   // An object that has so far run only in this cluster keeps its status, as the status of this cluster's share.
-  if (old.metadata.annotations?.[LOCAL_SHARE_ANNOTATION] === undefined && status !== undefined)
-    annotate(object, LOCAL_STATUS_ANNOTATION, JSON.stringify(status));
+  if (old.metadata.annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] === undefined && status !== undefined)
+    annotate(object, FEDERATION_LOCAL_STATUS_ANNOTATION, JSON.stringify(status));
 }
 
 /**
@@ -136,18 +144,22 @@ function keepMarks({ core, view }: AdmissionAttributes, object: NamedObject, old
 function waitsForPlacement(attributes: AdmissionAttributes, object: NamedObject): boolean {
   const { core, view } = attributes;
   const { labels, annotations } = object.metadata;
-  if (core.isFederated?.(view) !== true || Object.keys(idleSpecPatch(object)).length === 0) return false;
-  if (labels?.[OWNER_CLUSTER_LABEL] !== undefined || annotations?.[LOCAL_SHARE_ANNOTATION] !== undefined) return false;
+  if (core.isFederated?.(view) !== true || Object.keys(noPodsSpecPatch(object)).length === 0) return false;
+  if (labels?.[OWNER_CLUSTER_LABEL] !== undefined || annotations?.[FEDERATION_LOCAL_SHARE_ANNOTATION] !== undefined)
+    return false;
   return policyFor(attributes, object) !== undefined;
 }
 
-function policyFor({ core, view, namespace }: AdmissionAttributes, object: NamedObject): SelectingPolicy | undefined {
+function policyFor(
+  { core, view, namespace }: AdmissionAttributes,
+  object: NamedObject,
+): PropagationPolicySelectors | undefined {
   const policies = POLICIES.flatMap((resource) => {
     const kind = core.kinds.find({ group: GROUP, version: 'v1alpha1', resource });
-    return kind === undefined ? [] : (core.lookups.all(view, kind) as unknown as SelectingPolicy[]);
+    return kind === undefined ? [] : (core.lookups.all(view, kind) as unknown as PropagationPolicySelectors[]);
   });
   const placed = namespace === undefined ? object : { ...object, metadata: { ...object.metadata, namespace } };
-  return findGoverningPolicy(placed, policies);
+  return findGoverningPropagationPolicy(placed, policies);
 }
 
 function annotate(object: NamedObject, name: string, value: string | undefined): void {

@@ -1,5 +1,5 @@
 /** Decides if a webhook or policy applies to a write: rules, scope, equivalent versions of a kind, selectors. */
-import { convertToStored, convertToVersion } from '#src/api/convert.ts';
+import { convertToStorageVersion, convertToVersion } from '#src/api/convert.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
@@ -77,7 +77,7 @@ export function toMatchedVersion(attributes: AdmissionAttributes, shown: ApiKind
 export function convertBetweenVersions(from: ApiKind, to: ApiKind, object: NamedObject): NamedObject {
   if (from === to) return object;
   if (to.custom !== undefined) return to.custom.fromWritten(object) as NamedObject;
-  return convertToVersion(to, convertToStored(from, object)) as NamedObject;
+  return convertToVersion(to, convertToStorageVersion(from, object)) as NamedObject;
 }
 
 function has(list: readonly string[] | undefined, value: string): boolean {

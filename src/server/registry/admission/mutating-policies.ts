@@ -5,7 +5,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import { mergeConfiguration } from '#src/api/managed-fields/merge-configuration.ts';
+import { mergeApplyConfiguration } from '#src/api/managed-fields/merge-configuration.ts';
 import type {
   MutatingAdmissionPolicy,
   MutatingAdmissionPolicyBinding,
@@ -212,7 +212,7 @@ function merged(
   configuration: Record<string, unknown>,
 ): NamedObject {
   try {
-    return mergeConfiguration(typeOf(attributes), current, configuration) as NamedObject;
+    return mergeApplyConfiguration(typeOf(attributes), current, configuration) as NamedObject;
   } catch (error) {
     throw new MutationFailed(`error applying patch: ${errorMessageOf(error)}`);
   }

@@ -11,7 +11,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
-import { LOCAL_PATH_FINALIZER, LOCAL_PATH_NODE_ATTRIBUTE, LOCAL_PATH_USED_MARKER } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_EXISTED_MARKER, LOCAL_PATH_FINALIZER, LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import {
   API_ADDRESS_ANNOTATION,
   isKubeletSettableLabel,
@@ -97,7 +97,7 @@ const POD_FIELDS = fields(
   ...inStatus('initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'),
 );
 const CLAIM_FIELDS = fields(...inStatus('capacity', 'conditions', 'allocatedResources', 'allocatedResourceStatuses'));
-const VOLUME_FIELDS = fields(`metadata.annotations.${LOCAL_PATH_USED_MARKER}`, 'metadata.finalizers');
+const VOLUME_FIELDS = fields(`metadata.annotations.${LOCAL_PATH_EXISTED_MARKER}`, 'metadata.finalizers');
 
 function otherName(node: string, { kind, object, name }: AdmissionAttributes): string | undefined {
   const written = object?.metadata.name ?? name;
@@ -176,7 +176,7 @@ function checkVolume(node: string, write: AdmissionAttributes): string | undefin
       before.filter((one) => one !== LOCAL_PATH_FINALIZER),
     );
   if (isHeld && isKept && otherFields(write, VOLUME_FIELDS) === undefined) return undefined;
-  return `can only set the annotation ${LOCAL_PATH_USED_MARKER} of volumes that it holds, and remove their finalizer ${LOCAL_PATH_FINALIZER}`;
+  return `can only set the annotation ${LOCAL_PATH_EXISTED_MARKER} of volumes that it holds, and remove their finalizer ${LOCAL_PATH_FINALIZER}`;
 }
 
 const KUBELET_SIGNERS = ['kubernetes.io/kube-apiserver-client-kubelet', 'kubernetes.io/kubelet-serving'];

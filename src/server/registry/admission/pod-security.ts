@@ -4,7 +4,7 @@
  */
 import {
   enforcedPodSecurityLevel,
-  ISOLATION_ANNOTATION,
+  POD_SECURITY_LEVEL_ANNOTATION,
   processRuntimeRejection,
   usesProcessRuntime,
 } from '#src/api/isolation.ts';
@@ -55,7 +55,7 @@ export const podSecurityPlugin: AdmissionPlugin = {
     const level =
       operation === 'CREATE' ? enforcedLevel(attributes, object as Pod) : enforcedPodSecurityLevel(old as Pod);
     if (level === undefined || enforcedPodSecurityLevel(object as Pod) === level) return;
-    object.metadata.annotations = { ...object.metadata.annotations, [ISOLATION_ANNOTATION]: level };
+    object.metadata.annotations = { ...object.metadata.annotations, [POD_SECURITY_LEVEL_ANNOTATION]: level };
   },
   validate(attributes) {
     const { operation, subresource, object } = attributes;

@@ -15,7 +15,7 @@ import {
   quantityMilliValue,
   quantityWholeValue,
 } from '#src/api/quantity.ts';
-import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
+import { BETA_STORAGE_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
 import { isPodKind } from './attributes.ts';
 import { totalPodQuantities } from './pod-resources.ts';
@@ -114,7 +114,7 @@ function addClaim(usage: QuotaUsage, { spec, metadata }: Claim): void {
   const asked = spec?.resources?.requests?.['storage'];
   const units = asked === undefined ? 0 : toQuotaUnits('requests.storage', parseQuantity(asked));
   usage.set('requests.storage', units);
-  const className = metadata.annotations?.[BETA_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
+  const className = metadata.annotations?.[BETA_STORAGE_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
   if (className === '') return;
   usage.set(`${className}.storageclass.storage.k8s.io/requests.storage`, units);
   usage.set(`${className}.storageclass.storage.k8s.io/persistentvolumeclaims`, 1);

@@ -1,5 +1,5 @@
 /** ServiceAccount: every Pod has an account, which must exist. The Pod gets its imagePullSecrets and a token for it. */
-import { generateObjectName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
+import { generateObjectName, GENERATED_NAME_SUFFIX_LENGTH } from '#src/api/names.ts';
 import { deepCopy } from '#src/api/object.ts';
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -45,7 +45,7 @@ export const serviceAccountPlugin: AdmissionPlugin = {
 function mountToken({ core }: AdmissionAttributes, spec: NonNullable<Pod['spec']>): void {
   const { volumes = [] } = spec;
   const known = volumes.find(({ name }) => name.startsWith(ACCESS_VOLUME))?.name;
-  const name = known ?? generateObjectName(ACCESS_VOLUME, core.random.bytes(GENERATED_SUFFIX_LENGTH));
+  const name = known ?? generateObjectName(ACCESS_VOLUME, core.random.bytes(GENERATED_NAME_SUFFIX_LENGTH));
   const lacking = [...(spec.initContainers ?? []), ...spec.containers].filter(
     ({ volumeMounts = [] }) => !volumeMounts.some(({ mountPath }) => mountPath === ACCESS_PATH),
   );

@@ -2,7 +2,7 @@
 import type { StatusDetails } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { WebhookClientConfig } from '#src/api/objects/admission.ts';
-import type { ReviewVersion } from '#src/api/review-versions.ts';
+import type { WebhookReviewVersion } from '#src/api/review-versions.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { userInfoOf } from '#src/client/client.ts';
 import type { NamedObject } from '../raw.ts';
@@ -30,7 +30,7 @@ export interface AdmissionWebhookCall {
   shown: ApiKind;
   clientConfig: WebhookClientConfig;
   timeoutSeconds: number | undefined;
-  version: ReviewVersion;
+  version: WebhookReviewVersion;
 }
 
 interface Asked {
@@ -111,7 +111,7 @@ export function buildAdmissionRequest({
 }
 
 /** Parses the webhook's response. A v1beta1 response need not repeat the uid or name the type of its patch. */
-function responseOf(body: Uint8Array, uid: string, version: ReviewVersion): AdmissionReviewResponse {
+function responseOf(body: Uint8Array, uid: string, version: WebhookReviewVersion): AdmissionReviewResponse {
   let review: { kind?: string; apiVersion?: string; response?: AdmissionReviewResponse } | null;
   try {
     review = JSON.parse(new TextDecoder().decode(body)) as typeof review;

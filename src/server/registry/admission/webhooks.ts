@@ -11,7 +11,7 @@ import type {
   ValidatingWebhook,
   ValidatingWebhookConfiguration,
 } from '#src/api/objects/admission.ts';
-import { reviewVersionOf } from '#src/api/review-versions.ts';
+import { chooseWebhookReviewVersion } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { applyPatch, type PatchedType, subresourceBodyType } from '../apply-patch.ts';
@@ -184,7 +184,7 @@ async function invokeWebhook(
   let response: AdmissionReviewResponse;
   try {
     const { clientConfig, timeoutSeconds } = webhook;
-    const version = reviewVersionOf(webhook.admissionReviewVersions);
+    const version = chooseWebhookReviewVersion(webhook.admissionReviewVersions);
     response = await callAdmissionWebhook({ attributes, shown, clientConfig, timeoutSeconds, version });
     if (version !== 'v1beta1') checkPatchFields(response, isMutating);
   } catch (error) {

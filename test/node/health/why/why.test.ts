@@ -7,7 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { DEPLOYMENTS, EVENTS, PODS, SECRETS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
+import { FEDERATION_LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { explainWhyWaiting, type ActorReport, type SchedulingExplanation } from '#src/node/health/why/why.ts';
@@ -487,7 +487,7 @@ test('`kontiki why` reports that a Pod waits for a scheduler that does not exist
 test('`kontiki why` follows a propagated object into the cluster that is blocking it', async (t) => {
   const c = await lab();
   await c.run(createMissingObjects(c.admin, federationKinds()));
-  const metadata = { ...web.metadata, annotations: { [LOCAL_SHARE_ANNOTATION]: '{"spec":{"replicas":1}}' } };
+  const metadata = { ...web.metadata, annotations: { [FEDERATION_LOCAL_SHARE_ANNOTATION]: '{"spec":{"replicas":1}}' } };
   await c.run(c.admin.create(DEPLOYMENTS, { ...web, metadata }));
   const bindings = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };
   const resource = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };

@@ -5,7 +5,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { ACCEPTED_EDITS_ANNOTATION, COPY_EDITS_ANNOTATION } from '#src/api/well-known.ts';
+import { ACCEPTED_EDITS_ANNOTATION, PROPAGATED_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
@@ -50,7 +50,7 @@ const MISTAKES = {
     patched: (body) =>
       body.kind === undefined
         ? body
-        : withMetadata(body, { resourceVersion: null, annotations: { [COPY_EDITS_ANNOTATION]: '[]' } }),
+        : withMetadata(body, { resourceVersion: null, annotations: { [PROPAGATED_EDITS_ANNOTATION]: '[]' } }),
   },
 } satisfies Record<string, PlantedFederationBug>;
 

@@ -5,7 +5,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
+import { FEDERATION_FIELD_MANAGER } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
@@ -194,7 +194,7 @@ export class FederationSearchSite {
         if (
           resource.resource !== spread ||
           options?.namespace !== 'default' ||
-          options.fieldManager !== FEDERATION_MANAGER
+          options.fieldManager !== FEDERATION_FIELD_MANAGER
         )
           return await client.patch(resource, name, patch, options);
         await this.#gate();

@@ -5,7 +5,7 @@
  * value again. Pods and lost sites are covered by the random runs instead (../../sites/run.ts).
  * Read next: site.ts (the real code and where it is paused), field-history.ts (the verdict), planted-bugs.ts.
  */
-import { recordedCopyEdits } from '#src/api/copy-changes.ts';
+import { propagatedCopyEditsOf } from '#src/api/copy-changes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -274,7 +274,7 @@ class FederationRun implements SearchRun<FederationStep> {
       case 'exclude':
         // A cluster that may no longer read a Secret cannot report its changes to it. The manual documents this limit.
         if (this.#setup.kind === 'Secret' || site.name === this.#setup.home) return false;
-        if (recordedCopyEdits(this.#shown(site) ?? {}).length > 0) mark(MARKS.leaving);
+        if (propagatedCopyEditsOf(this.#shown(site) ?? {}).length > 0) mark(MARKS.leaving);
         this.#exclude(this.#excluded === site.name ? undefined : site.name);
         return true;
     }
@@ -341,7 +341,7 @@ class FederationRun implements SearchRun<FederationStep> {
           message: `${name} is ${values[0]} everywhere, and was set to ${wanted}`,
         };
     }
-    const stuck = this.#sites.find((site) => recordedCopyEdits(this.#shown(site) ?? {}).length > 0);
+    const stuck = this.#sites.find((site) => propagatedCopyEditsOf(this.#shown(site) ?? {}).length > 0);
     if (stuck !== undefined)
       this.broken ??= { rule: 'all changes are reported', message: `the copy in ${stuck.name} keeps its notes` };
     return true;
@@ -372,7 +372,7 @@ class FederationRun implements SearchRun<FederationStep> {
       const values = this.#setup.fields.map((name) => this.#valueIn(site, name)).join();
       if (!seen.has(values)) seen.set(values, seen.size);
       const waits = site.held === undefined ? '' : site.held.transactions === undefined ? 'local' : 'shared';
-      const notes = shown === undefined ? 'gone' : Math.min(recordedCopyEdits(shown).length, 1);
+      const notes = shown === undefined ? 'gone' : Math.min(propagatedCopyEditsOf(shown).length, 1);
       return `${seen.get(values)} ${notes} ${waits} ${Math.min(site.strays.length, 1)}`;
     });
     const isTaking = this.#ground.sites.get(this.#setup.home)!.held !== undefined;
