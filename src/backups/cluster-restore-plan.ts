@@ -32,16 +32,16 @@ import type { BackupVolumePresence } from './choose-backup.ts';
 import {
   clusterRestoreRecordData,
   CLUSTER_RESTORE_CONFIG_MAP,
-  RESTORING_TAINT,
-  type LostVolume,
-  type VolumeFill,
+  CLUSTER_RESTORE_TAINT,
+  type UnrestorableVolume,
+  type VolumeDataRestore,
 } from './cluster-restore-record.ts';
-import { missingContentReason, needsBackup } from './coverage.ts';
+import { missingBackupContentReason, needsBackup } from './coverage.ts';
 import { BACKUP_STATUS_CONFIG_MAP } from './record.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
 import type { StoreValueDecryptor } from './encrypted-values.ts';
 import { isRestorePlaceholderClaim } from './set-aside.ts';
-import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
+import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 const NODE_LEASES = 'kube-node-lease';
 /** Matches the labels that every node sets on itself. */
@@ -84,7 +84,7 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
   const volumes = await planVolumes(facts);
   const nodes = planNodes(facts);
   const pods = planPods(facts);
-  const lost = volumes.fates.flatMap((one): LostVolume[] =>
+  const lost = volumes.fates.flatMap((one): UnrestorableVolume[] =>
     one.fate === 'lost' ? [{ volume: one.volume, claim: one.claim, why: one.why }] : [],
   );
   const record = {
@@ -120,11 +120,11 @@ interface Part {
 
 async function planVolumes(
   facts: ClusterRestoreInput,
-): Promise<Part & { fates: VolumeRestoreOutcome[]; fills: VolumeFill[] }> {
+): Promise<Part & { fates: VolumeRestoreOutcome[]; fills: VolumeDataRestore[] }> {
   const claims = new Map(listed<PersistentVolumeClaim>(facts, 'PersistentVolumeClaim').map((one) => [keyOf(one), one]));
   const records = new Map(listVolumeRecords(facts.store).map((record) => [record.id, record]));
   const fates: VolumeRestoreOutcome[] = [];
-  const fills: VolumeFill[] = [];
+  const fills: VolumeDataRestore[] = [];
   const operations = listed(facts, 'VolumeAttachment').map((one) => remove('VolumeAttachment', one));
   const volumes = listed<PersistentVolume>(facts, 'PersistentVolume');
   const handles = new Set(volumes.map(({ spec }) => spec?.csi?.volumeHandle));
@@ -190,7 +190,7 @@ async function fateOf(
       fate: 'untouched',
       why: "volumes that were saved for --undo are not in backups; see '--forget'",
     };
-  const isWanted = claim !== undefined && needsBackup(claim) && claimRef.namespace !== REHEARSAL_NAMESPACE;
+  const isWanted = claim !== undefined && needsBackup(claim) && claimRef.namespace !== RESTORE_REHEARSAL_NAMESPACE;
   if (csi?.driver !== REPLICATED_VOLUME_DRIVER && csi?.driver !== LOCAL_PATH_DRIVER) {
     if (isWanted && (hostPath ?? local) !== undefined)
       return { ...about, fate: 'lost', why: 'it was a directory of a lost machine, which backups do not copy' };
@@ -212,7 +212,7 @@ async function fateOf(
       ? volume.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] === undefined
       : record.generation === 0 && record.source === undefined;
   if (isUnused) return { ...about, fate: 'empty', why: 'no Pod had used it' };
-  return { ...about, fate: 'lost', why: missingContentReason(claim, volume) };
+  return { ...about, fate: 'lost', why: missingBackupContentReason(claim, volume) };
 }
 
 function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string; isEmpty: boolean }): void {
@@ -231,12 +231,12 @@ function planNodes(facts: ClusterRestoreInput): Part {
   const before = all.find((one) => nameOf(one) === facts.node);
   const lost = all.filter((one) => one !== before);
   const { unschedulable: _cordon, taints = [], ...spec } = before?.spec ?? {};
-  const kept = taints.filter(({ key }) => key !== RESTORING_TAINT && !key.startsWith('node.kubernetes.io/'));
+  const kept = taints.filter(({ key }) => key !== CLUSTER_RESTORE_TAINT && !key.startsWith('node.kubernetes.io/'));
   const node: Node = {
     apiVersion: 'v1',
     kind: 'Node',
     metadata: before?.metadata ?? newMetadata(facts.node, facts),
-    spec: { ...spec, taints: [...kept, { key: RESTORING_TAINT, effect: 'NoSchedule' }] },
+    spec: { ...spec, taints: [...kept, { key: CLUSTER_RESTORE_TAINT, effect: 'NoSchedule' }] },
     status: {},
   };
   const labelled = lost.map((one) => {

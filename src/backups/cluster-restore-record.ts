@@ -8,44 +8,44 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
-import type { FillVolumeStep } from './restore-steps.ts';
+import type { RestoreVolumeDataStep } from './restore-steps.ts';
 
 export const CLUSTER_RESTORE_CONFIG_MAP = 'cluster-restore';
 /**
  * The taint that keeps Pods off the first node while volumes are filled, so that Jobs do not use up their retries
  * without their databases.
  */
-export const RESTORING_TAINT = 'kontiki/restoring';
+export const CLUSTER_RESTORE_TAINT = 'kontiki/restoring';
 const HERE = { namespace: SETTINGS_NAMESPACE };
 
-export interface VolumeFill {
+export interface VolumeDataRestore {
   /** The name of the PersistentVolume, and NAMESPACE/NAME of its claim. */
   volume: string;
   claim: string;
   /** The id of the volume in the backup. If absent, the volume starts empty. */
   from?: string;
-  to: FillVolumeStep['to'];
+  to: RestoreVolumeDataStep['to'];
   usedBytes: number;
 }
 
-export interface LostVolume {
+export interface UnrestorableVolume {
   volume: string;
   claim: string;
   why: string;
 }
 
-export interface ClusterRestore {
+export interface ClusterRestoreRecord {
   version: 1;
   /** The name of the backup's file. */
   backup: string;
   /** The name of the restored cluster's first node. */
   node: string;
-  fills: VolumeFill[];
+  fills: VolumeDataRestore[];
   /** Volumes whose data the backup does not have. */
-  lost: LostVolume[];
+  lost: UnrestorableVolume[];
 }
 
-export const clusterRestoreRecordData = (restore: ClusterRestore): Record<string, string> => ({
+export const clusterRestoreRecordData = (restore: ClusterRestoreRecord): Record<string, string> => ({
   state: 'running',
   'plan.json': JSON.stringify(restore),
 });
@@ -57,9 +57,9 @@ export const isRestoreRunning = async (client: Pick<Client, 'get'>): Promise<boo
   (await readMap(client))?.data?.['state'] === 'running';
 
 /** Reads the plan of the cluster restore from its ConfigMap. Faults: RESTORE_UNKNOWN. */
-export async function readClusterRestore(client: Client): Promise<ClusterRestore> {
+export async function readClusterRestore(client: Client): Promise<ClusterRestoreRecord> {
   const text = (await readMap(client))?.data?.['plan.json'];
-  const restore = text === undefined ? undefined : (JSON.parse(text) as ClusterRestore);
+  const restore = text === undefined ? undefined : (JSON.parse(text) as ClusterRestoreRecord);
   if (restore?.version === 1) return restore;
   const message = `this cluster has no restore to continue: the ConfigMap ${SETTINGS_NAMESPACE}/${CLUSTER_RESTORE_CONFIG_MAP} is missing or changed`;
   throw new Fault('RESTORE_UNKNOWN', `${message}; restore into an empty directory`, 'never');
@@ -74,4 +74,4 @@ export async function finishClusterRestore(client: Client): Promise<void> {
   );
 }
 
-export const RESTORE_REMEDY = "If 'kontiki restore --cluster' has ended, repeat it.";
+export const CLUSTER_RESTORE_RETRY_ADVICE = "If 'kontiki restore --cluster' has ended, repeat it.";

@@ -20,9 +20,9 @@ import { found, type Client } from '#src/client/client.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import {
   finishClusterRestore,
-  RESTORING_TAINT,
-  type ClusterRestore,
-  type VolumeFill,
+  CLUSTER_RESTORE_TAINT,
+  type ClusterRestoreRecord,
+  type VolumeDataRestore,
 } from './cluster-restore-record.ts';
 import { listUnreadyWorkloads } from './readiness.ts';
 import type { BackupVolumeReader } from './restore-executor.ts';
@@ -61,10 +61,10 @@ export interface ClusterRestoreResult {
 export interface ClusterRestoreOptions {
   client: Client;
   clock: Clock;
-  restore: ClusterRestore;
+  restore: ClusterRestoreRecord;
   /** Opens the volume contents of the backup. It is not called if all volumes already have their data. */
   contents: () => Promise<Pick<BackupVolumeReader, 'fill'>>;
-  createEmpty: (to: VolumeFill['to']) => Promise<void>;
+  createEmpty: (to: VolumeDataRestore['to']) => Promise<void>;
   replicated: () => Promise<VolumeView[]>;
   progress: ClusterRestoreProgress;
 }
@@ -139,7 +139,7 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
 async function removeTaint(client: Client, name: string): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     const node = await found(client.get<Node>(NODES, name));
-    const taints = node?.spec?.taints?.filter(({ key }) => key !== RESTORING_TAINT);
+    const taints = node?.spec?.taints?.filter(({ key }) => key !== CLUSTER_RESTORE_TAINT);
     if (taints === undefined || taints.length === node?.spec?.taints?.length) return;
     try {
       return void (await client.update<Node>(NODES, { ...node!, spec: { ...node!.spec, taints } }));

@@ -12,7 +12,7 @@ import {
   REPLICATED_VOLUME_DRIVER,
 } from '#src/api/volume-binding.ts';
 import type { LocalPathDirectory } from './claim-files.ts';
-import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
+import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 /**
  * The claim annotation that controls backups. `files`: backups copy the files of its directory. `none`: it needs no
@@ -30,7 +30,7 @@ export const isCoveredByBackups = (claim: PersistentVolumeClaim, volume: Persist
 export const needsBackup = (claim: PersistentVolumeClaim): boolean =>
   claim.metadata.annotations?.[BACKUP_ANNOTATION] !== 'none' && controllerOf(claim)?.kind !== 'Pod';
 
-export const missingContentReason = (claim: PersistentVolumeClaim, volume: PersistentVolume): string =>
+export const missingBackupContentReason = (claim: PersistentVolumeClaim, volume: PersistentVolume): string =>
   isCoveredByBackups(claim, volume) ? 'the backup has no content of this volume' : notBackedUpReason(volume);
 
 export const notBackedUpReason = ({ spec }: PersistentVolume): string =>
@@ -58,7 +58,7 @@ export function computeBackupCoverage(
   for (const one of claims) {
     const { namespace, name } = one.metadata;
     const volume = byName.get(one.spec?.volumeName);
-    if (volume === undefined || !isClaimBound(one) || namespace === REHEARSAL_NAMESPACE) continue;
+    if (volume === undefined || !isClaimBound(one) || namespace === RESTORE_REHEARSAL_NAMESPACE) continue;
     if (!needsBackup(one)) continue;
     const claim = `${namespace}/${name}`;
     const { volumeHandle: id = '', volumeAttributes = {} } = volume.spec?.csi ?? {};

@@ -15,7 +15,7 @@ import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { BackupHeader, VerifiedBackup } from './backup.ts';
 import { loadStoreFromBackup } from './read-store.ts';
 import { createBackupDecryptor } from './encrypted-values.ts';
-import { restorableKinds, type RestoreItem, type ObjectWithKind } from './namespace.ts';
+import { restorableKinds, type RestorableObject, type ObjectWithKind } from './namespace.ts';
 
 const VOLUME_RECORDS = '/kontiki/volumes/';
 
@@ -96,7 +96,7 @@ export async function readNamespaceBackup(
  */
 export function neededClusterScopedObjects(
   backup: NamespaceBackup,
-  wanted: readonly RestoreItem[],
+  wanted: readonly RestorableObject[],
   to: string,
 ): ObjectWithKind[] {
   const text = JSON.stringify(wanted.map(({ object }) => object));

@@ -36,7 +36,7 @@ export interface ObjectWithKind {
 }
 
 /** An object of a restore, in the form in which it is created or compared. */
-export interface RestoreItem {
+export interface RestorableObject {
   kind: ApiKind;
   /** The display name, such as `Deployment web` or `Certificate.cert-manager.io web`. */
   title: string;
@@ -101,16 +101,16 @@ const ORDER = [
   // ResourceQuotas come last, because they would otherwise count the objects that are being restored.
   'resourcequotas',
 ];
-const placeOf = ({ kind, owners }: RestoreItem): number => {
+const placeOf = ({ kind, owners }: RestorableObject): number => {
   const place = ORDER.indexOf(kind.custom === undefined ? kind.resource : 'OTHERS');
   // Dependents come after their owners.
   return (place < 0 ? ORDER.indexOf('OTHERS') : place) + (owners.length > 0 ? 0.5 : 0);
 };
 
-export const sortInRestoreOrder = (items: readonly RestoreItem[]): RestoreItem[] =>
+export const sortInRestoreOrder = (items: readonly RestorableObject[]): RestorableObject[] =>
   items.toSorted((a, b) => placeOf(a) - placeOf(b) || (a.title < b.title ? -1 : 1));
 
-export const isClaimItem = ({ kind }: { kind: ApiKind }): boolean =>
+export const isVolumeClaimItem = ({ kind }: { kind: ApiKind }): boolean =>
   kind.group === '' && kind.resource === 'persistentvolumeclaims';
 export const isPodItem = ({ kind }: { kind: ApiKind }): boolean => kind.group === '' && kind.resource === 'pods';
 export const isVolumeSnapshotItem = ({ kind }: { kind: ApiKind }): boolean =>
@@ -140,7 +140,7 @@ export const formatStoredObjectTitle = ({ kind, object }: ObjectWithKind): strin
  * Returns the objects that a restore may write or delete. VolumeSnapshots are excluded: a recreated snapshot would have
  * different content, and a deletion could not be undone. `to` is the target namespace.
  */
-export function restorableItemsOf(stored: readonly ObjectWithKind[], to: string): RestoreItem[] {
+export function restorableObjectsOf(stored: readonly ObjectWithKind[], to: string): RestorableObject[] {
   const withSelector = new Set(
     stored.flatMap(({ kind, object }) =>
       kind.resource === 'services' && (object as Service).spec?.selector !== undefined
@@ -148,12 +148,12 @@ export function restorableItemsOf(stored: readonly ObjectWithKind[], to: string)
         : [],
     ),
   );
-  const items: RestoreItem[] = [];
+  const items: RestorableObject[] = [];
   for (const one of stored) {
     const { kind, object } = one;
     const { metadata: { name = '', uid = '', ownerReferences = [] } = {} } = object;
     if (isMadeByOthers(one, withSelector) || hasEnded(one) || isVolumeSnapshotItem(one)) continue;
-    const { volumeName = '' } = (isClaimItem(one) && (object as PersistentVolumeClaim).spec) || {};
+    const { volumeName = '' } = (isVolumeClaimItem(one) && (object as PersistentVolumeClaim).spec) || {};
     items.push({
       kind,
       title: formatObjectTitle(kind, name),
@@ -208,7 +208,7 @@ export interface UntypedObjectBody extends UntypedFields {
 }
 
 /** Removes the fields that the cluster filled in for one instance of the object, such as its uid. */
-function cleaned({ kind, object }: ObjectWithKind, to: string): RestoreItem['object'] {
+function cleaned({ kind, object }: ObjectWithKind, to: string): RestorableObject['object'] {
   const {
     metadata = {},
     status: _status,
@@ -274,9 +274,9 @@ const WORDS_MAX = 60;
 const FIELDS_MAX = 5;
 
 /** Describes the first fields that differ between two objects. Values of Secrets are not shown. */
-export function describeItemDifferences(
-  { kind, object: before, owners: had }: RestoreItem,
-  { object: after, owners }: RestoreItem,
+export function describeRestoreDifferences(
+  { kind, object: before, owners: had }: RestorableObject,
+  { object: after, owners }: RestorableObject,
 ): string[] {
   const found: string[] = [];
   const isSecret = kind.resource === 'secrets';
@@ -295,7 +295,7 @@ export function describeItemDifferences(
         visit(path === '' ? name : `${path}${name[0] === '[' ? '' : '.'}${name}`, x, y);
   };
   visit('', before, after);
-  const named = (all: RestoreItem['owners']): string | undefined =>
+  const named = (all: RestorableObject['owners']): string | undefined =>
     all
       .map((one) => `${one.kind} ${one.name}`)
       .toSorted()
@@ -334,7 +334,7 @@ const METADATA = new Set(['metadata']);
 type Port = { name?: string; port: number; nodePort?: number };
 
 /** Applies the desired content to the live object. Its owners stay unchanged, and so does the spec of a claim. */
-export function applyItemToLiveObject(kind: ApiKind, wanted: RestoreItem['object'], live: KubeObject): KubeObject {
+export function restoreOntoLiveObject(kind: ApiKind, wanted: RestorableObject['object'], live: KubeObject): KubeObject {
   const { labels, annotations, namespace = '' } = wanted.metadata;
   const { labels: _labels, annotations: before = {}, ...life } = live.metadata ?? {};
   const kept = Object.entries(before).filter(([key]) => /^(pv|volume(\.beta)?|deployment)\.kubernetes\.io\//.test(key));
@@ -345,7 +345,7 @@ export function applyItemToLiveObject(kind: ApiKind, wanted: RestoreItem['object
   };
   // Keep the live spec if it is equivalent, because a Pod's or Job's spec has generated fields that may not be changed.
   const isSame = equalBut(cleaned({ kind, object: live }, namespace), wanted, METADATA);
-  if (isSame || isClaimItem({ kind })) return { ...unpauseWorkload(live), metadata };
+  if (isSame || isVolumeClaimItem({ kind })) return { ...unpauseWorkload(live), metadata };
   const next = { ...wanted, metadata } as KubeObject & { spec?: Record<string, unknown>; status?: unknown };
   const { spec: own = {}, status } = live as { spec?: Record<string, unknown>; status?: unknown };
   if (status !== undefined) next.status = status;

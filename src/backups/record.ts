@@ -8,7 +8,7 @@ import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 export const BACKUP_STATUS_CONFIG_MAP = 'backups-status';
 
 /** The stored status of scheduled backups. Times are in ISO 8601. */
-export interface BackupRecord {
+export interface BackupStatusRecord {
   /** The time of the last backup attempt, and the text of the settings at that time. */
   triedAt?: string;
   settings?: string;
@@ -56,7 +56,7 @@ export interface BackupRecord {
   rehearsalError?: string;
 }
 
-export async function readBackupRecord(client: Client): Promise<BackupRecord> {
+export async function readBackupStatusRecord(client: Client): Promise<BackupStatusRecord> {
   try {
     const found = await client.get<ConfigMap>(CONFIG_MAPS, BACKUP_STATUS_CONFIG_MAP, { namespace: SETTINGS_NAMESPACE });
     return found.data ?? {};
@@ -67,7 +67,7 @@ export async function readBackupRecord(client: Client): Promise<BackupRecord> {
 }
 
 /** Writes the backup status. Faults: Conflict if this node is no longer the leader. */
-export async function writeBackupRecord(client: Client, record: BackupRecord, term: number): Promise<void> {
+export async function writeBackupStatusRecord(client: Client, record: BackupStatusRecord, term: number): Promise<void> {
   const given = Object.entries(record).filter(([, value]) => value !== undefined);
   const object: ConfigMap = {
     apiVersion: 'v1',

@@ -7,13 +7,19 @@ import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { BETA_STORAGE_CLASS_ANNOTATION } from '#src/api/well-known.ts';
-import { isClaimItem, isPodItem, type RestoreItem, type UntypedFields, type UntypedObjectBody } from './namespace.ts';
+import {
+  isPodItem,
+  isVolumeClaimItem,
+  type RestorableObject,
+  type UntypedFields,
+  type UntypedObjectBody,
+} from './namespace.ts';
 
 /**
  * The name of the PriorityClass for the Pods of a restore rehearsal, and of the StorageClass for its claims that start
  * empty.
  */
-export const REHEARSAL_CLASS_NAME = 'kontiki-rehearsal';
+export const RESTORE_REHEARSAL_CLASS_NAME = 'kontiki-rehearsal';
 
 /**
  * The kinds left out of a restore rehearsal, because they are reachable from outside or start work on their own, as
@@ -38,12 +44,15 @@ const OWN_VOLUMES = new Set([
 /** Matches the capabilities that let a container read or write the host's files. */
 const MACHINE_CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|DAC_READ_SEARCH|BPF)$/i;
 
-export function buildRehearsalCopy(all: readonly RestoreItem[]): { items: RestoreItem[]; notes: string[] } {
+export function buildRestoreRehearsalObjects(all: readonly RestorableObject[]): {
+  items: RestorableObject[];
+  notes: string[];
+} {
   const silent = all.filter(({ kind }) => kind.custom === undefined && !EXCLUDED_KINDS.has(kind.resource));
   const left = silent.filter((item) => !reachesOut(podOf(item))).map(isolateWorkload);
   const claims = claimsOf(left);
   return {
-    items: left.filter((item) => !isClaimItem(item) || claims.has(item.object.metadata.name ?? '')),
+    items: left.filter((item) => !isVolumeClaimItem(item) || claims.has(item.object.metadata.name ?? '')),
     notes: silent
       .filter((item) => reachesOut(podOf(item)))
       .map(({ title }) => `${title} is left out: it uses the host, or storage other than claims`),
@@ -51,7 +60,7 @@ export function buildRehearsalCopy(all: readonly RestoreItem[]): { items: Restor
 }
 
 /** Gives a claim the rehearsal's StorageClass, so that it cannot bind to an existing volume and leaves none behind. */
-export function withRehearsalStorage(item: RestoreItem): RestoreItem {
+export function withRehearsalStorageClass(item: RestorableObject): RestorableObject {
   const object = deepCopy(item.object);
   separate(object);
   return { ...item, object };
@@ -60,10 +69,15 @@ export function withRehearsalStorage(item: RestoreItem): RestoreItem {
 function separate(claim: Partial<PersistentVolumeClaim>): void {
   delete claim.metadata?.annotations?.[BETA_STORAGE_CLASS_ANNOTATION];
   const { resources = {}, volumeMode = 'Filesystem' } = claim.spec ?? {};
-  claim.spec = { resources, volumeMode, accessModes: ['ReadWriteOnce'], storageClassName: REHEARSAL_CLASS_NAME };
+  claim.spec = {
+    resources,
+    volumeMode,
+    accessModes: ['ReadWriteOnce'],
+    storageClassName: RESTORE_REHEARSAL_CLASS_NAME,
+  };
 }
 
-function podOf(item: RestoreItem): PodSpec | undefined {
+function podOf(item: RestorableObject): PodSpec | undefined {
   const { spec = {} } = item.object as unknown as UntypedObjectBody;
   return (isPodItem(item) ? spec : spec.template?.spec) as PodSpec | undefined;
 }
@@ -85,7 +99,7 @@ function reachesOut(pod: PodSpec | undefined): boolean {
 }
 
 /** Reduces a workload to one Pod at the lowest priority, with no access from outside. */
-function isolateWorkload(given: RestoreItem): RestoreItem {
+function isolateWorkload(given: RestorableObject): RestorableObject {
   const item = { ...given, object: deepCopy(given.object) };
   const { spec = {} } = item.object as unknown as UntypedObjectBody;
   if (item.kind.resource === 'services') {
@@ -99,7 +113,7 @@ function isolateWorkload(given: RestoreItem): RestoreItem {
   if (pod !== undefined) {
     delete pod.priority;
     delete pod.preemptionPolicy;
-    pod.priorityClassName = REHEARSAL_CLASS_NAME;
+    pod.priorityClassName = RESTORE_REHEARSAL_CLASS_NAME;
     // Remove Pod anti-affinity, which is symmetric: a term that names the original namespace would keep the original
     // Pods off the rehearsal Pod's node.
     delete pod.affinity?.podAntiAffinity;
@@ -112,7 +126,7 @@ function isolateWorkload(given: RestoreItem): RestoreItem {
 }
 
 /** Returns the claims that these workloads use when each workload runs one Pod. */
-function claimsOf(items: readonly RestoreItem[]): Set<string> {
+function claimsOf(items: readonly RestorableObject[]): Set<string> {
   const names = new Set<string>();
   for (const item of items) {
     for (const { persistentVolumeClaim: claim } of podOf(item)?.volumes ?? []) if (claim) names.add(claim.claimName);

@@ -26,12 +26,12 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Client } from '#src/client/client.ts';
 import { SUBNETS_ANNOTATION } from '#src/network/node-facts.ts';
-import { REHEARSAL_CLASS_NAME } from './rehearsal-copy.ts';
+import { RESTORE_REHEARSAL_CLASS_NAME } from './rehearsal-copy.ts';
 import { listUnreadyWorkloads } from './readiness.ts';
 import type { RestoreService } from './restores.ts';
-import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
+import { RESTORE_REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
-export const REHEARSAL_METHOD = 'backups.rehearse';
+export const RESTORE_REHEARSAL_RPC = 'backups.rehearse';
 const READY_MS = 600_000;
 const GONE_MS = 300_000;
 const LOOK_MS = 2000;
@@ -94,14 +94,15 @@ export async function rehearseRestore(
     const untilMs = clock.monotonicMs() + GONE_MS;
     for (;;) {
       try {
-        const found = await client.get<Namespace>(NAMESPACES, REHEARSAL_NAMESPACE);
-        if (found.metadata.deletionTimestamp === undefined) await client.delete(NAMESPACES, REHEARSAL_NAMESPACE);
+        const found = await client.get<Namespace>(NAMESPACES, RESTORE_REHEARSAL_NAMESPACE);
+        if (found.metadata.deletionTimestamp === undefined)
+          await client.delete(NAMESPACES, RESTORE_REHEARSAL_NAMESPACE);
       } catch (error) {
         if (isApiError(error, 'NotFound')) return;
         throw error;
       }
       if (clock.monotonicMs() > untilMs)
-        throw new Fault('REHEARSAL_STUCK', `the namespace ${REHEARSAL_NAMESPACE} does not go away`, 'later');
+        throw new Fault('REHEARSAL_STUCK', `the namespace ${RESTORE_REHEARSAL_NAMESPACE} does not go away`, 'later');
       await pause(clock, LOOK_MS);
     }
   }
@@ -112,7 +113,7 @@ export async function rehearseRestore(
       return resultOf(false, `not tried: ${open} does not enforce NetworkPolicies, which shield the copy`);
     await remove();
     const { restore } = await restores.open(
-      { namespace, to: REHEARSAL_NAMESPACE },
+      { namespace, to: RESTORE_REHEARSAL_NAMESPACE },
       { isQuiet: true, before: () => shield(client) },
     );
     const bytes = restore.plan.volumes.reduce((sum, { usedBytes = 0 }) => sum + usedBytes, 0);
@@ -125,7 +126,7 @@ export async function rehearseRestore(
       if (troubles.length > 0) return resultOf(false, troubles.join('; '));
       const untilMs = clock.monotonicMs() + READY_MS;
       for (;;) {
-        const unready = await listUnreadyWorkloads(client, REHEARSAL_NAMESPACE);
+        const unready = await listUnreadyWorkloads(client, RESTORE_REHEARSAL_NAMESPACE);
         if (unready.length === 0) return resultOf(true);
         if (clock.monotonicMs() > untilMs) return resultOf(false, unready.join('; '));
         await pause(clock, LOOK_MS);
@@ -165,11 +166,11 @@ async function shield(client: Client): Promise<void> {
       egress: [{ to: [{ podSelector: {} }] }, ...(names.length === 0 ? [] : [{ to: names, ports }])],
     },
   };
-  await client.create(NETWORK_POLICIES, policy, { namespace: REHEARSAL_NAMESPACE });
+  await client.create(NETWORK_POLICIES, policy, { namespace: RESTORE_REHEARSAL_NAMESPACE });
   const priority = {
     apiVersion: 'scheduling.k8s.io/v1',
     kind: 'PriorityClass',
-    metadata: { name: REHEARSAL_CLASS_NAME },
+    metadata: { name: RESTORE_REHEARSAL_CLASS_NAME },
     value: -1_000_000,
     preemptionPolicy: 'Never',
     description: 'copies that show whether a backup is good',
@@ -177,7 +178,7 @@ async function shield(client: Client): Promise<void> {
   const storage = {
     apiVersion: 'storage.k8s.io/v1',
     kind: 'StorageClass',
-    metadata: { name: REHEARSAL_CLASS_NAME },
+    metadata: { name: RESTORE_REHEARSAL_CLASS_NAME },
     provisioner: LOCAL_PATH_DRIVER,
     reclaimPolicy: 'Delete',
     volumeBindingMode: 'WaitForFirstConsumer',

@@ -18,11 +18,11 @@ import {
   storageClassNameOf,
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
-import { isCoveredByBackups, missingContentReason, needsBackup } from './coverage.ts';
+import { isCoveredByBackups, missingBackupContentReason, needsBackup } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
-import type { RestoreItem } from './namespace.ts';
-import { withRehearsalStorage } from './rehearsal-copy.ts';
-import type { ClaimRestoreOutcome, FillVolumeStep } from './restore-steps.ts';
+import type { RestorableObject } from './namespace.ts';
+import { withRehearsalStorageClass } from './rehearsal-copy.ts';
+import type { ClaimRestoreOutcome, RestoreVolumeDataStep } from './restore-steps.ts';
 import {
   FILLED_BY_RESTORE_ANNOTATION,
   isReservedByRestore,
@@ -61,16 +61,16 @@ export interface ClaimRestoreInput {
 export type ClaimRestorePlan =
   | { type: 'keep'; why: string }
   /** `item` is the claim to create, which names its volume if it has one. */
-  | { type: 'fill'; item: RestoreItem; step: FillVolumeStep }
-  | { type: 'create'; item: RestoreItem; fate: ClaimRestoreOutcome };
+  | { type: 'fill'; item: RestorableObject; step: RestoreVolumeDataStep }
+  | { type: 'create'; item: RestorableObject; fate: ClaimRestoreOutcome };
 
 /**
  * Plans the restore of one claim. `present` is the live claim of that name unless it is being deleted, in which case
  * `isLeaving` is true.
  */
 export function planClaimRestore(
-  wanted: RestoreItem,
-  { present, isLeaving }: { present: RestoreItem | undefined; isLeaving: boolean },
+  wanted: RestorableObject,
+  { present, isLeaving }: { present: RestorableObject | undefined; isLeaving: boolean },
   facts: ClaimRestoreInput,
 ): ClaimRestorePlan {
   const claim = wanted.object.metadata.name ?? '';
@@ -79,7 +79,8 @@ export function planClaimRestore(
   const filled = facts.isUndo ? 'its volume is gone' : fillOf(wanted, { then, present }, facts);
   if (typeof filled !== 'string') return { type: 'fill', item: naming(wanted, filled.to.id), step: filled };
   const why = filled;
-  if (facts.isQuiet) return { type: 'create', item: withRehearsalStorage(wanted), fate: { claim, fate: 'empty', why } };
+  if (facts.isQuiet)
+    return { type: 'create', item: withRehearsalStorageClass(wanted), fate: { claim, fate: 'empty', why } };
   if (present !== undefined && !facts.isUndo) return { type: 'keep', why };
   if (present !== undefined && present.volumeName === wanted.volumeName)
     return { type: 'keep', why: 'its volume was not replaced' };
@@ -112,7 +113,7 @@ export function planClaimRestore(
  * no data. Volumes of other CSI drivers are never in a backup, so they are reported only if the claim starts empty.
  */
 export function unrestoredDataReason(
-  wanted: RestoreItem,
+  wanted: RestorableObject,
   plan: ClaimRestorePlan,
   facts: ClaimRestoreInput,
 ): string | undefined {
@@ -126,7 +127,7 @@ export function unrestoredDataReason(
     return undefined;
   if (driver === LOCAL_PATH_DRIVER && then.metadata.annotations?.[LOCAL_PATH_EXISTED_MARKER] === undefined)
     return undefined;
-  return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? missingContentReason(claim, then);
+  return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? missingBackupContentReason(claim, then);
 }
 
 /**
@@ -156,7 +157,7 @@ function isFreeFor(
   return claimRef.namespace === to && claimRef.name === claim && !isReclaimed;
 }
 
-function naming(item: RestoreItem, volumeName: string): RestoreItem {
+function naming(item: RestorableObject, volumeName: string): RestorableObject {
   const claim = item.object as PersistentVolumeClaim;
   const object: PersistentVolumeClaim = { ...claim, spec: { ...claim.spec, volumeName } };
   return { ...item, object };
@@ -166,7 +167,7 @@ function naming(item: RestoreItem, volumeName: string): RestoreItem {
  * Makes a claim name its old volume and request that volume's actual size. A claim with a pending expansion would not
  * bind to the volume again.
  */
-function attached(wanted: RestoreItem, { metadata, spec }: PersistentVolume): RestoreItem {
+function attached(wanted: RestorableObject, { metadata, spec }: PersistentVolume): RestorableObject {
   const item = naming({ ...wanted, object: deepCopy(wanted.object) }, metadata.name ?? '');
   const { requests = {} } = (item.object as PersistentVolumeClaim).spec?.resources ?? {};
   const size = spec?.capacity?.['storage'] ?? '0';
@@ -175,7 +176,7 @@ function attached(wanted: RestoreItem, { metadata, spec }: PersistentVolume): Re
 }
 
 /** Removes a claim's data source, since that snapshot or claim has different content by now, or is deleted. */
-function withoutSource(item: RestoreItem): RestoreItem {
+function withoutSource(item: RestorableObject): RestorableObject {
   const object = deepCopy(item.object) as PersistentVolumeClaim;
   if (claimDataSourceOf(object)?.kind === 'other') return item;
   delete object.spec?.dataSource;
@@ -188,18 +189,18 @@ function withoutSource(item: RestoreItem): RestoreItem {
  * is impossible.
  */
 function fillOf(
-  wanted: RestoreItem,
-  { then, present }: { then: PersistentVolume | undefined; present: RestoreItem | undefined },
+  wanted: RestorableObject,
+  { then, present }: { then: PersistentVolume | undefined; present: RestorableObject | undefined },
   facts: ClaimRestoreInput,
-): FillVolumeStep | string {
+): RestoreVolumeDataStep | string {
   const claim = wanted.object as PersistentVolumeClaim;
   const { name = '' } = claim.metadata;
   if (then === undefined) return 'it had no volume yet';
-  if (!isCoveredByBackups(claim, then)) return missingContentReason(claim, then);
+  if (!isCoveredByBackups(claim, then)) return missingBackupContentReason(claim, then);
   const { claimRef: _claim, csi, nodeAffinity: _nodes, ...spec } = then.spec ?? {};
   const { driver = '', volumeHandle: from = '', fsType } = csi ?? {};
   const content = facts.contents.get(from);
-  if (content === undefined) return missingContentReason(claim, then);
+  if (content === undefined) return missingBackupContentReason(claim, then);
   const provisioner =
     facts.classes.find(({ metadata }) => metadata.name === storageClassNameOf(claim))?.provisioner ?? driver;
   if (provisioner !== driver)

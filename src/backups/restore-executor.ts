@@ -14,24 +14,24 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
 import {
-  isClaimItem,
+  isVolumeClaimItem,
   isPodItem,
   formatStoredObjectTitle,
-  applyItemToLiveObject,
-  type RestoreItem,
+  restoreOntoLiveObject,
+  type RestorableObject,
 } from './namespace.ts';
 import { pauseWorkload, unpauseWorkload } from './paused.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
-import type { FillVolumeStep, RestoreStep, RestoreTarget } from './restore-steps.ts';
-import { markSavedStateFinished, removeSavedStates } from './saved-states.ts';
+import type { RestoreStep, RestoreTargetObject, RestoreVolumeDataStep } from './restore-steps.ts';
+import { markPreRestoreStateFinished, removePreRestoreStates } from './saved-states.ts';
 import {
   buildClaimRef,
   FILLED_BY_RESTORE_ANNOTATION,
   isReservedByRestore,
   isUnusedRestoredVolume,
   originalReclaimPolicyOf,
+  REPLACED_BY_RESTORE_ANNOTATION,
   restorePlaceholderClaimRef,
-  SET_ASIDE_ANNOTATION,
 } from './set-aside.ts';
 
 const POLL_MS = 500;
@@ -46,7 +46,7 @@ export interface BackupVolumeReader {
   /** Looks up a volume's content; undefined if the backup has none. */
   find(id: string): Promise<BackupVolumeContent | undefined>;
   /** Creates the volume `to` with the content of `id`. `onRead` gets the size of each piece. */
-  fill(id: string, to: FillVolumeStep['to'], onRead?: (bytes: number) => void): Promise<void>;
+  fill(id: string, to: RestoreVolumeDataStep['to'], onRead?: (bytes: number) => void): Promise<void>;
   /** Deletes a replicated volume that `fill` has created, even if unfinished. */
   drop(id: string): Promise<void>;
   /** The number of copies of each replicated volume of this cluster, by id. */
@@ -103,7 +103,7 @@ class Executor {
   readonly #of: RestoreExecutionContext;
   readonly #troubles: string[] = [];
   /** The volumes that have received their restored data while the namespace itself is still unchanged. */
-  #filled: FillVolumeStep[] = [];
+  #filled: RestoreVolumeDataStep[] = [];
 
   constructor(of: RestoreExecutionContext) {
     this.#of = of;
@@ -164,7 +164,7 @@ class Executor {
       case 'retain':
         return await this.#editVolume(step.volume, (volume) => {
           const held = JSON.stringify({ namespace, claim: step.claim, policy: originalReclaimPolicyOf(volume) });
-          volume.metadata.annotations = { ...volume.metadata.annotations, [SET_ASIDE_ANNOTATION]: held };
+          volume.metadata.annotations = { ...volume.metadata.annotations, [REPLACED_BY_RESTORE_ANNOTATION]: held };
           volume.spec!.persistentVolumeReclaimPolicy = 'Retain';
         });
       case 'pause':
@@ -211,9 +211,9 @@ class Executor {
       case 'finish':
         // Mark the saved state as finished only if nothing failed. After a failure the same restore is run again, and
         // `--undo` must still return to the state before the first run.
-        return this.#troubles.length === 0 && (await markSavedStateFinished(client, namespace, step.number));
+        return this.#troubles.length === 0 && (await markPreRestoreStateFinished(client, namespace, step.number));
       case 'forgetSaved':
-        return await removeSavedStates(client, namespace, step.numbers);
+        return await removePreRestoreStates(client, namespace, step.numbers);
       case 'forgetVolume':
         return await this.#editVolume(step.volume, (volume) => {
           if (!isReservedByRestore(volume, 'saved', namespace))
@@ -252,7 +252,7 @@ class Executor {
   }
 
   async #editTarget(
-    { kind, name, uid }: RestoreTarget,
+    { kind, name, uid }: RestoreTargetObject,
     change: (object: KubeObject) => KubeObject,
   ): Promise<KubeObject | undefined> {
     return await this.#edit(kind, name, (object) => (object.metadata?.uid === uid ? change(object) : object));
@@ -282,7 +282,7 @@ class Executor {
    * Pauses a workload. For a StatefulSet it waits for the controller, which would still delete claims while a Pod is
    * left or the former policy is cached.
    */
-  async #pause(target: RestoreTarget): Promise<void> {
+  async #pause(target: RestoreTargetObject): Promise<void> {
     const { client, namespace, say } = this.#of;
     say(`stops ${target.title}`);
     await this.#editTarget(target, (object) => pauseWorkload(target.kind, object));
@@ -315,7 +315,7 @@ class Executor {
    * Deletes the Pods that use these claims. A Pod that a controller creates meanwhile is not scheduled, since its claim
    * is being deleted.
    */
-  async #stopPods(claims: readonly RestoreTarget[]): Promise<void> {
+  async #stopPods(claims: readonly RestoreTargetObject[]): Promise<void> {
     const names = new Set(claims.map(({ name }) => name));
     const uses = (pod: Pod): boolean => volumeClaimNamesOf(pod).some((name) => names.has(name));
     await this.#endPods(uses);
@@ -337,7 +337,7 @@ class Executor {
     await found(client.delete(kind, name, { namespace, propagationPolicy, preconditions: { uid } }));
   }
 
-  async #left(targets: readonly RestoreTarget[]): Promise<string[]> {
+  async #left(targets: readonly RestoreTargetObject[]): Promise<string[]> {
     const { client, namespace } = this.#of;
     const left: string[] = [];
     for (const { kind, name, uid, title } of targets) {
@@ -358,7 +358,7 @@ class Executor {
     }
   }
 
-  async #ownersOf({ owners }: RestoreItem): Promise<OwnerReference[]> {
+  async #ownersOf({ owners }: RestorableObject): Promise<OwnerReference[]> {
     const now: OwnerReference[] = [];
     for (const owner of owners)
       now.push(
@@ -367,7 +367,7 @@ class Executor {
     return now;
   }
 
-  async #create(item: RestoreItem): Promise<void> {
+  async #create(item: RestorableObject): Promise<void> {
     const { client, clock, namespace, say } = this.#of;
     const { kind, title } = item;
     // A custom kind is served only a moment after its definition was created.
@@ -391,19 +391,19 @@ class Executor {
     }
   }
 
-  async #update(item: RestoreItem): Promise<void> {
+  async #update(item: RestorableObject): Promise<void> {
     const { kind, object } = item;
-    const { volumeName: wanted } = (isClaimItem(item) && (object as PersistentVolumeClaim).spec) || {};
+    const { volumeName: wanted } = (isVolumeClaimItem(item) && (object as PersistentVolumeClaim).spec) || {};
     const written = await this.#edit(kind, object.metadata.name ?? '', async (live) => {
       const { volumeName = wanted } = (live as PersistentVolumeClaim).spec ?? {};
       if (wanted !== undefined && volumeName !== wanted)
         throw new Error(`a controller has created it meanwhile with the volume ${volumeName}, not ${wanted}`);
-      return owned(applyItemToLiveObject(kind, object, live), await this.#ownersOf(item));
+      return owned(restoreOntoLiveObject(kind, object, live), await this.#ownersOf(item));
     });
     if (written === undefined) throw new Error('it was deleted meanwhile');
   }
 
-  async #own(item: RestoreItem): Promise<void> {
+  async #own(item: RestorableObject): Promise<void> {
     const owners = await this.#ownersOf(item);
     await this.#edit(item.kind, item.object.metadata.name ?? '', (live) => owned(live, owners));
   }
@@ -418,5 +418,6 @@ function owned(object: KubeObject, owners: OwnerReference[]): KubeObject {
 
 function giveBack(volume: PersistentVolume): void {
   volume.spec!.persistentVolumeReclaimPolicy = originalReclaimPolicyOf(volume);
-  for (const name of [SET_ASIDE_ANNOTATION, FILLED_BY_RESTORE_ANNOTATION]) delete volume.metadata.annotations?.[name];
+  for (const name of [REPLACED_BY_RESTORE_ANNOTATION, FILLED_BY_RESTORE_ANNOTATION])
+    delete volume.metadata.annotations?.[name];
 }

@@ -13,28 +13,28 @@ import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import {
-  describeItemDifferences,
+  describeRestoreDifferences,
   sortInRestoreOrder,
-  isClaimItem,
+  isVolumeClaimItem,
   isPodItem,
   isVolumeSnapshotItem,
-  restorableItemsOf,
+  restorableObjectsOf,
   restoreObjectKey,
   ownerIdentityKey,
   formatStoredObjectTitle,
-  type RestoreItem,
+  type RestorableObject,
   type ObjectWithKind,
 } from './namespace.ts';
 import { isPausableKind, isPausedByRestore } from './paused.ts';
-import { buildRehearsalCopy } from './rehearsal-copy.ts';
+import { buildRestoreRehearsalObjects } from './rehearsal-copy.ts';
 import {
   planClaimRestore,
   unrestoredDataReason,
   type ClaimRestoreInput,
   type ClaimRestorePlan,
 } from './restore-claims.ts';
-import { isWritingRestoreStep, type RestoreStep, type RestoreTarget } from './restore-steps.ts';
-import { isReservedByRestore, isUnusedRestoredVolume, setAsideRecordOf } from './set-aside.ts';
+import { isWritingRestoreStep, type RestoreStep, type RestoreTargetObject } from './restore-steps.ts';
+import { isReservedByRestore, isUnusedRestoredVolume, replacedVolumeInfoOf } from './set-aside.ts';
 
 export interface RestorePlanInput extends ClaimRestoreInput {
   backup: NamespaceBackup;
@@ -58,7 +58,7 @@ export interface RestorePlanInput extends ClaimRestoreInput {
 
 /** The change for one object name in the namespace. Without `item` the object is deleted; without `now` it is added. */
 interface Move {
-  item?: RestoreItem;
+  item?: RestorableObject;
   now?: ObjectWithKind;
   /** The fields in which `item` differs from the live object. */
   fields: string[];
@@ -109,16 +109,16 @@ export function planRestoreSteps(facts: RestorePlanInput): RestoreStep[] {
 
 /** Returns the objects of the backup that this restore creates or updates. */
 export function desiredRestoreItems(facts: Pick<RestorePlanInput, 'backup' | 'to' | 'isQuiet'>): {
-  items: RestoreItem[];
+  items: RestorableObject[];
   notes: string[];
 } {
-  const items = restorableItemsOf(facts.backup.objects, facts.to);
-  return facts.isQuiet ? buildRehearsalCopy(items) : { items, notes: [] };
+  const items = restorableObjectsOf(facts.backup.objects, facts.to);
+  return facts.isQuiet ? buildRestoreRehearsalObjects(items) : { items, notes: [] };
 }
 
 /** Name, uid and volume of each claim that is neither ephemeral nor being deleted. */
 export function claimBindingsOf(live: readonly ObjectWithKind[]): string[] {
-  return restorableItemsOf(live.filter(isClaimItem), '')
+  return restorableObjectsOf(live.filter(isVolumeClaimItem), '')
     .map(({ title, uid, volumeName = '' }) => `${title} ${uid} ${volumeName}`)
     .toSorted();
 }
@@ -127,7 +127,7 @@ const nameOf = ({ object }: ObjectWithKind): string => object.metadata?.name ?? 
 const uidOf = ({ object }: ObjectWithKind): string => object.metadata?.uid ?? '';
 const isLeaving = ({ object }: ObjectWithKind): boolean => object.metadata?.deletionTimestamp !== undefined;
 const volumeNameOf = ({ object }: ObjectWithKind): string => (object as PersistentVolumeClaim).spec?.volumeName ?? '';
-const targetOf = (one: ObjectWithKind): RestoreTarget => ({
+const targetOf = (one: ObjectWithKind): RestoreTargetObject => ({
   kind: one.kind,
   name: nameOf(one),
   uid: uidOf(one),
@@ -139,14 +139,14 @@ const deletedOf = (moves: readonly Move[]): ObjectWithKind[] =>
     now !== undefined && (item === undefined || isRecreated) ? [now] : [],
   );
 
-function movesOf(wanted: readonly RestoreItem[], facts: RestorePlanInput, notes: string[]): Move[] {
+function movesOf(wanted: readonly RestorableObject[], facts: RestorePlanInput, notes: string[]): Move[] {
   const { live = [], to, keepsNew, keepsVolumes } = facts;
   const stored = new Map(live.map((one) => [formatStoredObjectTitle(one), one]));
-  const present = new Map(restorableItemsOf(live, to).map((item) => [item.title, item]));
+  const present = new Map(restorableObjectsOf(live, to).map((item) => [item.title, item]));
   const inBackup = new Set(wanted.map(({ title }) => title));
-  const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isClaimItem(item))));
+  const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isVolumeClaimItem(item))));
   // An interrupted restore may have deleted a Pod, or removed the owner of an object, that is newer than the backup.
-  for (const item of restorableItemsOf(facts.interrupted?.objects ?? [], to)) {
+  for (const item of restorableObjectsOf(facts.interrupted?.objects ?? [], to)) {
     const there = younger.get(item.title);
     if (there !== undefined) younger.set(item.title, { ...there, owners: item.owners });
     else if (keepsNew && isPodItem(item)) younger.set(item.title, item);
@@ -154,7 +154,7 @@ function movesOf(wanted: readonly RestoreItem[], facts: RestorePlanInput, notes:
   const targets = sortInRestoreOrder([...wanted, ...[...younger.values()].filter(({ title }) => !inBackup.has(title))]);
   const owners = new Set([...targets.map(restoreObjectKey), ...facts.outsideOwners]);
   const known = new Set([...owners, ...[...present.values()].map(restoreObjectKey)]);
-  const owned = (item: RestoreItem, by: ReadonlySet<string>): RestoreItem => ({
+  const owned = (item: RestorableObject, by: ReadonlySet<string>): RestorableObject => ({
     ...item,
     owners: item.owners.filter((one) => by.has(ownerIdentityKey(one))),
   });
@@ -170,7 +170,7 @@ function movesOf(wanted: readonly RestoreItem[], facts: RestorePlanInput, notes:
     }
     let item = owned(target, owners);
     let claim: ClaimRestorePlan | undefined;
-    if (isClaimItem(item)) {
+    if (isVolumeClaimItem(item)) {
       const state = { present: there, isLeaving: now !== undefined && there === undefined };
       claim = inBackup.has(title)
         ? planClaimRestore(item, state, facts)
@@ -179,7 +179,7 @@ function movesOf(wanted: readonly RestoreItem[], facts: RestorePlanInput, notes:
         claim.type === 'keep' ? { ...item, object: { ...there!.object, metadata: item.object.metadata } } : claim.item;
     }
     const compared = claim === undefined || claim.type === 'keep' ? item : owned(target, owners);
-    const fields = there === undefined ? [] : describeItemDifferences(owned(there, known), compared);
+    const fields = there === undefined ? [] : describeRestoreDifferences(owned(there, known), compared);
     const isReplaced = claim === undefined ? there === undefined || facts.immutable.has(title) : claim.type !== 'keep';
     moves.push({
       item,
@@ -192,17 +192,17 @@ function movesOf(wanted: readonly RestoreItem[], facts: RestorePlanInput, notes:
   const staying = new Set(targets.map(({ title }) => title));
   // A claim that an interrupted run has deleted may still wait for its Pods.
   const isOurs = (one: ObjectWithKind): boolean =>
-    isClaimItem(one) && isLeaving(one) && heldIn(facts.volumes.get(volumeNameOf(one)), to);
+    isVolumeClaimItem(one) && isLeaving(one) && heldIn(facts.volumes.get(volumeNameOf(one)), to);
   for (const [title, now] of stored)
     if (!staying.has(title) && (present.has(title) || isOurs(now))) moves.push({ now, fields: [], isRecreated: false });
   // Recreate the restored Pods that use a deleted claim, since no built-in controller would recreate them.
-  const claims = new Set(deletedOf(moves).filter(isClaimItem).map(nameOf));
+  const claims = new Set(deletedOf(moves).filter(isVolumeClaimItem).map(nameOf));
   for (const move of moves) if (move.item && move.now && usesAny(move.now, claims)) move.isRecreated = true;
   return moves;
 }
 
 const heldIn = (volume: PersistentVolume | undefined, namespace: string): boolean =>
-  volume !== undefined && setAsideRecordOf(volume)?.namespace === namespace;
+  volume !== undefined && replacedVolumeInfoOf(volume)?.namespace === namespace;
 const usesAny = (one: ObjectWithKind, claims: ReadonlySet<string>): boolean =>
   isPodItem(one) && volumeClaimNamesOf(one.object as Pod).some((name) => claims.has(name));
 
@@ -219,7 +219,7 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
    * another claim.
    */
   const given = new Map<string, string>();
-  for (const claim of deletedOf(moves).filter(isClaimItem)) {
+  for (const claim of deletedOf(moves).filter(isVolumeClaimItem)) {
     const volume = volumes.get(volumeNameOf(claim));
     const { namespace, name } = volume?.spec?.claimRef ?? {};
     if (namespace === to && name === nameOf(claim)) given.set(volumeNameOf(claim), nameOf(claim));
@@ -238,12 +238,12 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
       steps.release.push({ type: 'release', volume });
     used.add(volume);
   }
-  const named = new Set(live.filter(isClaimItem).map(volumeNameOf));
+  const named = new Set(live.filter(isVolumeClaimItem).map(volumeNameOf));
   for (const [name, volume] of volumes) {
     if (used.has(name) || volume.metadata.deletionTimestamp !== undefined) continue;
     const isLeftOver = heldIn(volume, to) && !named.has(name) && !isReservedByRestore(volume, 'saved', to);
     const isTaken = volume.spec?.claimRef !== undefined && volume.spec.claimRef.namespace !== to;
-    const claim = given.get(name) ?? (isLeftOver && !isTaken ? setAsideRecordOf(volume)?.claim : undefined);
+    const claim = given.get(name) ?? (isLeftOver && !isTaken ? replacedVolumeInfoOf(volume)?.claim : undefined);
     // Set an unbound volume aside early. It is reserved only by claim name, so it would be bound to the next claim of
     // that name.
     const isBound = (volume.spec?.claimRef?.uid ?? '') !== '';
@@ -267,7 +267,7 @@ interface Stop {
 function stopsOf(moves: readonly Move[], { live = [] }: RestorePlanInput): { stop: Stop; resume: RestoreStep[] } {
   const byUid = new Map(live.map((one) => [uidOf(one), one]));
   const deleted = new Set(deletedOf(moves));
-  const claims = [...deleted].filter(isClaimItem);
+  const claims = [...deleted].filter(isVolumeClaimItem);
   const names = new Set(claims.map(nameOf));
   const ours = new Set(moves.flatMap(({ now }) => now ?? []));
   const paused = new Set<ObjectWithKind>();
@@ -317,7 +317,7 @@ function createsClaim({ kind, object }: ObjectWithKind, claim: string): boolean 
 }
 
 /** Returns true if a StatefulSet's retention policy would delete claims when it is updated to `next`, or deleted. */
-function mayDeleteClaims({ kind, object }: ObjectWithKind, next: RestoreItem | undefined): boolean {
+function mayDeleteClaims({ kind, object }: ObjectWithKind, next: RestorableObject | undefined): boolean {
   if (kind.custom !== undefined || kind.resource !== 'statefulsets') return false;
   const before = (object as StatefulSet).spec;
   const after = (next?.object as StatefulSet | undefined)?.spec;
@@ -350,7 +350,7 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
     type: 'delete',
     target: targetOf(one),
     isReplaced: replaced.has(one),
-    ...(isClaimItem(one) && { volumeName: volumeNameOf(one) }),
+    ...(isVolumeClaimItem(one) && { volumeName: volumeNameOf(one) }),
     ...(one.kind.custom && dependents.get(uidOf(one))?.some((own) => staying.has(own.one)) && { orphans: true }),
   });
   const awaitGone: RestoreStep[] = deleted.length === 0 ? [] : [{ type: 'awaitGone', targets: deleted.map(targetOf) }];
@@ -361,8 +361,8 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
       target: targetOf(one),
       owners: ownersOf(one).filter((uid) => doomed.has(uid)),
     })),
-    claims: deleted.filter(isClaimItem).map(deletion),
-    others: deleted.filter((one) => !isClaimItem(one)).map(deletion),
+    claims: deleted.filter(isVolumeClaimItem).map(deletion),
+    others: deleted.filter((one) => !isVolumeClaimItem(one)).map(deletion),
     awaitGone,
   };
 }
@@ -382,14 +382,18 @@ function writesOf(
     if (isCreated) writes.push({ type: 'create', item, ...(isRecreated && { replaces: fields }), ...fate });
     else if (fields.length > 0) writes.push({ type: 'update', item, fields });
     // A paused StatefulSet retains its claims, so its controller removes its owner references from them.
-    const isLetGo = isClaimItem(item) && item.owners.some((owner) => paused.has(ownerIdentityKey(owner)));
+    const isLetGo = isVolumeClaimItem(item) && item.owners.some((owner) => paused.has(ownerIdentityKey(owner)));
     if (item.owners.length > 0 && (isCreated || fields.length > 0 || disowned.has(now) || isLetGo))
       owns.push({ type: 'own', item });
   }
   return [...writes, ...owns];
 }
 
-function missingDataOf(wanted: readonly RestoreItem[], moves: readonly Move[], facts: RestorePlanInput): RestoreStep[] {
+function missingDataOf(
+  wanted: readonly RestorableObject[],
+  moves: readonly Move[],
+  facts: RestorePlanInput,
+): RestoreStep[] {
   const plans = new Map(moves.flatMap(({ item, claim }) => (item && claim ? [[item.title, claim]] : [])));
   return wanted.flatMap((item): RestoreStep[] => {
     const plan = plans.get(item.title);
@@ -421,13 +425,13 @@ function namespaceFor({ namespace }: NamespaceBackup, name: string): KubeObject 
  * Plans the steps of `kontiki restore --forget`, which deletes the states saved for `--undo`. A volume that a claim
  * uses again is kept.
  */
-export function planForgetSteps(facts: {
+export function planPreRestoreDeletionSteps(facts: {
   to: string;
   saved: readonly number[];
   volumes: readonly PersistentVolume[];
 }): RestoreStep[] {
   const volumes = facts.volumes.flatMap((volume): RestoreStep[] => {
-    const held = setAsideRecordOf(volume);
+    const held = replacedVolumeInfoOf(volume);
     if (held === undefined || !isReservedByRestore(volume, 'saved', facts.to)) return [];
     return [{ type: 'forgetVolume', claim: held.claim, volume: volume.metadata.name ?? '', policy: held.policy }];
   });

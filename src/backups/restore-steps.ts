@@ -7,15 +7,15 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import {
-  isClaimItem,
+  isVolumeClaimItem,
   formatStoredObjectTitle,
   type RestoreChange,
-  type RestoreItem,
+  type RestorableObject,
   type ObjectWithKind,
 } from './namespace.ts';
 
 /** A reference to one instance of an object in the namespace that is being restored. */
-export interface RestoreTarget {
+export interface RestoreTargetObject {
   kind: ApiKind;
   name: string;
   uid: string;
@@ -40,7 +40,7 @@ export interface ClaimRestoreOutcome {
   doubt?: string;
 }
 
-export interface FillVolumeStep {
+export interface RestoreVolumeDataStep {
   type: 'fill';
   claim: string;
   /** The id of the volume in the backup. */
@@ -61,7 +61,7 @@ export type RestoreStep =
   | { type: 'createAround'; stored: ObjectWithKind }
   /** Deletes a volume that an interrupted restore has filled. */
   | { type: 'dropUnused'; volume: string; id: string }
-  | FillVolumeStep
+  | RestoreVolumeDataStep
   | { type: 'createNamespace'; object: KubeObject }
   /**
    * Saves the objects of the namespace. `claims` has each claim's uid and volume, which must still be as the plan saw
@@ -70,27 +70,27 @@ export type RestoreStep =
   | { type: 'save'; number: number; continues?: number; claims: string[] }
   /** Sets the volume's reclaim policy to Retain, so that it outlives its claim. */
   | { type: 'retain'; claim: string; volume: string }
-  | { type: 'pause'; target: RestoreTarget }
+  | { type: 'pause'; target: RestoreTargetObject }
   /** Removes these owners from an object, so that the garbage collector does not delete it with them. */
-  | { type: 'disown'; target: RestoreTarget; owners: string[] }
+  | { type: 'disown'; target: RestoreTargetObject; owners: string[] }
   /**
    * Deletes an object. `orphans` keeps its dependents, which an operator may add at any time. `isReplaced` means that a
    * `create` follows.
    */
-  | { type: 'delete'; target: RestoreTarget; isReplaced: boolean; orphans?: boolean; volumeName?: string }
+  | { type: 'delete'; target: RestoreTargetObject; isReplaced: boolean; orphans?: boolean; volumeName?: string }
   /** Deletes the Pods that use these deleted claims. `stops` names their workloads. */
-  | { type: 'stopPods'; claims: RestoreTarget[]; stops: string[] }
-  | { type: 'awaitGone'; targets: RestoreTarget[] }
+  | { type: 'stopPods'; claims: RestoreTargetObject[]; stops: string[] }
+  | { type: 'awaitGone'; targets: RestoreTargetObject[] }
   | { type: 'reserve'; claim: string; volume: string }
   | { type: 'park'; claim: string; volume: string }
   /** Creates an object. `replaces` lists how it differs from the object that was deleted for it. */
-  | { type: 'create'; item: RestoreItem; replaces?: string[]; fate?: ClaimRestoreOutcome }
-  | { type: 'update'; item: RestoreItem; fields: string[] }
+  | { type: 'create'; item: RestorableObject; replaces?: string[]; fate?: ClaimRestoreOutcome }
+  | { type: 'update'; item: RestorableObject; fields: string[] }
   /** Writes an object's owner references, once all owners exist. */
-  | { type: 'own'; item: RestoreItem }
+  | { type: 'own'; item: RestorableObject }
   /** Restores the original reclaim policy of a volume that is in use again. */
   | { type: 'release'; volume: string }
-  | { type: 'resume'; target: RestoreTarget }
+  | { type: 'resume'; target: RestoreTargetObject }
   | { type: 'finish'; number: number }
   /** Releases a volume that a restore retained for `--undo`, so that its original reclaim policy applies. */
   | { type: 'forgetVolume'; claim: string; volume: string; policy: string }
@@ -165,7 +165,7 @@ function changeOf(step: RestoreStep): RestoreChange[] {
   const { item, replaces: fields } = step;
   if (fields === undefined) return [{ type: 'added', title: item.title }];
   // Omit an otherwise unchanged claim, since the table of volumes already shows that it is replaced.
-  return isClaimItem(item) && fields.length === 0
+  return isVolumeClaimItem(item) && fields.length === 0
     ? []
     : [{ type: 'changed', title: item.title, fields, isRecreated: true }];
 }

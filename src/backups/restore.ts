@@ -15,12 +15,12 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { neededClusterScopedObjects, type NamespaceBackup } from './namespace-backup.ts';
 import {
-  isClaimItem,
-  restorableItemsOf,
+  isVolumeClaimItem,
+  restorableObjectsOf,
   ownerIdentityKey,
   restorableKinds,
-  applyItemToLiveObject,
-  type RestoreItem,
+  restoreOntoLiveObject,
+  type RestorableObject,
   type ObjectWithKind,
 } from './namespace.ts';
 import type { BackupVolumeContent } from './restore-claims.ts';
@@ -33,19 +33,19 @@ import {
 import { withRestoreLease } from './restore-lease.ts';
 import {
   claimBindingsOf,
-  planForgetSteps,
+  planPreRestoreDeletionSteps,
   planRestoreSteps,
   desiredRestoreItems,
   type RestorePlanInput,
 } from './restore-plan.ts';
 import { buildRestorePreview, type RestorePreview, type RestoreStep } from './restore-steps.ts';
 import {
-  lastUndoableState,
-  listSavedStates,
-  readSavedState,
-  SAVED_STATES_MAX,
-  writeSavedState,
-  type SavedState,
+  lastUndoablePreRestoreState,
+  listPreRestoreStates,
+  readPreRestoreState,
+  PRE_RESTORE_STATES_MAX,
+  writePreRestoreState,
+  type PreRestoreState,
 } from './saved-states.ts';
 
 export { readNamespaceBackup } from './namespace-backup.ts';
@@ -121,11 +121,11 @@ export async function planRestore(options: RestoreOptions): Promise<PreparedRest
  */
 export async function planRestoreUndo(options: Local & { number?: number | undefined }): Promise<PreparedRestore> {
   const { client, to, number } = options;
-  const states = await listSavedStates(client, to);
+  const states = await listPreRestoreStates(client, to);
   const existing = await found(client.get<Namespace>(NAMESPACES, to));
   const state =
     number === undefined
-      ? lastUndoableState(states, existing?.metadata.uid)
+      ? lastUndoablePreRestoreState(states, existing?.metadata.uid)
       : states.find((one) => one.number === number);
   if (state === undefined) {
     const known = states.map(describeSaved).join(', ');
@@ -134,7 +134,7 @@ export async function planRestoreUndo(options: Local & { number?: number | undef
     const choice = known === '' ? '' : `; --saved NUMBER returns to one of ${known}`;
     throw new Fault('RESTORE_NOT_SAVED', lack + choice, 'never');
   }
-  const backup = await readSavedState(client, to, state);
+  const backup = await readPreRestoreState(client, to, state);
   const notes = backup.unserved.map((title) => `${title} is not restored: the cluster no longer has its kind`);
   return await planReturn(
     { ...options, backup, volumes: NO_CONTENTS, uuid: () => '' },
@@ -142,20 +142,20 @@ export async function planRestoreUndo(options: Local & { number?: number | undef
   );
 }
 
-function describeSaved({ number, atMs, undoes, continues }: SavedState): string {
+function describeSaved({ number, atMs, undoes, continues }: PreRestoreState): string {
   const saver = undoes === undefined ? 'a restore' : `the undo to ${undoes}`;
   const when = continues === undefined ? `before ${saver}` : `in the middle of ${saver}`;
   return `${number} (${new Date(atMs).toISOString().slice(0, 19)}Z, ${when})`;
 }
 
 /** Plans the deletion of the namespace's saved states, and of the volumes that were set aside for them. */
-export async function planForgetSavedStates(options: Local): Promise<PreparedRestore> {
+export async function planPreRestoreStateDeletion(options: Local): Promise<PreparedRestore> {
   const { client, clock, to } = options;
   const look = async (): Promise<{ steps: RestoreStep[]; times: number[] }> => {
-    const states = await listSavedStates(client, to);
+    const states = await listPreRestoreStates(client, to);
     const saved = states.map(({ number }) => number);
     return {
-      steps: planForgetSteps({ to, saved, volumes: await volumesOf(client) }),
+      steps: planPreRestoreDeletionSteps({ to, saved, volumes: await volumesOf(client) }),
       times: states.map(({ atMs }) => atMs),
     };
   };
@@ -200,7 +200,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
     const notes = (undo?.notes ?? []).map((text): RestoreStep => ({ type: 'note', text }));
     // The limit on saved states does not apply to an undo, because the user may need to undo the very restore that
     // reached the limit.
-    if (undo === undefined && facts.savedCount >= SAVED_STATES_MAX && steps.some(({ type }) => type === 'save')) {
+    if (undo === undefined && facts.savedCount >= PRE_RESTORE_STATES_MAX && steps.some(({ type }) => type === 'save')) {
       const message = `${to} has ${facts.savedCount} saved states, which is the limit`;
       throw new Fault('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');
     }
@@ -228,7 +228,7 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Prepare
       ...(continues !== undefined && { continues }),
       ...(undo && { undoes: undo.number }),
     };
-    await writeSavedState(holder, state, { namespace, live, volumes: await volumesOf(client) });
+    await writePreRestoreState(holder, state, { namespace, live, volumes: await volumesOf(client) });
   }
 
   const steps = await look();
@@ -284,14 +284,14 @@ async function observe(
     const content = id === undefined ? undefined : await options.volumes.find(id);
     if (content !== undefined) contents.set(id!, content);
   }
-  const states = await listSavedStates(client, to);
+  const states = await listPreRestoreStates(client, to);
   const last = states.at(-1);
   const isResumed =
     last?.isFinished === false && last.source === source && last.namespaceUid === existing?.metadata.uid;
   const first = isResumed ? states.find(({ number }) => number === (last.continues ?? last.number)) : undefined;
   const objects =
-    first !== undefined && (keepsNew || keepsVolumes) ? (await readSavedState(client, to, first)).objects : [];
-  const all = [...wanted, ...restorableItemsOf(live ?? [], to)];
+    first !== undefined && (keepsNew || keepsVolumes) ? (await readPreRestoreState(client, to, first)).objects : [];
+  const all = [...wanted, ...restorableObjectsOf(live ?? [], to)];
   const nodes = (await client.list<Node>(NODES, { isLean: true })).items;
   return {
     backup,
@@ -325,7 +325,7 @@ async function objectsIn(client: Client, namespace: string): Promise<ObjectWithK
   return all;
 }
 
-async function outsideOwnersOf(client: Client, items: readonly RestoreItem[]): Promise<Set<string>> {
+async function outsideOwnersOf(client: Client, items: readonly RestorableObject[]): Promise<Set<string>> {
   const outside = new Set(
     client.kinds().flatMap(({ namespaced, group, kind }) => (namespaced ? [] : [`${group}/${kind}/`])),
   );
@@ -347,7 +347,7 @@ async function outsideOwnersOf(client: Client, items: readonly RestoreItem[]): P
 async function immutableIn(steps: readonly RestoreStep[], { client, to }: Local): Promise<Set<string>> {
   const titles = new Set<string>();
   for (const step of steps) {
-    if (step.type !== 'update' || isClaimItem(step.item)) continue;
+    if (step.type !== 'update' || isVolumeClaimItem(step.item)) continue;
     const { kind, object, title } = step.item;
     for (let attempt = 1; attempt <= DRY_RUNS_MAX; attempt += 1) {
       const live = await found(client.get(kind, object.metadata.name ?? '', { namespace: to }));
@@ -355,7 +355,7 @@ async function immutableIn(steps: readonly RestoreStep[], { client, to }: Local)
       const error: unknown =
         live &&
         (await withRestoreValidation(client)
-          .update(kind, applyItemToLiveObject(kind, object, live), { dryRun: true })
+          .update(kind, restoreOntoLiveObject(kind, object, live), { dryRun: true })
           .then(
             () => undefined,
             (why: unknown) => why,

@@ -26,16 +26,16 @@ import {
   backupVolumeTimestamp,
   type BackupVolumePresence,
 } from './choose-backup.ts';
-import { isRestoreRunning, readClusterRestore, RESTORE_REMEDY } from './cluster-restore-record.ts';
+import { CLUSTER_RESTORE_RETRY_ADVICE, isRestoreRunning, readClusterRestore } from './cluster-restore-record.ts';
 import { runClusterRestore, type ClusterRestoreProgress } from './cluster-restore.ts';
 import { isCoveredByBackups } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
-import { isClaimItem } from './namespace.ts';
+import { isVolumeClaimItem } from './namespace.ts';
 import { listUnreadyWorkloads } from './readiness.ts';
 import { backupTimeFromName } from './write-and-prune.ts';
-import { readBackupRecord } from './record.ts';
+import { readBackupStatusRecord } from './record.ts';
 import {
-  planForgetSavedStates,
+  planPreRestoreStateDeletion,
   planRestore,
   planRestoreUndo,
   readNamespaceBackup,
@@ -44,7 +44,7 @@ import {
   type RestoreOptions,
   type VolumeContents,
 } from './restore.ts';
-import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_METHOD } from './settings.ts';
+import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_RPC } from './settings.ts';
 import type { BackupTarget } from './target.ts';
 import type { VolumeBackupService } from './volume-backups.ts';
 import type { BackupWriteRequest } from './writer.ts';
@@ -154,7 +154,7 @@ export function createRestoreService(options: {
   /** Returns the node that can access this cluster's backups; undefined if any node can. */
   async function nodeFor({ directory, node }: BackupSettings): Promise<string | undefined> {
     if (directory === undefined) return undefined;
-    const writer = node ?? (await readBackupRecord(client)).node;
+    const writer = node ?? (await readBackupStatusRecord(client)).node;
     return writer === undefined ? undefined : findCurrentMember(membership.status(), writer);
   }
 
@@ -220,7 +220,7 @@ export function createRestoreService(options: {
     const contents = contentsOf(target, name, file.header, request.keys);
     const has: string[] = [];
     const lacks: string[] = [];
-    for (const { object } of backup.objects.filter(isClaimItem)) {
+    for (const { object } of backup.objects.filter(isVolumeClaimItem)) {
       const claim = object as PersistentVolumeClaim;
       const volume = backup.volumes.get(claim.spec?.volumeName ?? '');
       if (volume === undefined || !isCoveredByBackups(claim, volume)) continue;
@@ -267,7 +267,7 @@ export function createRestoreService(options: {
     const isLocal = (undo ?? forget) !== undefined;
     const local = async (): Promise<PreparedRestore> =>
       await (forget
-        ? planForgetSavedStates({ client, clock, to })
+        ? planPreRestoreStateDeletion({ client, clock, to })
         : planRestoreUndo({ client, clock, to, number: undo === true ? undefined : undo }));
     const { backup, restore } = isLocal ? { backup: '', restore: await local() } : await open(request, {});
     const id = `${nodeNameOfMember(wire.self)}/${options.uuid()}`;
@@ -354,14 +354,14 @@ export function createRestoreService(options: {
     if (await isRestoreRunning(client))
       throw new Fault(
         'RESTORE_RUNNING',
-        `no backup is written until the restore of the cluster has finished. ${RESTORE_REMEDY}`,
+        `no backup is written until the restore of the cluster has finished. ${CLUSTER_RESTORE_RETRY_ADVICE}`,
         'never',
       );
     const { leader } = membership.status();
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
     // A leader of an earlier release responds with null.
-    return ((await wire.request(leader, BACKUP_NOW_METHOD, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
+    return ((await wire.request(leader, BACKUP_NOW_RPC, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
   }
 
   return {

@@ -17,10 +17,10 @@ import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
-import { isVolumeSnapshotItem, type ObjectWithKind, restorableItemsOf } from './namespace.ts';
+import { isVolumeSnapshotItem, type ObjectWithKind, restorableObjectsOf } from './namespace.ts';
 
 /** The maximum number of saved states per namespace. */
-export const SAVED_STATES_MAX = 20;
+export const PRE_RESTORE_STATES_MAX = 20;
 /** The size of one part of a saved state, which must fit into a Secret's 1 MiB. */
 const PART_BYTES = 768 * 1024;
 const PARTS_MAX = 256;
@@ -28,7 +28,7 @@ const NAMESPACE_LABEL = 'kontiki/saved-namespace';
 const PART_LABEL = 'kontiki/saved-part';
 const HERE = { namespace: SETTINGS_NAMESPACE };
 
-export interface SavedState {
+export interface PreRestoreState {
   version: 1;
   number: number;
   atMs: number;
@@ -64,11 +64,11 @@ function secretOf(namespace: string, numbers: number[], bytes: Uint8Array): Secr
 }
 
 /** Lists a namespace's saved states, oldest first. Faults: RESTORE_SAVED for a state of a later release. */
-export async function listSavedStates(client: Client, namespace: string): Promise<SavedState[]> {
+export async function listPreRestoreStates(client: Client, namespace: string): Promise<PreRestoreState[]> {
   const labelSelector = `${NAMESPACE_LABEL}=${namespace},!${PART_LABEL}`;
   const { items } = await client.list<Secret>(SECRETS, { ...HERE, labelSelector });
   const states = items.map((secret) => {
-    const state = JSON.parse(new TextDecoder().decode(bytesIn(secret))) as SavedState;
+    const state = JSON.parse(new TextDecoder().decode(bytesIn(secret))) as PreRestoreState;
     if (state.version === 1) return state;
     const message = `the Secret ${SETTINGS_NAMESPACE}/${secret.metadata.name} has version ${String(state.version)}`;
     throw new Fault('RESTORE_SAVED', `${message}; use a newer release`, 'never');
@@ -77,10 +77,10 @@ export async function listSavedStates(client: Client, namespace: string): Promis
 }
 
 /** The state before the last restore that was not undone; undefined if there is none. */
-export function lastUndoableState(
-  states: readonly SavedState[],
+export function lastUndoablePreRestoreState(
+  states: readonly PreRestoreState[],
   namespaceUid: string | undefined,
-): SavedState | undefined {
+): PreRestoreState | undefined {
   const finished = states.filter(({ isFinished }) => isFinished);
   return states.findLast(
     ({ number, undoes, continues, namespaceUid: uid }) =>
@@ -94,13 +94,13 @@ export function lastUndoableState(
  * Saves the state of a namespace. Faults: RESTORE_SAVED if it is too large, or if another restore has just used this
  * number.
  */
-export async function writeSavedState(
+export async function writePreRestoreState(
   client: Client,
-  state: Omit<SavedState, 'version' | 'parts' | 'isFinished'>,
+  state: Omit<PreRestoreState, 'version' | 'parts' | 'isFinished'>,
   of: { namespace: KubeObject; live: readonly ObjectWithKind[]; volumes: readonly PersistentVolume[] },
 ): Promise<void> {
   const namespace = of.namespace.metadata?.name ?? '';
-  const items = restorableItemsOf(of.live, namespace);
+  const items = restorableObjectsOf(of.live, namespace);
   const uids = new Set(items.map(({ uid }) => uid));
   const named = new Set(items.map(({ volumeName }) => volumeName));
   const body: Body = {
@@ -134,14 +134,14 @@ export async function writeSavedState(
       await client.update(SECRETS, secret);
     });
   }
-  const whole: SavedState = { version: 1, ...state, parts, isFinished: false };
+  const whole: PreRestoreState = { version: 1, ...state, parts, isFinished: false };
   await client.create(SECRETS, secretOf(namespace, [state.number], encode(whole)), HERE).catch((error: unknown) => {
     throw isApiError(error, 'AlreadyExists') ? taken : error;
   });
 }
 
-export async function markSavedStateFinished(client: Client, namespace: string, number: number): Promise<void> {
-  const state = (await listSavedStates(client, namespace)).find((one) => one.number === number);
+export async function markPreRestoreStateFinished(client: Client, namespace: string, number: number): Promise<void> {
+  const state = (await listPreRestoreStates(client, namespace)).find((one) => one.number === number);
   if (state !== undefined)
     await client.update(SECRETS, secretOf(namespace, [number], encode({ ...state, isFinished: true })));
 }
@@ -150,10 +150,10 @@ export async function markSavedStateFinished(client: Client, namespace: string, 
  * Reads a saved state in the form of a backup. `unserved` lists the objects whose kind the cluster no longer has.
  * Faults: RESTORE_SAVED.
  */
-export async function readSavedState(
+export async function readPreRestoreState(
   client: Client,
   name: string,
-  { number, parts, atMs }: SavedState,
+  { number, parts, atMs }: PreRestoreState,
 ): Promise<NamespaceBackup & { unserved: string[] }> {
   const chunks: Uint8Array[] = [];
   for (let part = 0; part < parts; part += 1) {
@@ -186,9 +186,13 @@ export async function readSavedState(
 }
 
 /** Deletes these saved states, and any parts that interrupted restores have left. */
-export async function removeSavedStates(client: Client, namespace: string, numbers: readonly number[]): Promise<void> {
+export async function removePreRestoreStates(
+  client: Client,
+  namespace: string,
+  numbers: readonly number[],
+): Promise<void> {
   for (const number of numbers) await found(client.delete(SECRETS, nameOf(namespace, number), HERE));
-  const kept = (await listSavedStates(client, namespace)).map(({ number }) => `${nameOf(namespace, number)}.`);
+  const kept = (await listPreRestoreStates(client, namespace)).map(({ number }) => `${nameOf(namespace, number)}.`);
   const { items } = await client.list(SECRETS, {
     ...HERE,
     labelSelector: `${NAMESPACE_LABEL}=${namespace},${PART_LABEL}`,

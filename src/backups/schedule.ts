@@ -17,13 +17,13 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isRestoreRunning, RESTORE_REMEDY } from './cluster-restore-record.ts';
+import { CLUSTER_RESTORE_RETRY_ADVICE, isRestoreRunning } from './cluster-restore-record.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { VolumeBackupSummary, WrittenBackup } from './write-and-prune.ts';
-import { readBackupRecord, writeBackupRecord, type BackupRecord } from './record.ts';
-import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_METHOD } from './settings.ts';
-import { nextRehearsalNamespace, REHEARSAL_METHOD, type RestoreRehearsalResult } from './rehearsals.ts';
-import { BACKUP_WRITE_METHOD, type BackupWriteRequest } from './writer.ts';
+import { readBackupStatusRecord, writeBackupStatusRecord, type BackupStatusRecord } from './record.ts';
+import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_RPC } from './settings.ts';
+import { nextRehearsalNamespace, RESTORE_REHEARSAL_RPC, type RestoreRehearsalResult } from './rehearsals.ts';
+import { BACKUP_WRITE_RPC, type BackupWriteRequest } from './writer.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
@@ -52,7 +52,7 @@ const NOT_SCHEDULED: ExpiringProblemKind = {
 const HELD: ProblemKind = {
   part: 'restore',
   effect: 'Volumes may lack their data, and no backup is written or pruned.',
-  remedy: RESTORE_REMEDY,
+  remedy: CLUSTER_RESTORE_RETRY_ADVICE,
   afterMs: 0,
 };
 
@@ -105,24 +105,27 @@ export function createBackupSchedule(options: {
   const log = options.log.scope('backups');
   let unsubscribe: (() => void) | undefined;
   let term: number | undefined;
-  let record: BackupRecord | undefined;
+  let record: BackupStatusRecord | undefined;
   let isRehearsing = false;
   /** The most recent write of the backup status. The next write is queued behind it. */
   let writing: Promise<unknown> = Promise.resolve();
 
   /**
    * Updates the stored backup status, after all earlier updates. Faults: CLUSTER_NO_LEADER, and those of
-   * `writeBackupRecord`.
+   * `writeBackupStatusRecord`.
    */
-  async function amend(now: number | undefined, change: (known: BackupRecord) => BackupRecord): Promise<BackupRecord> {
-    const work = async (): Promise<BackupRecord> => {
+  async function amend(
+    now: number | undefined,
+    change: (known: BackupStatusRecord) => BackupStatusRecord,
+  ): Promise<BackupStatusRecord> {
+    const work = async (): Promise<BackupStatusRecord> => {
       if (now === undefined || term !== now)
         throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
-      const known = record ?? (await readBackupRecord(client));
+      const known = record ?? (await readBackupStatusRecord(client));
       const next = change(known);
       // Drop the cached backup status, because after a failed write it is unknown what is stored.
       record = undefined;
-      if (!deepEqual(next, known)) await writeBackupRecord(client, next, now);
+      if (!deepEqual(next, known)) await writeBackupStatusRecord(client, next, now);
       if (term === now) record = next;
       return next;
     };
@@ -131,7 +134,7 @@ export function createBackupSchedule(options: {
     return await done;
   }
 
-  wire.onRequest(BACKUP_NOW_METHOD, async () => {
+  wire.onRequest(BACKUP_NOW_RPC, async () => {
     await amend(term, (known) => ({ ...known, asked: String(Number(known.asked ?? 0) + 1) }));
     loop.soon();
     return { isRecorded: true };
@@ -153,7 +156,7 @@ export function createBackupSchedule(options: {
     if (member === undefined) throw new Error(`'node' is '${settings.node}', which is not a member of this cluster`);
     const request: BackupWriteRequest = { settings, credentials: await readS3Credentials(client, settings), ...known };
     try {
-      const kept = (await wire.request(member, BACKUP_WRITE_METHOD, request, { timeoutMs: WRITE_MS })) as WrittenBackup;
+      const kept = (await wire.request(member, BACKUP_WRITE_RPC, request, { timeoutMs: WRITE_MS })) as WrittenBackup;
       return { ...kept, node: nodeNameOfMember(member) };
     } catch (error) {
       if (!isFault(error, 'WIRE_NO_METHOD')) throw error;
@@ -169,9 +172,9 @@ export function createBackupSchedule(options: {
    */
   async function takeOne(
     text: string,
-    known: BackupRecord,
+    known: BackupStatusRecord,
     { now, isAsked }: { now: number; isAsked: boolean },
-  ): Promise<BackupRecord> {
+  ): Promise<BackupStatusRecord> {
     const { triedAt: _tried, settings: _settings, error: _error, trouble: _trouble, next: _next, ...last } = known;
     const { place, disk } = known;
     const tried = { triedAt: timeOf(clock.wallMs()), settings: text };
@@ -212,16 +215,16 @@ export function createBackupSchedule(options: {
     }
   }
 
-  function failed(error: unknown): Pick<BackupRecord, 'error'> {
+  function failed(error: unknown): Pick<BackupStatusRecord, 'error'> {
     const message = errorMessageOf(error).slice(0, ERROR_LENGTH_MAX);
     log.warn('no backup was written', { error: message });
     return { error: message };
   }
 
   /** Runs a restore rehearsal (a test restore). It takes some minutes, during which scheduled backups continue. */
-  async function runRehearsal(text: string, known: BackupRecord, now: number): Promise<void> {
+  async function runRehearsal(text: string, known: BackupStatusRecord, now: number): Promise<void> {
     isRehearsing = true;
-    let found: BackupRecord;
+    let found: BackupStatusRecord;
     try {
       const { rehearse = true } = checkBackupSettings(parse(text) ?? {});
       const namespace =
@@ -238,20 +241,20 @@ export function createBackupSchedule(options: {
     );
   }
 
-  async function tried(namespace: string, member: string): Promise<BackupRecord> {
-    const answer = await wire.request(member, REHEARSAL_METHOD, namespace, { timeoutMs: REHEARSAL_MS });
+  async function tried(namespace: string, member: string): Promise<BackupStatusRecord> {
+    const answer = await wire.request(member, RESTORE_REHEARSAL_RPC, namespace, { timeoutMs: REHEARSAL_MS });
     const { isGood, ms, why = '' } = answer as RestoreRehearsalResult;
     log.info('a backup was rehearsed', { namespace, isGood, ms, why });
     if (isGood) return { rehearsed: namespace, rehearsalSeconds: String(Math.ceil(ms / 1000)) };
     return { rehearsed: namespace, rehearsalError: why.slice(0, ERROR_LENGTH_MAX) };
   }
 
-  async function uncoveredBy(text: string): Promise<BackupRecord> {
+  async function uncoveredBy(text: string): Promise<BackupStatusRecord> {
     const { directories, replicated, uncovered } = await options.coverage();
     const left = hasVolumes(text) ? [] : [...replicated, ...directories.map(({ claim }) => claim)];
     const all = [...uncovered, ...left].toSorted();
     const [count, names] = all.length === 0 ? [] : [String(all.length), all.slice(0, UNCOVERED_NAMES_MAX).join(', ')];
-    return { uncovered: count, uncoveredClaims: names } as BackupRecord;
+    return { uncovered: count, uncoveredClaims: names } as BackupStatusRecord;
   }
 
   function hasVolumes(text: string): boolean {
@@ -266,7 +269,7 @@ export function createBackupSchedule(options: {
    * Returns true if a backup is due. New settings are tried at once, so that errors show while the user is still
    * watching.
    */
-  function isDue(text: string, known: BackupRecord): boolean {
+  function isDue(text: string, known: BackupStatusRecord): boolean {
     const { triedAt, settings, error, missing } = known;
     if (triedAt === undefined || settings !== text) return true;
     if ((error ?? missing) !== undefined && isDueAgain(Date.parse(triedAt), RETRY_MS, clock.wallMs())) return true;
@@ -277,7 +280,7 @@ export function createBackupSchedule(options: {
     }
   }
 
-  function reportProblems({ error, trouble, goodAt }: BackupRecord): void {
+  function reportProblems({ error, trouble, goodAt }: BackupStatusRecord): void {
     const isAhead = goodAt !== undefined && isInFuture(Date.parse(goodAt), clock.wallMs());
     reportOrClearProblem(
       log.problems,
@@ -369,7 +372,7 @@ function setMs({ metadata }: KubeObject): number {
   return Date.parse(first ?? metadata?.creationTimestamp ?? '');
 }
 
-function volumeFields({ count, usedBytes, sentBytes, failed }: VolumeBackupSummary): Partial<BackupRecord> {
+function volumeFields({ count, usedBytes, sentBytes, failed }: VolumeBackupSummary): Partial<BackupStatusRecord> {
   return {
     volumes: String(count),
     volumeBytes: String(usedBytes),
@@ -382,7 +385,11 @@ function volumeFields({ count, usedBytes, sentBytes, failed }: VolumeBackupSumma
  * Returns true if a scheduled time has passed since the last attempt. The field `next` of the backup status is only for
  * display.
  */
-function isScheduled({ schedule, timeZone }: BackupSettings, { triedAt = '' }: BackupRecord, nowMs: number): boolean {
+function isScheduled(
+  { schedule, timeZone }: BackupSettings,
+  { triedAt = '' }: BackupStatusRecord,
+  nowMs: number,
+): boolean {
   const triedMs = Date.parse(triedAt);
   if (Number.isNaN(triedMs) || isInFuture(triedMs, nowMs)) return true;
   return (nextCronTime(parseCron(schedule), triedMs, timeZone) ?? Infinity) <= nowMs;
@@ -390,12 +397,12 @@ function isScheduled({ schedule, timeZone }: BackupSettings, { triedAt = '' }: B
 
 const timeOf = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
 
-const rehearsalOf = (record: BackupRecord | undefined): BackupRecord => {
+const rehearsalOf = (record: BackupStatusRecord | undefined): BackupStatusRecord => {
   const { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError } = record ?? {};
-  return { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError } as BackupRecord;
+  return { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError } as BackupStatusRecord;
 };
 
-const isRehearsalDue = ({ goodAt, error, missing, rehearsedAt }: BackupRecord, nowMs: number): boolean =>
+const isRehearsalDue = ({ goodAt, error, missing, rehearsedAt }: BackupStatusRecord, nowMs: number): boolean =>
   goodAt !== undefined &&
   (error ?? missing) === undefined &&
   (rehearsedAt === undefined || isDueAgain(Date.parse(rehearsedAt), REHEARSED_MS, nowMs));

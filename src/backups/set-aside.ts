@@ -5,12 +5,12 @@
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
-/** The annotation of a volume that a restore has set aside. Its value is a `SetAsideVolumeRecord` as JSON. */
-export const SET_ASIDE_ANNOTATION = 'kontiki/set-aside-by-restore';
+/** The annotation of a volume that a restore has set aside. Its value is a `ReplacedVolumeInfo` as JSON. */
+export const REPLACED_BY_RESTORE_ANNOTATION = 'kontiki/set-aside-by-restore';
 /** The annotation of a volume that a restore has created for a claim that does not exist yet. */
 export const FILLED_BY_RESTORE_ANNOTATION = 'kontiki/filled-by-restore';
 
-export interface SetAsideVolumeRecord {
+export interface ReplacedVolumeInfo {
   namespace: string;
   claim: string;
   /** The volume's original reclaim policy. */
@@ -19,9 +19,11 @@ export interface SetAsideVolumeRecord {
 
 type ClaimRef = NonNullable<NonNullable<PersistentVolume['spec']>['claimRef']>;
 
-export function setAsideRecordOf({ metadata }: PersistentVolume): SetAsideVolumeRecord | undefined {
+export function replacedVolumeInfoOf({ metadata }: PersistentVolume): ReplacedVolumeInfo | undefined {
   try {
-    const found = JSON.parse(metadata.annotations?.[SET_ASIDE_ANNOTATION] ?? 'null') as SetAsideVolumeRecord | null;
+    const found = JSON.parse(
+      metadata.annotations?.[REPLACED_BY_RESTORE_ANNOTATION] ?? 'null',
+    ) as ReplacedVolumeInfo | null;
     return typeof found?.policy === 'string' ? found : undefined;
   } catch {
     return undefined; // A user has overwritten the annotation, so the volume no longer counts as set aside.
@@ -30,7 +32,7 @@ export function setAsideRecordOf({ metadata }: PersistentVolume): SetAsideVolume
 
 /** Returns the reclaim policy that the volume's owner has chosen, even while a restore overrides it. */
 export const originalReclaimPolicyOf = (volume: PersistentVolume): string =>
-  setAsideRecordOf(volume)?.policy ?? volume.spec?.persistentVolumeReclaimPolicy ?? 'Retain';
+  replacedVolumeInfoOf(volume)?.policy ?? volume.spec?.persistentVolumeReclaimPolicy ?? 'Retain';
 
 export const buildClaimRef = (namespace: string, name: string): ClaimRef => ({
   apiVersion: 'v1',
@@ -59,7 +61,7 @@ export function isUnusedRestoredVolume(volume: PersistentVolume, namespace: stri
   const { metadata, spec: { claimRef } = {} } = volume;
   if (
     metadata.annotations?.[FILLED_BY_RESTORE_ANNOTATION] === undefined ||
-    metadata.annotations[SET_ASIDE_ANNOTATION] !== undefined
+    metadata.annotations[REPLACED_BY_RESTORE_ANNOTATION] !== undefined
   )
     return false;
   return (

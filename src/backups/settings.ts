@@ -163,4 +163,4 @@ export async function readS3Credentials(client: Client, { s3 }: BackupSettings):
 }
 
 /** The peer method that asks the leader for a backup now. The backup starts at the schedule's next poll. */
-export const BACKUP_NOW_METHOD = 'backups.now';
+export const BACKUP_NOW_RPC = 'backups.now';

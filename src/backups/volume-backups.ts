@@ -13,11 +13,11 @@ import type { VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { restoreClaimFiles, backUpClaimFiles, type LocalPathDirectory } from './claim-files.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { BackupVolumeReader } from './restore-executor.ts';
-import type { FillVolumeStep } from './restore-steps.ts';
+import type { RestoreVolumeDataStep } from './restore-steps.ts';
 import { isRestorePlaceholderClaim } from './set-aside.ts';
 import {
   formatBackupTimestamp,
-  REHEARSAL_NAMESPACE,
+  RESTORE_REHEARSAL_NAMESPACE,
   type VolumeBackupSummary,
   type VolumeUploadStats,
 } from './write-and-prune.ts';
@@ -26,17 +26,17 @@ import type { S3Settings } from './settings.ts';
 import type { BackupFileStore } from './target.ts';
 import {
   readVolumeBackupContent,
-  backupSnapshotMs,
+  backupSnapshotTakenAtMs,
   backupSnapshotName,
   BACKUP_EXTENTS_MAX,
-  findVolumeIndexAt,
-  readVolumeIndexHeader,
+  findVolumeBackupIndexAt,
+  readVolumeBackupIndexHeader,
   readVolumeBackupIndex,
   pruneVolumeBackups,
   uploadVolumeBackup,
   deriveVolumeBackupKey,
   type CompressionCodec,
-  type VolumeIndexHeader,
+  type VolumeBackupIndexHeader,
   type BackupExtent,
   type VolumeBackupKey,
   type VolumeBackupStore,
@@ -96,7 +96,7 @@ export interface VolumeBackupService {
     times: readonly string[];
   }): Promise<VolumeBackupSummary>;
   /** Creates a replicated volume without content. */
-  createEmpty(to: FillVolumeStep['to']): Promise<void>;
+  createEmpty(to: RestoreVolumeDataStep['to']): Promise<void>;
   /** Opens the volumes of a backup. `clusterId` and the key are those of the cluster that wrote it. */
   contents(of: { place: BackupFileStore; clusterId: string; clusterKey: string; time: string }): BackupVolumeReader;
 }
@@ -109,12 +109,12 @@ const folderOf = (clusterId: string): string => `kontiki-${clusterId.slice(0, ID
 export async function findVolumeBackupIndex(
   { place, clusterId, time }: { place: BackupFileStore; clusterId: string; time: string },
   id: string,
-): Promise<{ folder: string; name: string; header: VolumeIndexHeader } | undefined> {
+): Promise<{ folder: string; name: string; header: VolumeBackupIndexHeader } | undefined> {
   const folder = `${folderOf(clusterId)}/${id}`;
-  const name = await findVolumeIndexAt(place, folder, time);
+  const name = await findVolumeBackupIndexAt(place, folder, time);
   return name === undefined
     ? undefined
-    : { folder, name, header: await readVolumeIndexHeader({ place, folder }, name) };
+    : { folder, name, header: await readVolumeBackupIndexHeader({ place, folder }, name) };
 }
 
 export function createVolumeBackupService(options: {
@@ -151,7 +151,7 @@ export function createVolumeBackupService(options: {
     const done = `${time}.index`;
     if (names.includes(done)) {
       await able().drop(volume, snapshot.name);
-      return { usedBytes: (await readVolumeIndexHeader({ place, folder }, done)).usedBytes, sentBytes: 0 };
+      return { usedBytes: (await readVolumeBackupIndexHeader({ place, folder }, done)).usedBytes, sentBytes: 0 };
     }
     const pending = (await able().list(volume)).findLast(
       (one) => isReadable(one) && names.includes(`${one.id}.partial`),
@@ -161,7 +161,7 @@ export function createVolumeBackupService(options: {
     const before = await uploadOne(place, {
       ...task,
       snapshot: earlier,
-      time: formatBackupTimestamp(backupSnapshotMs(pending.id) ?? 0),
+      time: formatBackupTimestamp(backupSnapshotTakenAtMs(pending.id) ?? 0),
     });
     const now = await uploadOne(place, task);
     return { ...now, sentBytes: before.sentBytes + now.sentBytes };
@@ -175,10 +175,10 @@ export function createVolumeBackupService(options: {
     const store: VolumeBackupStore = { place, folder, key, crypto, compression };
     // Check that the index's snapshot still exists. An index that was named while a clock was ahead sorts as the latest
     // long after its snapshot is gone.
-    const latest = await findVolumeIndexAt(place, folder, '~');
-    const { cut } = latest === undefined ? {} : await readVolumeIndexHeader(store, latest);
-    const newest = snapshots.some(({ id }) => id === cut) ? latest : await findVolumeIndexAt(place, folder, time);
-    const known = newest === undefined ? undefined : await readVolumeIndexHeader(store, newest);
+    const latest = await findVolumeBackupIndexAt(place, folder, '~');
+    const { cut } = latest === undefined ? {} : await readVolumeBackupIndexHeader(store, latest);
+    const newest = snapshots.some(({ id }) => id === cut) ? latest : await findVolumeBackupIndexAt(place, folder, time);
+    const known = newest === undefined ? undefined : await readVolumeBackupIndexHeader(store, newest);
     const isUsable =
       known?.keyId === key.keyId &&
       known.cut !== snapshot.name &&
@@ -186,11 +186,11 @@ export function createVolumeBackupService(options: {
     const older = isUsable ? await readVolumeBackupIndex(store, newest!) : undefined;
     // The extent list of a volume with scattered writes grows until a full upload resets it.
     const base = older !== undefined && older.extents.length < BACKUP_EXTENTS_MAX ? older : undefined;
-    const isAhead = (id: string): boolean => isInFuture(backupSnapshotMs(id) ?? 0, clock.wallMs());
+    const isAhead = (id: string): boolean => isInFuture(backupSnapshotTakenAtMs(id) ?? 0, clock.wallMs());
     const isOlder = ({ id }: { id: string }): boolean => {
-      const atMs = backupSnapshotMs(id);
+      const atMs = backupSnapshotTakenAtMs(id);
       if (atMs === undefined || id === snapshot.name) return false;
-      return atMs < (backupSnapshotMs(snapshot.name) ?? 0) || (isAhead(id) && !isAhead(snapshot.name));
+      return atMs < (backupSnapshotTakenAtMs(snapshot.name) ?? 0) || (isAhead(id) && !isAhead(snapshot.name));
     };
     // Drop the snapshots of earlier attempts that left nothing usable.
     for (const { id } of snapshots.filter(isOlder)) if (id !== base?.cut) await able().drop(volume, id);
@@ -213,7 +213,7 @@ export function createVolumeBackupService(options: {
   ): Promise<VolumeUploadStats> {
     // Skip a directory that is already saved: the backup is being retried because another volume was missing.
     if ((await store.place.names(store.folder)).includes(`${time}.index`))
-      return { usedBytes: (await readVolumeIndexHeader(store, `${time}.index`)).usedBytes, sentBytes: 0 };
+      return { usedBytes: (await readVolumeBackupIndexHeader(store, `${time}.index`)).usedBytes, sentBytes: 0 };
     const nowMs = clock.wallMs();
     const moment = {
       cut: backupSnapshotName(nowMs),
@@ -231,7 +231,7 @@ export function createVolumeBackupService(options: {
 
   async function dropBackupSnapshots(volume: string): Promise<void> {
     for (const { id } of await able().list(volume))
-      if (backupSnapshotMs(id) !== undefined) await able().drop(volume, id);
+      if (backupSnapshotTakenAtMs(id) !== undefined) await able().drop(volume, id);
   }
 
   /** Chooses the uploader: a server with an in-sync copy of the volume, preferably its writer, or else this node. */
@@ -265,7 +265,9 @@ export function createVolumeBackupService(options: {
       }
       const all = views.filter(
         ({ claim }) =>
-          claim !== undefined && !isRestorePlaceholderClaim(claim) && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`),
+          claim !== undefined &&
+          !isRestorePlaceholderClaim(claim) &&
+          !claim.startsWith(`${RESTORE_REHEARSAL_NAMESPACE}/`),
       );
       const volumes: BackupVolumeSnapshots['volumes'] = [];
       const failed: string[] = [];

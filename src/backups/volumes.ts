@@ -50,7 +50,7 @@ export interface BackupExtent {
   bytes: Uint8Array;
 }
 
-export interface VolumeIndexHeader {
+export interface VolumeBackupIndexHeader {
   format: 'kontiki-volume';
   version: 1;
   volume: string;
@@ -69,7 +69,7 @@ export interface VolumeIndexHeader {
   since?: string;
 }
 
-export interface VolumeBackupIndex extends VolumeIndexHeader {
+export interface VolumeBackupIndex extends VolumeBackupIndexHeader {
   /**
    * The extents, sorted by volume offset. Each is four numbers: offset in the volume, length, pack, and offset in the
    * pack.
@@ -94,7 +94,7 @@ export function deriveVolumeBackupKey(
   return { keyId, key: hmacSha256(Uint8Array.fromHex(clusterKey), text, (bytes) => crypto.sha256(bytes)).toHex() };
 }
 
-type About = Pick<VolumeIndexHeader, 'volume' | 'cut' | 'cutAt' | 'bytes'>;
+type About = Pick<VolumeBackupIndexHeader, 'volume' | 'cut' | 'cutAt' | 'bytes'>;
 
 export interface VolumeBackupStore {
   place: BackupFileStore;
@@ -137,13 +137,13 @@ export async function uploadVolumeBackup(
   const packer = new Packer(store, { about, attempt, since: base?.cut, begun: isSame ? begun : undefined, partial });
   for await (const { offset, bytes } of pieces) await packer.add(offset, bytes);
   await packer.flush();
-  let index = mergeVolumeIndexes(about, store.key.keyId, base, packer.written());
+  let index = mergeVolumeBackupIndexes(about, store.key.keyId, base, packer.written());
   const sparse = sparsePacks(index);
   if (sparse.length > 0) {
     for await (const { offset, bytes } of readVolumeBackupContent(store, index, { only: new Set(sparse) }))
       await packer.add(offset, bytes, true);
     await packer.flush();
-    index = mergeVolumeIndexes(about, store.key.keyId, index, packer.written());
+    index = mergeVolumeBackupIndexes(about, store.key.keyId, index, packer.written());
   }
   // Verify that all packs still exist, since another leader may have removed them as abandoned.
   const there = new Set(await store.place.names(store.folder));
@@ -164,7 +164,7 @@ class Packer {
   readonly #partial: string;
   readonly #attempt: string;
   readonly #since: string | undefined;
-  readonly #packs: VolumeIndexHeader['packs'];
+  readonly #packs: VolumeBackupIndexHeader['packs'];
   #extents: number[];
   #content = new Uint8Array(PACK_PAGES * BACKUP_PAGE_BYTES);
   #pages = 0;
@@ -266,9 +266,9 @@ class Packer {
 const headerOf = (
   about: About,
   keyId: string,
-  packs: VolumeIndexHeader['packs'],
+  packs: VolumeBackupIndexHeader['packs'],
   usedBytes: number,
-): VolumeIndexHeader => ({
+): VolumeBackupIndexHeader => ({
   format: 'kontiki-volume',
   version: 1,
   ...about,
@@ -287,7 +287,7 @@ function sorted(extents: Uint32Array, by: number): Uint32Array {
 }
 
 /** Builds an index from `base` overlaid with `fresh`. Packs with no needed content are left out. */
-export function mergeVolumeIndexes(
+export function mergeVolumeBackupIndexes(
   about: About,
   keyId: string,
   base: Pick<VolumeBackupIndex, 'packs' | 'extents'> | undefined,
@@ -447,16 +447,18 @@ export async function readVolumeBackupIndex(store: VolumeBackupStore, name: stri
 }
 
 /** Reads only the header of a volume index, which needs no key. */
-export async function readVolumeIndexHeader(
+export async function readVolumeBackupIndexHeader(
   of: Pick<VolumeBackupStore, 'place' | 'folder'>,
   name: string,
-): Promise<VolumeIndexHeader> {
+): Promise<VolumeBackupIndexHeader> {
   return headerIn(await readWhole(of, name), `${of.folder}/${name}`);
 }
 
-function headerIn(bytes: Uint8Array, name: string): VolumeIndexHeader {
+function headerIn(bytes: Uint8Array, name: string): VolumeBackupIndexHeader {
   try {
-    const header = JSON.parse(new TextDecoder().decode(bytes.subarray(0, bytes.indexOf(10)))) as VolumeIndexHeader;
+    const header = JSON.parse(
+      new TextDecoder().decode(bytes.subarray(0, bytes.indexOf(10))),
+    ) as VolumeBackupIndexHeader;
     if (header.format === 'kontiki-volume' && header.version === 1) return header;
     if (header.format === 'kontiki-volume')
       throw new Fault('BACKUP_BROKEN', `${name} has version ${String(header.version)}; use a newer release`, 'never');
@@ -469,7 +471,7 @@ function headerIn(bytes: Uint8Array, name: string): VolumeIndexHeader {
 const INDEX = '.index';
 
 /** Finds a volume's newest backup index that is not newer than the given backup time, if any. */
-export async function findVolumeIndexAt(
+export async function findVolumeBackupIndexAt(
   place: BackupFileStore,
   folder: string,
   time: string,
@@ -493,13 +495,13 @@ export async function pruneVolumeBackups(
   const indexes = names.filter((name) => name.endsWith(INDEX)).toSorted();
   const newest = isThere ? indexes.at(-1) : undefined;
   const old = indexes.filter((name) => name !== newest && !times.has(name.slice(0, -INDEX.length)));
-  const isAbandoned = (name: string): boolean => nowMs - (backupSnapshotMs(name) ?? nowMs) > ABANDONED_MS;
+  const isAbandoned = (name: string): boolean => nowMs - (backupSnapshotTakenAtMs(name) ?? nowMs) > ABANDONED_MS;
   const others = names.filter((name) => !name.endsWith(INDEX) && isAbandoned(name));
   if (old.length === 0 && !others.some((name) => name.endsWith('.partial'))) return;
   const needed = new Set<string>();
   for (const name of indexes)
     if (!old.includes(name))
-      for (const [pack] of (await readVolumeIndexHeader(of, name)).packs) needed.add(`${pack}.pack`);
+      for (const [pack] of (await readVolumeBackupIndexHeader(of, name)).packs) needed.add(`${pack}.pack`);
   for (const name of [...old, ...others.filter((one) => !needed.has(one))]) await place.remove(`${folder}/${name}`);
 }
 
@@ -509,7 +511,7 @@ export const backupSnapshotName = (nowMs: number): string => `backup-${nowMs}`;
  * Returns the time at which a backup's volume snapshot was taken, parsed from the name of the snapshot or of one of its
  * files.
  */
-export function backupSnapshotMs(name: string): number | undefined {
+export function backupSnapshotTakenAtMs(name: string): number | undefined {
   const [, ms] = /^backup-(\d+)/.exec(name) ?? [];
   return ms === undefined ? undefined : Number(ms);
 }

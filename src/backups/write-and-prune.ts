@@ -90,7 +90,7 @@ export async function writeAndPruneBackups(options: {
 }
 
 /** The namespace into which a restore rehearsal (a test restore) restores its objects. Everything in it is deleted. */
-export const REHEARSAL_NAMESPACE = 'kontiki-rehearsal';
+export const RESTORE_REHEARSAL_NAMESPACE = 'kontiki-rehearsal';
 
 export interface VolumeUploadStats {
   usedBytes: number;

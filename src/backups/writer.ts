@@ -23,7 +23,7 @@ import type { BackupVolumeSnapshots, VolumeBackupService } from './volume-backup
 import { createS3BackupTarget } from './s3-target.ts';
 import { createDirectoryBackupTarget } from './directory-target.ts';
 
-export const BACKUP_WRITE_METHOD = 'backups.write';
+export const BACKUP_WRITE_RPC = 'backups.write';
 
 export interface BackupWriteRequest {
   settings: BackupSettings;
@@ -116,7 +116,7 @@ export function serveBackups(options: {
     return { ...kept, isWithData, volumes: saved, ...(trouble !== undefined && { trouble }) };
   }
 
-  wire.onRequest(BACKUP_WRITE_METHOD, async (_from, payload) => {
+  wire.onRequest(BACKUP_WRITE_RPC, async (_from, payload) => {
     const request = payload as BackupWriteRequest;
     running ??= write(request).finally(() => (running = undefined));
     return await running;

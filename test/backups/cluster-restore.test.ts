@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_EXISTED_MARKER } from '#src/api/volume-binding.ts';
 import { planClusterRestore, type ClusterRestorePlan } from '#src/backups/cluster-restore-plan.ts';
-import { isRestoreRunning, readClusterRestore, RESTORING_TAINT } from '#src/backups/cluster-restore-record.ts';
+import { CLUSTER_RESTORE_TAINT, isRestoreRunning, readClusterRestore } from '#src/backups/cluster-restore-record.ts';
 import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
@@ -131,7 +131,9 @@ test('a cluster restore with a failed volume stays unfinished, and the next run 
   t.like(await attempt(replicated.id), { restored: 1, failed: ['shop/data: no room'] });
   t.true(await run(isRestoreRunning(client)));
   t.is((await volumeOf(world, 'data')).metadata.annotations?.[AWAITS_RESTORE_ANNOTATION], '');
-  t.false((await world.get<Node>('Node', 'new'))?.spec?.taints?.some(({ key }) => key === RESTORING_TAINT) ?? false);
+  t.false(
+    (await world.get<Node>('Node', 'new'))?.spec?.taints?.some(({ key }) => key === CLUSTER_RESTORE_TAINT) ?? false,
+  );
 
   const outcome = await attempt('');
   t.deepEqual(filled, [replicated.id]);

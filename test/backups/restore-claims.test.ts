@@ -13,7 +13,7 @@ import { computeBackupCoverage } from '#src/backups/coverage.ts';
 import { restorableKinds } from '#src/backups/namespace.ts';
 import { rehearseRestore } from '#src/backups/rehearsals.ts';
 import {
-  planForgetSavedStates,
+  planPreRestoreStateDeletion,
   planRestore,
   planRestoreUndo,
   type RestorePlan,
@@ -125,7 +125,7 @@ test('each restore saves its own undo state; undo goes back one restore at a tim
     message:
       /^no restore in place of shop is left to undo; --saved NUMBER returns to one of 1 \(\S+, before a restore\), .* 5 \(\S+, before the undo to 3\)$/,
   });
-  const { forgets } = await done(world, planForgetSavedStates(localOf(world)));
+  const { forgets } = await done(world, planPreRestoreStateDeletion(localOf(world)));
   t.deepEqual(
     [forgets?.saved, forgets?.volumes.map(({ isDeleted }) => isDeleted)],
     [
@@ -182,13 +182,13 @@ test('a running restore blocks any other restore, --undo or --forget of the name
   const fill: Backup['volumes']['fill'] = (...all) => pause(clock, 60_000).then(() => saved.volumes.fill(...all));
   const first = (await run(planned(world, saved, { volumes: { ...saved.volumes, fill } }))).run(quiet);
   await pass(35_000);
-  await t.throwsAsync(done(world, planForgetSavedStates(localOf(world))), RUNNING);
+  await t.throwsAsync(done(world, planPreRestoreStateDeletion(localOf(world))), RUNNING);
   await t.throwsAsync(done(world, planRestoreUndo(localOf(world))), RUNNING);
   await t.throwsAsync(done(world, planned(world, saved)), RUNNING);
-  await done(world, planForgetSavedStates({ ...localOf(world), to: 'other' }));
+  await done(world, planPreRestoreStateDeletion({ ...localOf(world), to: 'other' }));
   t.deepEqual(await run(first), []);
   t.deepEqual(await world.list('Lease', 'kube-system'), []);
-  t.deepEqual((await done(world, planForgetSavedStates(localOf(world)))).forgets?.saved, [1, 2]);
+  t.deepEqual((await done(world, planPreRestoreStateDeletion(localOf(world)))).forgets?.saved, [1, 2]);
 });
 
 test('while a namespace restore waits for its Pods, `restore --forget` is rejected and `restore --undo` is allowed', async (t) => {
@@ -198,7 +198,7 @@ test('while a namespace restore waits for its Pods, `restore --forget` is reject
   await world.write('friday');
   const first = (await run(planned(world, saved))).run(quiet, () => pause(clock, 40_000));
   await pass(10_000);
-  await t.throwsAsync(done(world, planForgetSavedStates(localOf(world))), RUNNING);
+  await t.throwsAsync(done(world, planPreRestoreStateDeletion(localOf(world))), RUNNING);
   await done(world, planRestoreUndo(localOf(world)));
   t.is(await contentOf(world, 'data'), 'data friday');
   t.deepEqual(await run(first), []);
@@ -231,8 +231,8 @@ test('a stale plan of `restore --forget` does not delete a newer undo state that
     await done(world, planned(world, saved));
   };
   await restoreOver('tuesday');
-  const stale = await world.plane.run(planForgetSavedStates(localOf(world)));
-  await done(world, planForgetSavedStates(localOf(world)));
+  const stale = await world.plane.run(planPreRestoreStateDeletion(localOf(world)));
+  await done(world, planPreRestoreStateDeletion(localOf(world)));
   await restoreOver('friday');
   await t.throwsAsync(world.plane.run(stale.run(quiet)), { code: 'RESTORE_CHANGED' });
   await done(world, planRestoreUndo(localOf(world)));

@@ -11,7 +11,7 @@ import { isFault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import {
-  planForgetSavedStates,
+  planPreRestoreStateDeletion,
   planRestore,
   planRestoreUndo,
   type RestorePlan,
@@ -279,7 +279,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
       (error: unknown) => !isFault(error, 'RESTORE_NOT_SAVED'),
     );
     if (isUndoable && (await run(undo, 1 + prng.below(40))) === undefined) await run(undo);
-    await run((client) => planForgetSavedStates(local(client)));
+    await run((client) => planPreRestoreStateDeletion(local(client)));
     const expected = new Map(before);
     // A restore never adds owners to a snapshot. It only removes an owner that would get the snapshot deleted.
     const friday = (await stateOf(world)).get('VolumeSnapshot friday');
@@ -294,7 +294,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
   for (const writesMax of isLong ? all : all.filter((one) => (one + seed) % 9 === 0)) await round(writesMax);
 
   await run(restore);
-  await run((client) => planForgetSavedStates(local(client)));
+  await run((client) => planPreRestoreStateDeletion(local(client)));
   const claims = await world.list<PersistentVolumeClaim>('PersistentVolumeClaim');
   const left = (await world.list<PersistentVolume>('PersistentVolume')).filter(
     ({ metadata, spec }) =>

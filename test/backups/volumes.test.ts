@@ -6,7 +6,7 @@ import { isLong } from '#test/lab/sim/seeds.ts';
 import type { BackupFileStore } from '#src/backups/target.ts';
 import {
   readVolumeBackupContent,
-  findVolumeIndexAt,
+  findVolumeBackupIndexAt,
   BACKUP_PAGE_BYTES,
   readVolumeBackupIndex,
   pruneVolumeBackups,
@@ -29,7 +29,7 @@ async function* piecesOf(pages: readonly [number, Uint8Array][]): AsyncGenerator
 
 async function restored(place: BackupFileStore, time: string): Promise<Content> {
   const store = { place, folder: FOLDER, crypto, key, compression };
-  const index = await readVolumeBackupIndex(store, (await findVolumeIndexAt(place, FOLDER, time))!);
+  const index = await readVolumeBackupIndex(store, (await findVolumeBackupIndexAt(place, FOLDER, time))!);
   const content: Content = new Map();
   for await (const { offset, bytes } of readVolumeBackupContent(store, index))
     for (let at = 0; at < bytes.length; at += BACKUP_PAGE_BYTES)

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
 import { findUnmountedFstabEntry } from '#src/host/backup-disk.ts';
-import { BACKUP_WRITE_METHOD, type BackupWriteRequest, serveBackups } from '#src/backups/writer.ts';
+import { BACKUP_WRITE_RPC, type BackupWriteRequest, serveBackups } from '#src/backups/writer.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const FSTAB = `# /etc/fstab
@@ -31,7 +31,7 @@ async function written(place: { isOnDataDisk: boolean; unmounted?: string }, was
   let handle: ((from: string, payload: unknown) => Promise<unknown>) | undefined;
   const wire = {
     self: 'b.2',
-    onRequest: (method: string, given: typeof handle) => void (method === BACKUP_WRITE_METHOD && (handle = given)),
+    onRequest: (method: string, given: typeof handle) => void (method === BACKUP_WRITE_RPC && (handle = given)),
   };
   const given = { wire: wire as unknown as Peers, placeOf: () => Promise.resolve(place) };
   serveBackups({

@@ -9,7 +9,7 @@ import {
   SETTINGS_SECTIONS,
   type SettingsSection,
 } from '#src/client/cluster-settings.ts';
-import { BACKUP_STATUS_CONFIG_MAP, type BackupRecord } from '#src/backups/record.ts';
+import { BACKUP_STATUS_CONFIG_MAP, type BackupStatusRecord } from '#src/backups/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { withUserInvocation } from '../self.ts';
 import { readAdminCredentials, requestNode } from './admin.ts';
@@ -17,7 +17,7 @@ import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 
 const ANSWER_MS_MAX = 3000;
 
-export type ScheduledBackupStatus = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: number };
+export type ScheduledBackupStatus = Omit<BackupStatusRecord, 'settings' | 'bytes'> & { bytes?: number };
 
 /**
  * Fetches the status of scheduled backups from `node`, which is the leader or another node that responds. Returns
@@ -42,7 +42,7 @@ export async function readBackupRecord(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: string,
-): Promise<BackupRecord | undefined> {
+): Promise<BackupStatusRecord | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
   const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
@@ -51,7 +51,7 @@ export async function readBackupRecord(
     path,
     timeoutMs: ANSWER_MS_MAX,
   });
-  return (found as { data?: BackupRecord } | undefined)?.data;
+  return (found as { data?: BackupStatusRecord } | undefined)?.data;
 }
 
 /**

@@ -15,7 +15,7 @@ import { backupKeyId } from '#src/backups/backup-key.ts';
 import type { ServerContext } from '../shared-parts.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
 import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverage.ts';
-import { rehearseRestore, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';
+import { rehearseRestore, RESTORE_REHEARSAL_RPC } from '#src/backups/rehearsals.ts';
 import { createRestoreService } from '#src/backups/restores.ts';
 import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
 import { createVolumeBackupService } from '#src/backups/volume-backups.ts';
@@ -107,7 +107,7 @@ export function createServerBackups(ground: ServerContext, volumes: ServerVolume
     keys: () => allClusterKeys(own.keys),
     replicated: async () => (await volumes.view()).volumes,
   });
-  wire.onRequest(REHEARSAL_METHOD, async (_from, namespace) =>
+  wire.onRequest(RESTORE_REHEARSAL_RPC, async (_from, namespace) =>
     rehearseRestore(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),
   );
   const schedule = createBackupSchedule({

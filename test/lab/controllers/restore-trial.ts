@@ -3,7 +3,12 @@
  * failed or was killed is started again. A restore has no cache and no watch, so the stale-state and missed-state
  * faults do not apply.
  */
-import { planForgetSavedStates, planRestore, planRestoreUndo, type PreparedRestore } from '#src/backups/restore.ts';
+import {
+  planPreRestoreStateDeletion,
+  planRestore,
+  planRestoreUndo,
+  type PreparedRestore,
+} from '#src/backups/restore.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
@@ -112,7 +117,7 @@ function restorer(shared: Shared): Program {
       // A restore that is restarted after its last write counts as a second restore, and an undo without a number would
       // revert only that one.
       undo: () => planRestoreUndo({ ...local, number: 1 }),
-      forget: () => planForgetSavedStates(local),
+      forget: () => planPreRestoreStateDeletion(local),
     };
     const isDone = async (task: (typeof TASKS)[number]): Promise<boolean> => {
       try {
