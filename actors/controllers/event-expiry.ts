@@ -2,7 +2,7 @@
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS } from '#src/api/resources.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
-import { expiredBeforeMs, isInFuture, watchClockJumps } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, isInFuture, watchClockJumps } from '#src/base/stored-time.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createSweepLoop } from './control-loop.ts';
 
@@ -44,7 +44,7 @@ export function expireEvents(context: ControllerContext): ControlLoop {
   return createSweepLoop(context, 'events', async (term) => {
     const now = readClock();
     const { nowMs } = now;
-    const oldMs = expiredBeforeMs(config.eventTtlMs, now);
+    const oldMs = expiryCutoffMs(config.eventTtlMs, now);
     // Discard a scan made while the clock was ahead: it would wrongly claim to cover all Events up to that future time.
     if (isInFuture(oldest.throughMs, nowMs)) oldest = { events: [], throughMs: 0 };
     const surplus = (await countEvents(client)) - config.eventsMax;

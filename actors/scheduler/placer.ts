@@ -6,7 +6,7 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { PolicyRunner } from '#src/base/ports/policies.ts';
+import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 import type { SchedulerClusterWatch } from './cluster-watch.ts';
 import {
   schedulePodGroup,
@@ -69,7 +69,7 @@ export function createPodPlacer(setup: {
   deciding: Omit<SchedulingContext, 'budgets'>;
   clock: Clock;
   log: Log;
-  policies?: PolicyRunner | undefined;
+  policies?: UserPolicyRunner | undefined;
   files?: SchedulerPolicyFiles | undefined;
   settings?: SchedulerSettings | undefined;
   /** Called when the policy for this scheduler name has changed. */

@@ -15,7 +15,7 @@ import type {
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { PolicyEngine } from '#src/base/ports/policies.ts';
+import type { UserPolicyEvaluator } from '#src/base/ports/policies.ts';
 import { schedulePodGroup, type SchedulingDecision } from './decide.ts';
 import { DeviceTracker, type SchedulerDeviceLists } from './devices/devices.ts';
 import { FeasibleNodeSearchState } from './node-result-cache.ts';
@@ -59,7 +59,7 @@ export interface SchedulerPolicyHandshake {
   schedulerName: string;
 }
 
-export function createEngine(exported: unknown): PolicyEngine {
+export function createEngine(exported: unknown): UserPolicyEvaluator {
   const profile = compilePolicy(exported);
   const lists = {
     claims: new Map<string, PersistentVolumeClaim>(),

@@ -7,7 +7,7 @@ import { Backoff } from '#src/base/backoff.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { PolicyRunner, RunningPolicy } from '#src/base/ports/policies.ts';
+import type { RunningUserPolicy, UserPolicyRunner } from '#src/base/ports/policies.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import {
   createEngine,
@@ -57,7 +57,7 @@ export interface SchedulerPolicyStatus {
 export interface SchedulerPolicyHostSetup {
   file: string;
   mode: 'live' | 'shadow';
-  policies: PolicyRunner;
+  policies: UserPolicyRunner;
   clock: Clock;
   log: Log;
   snapshot: SchedulerSnapshot;
@@ -73,7 +73,7 @@ export interface SchedulerPolicyHostSetup {
 const NO_DEVICES = { claims: [], classes: [], slices: [] };
 
 interface Running {
-  run: RunningPolicy;
+  run: RunningUserPolicy;
   schedulerName: string;
   follower: SchedulerChangeTracker;
   hasStorage: boolean;

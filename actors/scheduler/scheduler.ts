@@ -11,7 +11,7 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { PolicyRunner } from '#src/base/ports/policies.ts';
+import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 import { createCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -73,7 +73,7 @@ export interface SchedulerSetup {
   /** Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. */
   wholeCopies?: SchedulerStorageView['wholeCopies'];
   /** The loader for configured policies; absent if only the built-in plugins are used. */
-  policies?: PolicyRunner | undefined;
+  policies?: UserPolicyRunner | undefined;
   /** The files of the settings `scheduler.policy` and `scheduler.shadow`. */
   files?: SchedulerPolicyFiles | undefined;
   settings?: SchedulerSettings | undefined;

@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
-import { certificateExpiryMs, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
+import { certificateExpiryMs, type CsrRequestedNames, readSigningRequest } from '#src/base/signing-request.ts';
 import { untilExpiredMs } from '#src/base/stored-time.ts';
 import type { ClockedReconcileContext, ReconcilePlan } from '../plan.ts';
 import type { LifecycleStateTable } from '../life.ts';
@@ -169,7 +169,7 @@ const KUBELET_CLIENT = 'kubernetes.io/kube-apiserver-client-kubelet';
 const KUBELET_SERVING = 'kubernetes.io/kubelet-serving';
 const CLIENT = 'kubernetes.io/kube-apiserver-client';
 
-type Rule = (names: RequestedNames, usages: readonly string[]) => string | undefined;
+type Rule = (names: CsrRequestedNames, usages: readonly string[]) => string | undefined;
 
 /** The validation rule of each signer, which returns the reason for a rejection. Other signers are not supported. */
 const SIGNERS: Readonly<Record<string, Rule>> = {
@@ -195,11 +195,11 @@ const SIGNERS: Readonly<Record<string, Rule>> = {
   },
 };
 
-function isOfNodes({ organizations }: RequestedNames): boolean {
+function isOfNodes({ organizations }: CsrRequestedNames): boolean {
   return organizations.length === 1 && organizations[0] === 'system:nodes';
 }
 
-function nodeName({ commonName }: RequestedNames): string | undefined {
+function nodeName({ commonName }: CsrRequestedNames): string | undefined {
   return commonName.startsWith('system:node:') ? undefined : 'subject common name does not begin with system:node:';
 }
 

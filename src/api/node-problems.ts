@@ -1,5 +1,5 @@
 /** A node's problems as stored in its Node object, for all clients that read the cluster through the API. Pure. */
-import { problemText, type Problem } from '#src/base/problems.ts';
+import { formatNodeProblem, type Problem } from '#src/base/problems.ts';
 import { findCondition, isConditionTrue } from './object.ts';
 import type { Node } from './objects/node.ts';
 
@@ -56,7 +56,7 @@ export function nodeProblemsOf({ metadata, status }: Node): Problem[] {
 /** Reason and message of the condition `KontikiProblem`. */
 export const nodeProblemCondition = (problems: readonly Problem[]): { reason: string; message: string } => ({
   reason: problems.some(({ blocks }) => blocks !== undefined) ? BLOCKS_TRAFFIC : 'Degraded',
-  message: problems.map(problemText).join(' '),
+  message: problems.map(formatNodeProblem).join(' '),
 });
 
 /** Returns true if load balancers should avoid the node. */

@@ -18,7 +18,7 @@ import {
   REPLICATED_VOLUME_DRIVER,
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
-import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
@@ -95,7 +95,7 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
   };
   return {
     namespaces: listed(facts, 'Namespace').map(nameOf),
-    objectCount: store.range({ from: '/registry/', to: '/registry0', ...FIRST_KEY }).count,
+    objectCount: store.range({ from: '/registry/', to: '/registry0', ...FIRST_KEY_RANGE_READ }).count,
     volumes: volumes.fates,
     has: volumes.fates.flatMap(({ fate, volume }) => (fate === 'filled' ? [volume] : [])),
     lacks: lost.map(({ volume }) => volume),
@@ -168,7 +168,11 @@ async function planVolumes(
     operations.push(put('PersistentVolume', next));
   }
   for (const id of obsolete) operations.push({ type: 'delete', key: `/kontiki/volumes/${id}` });
-  const places = facts.store.range({ from: '/kontiki/volume-places/', to: '/kontiki/volume-places0', ...WHOLE_RANGE });
+  const places = facts.store.range({
+    from: '/kontiki/volume-places/',
+    to: '/kontiki/volume-places0',
+    ...UNLIMITED_RANGE_READ,
+  });
   for (const { key } of places.items) operations.push({ type: 'delete', key });
   const hasSnapshots = [...records.values()].some(({ snapshots }) => snapshots.some(({ id }) => !isBackupSnapshot(id)));
   const notes = hasSnapshots ? ['a backup has no content of VolumeSnapshots: delete those of replicated volumes'] : [];
@@ -303,7 +307,7 @@ const newMetadata = (name: string, { uuid, nowMs }: ClusterRestoreInput): NonNul
 
 function listed<T extends KubeObject>({ store, open }: ClusterRestoreInput, name: string): T[] {
   const kind = kindOf(name);
-  const { items } = store.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });
+  const { items } = store.range({ ...objectRange(kind, undefined), ...UNLIMITED_RANGE_READ });
   return items.map(({ key, value }) => decodeObjectAsKind(kind, open(key, value)) as T);
 }
 

@@ -5,7 +5,7 @@ import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding } from '#src/api/objects/access.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
@@ -61,7 +61,7 @@ export async function readNamespaceBackup(
   // List without a limit, because an in-place restore deletes every object that the list lacks.
   const listed = (kind: ApiKind, namespace?: string): ObjectWithKind[] =>
     store
-      .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE })
+      .range({ ...objectRange(kind, namespace), ...UNLIMITED_RANGE_READ })
       .items.map(({ key, value }) => ({ kind, object: decodeObjectAsKind(kind, open(key, value)) }));
   const whole = around.flatMap((kind) => listed(kind));
   const all = <T extends KubeObject>(resource: string): T[] =>

@@ -7,7 +7,7 @@ import {
   matchesShape,
   isText,
   optionalCheck,
-  requireFields,
+  validateSettingsFields,
   type ValueCheck,
   type SettingsFields,
 } from '#src/base/shape.ts';
@@ -115,13 +115,13 @@ const S3: SettingsFields = {
 
 /** Checks the settings and fills in defaults. @throws Error that names the field, its value and what it must be. */
 export function checkBackupSettings(value: unknown): BackupSettings {
-  requireFields('', value, TOP);
+  validateSettingsFields('', value, TOP);
   const given = value as Omit<BackupSettings, 's3'> & {
     s3?: Omit<S3Settings, 'prefix' | 'region'> & Partial<S3Settings>;
   };
   if ((given.directory === undefined) === (given.s3 === undefined))
     throw new Error("one of 'directory' and 's3' is needed, to say where backups go");
-  if (given.s3 !== undefined) requireFields('s3', given.s3, S3);
+  if (given.s3 !== undefined) validateSettingsFields('s3', given.s3, S3);
   const { s3, ...rest } = given;
   return {
     ...rest,

@@ -1,6 +1,6 @@
 /** Writes one scheduled backup, and then removes the backups that exceed the retention count or age. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { expiredBeforeMs, isInFuture, type ClockReading } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, isInFuture, type ClockReading } from '#src/base/stored-time.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
 
@@ -53,7 +53,7 @@ export function backupsToPrune(
   });
   const byAge = ours.toSorted((a, b) => b.atMs - a.atMs);
   const ahead = byAge.filter(({ atMs }) => isInFuture(atMs, now.nowMs));
-  const expiredMs = expiredBeforeMs(keepDays * DAY_MS, now);
+  const expiredMs = expiryCutoffMs(keepDays * DAY_MS, now);
   const old = byAge.slice(ahead.length).filter(({ atMs }, i) => i + 1 >= keep || atMs < expiredMs);
   return [...ahead.slice(keep), ...old].map(({ name }) => name);
 }

@@ -15,7 +15,7 @@ interface Child {
   on(event: 'close', listener: (code: number | null, signal: string | null) => void): unknown;
 }
 
-export interface ChildEnd {
+export interface ChildProcessExit {
   /** The end of the child process's error output, or the reason why it could not start. It may be empty. */
   message: string;
   /** The child process's signal or exit code; empty if it could not start. */
@@ -36,7 +36,7 @@ export function keepOutputTail(output: Output | null, charsMax: number): () => s
  * Calls `ended` once. It waits for `close` and not for `exit`, so that the child's last messages and output have arrived. A child
  * that could not start has an `error` event, which a `close` event may or may not follow.
  */
-export function onChildEnd(child: Child, outputCharsMax: number, ended: (end: ChildEnd) => void): void {
+export function onChildProcessExit(child: Child, outputCharsMax: number, ended: (end: ChildProcessExit) => void): void {
   const errorOutput = keepOutputTail(child.stderr, outputCharsMax);
   let hasEnded = false;
   function end(message: string, status: string): void {

@@ -12,7 +12,7 @@ import { TimeSlicer } from './slices.ts';
  * Each waiting caller is resumed by a separate callback. The promises that it settles run before the next callback, so
  * that callback sees the time that the caller has used. The user of this class must bound the number of callers.
  */
-export class FairTurns {
+export class FairEventLoopQueue {
   readonly #clock: Clock;
   readonly #resumedPerTurnMax: number;
   /** The waiting callers of each flow. No list is empty, and the most recently served flow is last in the map. */

@@ -5,7 +5,7 @@
  */
 
 /** The hash of empty input, which FNV calls the offset basis. */
-export const FNV_START = 0x811c9dc5 | 0;
+export const FNV_OFFSET_BASIS = 0x811c9dc5 | 0;
 
 /** Adds one value of up to 32 bits to a hash. */
 export function fnvStep(hash: number, value: number): number {
@@ -13,13 +13,13 @@ export function fnvStep(hash: number, value: number): number {
 }
 
 /** Hashes the UTF-16 code units of a string, so the result matches other FNV-1a implementations only for ASCII. */
-export function fnvText(text: string, start = FNV_START): number {
+export function fnvText(text: string, start = FNV_OFFSET_BASIS): number {
   let hash = start;
   for (let at = 0; at < text.length; at += 1) hash = fnvStep(hash, text.charCodeAt(at));
   return hash;
 }
 
-export function fnvBytes(bytes: Uint8Array, start = FNV_START): number {
+export function fnvBytes(bytes: Uint8Array, start = FNV_OFFSET_BASIS): number {
   let hash = start;
   for (let at = 0; at < bytes.length; at += 1) hash = fnvStep(hash, bytes[at]!);
   return hash;

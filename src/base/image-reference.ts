@@ -73,16 +73,16 @@ const PATTERNS = {
 } as const;
 
 /** The cause of a failed image pull, as recognised from the messages of container engines. */
-export type RegistryFailure = keyof typeof PATTERNS;
+export type ImagePullFailure = keyof typeof PATTERNS;
 
 /**
  * Classifies a pull error; undefined for an unknown message. Words that are part of the name of `image` are ignored.
  */
-export function registryFailureOf(message: string, image?: string): RegistryFailure | undefined {
+export function classifyImagePullFailure(message: string, image?: string): ImagePullFailure | undefined {
   const path = image === undefined ? '' : parseImageReference(image).path.replace(/^library\//, '');
   const text = PATTERNS.login.test(path) || PATTERNS.often.test(path) ? message.replaceAll(path, 'IMAGE') : message;
-  return (Object.keys(PATTERNS) as RegistryFailure[]).find((kind) => PATTERNS[kind].test(text));
+  return (Object.keys(PATTERNS) as ImagePullFailure[]).find((kind) => PATTERNS[kind].test(text));
 }
 
 /** The note that the kubelet adds to an image pull error if the Pod could start with a different imagePullPolicy. */
-export const PRESENT_IMAGE_NOTE = 'the node has an image of this name, but the pull policy is Always';
+export const IMAGE_ALREADY_ON_NODE_HINT = 'the node has an image of this name, but the pull policy is Always';

@@ -1,8 +1,8 @@
 /** Runs tasks with the same key one after another, in the order of submission. */
 
-export type KeyedSerializer = <T>(key: string, work: () => Promise<T>) => Promise<T>;
+export type PerKeyTaskQueue = <T>(key: string, work: () => Promise<T>) => Promise<T>;
 
-export function createKeyedSerializer(): KeyedSerializer {
+export function createPerKeyTaskQueue(): PerKeyTaskQueue {
   const last = new Map<string, Promise<unknown>>();
   return async (key, work) => {
     const own = (last.get(key) ?? Promise.resolve()).then(work, work);

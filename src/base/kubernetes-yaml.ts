@@ -8,7 +8,7 @@ import { parseExactInteger } from './exact-integers.ts';
 import { JSON_DEPTH_MAX, JSON_DUPLICATES_MAX, type ParsedJson } from './strict-json.ts';
 
 /** Thrown for YAML that cannot be parsed. The caller decides how to report it. */
-export class YamlProblem extends Error {
+export class YamlParseError extends Error {
   override readonly name = 'YamlProblem';
 }
 
@@ -27,7 +27,7 @@ export const readYamlDocument = (document: Document.Parsed): ParsedJson => new R
 export function readYamlDocuments(text: string): unknown[] {
   return [...parseAllDocuments(text, UNTYPED_YAML_OPTIONS)].map((document) => {
     const [error] = document.errors;
-    if (error !== undefined) throw new YamlProblem(`yaml: ${error.message.split('\n')[0]?.replace(/:$/, '')}`);
+    if (error !== undefined) throw new YamlParseError(`yaml: ${error.message.split('\n')[0]?.replace(/:$/, '')}`);
     return readYamlDocument(document).value;
   });
 }
@@ -49,7 +49,7 @@ export function isPlainYamlString(text: string): boolean {
     return text !== '<<' && meaningOf(text) === text;
   } catch (error) {
     // The text is a number that JSON cannot represent.
-    if (error instanceof YamlProblem) return false;
+    if (error instanceof YamlParseError) return false;
     throw error;
   }
 }
@@ -93,13 +93,13 @@ class Reader {
     this.#aliased += 1;
     const isMost = this.#nodes > ALIASED_NODES_FREE && this.#aliased / this.#nodes > ALIASED_PART_MAX;
     if (isMost || this.#aliased > ALIASED_NODES_MAX)
-      throw new YamlProblem('yaml: document contains excessive aliasing');
+      throw new YamlParseError('yaml: document contains excessive aliasing');
   }
 
   #throughAlias<T>(name: string, read: (target: unknown) => T): T {
     const target = this.#anchors().get(name);
-    if (target === undefined) throw new YamlProblem(`yaml: unknown anchor '${name}' referenced`);
-    if (this.#inAlias > JSON_DEPTH_MAX) throw new YamlProblem(`yaml: anchor '${name}' value contains itself`);
+    if (target === undefined) throw new YamlParseError(`yaml: unknown anchor '${name}' referenced`);
+    if (this.#inAlias > JSON_DEPTH_MAX) throw new YamlParseError(`yaml: anchor '${name}' value contains itself`);
     this.#inAlias += 1;
     const value = read(target);
     this.#inAlias -= 1;
@@ -129,7 +129,7 @@ class Reader {
 
   #below<T>(step: string | number, read: () => T): T {
     if (this.#path.length >= JSON_DEPTH_MAX)
-      throw new YamlProblem(`yaml: the text is nested deeper than ${JSON_DEPTH_MAX} levels`);
+      throw new YamlParseError(`yaml: the text is nested deeper than ${JSON_DEPTH_MAX} levels`);
     this.#path.push(step);
     const value = read();
     this.#path.pop();
@@ -162,7 +162,7 @@ class Reader {
       for (const item of node.items) this.#merge(into, item);
       return;
     }
-    if (!isMap(node)) throw new YamlProblem('yaml: map merge requires map or sequence of maps as the value');
+    if (!isMap(node)) throw new YamlParseError('yaml: map merge requires map or sequence of maps as the value');
     for (const [key, value] of Object.entries(this.#map(node.items))) if (!(key in into)) into[key] = value;
   }
 
@@ -171,7 +171,7 @@ class Reader {
     const value = isAlias(node) ? this.#throughAlias(node.source, (target) => this.#value(target)) : this.#value(node);
     if (typeof value === 'string') return value;
     if (typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean') return String(value);
-    throw new YamlProblem('yaml: a key of a mapping must be text, a number or a boolean');
+    throw new YamlParseError('yaml: a key of a mapping must be text, a number or a boolean');
   }
 
   #noteDuplicate(name: string): void {
@@ -201,7 +201,7 @@ function scalarOf(node: Scalar): unknown {
     bool: typeof value === 'boolean',
     null: value === null,
   };
-  if (kinds[wanted] !== true) throw new YamlProblem(`yaml: cannot decode !!str \`${text}\` as a !!${wanted}`);
+  if (kinds[wanted] !== true) throw new YamlParseError(`yaml: cannot decode !!str \`${text}\` as a !!${wanted}`);
   return value;
 }
 
@@ -218,7 +218,7 @@ function meaningOf(text: string): unknown {
   if (TRUE.test(text)) return true;
   if (FALSE.test(text)) return false;
   if (!/^[-+.\d]/.test(text)) return text;
-  if (NOT_FINITE.test(text)) throw new YamlProblem(`yaml: ${text} has no form in JSON`);
+  if (NOT_FINITE.test(text)) throw new YamlParseError(`yaml: ${text} has no form in JSON`);
   const digits = text.startsWith('.') ? text : text.replaceAll('_', '');
   const integer = INTEGER.exec(digits);
   if (integer !== null) {
@@ -229,7 +229,7 @@ function meaningOf(text: string): unknown {
   }
   if (!FLOAT.test(digits)) return text;
   const value = Number(digits);
-  if (!Number.isFinite(value)) throw new YamlProblem(`yaml: the number ${text} is out of range`);
+  if (!Number.isFinite(value)) throw new YamlParseError(`yaml: the number ${text} is out of range`);
   return value === 0 ? 0 : value;
 }
 
@@ -237,6 +237,6 @@ function binaryText(base64: string): string {
   try {
     return new TextDecoder('utf-8', { ignoreBOM: true }).decode(Uint8Array.fromBase64(base64));
   } catch (error) {
-    throw new YamlProblem('yaml: !!binary value contains invalid base64 data', { cause: error });
+    throw new YamlParseError('yaml: !!binary value contains invalid base64 data', { cause: error });
   }
 }

@@ -3,7 +3,7 @@ import { Fault } from './fault.ts';
 
 const LENGTH_BYTES = 4;
 
-export function encodeLengthFrame(message: Uint8Array): Uint8Array {
+export function encodeLengthPrefixedFrame(message: Uint8Array): Uint8Array {
   const frame = new Uint8Array(LENGTH_BYTES + message.length);
   new DataView(frame.buffer).setUint32(0, message.length);
   frame.set(message, LENGTH_BYTES);
@@ -11,7 +11,7 @@ export function encodeLengthFrame(message: Uint8Array): Uint8Array {
 }
 
 /** Reassembles complete messages from chunks of the stream. */
-export class LengthFrameReader {
+export class LengthPrefixedFrameReader {
   readonly #messageBytesMax: number;
   #waiting: Uint8Array = new Uint8Array();
 

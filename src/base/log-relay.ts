@@ -1,7 +1,7 @@
 /** Forwards the log of a helper process to the log of its node. */
 import { createLogFromWriter } from './log.ts';
 import type { Log, LogFields, LogLevel } from './ports/log.ts';
-import { createProblemSender, type ProblemMessage } from './problem-relay.ts';
+import { createProblemSender, type RelayedProblemMessage } from './problem-relay.ts';
 
 export interface RelayedLogMessage {
   type: 'log';
@@ -17,7 +17,7 @@ const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 }
  * Creates the log of a helper process, which sends its lines to the node. Lines below the level `least` are not sent.
  */
 export function createLogSender(
-  send: (message: RelayedLogMessage | ProblemMessage) => void,
+  send: (message: RelayedLogMessage | RelayedProblemMessage) => void,
   { least, subsystem: first }: { least: LogLevel; subsystem: string },
 ): Log {
   const problems = createProblemSender(send);

@@ -25,7 +25,7 @@ export interface PeriodicLoop {
   soon(delayMs?: number): void;
 }
 
-export type LoopOptions = LoopTimes & (Fallible | Infallible);
+export type PeriodicLoopOptions = LoopTimes & (Fallible | Infallible);
 
 interface LoopTimes {
   clock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'>;
@@ -68,7 +68,7 @@ interface Infallible {
   failed?: undefined;
 }
 
-export function createLoop(options: LoopOptions): PeriodicLoop {
+export function createLoop(options: PeriodicLoopOptions): PeriodicLoop {
   const { clock, look, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed, log, problem } = options;
   let state: 'stopped' | 'waiting' | 'looking' = 'stopped';
   let timer: Timer | undefined;

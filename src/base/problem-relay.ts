@@ -1,12 +1,12 @@
 /** Relays the health problems of a helper process to its node's problem list. */
 import type { ProblemKind, Problems } from './ports/problems.ts';
 
-export type ProblemMessage =
+export type RelayedProblemMessage =
   | { type: 'problem'; id: number; kind: ProblemKind; cause: string; key?: string | undefined }
   | { type: 'problem'; id: number; kind?: undefined; key?: string | undefined };
 
 /** Creates the helper process's end of the relay. It only forwards reports; the node keeps the problem list. */
-export function createProblemSender(send: (message: ProblemMessage) => void): Problems {
+export function createProblemSender(send: (message: RelayedProblemMessage) => void): Problems {
   /**
    * The ids of the problem kinds that may currently be failing. Loops report every success, and a success of a kind
    * that is not failing must not send a message.
@@ -31,7 +31,7 @@ export function createProblemSender(send: (message: ProblemMessage) => void): Pr
 }
 
 export interface ProblemReceiver {
-  take(message: ProblemMessage): void;
+  take(message: RelayedProblemMessage): void;
   /**
    * Clears the relayed problems after the helper process has exited. The restarted process reports whatever still
    * fails.

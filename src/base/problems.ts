@@ -109,7 +109,7 @@ export function reportOrClearProblem(
 }
 
 /** Formats a problem as all text output prints it. */
-export function problemText({ part, cause, effect, remedy }: Problem): string {
+export function formatNodeProblem({ part, cause, effect, remedy }: Problem): string {
   return `${part}: ${cause.replace(/\.$/, '')}. ${effect}${remedy === undefined ? '' : ` ${remedy}`}`;
 }
 

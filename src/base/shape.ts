@@ -69,7 +69,7 @@ const GIVEN_CHARS_MAX = 200;
  * Validates user-written settings; `place` is the prefix of the field names in messages. @throws Error with the field,
  * its value and the valid values.
  */
-export function requireFields(place: string, value: unknown, fields: SettingsFields): void {
+export function validateSettingsFields(place: string, value: unknown, fields: SettingsFields): void {
   const known = Object.keys(fields).join(', ');
   if (!isMapping(value))
     throw new Error(`${place === '' ? 'the settings' : `'${place}'`} must be a mapping with ${known}`);

@@ -5,7 +5,7 @@
  */
 import type { Clock } from './ports/clock.ts';
 import { TimeSlicer } from './slices.ts';
-import { createTurnQueue } from './turns.ts';
+import { createEventLoopTurnQueue } from './turns.ts';
 
 const SLICES_PER_TURN = 4;
 /** The length of the first slice, which runs without queueing. A small request finishes within it. */
@@ -15,14 +15,14 @@ const FIRST_SLICE_MS = 1;
  * Waits for a later event-loop turn, in which only a few waiting callers resume. The queue's length is bounded by the
  * number of requests that the API server has admitted.
  */
-export const waitForSharedSlice = createTurnQueue(SLICES_PER_TURN);
+export const waitForSharedTimeSlice = createEventLoopTurnQueue(SLICES_PER_TURN);
 
 /**
- * A time slicer whose slices queue up with those of other requests. After a wait with `waitForSharedSlice`, `restart`
+ * A time slicer whose slices queue up with those of other requests. After a wait with `waitForSharedTimeSlice`, `restart`
  * begins a full-length slice.
  */
 export class SharedTimeSlicer extends TimeSlicer {
   constructor(clock: Clock, unitsMax: number) {
-    super(clock, unitsMax, { firstMs: FIRST_SLICE_MS, wait: () => waitForSharedSlice(clock) });
+    super(clock, unitsMax, { firstMs: FIRST_SLICE_MS, wait: () => waitForSharedTimeSlice(clock) });
   }
 }

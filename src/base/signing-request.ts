@@ -8,7 +8,7 @@ import {
   parseDerElements,
 } from './der.ts';
 
-export interface RequestedNames {
+export interface CsrRequestedNames {
   readonly commonName: string;
   readonly organizations: readonly string[];
   readonly dnsNames: readonly string[];
@@ -28,7 +28,7 @@ const BMP_STRING = 0x1e;
  * Parses the names in a PEM certificate signing request; returns undefined if the text is not one. The signer verifies
  * the signature.
  */
-export function readSigningRequest(pem: string): RequestedNames | undefined {
+export function readSigningRequest(pem: string): CsrRequestedNames | undefined {
   try {
     const [request] = parseDerElements(blockOf(pem, 'CERTIFICATE REQUEST'));
     const [info] = inside(request, DER_SEQUENCE_TAG);
@@ -88,7 +88,7 @@ function nameIn({ tag, content }: DerElement): string {
 
 function alternativeNames(
   attributes: readonly DerElement[],
-): Pick<RequestedNames, 'dnsNames' | 'ipAddresses' | 'emailAddresses' | 'uris'> {
+): Pick<CsrRequestedNames, 'dnsNames' | 'ipAddresses' | 'emailAddresses' | 'uris'> {
   const names = attributes
     .map((attribute) => inside(attribute, DER_SEQUENCE_TAG))
     .filter(([type]) => matchesOidHex(type!.content, EXTENSION_REQUEST))

@@ -182,22 +182,29 @@ const spaced = (name: string): string => name.replaceAll(/(?<=[a-z])[A-Z]/g, (le
 /**
  * Returns the description of a state, or undefined if the tables have none. A kubelet reports the kind Pod as `pod`.
  */
-export const findStateDescription = (kind: string, state: string): string | undefined =>
+export const findLifecycleStateText = (kind: string, state: string): string | undefined =>
   STATES[kind === 'pod' ? 'Pod' : kind]?.[state] ?? COMMON[state];
 
 /**
  * Returns the description of a state. An unknown state, reported by a node of another release, is shown by its name.
  */
-export const stateText = (kind: string, state: string): string => findStateDescription(kind, state) ?? spaced(state);
+export const describeLifecycleState = (kind: string, state: string): string =>
+  findLifecycleStateText(kind, state) ?? spaced(state);
 
-export const machineEventText = (event: string): string =>
+export const describeStateMachineEvent = (event: string): string =>
   EVENTS[event] ?? event.replaceAll(/[._]/g, ' ').toLowerCase().replace(/\bpod/, 'Pod');
 
 /**
  * Formats the guards that were true in a state machine's last decision, and the resulting actions, using their names in
  * the state chart. Returns '' if there are none.
  */
-export function decisionText({ guards = [], actions = [] }: { guards?: string[]; actions?: string[] }): string {
+export function describeStateMachineDecision({
+  guards = [],
+  actions = [],
+}: {
+  guards?: string[];
+  actions?: string[];
+}): string {
   if (guards.length + actions.length === 0) return '';
   return `${guards.length === 0 ? 'no guard held' : guards.join(', ')} → ${actions.join(', ') || 'nothing to do'}`;
 }
@@ -206,9 +213,13 @@ export function decisionText({ guards = [], actions = [] }: { guards?: string[];
  * Formats the state of one object in the chain of causes that `kontiki why` prints. The text is already readable,
  * except that a leading state name is replaced by its description.
  */
-export function whyLinkStateText(link: { kind: string; state: string; actor?: { state: string } | undefined }): string {
+export function describeCauseChainLinkState(link: {
+  kind: string;
+  state: string;
+  actor?: { state: string } | undefined;
+}): string {
   return link.state.replace(/^[^;,]+/, (first) =>
-    first === link.actor?.state || STATES_OF_WHY.has(first) ? stateText(link.kind, first) : first,
+    first === link.actor?.state || STATES_OF_WHY.has(first) ? describeLifecycleState(link.kind, first) : first,
   );
 }
 
@@ -216,7 +227,7 @@ export function whyLinkStateText(link: { kind: string; state: string; actor?: { 
  * Formats a state transition of an object of `kind`. A Pod's transitions include those of its containers, with events
  * such as `web.STARTED`.
  */
-export function transitionText(
+export function describeLifecycleTransition(
   kind: string,
   transition: {
     event: string;
@@ -230,8 +241,10 @@ export function transitionText(
   const { event, cause, lifecycleFrom: from = transition.from, lifecycleTo: to = transition.to } = transition;
   const [, container, own = event] = /^([a-z\d-]+)\.(.+)$/.exec(event) ?? [];
   const states = [from, to].filter((state) => state !== '');
-  const change = states.map((state) => stateText(container === undefined ? kind : 'Container', state)).join(' → ');
+  const change = states
+    .map((state) => describeLifecycleState(container === undefined ? kind : 'Container', state))
+    .join(' → ');
   // Omit the reason if the result would be redundant, as in "failed to start (failed)".
-  const reason = cause ?? (own === 'FAILED' && change.includes('failed') ? '' : machineEventText(own));
+  const reason = cause ?? (own === 'FAILED' && change.includes('failed') ? '' : describeStateMachineEvent(own));
   return `${container === undefined ? '' : `container ${container}: `}${change}${reason === '' ? '' : `  (${reason})`}`;
 }

@@ -4,7 +4,7 @@
  *
  * - A component stores when something happened and derives what is due. It never waits for a stored time in the future
  *   (`isDueAgain`).
- * - Code that deletes by age calls `expiredBeforeMs` with a reading from `watchClockJumps`.
+ * - Code that deletes by age calls `expiryCutoffMs` with a reading from `watchClockJumps`.
  */
 import type { Clock } from './ports/clock.ts';
 
@@ -63,10 +63,10 @@ export function watchClockJumps(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): (
  * wrong: newer timestamps come from the same clock, and anything earlier really is that old. For longer retention
  * times, the clock is trusted after CLOCK_TRUSTED_AFTER_MS.
  */
-export const expiredBeforeMs = (keptMs: number, now: ClockReading): number =>
+export const expiryCutoffMs = (keptMs: number, now: ClockReading): number =>
   untilTrustedMs(keptMs, now) > 0 ? -Infinity : now.nowMs - keptMs;
 
-/** The time until something that was stored at `atMs` may be deleted, by the rule of `expiredBeforeMs`; 0 if it may be now. */
+/** The time until something that was stored at `atMs` may be deleted, by the rule of `expiryCutoffMs`; 0 if it may be now. */
 export const untilExpiredMs = (atMs: number, keptMs: number, now: ClockReading): number =>
   Math.max(0, atMs + keptMs - now.nowMs, untilTrustedMs(keptMs, now));
 

@@ -6,7 +6,7 @@ import type { Log } from './ports/log.ts';
 import type { HelperProcess, HelperProcesses, HelperProcessOptions } from './ports/companions.ts';
 import type { AcceptedConnection } from './ports/http.ts';
 import type { ProblemKind } from './ports/problems.ts';
-import { createProblemReceiver, type ProblemMessage } from './problem-relay.ts';
+import { createProblemReceiver, type RelayedProblemMessage } from './problem-relay.ts';
 
 /** The run time after which an exit no longer counts as a failed start, so that the back-off is reset. */
 const STEADY_MS = 60_000;
@@ -82,7 +82,8 @@ export function superviseChild(options: {
         message(message) {
           // Ignore late messages of a stopped process, so that they are not mistaken for messages of its successor.
           if (before !== stops) return;
-          if ((message as { type?: unknown } | undefined)?.type === 'problem') reported.take(message as ProblemMessage);
+          if ((message as { type?: unknown } | undefined)?.type === 'problem')
+            reported.take(message as RelayedProblemMessage);
           else options.message(message);
         },
         ended(why) {

@@ -1,5 +1,5 @@
 /** Fair use of the event loop by many callers, such as open watches. */
-import { FairTurns } from './fair-turns.ts';
+import { FairEventLoopQueue } from './fair-turns.ts';
 import type { Clock } from './ports/clock.ts';
 
 /**
@@ -58,10 +58,10 @@ export class EventLoopTurnQueue {
  * Returns a function that waits for a later event-loop turn. In each turn at most `perTurn` callers resume, and only
  * until they have used one time slice. Each clock represents one thread, and has its own queue.
  */
-export function createTurnQueue(perTurn: number): (clock: Clock) => Promise<void> {
-  const queues = new WeakMap<Clock, FairTurns>();
+export function createEventLoopTurnQueue(perTurn: number): (clock: Clock) => Promise<void> {
+  const queues = new WeakMap<Clock, FairEventLoopQueue>();
   return (clock) => {
-    const queue = queues.get(clock) ?? new FairTurns(clock, perTurn);
+    const queue = queues.get(clock) ?? new FairEventLoopQueue(clock, perTurn);
     queues.set(clock, queue);
     return queue.wait('');
   };

@@ -9,7 +9,7 @@ export interface YamlDocument {
 }
 
 /** Parses a YAML text with a single document. Empty documents are ignored, so a trailing `---` is allowed. */
-export function parseOneDocument(text: string): YamlDocument {
+export function parseSingleYamlDocument(text: string): YamlDocument {
   const lines = new LineCounter();
   const plain = text.replaceAll(/\r\n?/g, '\n');
   const all = parseAllDocuments(plain, { lineCounter: lines, prettyErrors: false });

@@ -9,7 +9,7 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { fullImageName, parseImageReference } from '#src/base/image-reference.ts';
-import type { ImageReceipt } from '#src/base/ports/runtime.ts';
+import type { InstalledImageRecord } from '#src/base/ports/runtime.ts';
 import { isText, matchesShape, optionalCheck } from '#src/base/shape.ts';
 import { type Client, found } from './client.ts';
 
@@ -22,7 +22,7 @@ const WRITE_ATTEMPTS_MAX = 10;
 const OWN_DOMAIN = '.kontiki.invalid';
 
 /** An entry in the list of loaded images. `imageId` is the id on the node that received the archive. */
-export interface LoadedImage extends ImageReceipt {
+export interface LoadedImage extends InstalledImageRecord {
   /** The full image name, such as `docker.io/library/app:2`. */
   name: string;
   /** The only namespace whose Pods get this image for the name; absent means all namespaces. */

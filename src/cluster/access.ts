@@ -9,8 +9,8 @@ import { Fault } from '#src/base/fault.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
-import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { expiredBeforeMs, hasSurelyExpired, isDueAgain, watchClockJumps } from '#src/base/stored-time.ts';
+import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
+import { expiryCutoffMs, hasSurelyExpired, isDueAgain, watchClockJumps } from '#src/base/stored-time.ts';
 import type { NodeKeys } from './identity.ts';
 import { sha256HexOfText } from './join.ts';
 import { INITIAL_CA_NAMES } from './pki.ts';
@@ -108,7 +108,7 @@ export interface ClientCertificateRegistry {
 }
 
 export function readAccessRecords(view: StoreView): Map<string, AccessRecord> {
-  const { items } = view.range({ from: ACCESS, to: `${ACCESS}~`, ...WHOLE_RANGE });
+  const { items } = view.range({ from: ACCESS, to: `${ACCESS}~`, ...UNLIMITED_RANGE_READ });
   return new Map(
     items.map(({ key, value }) => [
       key.slice(ACCESS.length),
@@ -123,7 +123,7 @@ export const putAccessRecord = (fingerprint: string, record: AccessRecord): Stor
 
 const withdrawnIn = (view: StoreView): string[] =>
   view
-    .range({ from: WITHDRAWN, to: `${WITHDRAWN}~`, ...WHOLE_RANGE })
+    .range({ from: WITHDRAWN, to: `${WITHDRAWN}~`, ...UNLIMITED_RANGE_READ })
     .items.map(({ key }) => key.slice(WITHDRAWN.length));
 
 /** The maximum lifetime of a session that was started with a certificate. */
@@ -201,7 +201,7 @@ export function createCertificateRegistry(options: {
       const ended = [...all].filter(([, { authority = INITIAL_CA_NAMES.client }]) => authority === asked);
       const old = withdrawnIn(view).filter((one) => {
         const { endedMs = nowMs } = getClusterRecord<{ endedMs?: number }>(view, WITHDRAWN + one) ?? {};
-        return !all.has(one) && endedMs < expiredBeforeMs(SESSIONS_MS, { ...readClock(), nowMs });
+        return !all.has(one) && endedMs < expiryCutoffMs(SESSIONS_MS, { ...readClock(), nowMs });
       });
       const operations = [
         ...old.map((one) => removal(WITHDRAWN + one)),

@@ -14,10 +14,10 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import {
-  CLUSTER_KEY_RECORD,
+  CLUSTER_KEY_STORE_KEY,
   type Proposer,
   type StoreKey,
   type StoreOperation,
@@ -131,8 +131,8 @@ export function createClusterKeyRotation(options: {
       if (record.next?.id !== id) return undefined;
       const changed = { ...record, next: { ...record.next, ...next } };
       return {
-        conditions: [keyUnchangedCondition(view, CLUSTER_KEY_RECORD)],
-        operations: [putClusterRecord(CLUSTER_KEY_RECORD, changed)],
+        conditions: [keyUnchangedCondition(view, CLUSTER_KEY_STORE_KEY)],
+        operations: [putClusterRecord(CLUSTER_KEY_STORE_KEY, changed)],
       };
     });
 
@@ -159,11 +159,11 @@ export function createClusterKeyRotation(options: {
       const others = options.places.map((place) => resealed({ crypto, keys, next, view }, place));
       return {
         conditions: [
-          ...[CLUSTER_KEY_RECORD, TRUST_RECORD_KEY].map((key) => keyUnchangedCondition(view, key)),
+          ...[CLUSTER_KEY_STORE_KEY, TRUST_RECORD_KEY].map((key) => keyUnchangedCondition(view, key)),
           ...others.flatMap(({ conditions }) => conditions),
         ],
         operations: [
-          putClusterRecord(CLUSTER_KEY_RECORD, { id, madeMs: nowMs }),
+          putClusterRecord(CLUSTER_KEY_STORE_KEY, { id, madeMs: nowMs }),
           roots,
           ...others.flatMap(({ operations }) => operations),
         ],
@@ -191,8 +191,8 @@ export function createClusterKeyRotation(options: {
           throw new Fault('CLUSTER_ROTATING', 'clusterKey is already being rotated', 'never');
         const next = { sinceMs: clock.wallMs(), id: '', members: [], roots: [...roots] };
         return {
-          conditions: [keyUnchangedCondition(view, CLUSTER_KEY_RECORD)],
-          operations: [putClusterRecord(CLUSTER_KEY_RECORD, { ...record, next })],
+          conditions: [keyUnchangedCondition(view, CLUSTER_KEY_STORE_KEY)],
+          operations: [putClusterRecord(CLUSTER_KEY_STORE_KEY, { ...record, next })],
         };
       });
     },
@@ -241,7 +241,7 @@ function resealed(
   { crypto, keys, next, view }: { crypto: Crypto; keys: ClusterKeyring; next: string; view: StoreView },
   { prefix, field, contextOf, guard }: EncryptedRecordGroup,
 ): { conditions: TransactionCondition[]; operations: StoreOperation[] } {
-  const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE });
+  const { items } = view.range({ from: prefix, to: `${prefix}~`, ...UNLIMITED_RANGE_READ });
   const operations = items.map(({ key }) => {
     const { revision: _own, ...record } = getClusterRecord<Record<string, unknown>>(view, key)!;
     const context = contextOf(key.slice(prefix.length));

@@ -7,7 +7,7 @@
 import { isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import { CLUSTER_KEY_RECORD } from '#src/base/store/command.ts';
+import { CLUSTER_KEY_STORE_KEY } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterKeyring } from './identity.ts';
 import { decodeHexOrZeros } from './join.ts';
@@ -24,7 +24,7 @@ export const CLUSTER_KEY_NAME = 'clusterKey';
 export type RotationTarget = TrustName | typeof CLUSTER_KEY_NAME;
 export const ROTATION_TARGETS: readonly RotationTarget[] = [CLUSTER_KEY_NAME, ...TRUST_NAMES];
 
-/** The store record at `CLUSTER_KEY_RECORD`. It is absent while the cluster still uses its first key. */
+/** The store record at `CLUSTER_KEY_STORE_KEY`. It is absent while the cluster still uses its first key. */
 export interface ClusterKeyRecord {
   /** The id of the key that encrypts everything in this state. Absent for the first key. */
   id?: string;
@@ -53,7 +53,7 @@ export const allClusterKeys = ({ clusterKey, nextClusterKey, formerClusterKeys =
 ];
 
 export const readClusterKeyRecord = (view: StoreView): ClusterKeyRecord | undefined =>
-  getClusterRecord<ClusterKeyRecord>(view, CLUSTER_KEY_RECORD);
+  getClusterRecord<ClusterKeyRecord>(view, CLUSTER_KEY_STORE_KEY);
 
 /** Rearranges the keys to match a store state, so that `clusterKey` is the key that encrypts in that state. */
 export function keyringForStoreState<K extends ClusterKeyring>(keys: K, view: StoreView): K {

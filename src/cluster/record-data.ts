@@ -16,7 +16,7 @@
  *   /kontiki/signed-out/USER    when a user ended all sessions
  */
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 
 export const CLUSTER_RECORD_KEY = '/kontiki/cluster';
 export const TRUST_RECORD_KEY = '/kontiki/trust';
@@ -139,13 +139,17 @@ export function getNodeRecord(view: StoreView, name: string): Readonly<NodeRecor
 }
 
 export function listNodeRecords(view: StoreView): Map<string, Readonly<NodeRecord>> {
-  const { items } = view.range({ from: NODE_RECORD_KEY_PREFIX, to: `${NODE_RECORD_KEY_PREFIX}~`, ...WHOLE_RANGE });
+  const { items } = view.range({
+    from: NODE_RECORD_KEY_PREFIX,
+    to: `${NODE_RECORD_KEY_PREFIX}~`,
+    ...UNLIMITED_RANGE_READ,
+  });
   return new Map(items.map(({ key, value }) => [key.slice(NODE_RECORD_KEY_PREFIX.length), decode(value.bytes)]));
 }
 
 /** Returns the allocated Pod ranges, keyed by their number. */
 export function podRangesOf(view: StoreView): Map<number, { node: string; revision: number }> {
-  const { items } = view.range({ from: POD_RANGE_KEY_PREFIX, to: `${POD_RANGE_KEY_PREFIX}~`, ...WHOLE_RANGE });
+  const { items } = view.range({ from: POD_RANGE_KEY_PREFIX, to: `${POD_RANGE_KEY_PREFIX}~`, ...UNLIMITED_RANGE_READ });
   return new Map(
     items.map(({ key, value }) => [
       Number(key.slice(POD_RANGE_KEY_PREFIX.length)),

@@ -3,7 +3,7 @@
  * joins from conflicting.
  * Read next: record-data.ts (keys and contents), admission.ts (names and Pod ranges of new nodes).
  */
-import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -314,7 +314,11 @@ function localRecords(
     localReports() {
       const { items } = reader
         .local()
-        .range({ from: CERTIFICATE_REPORT_KEY_PREFIX, to: `${CERTIFICATE_REPORT_KEY_PREFIX}~`, ...WHOLE_RANGE });
+        .range({
+          from: CERTIFICATE_REPORT_KEY_PREFIX,
+          to: `${CERTIFICATE_REPORT_KEY_PREFIX}~`,
+          ...UNLIMITED_RANGE_READ,
+        });
       return new Map(
         items.map(({ key, value }) => [
           key.slice(CERTIFICATE_REPORT_KEY_PREFIX.length),
@@ -330,7 +334,7 @@ function localRecords(
       const { items } = view.range({
         from: HELD_STANDBY_KEY_PREFIX,
         to: `${HELD_STANDBY_KEY_PREFIX}~`,
-        ...WHOLE_RANGE,
+        ...UNLIMITED_RANGE_READ,
       });
       const zones = [...listNodeRecords(view)].flatMap(([name, { member = name, zone }]) =>
         zone === undefined ? [] : [[member, zone]],

@@ -7,7 +7,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { hasSurelyExpired, watchClockJumps } from '#src/base/stored-time.ts';
 import {
   CLUSTER_RECORD_ATTEMPTS_MAX,
@@ -185,7 +185,11 @@ interface Known {
 }
 
 function tokensIn(view: StoreView): Known[] {
-  const { items } = view.range({ from: JOIN_TOKEN_KEY_PREFIX, to: `${JOIN_TOKEN_KEY_PREFIX}~`, ...WHOLE_RANGE });
+  const { items } = view.range({
+    from: JOIN_TOKEN_KEY_PREFIX,
+    to: `${JOIN_TOKEN_KEY_PREFIX}~`,
+    ...UNLIMITED_RANGE_READ,
+  });
   return items.map(({ key, value }) => ({
     hash: key.slice(JOIN_TOKEN_KEY_PREFIX.length),
     record: JSON.parse(new TextDecoder().decode(value.bytes)) as TokenRecord,

@@ -2,7 +2,7 @@
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { SelfSubjectRulesReview } from '#src/api/objects/access.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
@@ -122,7 +122,7 @@ export function createObjectSearch(of: { registry: Registry; clock: Clock; view:
 
 function* namesOf(kind: ApiKind, view: StoreView): Generator<[namespace: string | undefined, name: string]> {
   const range = objectRange(kind, undefined);
-  for (const { key } of view.range({ ...range, ...WHOLE_RANGE, uncounted: true }).items) {
+  for (const { key } of view.range({ ...range, ...UNLIMITED_RANGE_READ, uncounted: true }).items) {
     const place = key.slice(range.from.length);
     const slash = place.indexOf('/');
     yield slash === -1 ? [undefined, place] : [place.slice(0, slash), place.slice(slash + 1)];

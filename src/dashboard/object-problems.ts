@@ -11,7 +11,7 @@ import { findCertificateIssues, type ServedCertificate } from './certificates.ts
 import { createWorkloadFinder } from './workloads.ts';
 import { type ObjectIssue } from './answers.ts';
 import { NETWORK_UNAVAILABLE_REASONS, nodeProblemsOf } from '#src/api/node-problems.ts';
-import { problemText } from '#src/base/problems.ts';
+import { formatNodeProblem } from '#src/base/problems.ts';
 
 /** The objects from which the overview is built, limited to those that the user may list. */
 export interface OverviewObjects {
@@ -83,7 +83,7 @@ function nodeTroubles({ nodes }: OverviewObjects): ObjectIssue[] {
         ...named,
         severity: 'bad',
         state: 'Problem',
-        reason: problemText(problem),
+        reason: formatNodeProblem(problem),
         sinceMs: problem.sinceMs,
       }));
     const pressures = (conditions ?? [])

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { onChildEnd } from '#src/base/child-process.ts';
+import { onChildProcessExit } from '#src/base/child-process.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 
 /**
@@ -44,7 +44,7 @@ export function createHelperProcesses({ directory }: { directory: string }): Hel
       if (needs.isSecondary) setNiceness(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
       let isOver = false;
       child.on('message', on.message);
-      onChildEnd(child, SAID_CHARS_MAX, ({ message, status }) => {
+      onChildProcessExit(child, SAID_CHARS_MAX, ({ message, status }) => {
         if (!isOver) on.ended(message || `it ended with ${status}`);
       });
       return {

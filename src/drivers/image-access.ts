@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync,
 import { basename, dirname, join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
-import type { CredentialHolder, ImageVerification, RegistryCredentials } from '#src/base/ports/runtime.ts';
+import type { ImagePullCredentialSource, ImageVerification, RegistryCredentials } from '#src/base/ports/runtime.ts';
 
 /** The file with the access records, in the `runtime` folder of a node's data directory. */
 const FILE = 'image-access.json';
@@ -69,7 +69,8 @@ interface Notes {
   pulling: Record<string, string>;
 }
 
-const holderText = ({ kind, namespace, name, uid }: CredentialHolder): string => `${kind} ${namespace}/${name} ${uid}`;
+const holderText = ({ kind, namespace, name, uid }: ImagePullCredentialSource): string =>
+  `${kind} ${namespace}/${name} ${uid}`;
 
 function knownLogin({ salt }: Notes, { username, password, holder }: RegistryCredentials): KnownLogin {
   const named = JSON.stringify([username, password]);

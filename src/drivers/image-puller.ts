@@ -3,12 +3,12 @@
  * tried, and what is recorded.
  */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
+import { classifyImagePullFailure, fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type {
-  ChooseImages,
+  ArchivedImageChooser,
   EnsuredImage,
-  ImageReceipts,
+  InstalledImageRecords,
   RegistryCredentials,
   Runtime,
 } from '#src/base/ports/runtime.ts';
@@ -34,7 +34,12 @@ export interface ImagePuller<Found extends EnsuredImage> {
 
 export function createImagePuller<Found extends EnsuredImage>(
   source: ImageSource<Found>,
-  { access, pulled, receipts, log }: { access: ImageAccess; pulled: PulledImages; receipts: ImageReceipts; log: Log },
+  {
+    access,
+    pulled,
+    receipts,
+    log,
+  }: { access: ImageAccess; pulled: PulledImages; receipts: InstalledImageRecords; log: Log },
 ): ImagePuller<Found> {
   /** The pulls in progress. Each resolves with the index of the credentials that worked, or -1 if none were needed. */
   const pulling = new Map<string, Promise<number>>();
@@ -60,7 +65,7 @@ export function createImagePuller<Found extends EnsuredImage>(
           });
       }
     }
-    throw failures.find((error) => registryFailureOf(errorMessageOf(error), image) !== 'login') ?? failures[0];
+    throw failures.find((error) => classifyImagePullFailure(errorMessageOf(error), image) !== 'login') ?? failures[0];
   }
 
   /**
@@ -85,7 +90,10 @@ export function createImagePuller<Found extends EnsuredImage>(
     else if (before !== now && pulled.has(image)) pulled.add(before);
   }
 
-  async function loadArchive(archive: AsyncIterable<Uint8Array>, choose: ChooseImages | undefined): Promise<string[]> {
+  async function loadArchive(
+    archive: AsyncIterable<Uint8Array>,
+    choose: ArchivedImageChooser | undefined,
+  ): Promise<string[]> {
     if (choose === undefined) return await source.load(archive);
     // The module is loaded lazily, because most nodes never receive an archive.
     const { loadSelectedImages } = await import('./engines/image-archive.ts');

@@ -12,9 +12,9 @@ import type { Server, Socket } from 'node:net';
 import { constants } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { onChildEnd } from '#src/base/child-process.ts';
-import type { LastingRelay, RelayedPort } from '#src/base/ports/relay.ts';
-import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER, socketName } from '#src/base/ports/socket-handover.ts';
+import { onChildProcessExit } from '#src/base/child-process.ts';
+import type { RelayedPort, RestartSafeRelay } from '#src/base/ports/relay.ts';
+import { handoverSocketName, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
 import { LOW_MEMORY_V8_FLAGS, setNiceness } from './companions.ts';
 import { listenOn } from './http/listen.ts';
 import type { InheritedSide, StandInOrder } from './relay-stand-in.ts';
@@ -31,15 +31,15 @@ interface OpenPort extends RelayedPort {
 }
 
 /** Creates the relay whose ports stay open while the node restarts. `directory` is the node's data directory. */
-export function createLastingRelay(directory: string): LastingRelay {
-  const handoverPath = resolve(directory, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET);
+export function createLastingRelay(directory: string): RestartSafeRelay {
+  const handoverPath = resolve(directory, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE);
   return {
     async listen({ host, ports, targetsKnown }) {
       // If the handover fails, the ports are opened anew.
       const inherited = await socketHandover.take(handoverPath).catch(() => new Map<string, number>());
       const open = ports.map((one): OpenPort => ({
         ...one,
-        name: socketName(host, one.port),
+        name: handoverSocketName(host, one.port),
         relay: createRelayServer(one.targets, targetsKnown),
       }));
       const close = (): void => {
@@ -107,7 +107,7 @@ async function startStandIn(open: readonly OpenPort[], handoverPath: string): Pr
   setNiceness(child.pid, constants.priority.PRIORITY_NORMAL);
   child.unref();
   await new Promise((ready, fail) => {
-    onChildEnd(child, ERROR_CHARS_MAX, ({ message, status }) =>
+    onChildProcessExit(child, ERROR_CHARS_MAX, ({ message, status }) =>
       fail(new Error(`the stand-in has exited: ${message || status}`)),
     );
     child.stdout?.once('data', ready);

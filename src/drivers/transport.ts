@@ -15,11 +15,11 @@ import {
 } from 'node:tls';
 import { WebSocket, WebSocketServer, type RawData } from 'ws';
 import type {
-  GuestServers,
-  LinkIdentity,
   LinkKind,
   LinkListener,
   LinkPeer,
+  LinkTlsCredentials,
+  SharedPortServers,
   Transport,
   TransportLink,
 } from '#src/base/ports/transport.ts';
@@ -151,7 +151,7 @@ function linkOf(socket: WebSocket, peer: LinkPeer, stream: TLSSocket, side: 'cli
   };
 }
 
-const secureOptions = ({ certificatePem, privateKeyPem, authorityPem }: LinkIdentity): SecureContextOptions => ({
+const secureOptions = ({ certificatePem, privateKeyPem, authorityPem }: LinkTlsCredentials): SecureContextOptions => ({
   cert: certificatePem,
   key: privateKeyPem,
   ca: authorityPem,
@@ -164,15 +164,15 @@ const secureOptions = ({ certificatePem, privateKeyPem, authorityPem }: LinkIden
  */
 let dialing: { text: string; context: SecureContext } | undefined;
 
-function dialContextOf(identity: LinkIdentity): SecureContext {
+function dialContextOf(identity: LinkTlsCredentials): SecureContext {
   const text = identity.certificatePem + identity.privateKeyPem + identity.authorityPem;
   if (dialing?.text !== text) dialing = { text, context: createSecureContext(secureOptions(identity)) };
   return dialing.context;
 }
 
-const isOfGuests = ({ suffix }: GuestServers, serverName: string): boolean => serverName.endsWith(suffix);
+const isOfGuests = ({ suffix }: SharedPortServers, serverName: string): boolean => serverName.endsWith(suffix);
 
-function contextOf(guests: GuestServers): NonNullable<TlsOptions['SNICallback']> {
+function contextOf(guests: SharedPortServers): NonNullable<TlsOptions['SNICallback']> {
   return (serverName, done) => {
     if (!isOfGuests(guests, serverName)) {
       done(null);

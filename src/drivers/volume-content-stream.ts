@@ -10,7 +10,7 @@
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { EXTENT_BYTES_MAX, type ContentRequestHandler } from '#src/base/ports/volume-network.ts';
+import { VOLUME_EXTENT_BYTES_MAX, type VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 
 const HEAD_BYTES = 12;
@@ -54,9 +54,9 @@ export async function* requestVolumeContent(
 }
 
 /** Serves one content request. */
-export async function serveVolumeContentRequest(socket: Duplex, answerer: ContentRequestHandler): Promise<void> {
+export async function serveVolumeContentRequest(socket: Duplex, answerer: VolumeContentHandler): Promise<void> {
   stayAlive(socket);
-  let pieces: ReturnType<ContentRequestHandler> | undefined;
+  let pieces: ReturnType<VolumeContentHandler> | undefined;
   try {
     const frames = framesIn(socket);
     const first = await frames.next();
@@ -147,10 +147,10 @@ async function* framesIn(socket: Duplex): AsyncGenerator<{ offset: number; bytes
       while (have >= wanted) {
         const all = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, have);
         const length = all.readUInt32LE(8);
-        if (length > EXTENT_BYTES_MAX)
+        if (length > VOLUME_EXTENT_BYTES_MAX)
           throw new Fault(
             'VOLUME_FRAME',
-            `a piece has ${length} bytes; at most ${EXTENT_BYTES_MAX} are taken`,
+            `a piece has ${length} bytes; at most ${VOLUME_EXTENT_BYTES_MAX} are taken`,
             'never',
           );
         wanted = HEAD_BYTES + length;

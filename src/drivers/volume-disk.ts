@@ -3,10 +3,10 @@ import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { promisify } from 'node:util';
 import type {
-  OpenMode,
   SystemError,
   VolumeDisk,
   VolumeFileHandle,
+  VolumeFileOpenMode,
   VolumeFileStat,
 } from '#src/base/ports/volume-disk.ts';
 import { loadFfi, type ForeignFunction } from './system/ffi.ts';
@@ -17,7 +17,7 @@ const FOLDER_MODE = 0o700;
 const BLOCK_BYTES = 512;
 
 const { O_CREAT, O_DSYNC, O_EXCL, O_RDWR } = fs.constants;
-const FLAGS: Record<OpenMode, number> = {
+const FLAGS: Record<VolumeFileOpenMode, number> = {
   existing: O_RDWR,
   new: O_RDWR | O_CREAT | O_EXCL,
   any: O_RDWR | O_CREAT,

@@ -7,7 +7,7 @@ import type { StoreReader } from '#src/base/store/view.ts';
 import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import type { LinkIdentity, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkKind, LinkTlsCredentials, TransportLink } from '#src/base/ports/transport.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -102,7 +102,7 @@ export class FederationCoordinator {
   // ── links ───────────────────────────────────────────────────────────────
 
   /** The TLS identity for the server name (SNI) that another cluster requested. */
-  async identityFor(serverName: string): Promise<LinkIdentity | undefined> {
+  async identityFor(serverName: string): Promise<LinkTlsCredentials | undefined> {
     const name = parseLinkName(serverName);
     const view = this.#options.reader.local();
     const self = this.#membership();

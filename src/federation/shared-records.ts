@@ -9,7 +9,7 @@
  *   placements/…         the clusters that run an object, with their replicas
  *   shares/CLUSTER/…     the status that a cluster reports for its share of an object
  */
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 
 export const SHARED_MEMBERS_PREFIX = 'members/';
@@ -77,7 +77,7 @@ export interface InviteRecord {
 
 /** All records whose keys begin with `prefix`, keyed by the rest of the key. */
 export function readSharedRecords<T>(view: StoreView, prefix: string): Map<string, T> {
-  const { items } = view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...WHOLE_RANGE });
+  const { items } = view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ });
   return new Map(items.map(({ key }) => [key.slice(prefix.length), getClusterRecord<T>(view, key)!]));
 }
 

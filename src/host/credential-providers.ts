@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { ImagePullServiceAccount, RegistryLogins } from '#src/kubelet/config.ts';
 import { matchesRegistryKey } from '#src/kubelet/pull-secrets.ts';
-import type { CredentialHolder, RegistryCredentials } from '#src/base/ports/runtime.ts';
+import type { ImagePullCredentialSource, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
 import { readYamlFile } from './user-files.ts';
@@ -43,7 +43,7 @@ interface Provider {
 interface ProviderAccount {
   /** The key under which responses are cached. */
   key: string;
-  holder: CredentialHolder;
+  holder: ImagePullCredentialSource;
   serviceAccountToken: string;
   serviceAccountAnnotations: Record<string, string>;
 }

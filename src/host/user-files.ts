@@ -5,14 +5,14 @@ import { isPair, isScalar, visit } from 'yaml';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { ambiguousNumberReadings, decodeText, describeAmbiguousNumber } from '#src/base/text.ts';
-import { parseOneDocument, type YamlDocument } from '#src/base/yaml-document.ts';
+import { parseSingleYamlDocument, type YamlDocument } from '#src/base/yaml-document.ts';
 
 /** Reads and decodes a text file. @throws File system errors, and EncodingError. */
 export const readTextFile = (path: string): string => decodeText(readFileSync(path));
 
 /** Reads a YAML file. @throws Error with the line of the first syntax error, and those of `readTextFile`. */
 export function readYamlFile(path: string): YamlDocument {
-  const parsed = parseOneDocument(readTextFile(path));
+  const parsed = parseSingleYamlDocument(readTextFile(path));
   const [first] = parsed.errors;
   if (first !== undefined) throw new Error(`line ${parsed.lines.linePos(first.offset).line}: ${first.message}`);
   return parsed;

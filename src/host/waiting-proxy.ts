@@ -7,7 +7,7 @@
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { dismissSocketOffer } from '#src/drivers/socket-handover.ts';
 import { processStartTime, signalUnlessGone } from '#src/drivers/system/process-identity.ts';
@@ -31,7 +31,7 @@ const EXIT_POLL_MS = 10;
  * Announces that this node will take over a waiting proxy's ports. Call it before the node locks its data directory.
  */
 export async function announceSuccessor(data: string): Promise<void> {
-  if (!pathExistsOrThrow(join(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET))) return;
+  if (!pathExistsOrThrow(join(data, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE))) return;
   // If the file cannot be written, the proxy exits and the ports are reopened.
   await writeClusterFile(join(data, INGRESS_PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
 }
@@ -41,7 +41,7 @@ export async function announceSuccessor(data: string): Promise<void> {
  * there is none. Until then the proxy may write its access log into the data directory.
  */
 export async function dismissProxy(data: string): Promise<void> {
-  const pid = await dismissSocketOffer(resolve(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET));
+  const pid = await dismissSocketOffer(resolve(data, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE));
   const started = pid === undefined ? undefined : processStartTime(pid);
   if (pid === undefined || started === undefined) return;
   const exitsWithin = async (ms: number): Promise<boolean> => {

@@ -9,7 +9,7 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
-import { createKeyedSerializer } from '#src/base/in-sequence.ts';
+import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
@@ -71,7 +71,7 @@ export function createDeviceDrivers(options: {
    * Calls for one ResourceClaim run in sequence. Otherwise the last Pod to leave could unprepare the claim while a new
    * Pod prepares it, or two Pods that leave together could both fail to be treated as the last.
    */
-  const inSequence = createKeyedSerializer();
+  const inSequence = createPerKeyTaskQueue();
 
   const pluginOf = (driver: string): { plugin: PluginInfo; plugins: Plugins } => {
     const plugin = drivers.get(driver);

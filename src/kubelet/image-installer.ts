@@ -10,7 +10,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { ChooseImages, ImageReceipts, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
+import type { ArchivedImageChooser, InstalledImageRecords, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
 import type { Client } from '#src/client/client.ts';
 import { findImage, withImageArchive } from './image-transfer.ts';
 import {
@@ -50,14 +50,14 @@ export interface ImageInstaller {
   /** Loads an archive into this node, and adds its images to the list under the names that `choose` gives them. */
   add(
     archive: AsyncIterable<Uint8Array>,
-    how: { namespace: string | undefined; choose: ChooseImages },
+    how: { namespace: string | undefined; choose: ArchivedImageChooser },
   ): Promise<LoadedImage[]>;
 }
 
 interface InstallerOptions {
   peers: Peers;
   runtime: Runtime;
-  receipts: ImageReceipts;
+  receipts: InstalledImageRecords;
   client: Pick<Client, 'get' | 'create' | 'update'>;
   clock: Clock;
   log: Log;
@@ -105,7 +105,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
   /** Only the end of a load holds the mutex, because the engine changes no name until the manifest arrives. */
   async function loadInTurn<T>(
     archive: AsyncIterable<Uint8Array>,
-    choose: ChooseImages,
+    choose: ArchivedImageChooser,
     finish: () => Promise<T>,
   ): Promise<T> {
     let turn: Promise<() => void> | undefined;
@@ -137,7 +137,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
   async function fetchFrom(node: string, image: LoadedImage): Promise<void> {
     const name = loadedImageEngineName(image);
     const { digest } = image;
-    const choose: ChooseImages = async (found) => {
+    const choose: ArchivedImageChooser = async (found) => {
       if (!found.some((one) => one.digest === digest))
         throw new Fault('KUBELET_NO_IMAGE', `${node} gave another image`, 'never');
       if (!isSameLoad(listed(name), image))
@@ -227,7 +227,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     },
     async add(archive, { namespace, choose }) {
       let added: LoadedImage[] = [];
-      const rename: ChooseImages = async (found) => {
+      const rename: ArchivedImageChooser = async (found) => {
         const loadedAt = new Date(clock.wallMs()).toISOString();
         const chosen = (await choose(found)).map(({ digest, names }) =>
           names.map((name): LoadedImage => ({

@@ -7,12 +7,12 @@ import type { SubjectAccessReview } from '#src/api/objects/access.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import type { CredentialHolder, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
+import type { ImagePullCredentialSource, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
 import { findInvalidField, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import { pinnedImageEngineName } from '#src/client/loaded-images.ts';
 
-export type ImageRequester = 'all' | CredentialHolder;
+export type ImageRequester = 'all' | ImagePullCredentialSource;
 
 export interface ImageTransferRequest {
   image: string;
@@ -161,7 +161,7 @@ const REVIEWS = { group: 'authorization.k8s.io', version: 'v1', resource: 'subje
 async function mayRead(
   client: Pick<Client, 'create'>,
   node: string,
-  { kind, namespace, name }: CredentialHolder,
+  { kind, namespace, name }: ImagePullCredentialSource,
 ): Promise<boolean> {
   const resourceAttributes = {
     verb: 'get',

@@ -6,13 +6,13 @@
  */
 import { fanOut } from '#src/base/fan-out.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
+import { classifyImagePullFailure, fullImageName } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type {
   ArchivedImage,
-  ChooseImages,
+  ArchivedImageChooser,
   ListedImage,
   RegistryCredentials,
   Runtime,
@@ -194,7 +194,7 @@ export function createImageExchange(options: {
   async function load(archive: AsyncIterable<Uint8Array>, { namespace, name }: ImageLoadOptions = {}) {
     let images: string[] = [];
     let architectures: string[] = [];
-    const choose: ChooseImages = async (found) => {
+    const choose: ArchivedImageChooser = async (found) => {
       const named = namedImages(found, name);
       images = named.flatMap(({ names }) => names);
       architectures = [...new Set(found.flatMap(({ architecture }) => architecture ?? []))];
@@ -244,7 +244,8 @@ export function createImageExchange(options: {
       const { id, servers = [] } = (await requestAgreedImage(image)) ?? {};
       if (id === undefined) return undefined;
       const name = image.includes('@') ? pinnedImageEngineName(image) : image;
-      const choose: ChooseImages = (found) => Promise.resolve(namedImages(found, fullImageName(name), { isOwn: true }));
+      const choose: ArchivedImageChooser = (found) =>
+        Promise.resolve(namedImages(found, fullImageName(name), { isOwn: true }));
       // The credentials are tried one at a time, so that it is known which were accepted.
       for (const login of [undefined, ...logins.filter(({ holder }) => holder !== undefined)]) {
         const asking: ImageRequester = login?.holder ?? 'all';
@@ -301,4 +302,4 @@ function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn =
  * unavailable.
  */
 export const isRegistryUnavailable = (message: string): boolean =>
-  ['name', 'network', 'server'].includes(registryFailureOf(message) ?? '');
+  ['name', 'network', 'server'].includes(classifyImagePullFailure(message) ?? '');

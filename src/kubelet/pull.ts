@@ -5,7 +5,7 @@
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
+import { IMAGE_ALREADY_ON_NODE_HINT } from '#src/base/image-reference.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import type { ImagePullServiceAccount } from './config.ts';
@@ -120,7 +120,7 @@ async function withoutRegistry(
       if (isPinned || (replaced?.image === image && ids.includes(replaced.imageId))) return here;
     }
     if ((here ?? loaded) !== undefined)
-      throw new Fault(error.code, `${error.message}; ${PRESENT_IMAGE_NOTE}`, error.retry, error);
+      throw new Fault(error.code, `${error.message}; ${IMAGE_ALREADY_ON_NODE_HINT}`, error.retry, error);
     if (!isPinned) throw error;
   }
   if (!isAway) throw error;

@@ -24,7 +24,7 @@ import {
   type LogHeader,
 } from './streams/headers.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
+import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import type { TrackedContainer } from './pod/tracked.ts';
 
 export function serveKubelet(options: {
@@ -343,7 +343,7 @@ function frame(channel: number, payload: Uint8Array): Uint8Array {
   const message = new Uint8Array(payload.length + 1);
   message[0] = channel;
   message.set(payload, 1);
-  return encodeLengthFrame(message);
+  return encodeLengthPrefixedFrame(message);
 }
 
 async function runSession(stream: ByteStream, session: ExecSession, attach: boolean): Promise<void> {
@@ -375,7 +375,7 @@ async function runSession(stream: ByteStream, session: ExecSession, attach: bool
 }
 
 async function readInput(stream: ByteStream, session: ExecSession): Promise<void> {
-  const reader = new LengthFrameReader(MESSAGE_BYTES_MAX);
+  const reader = new LengthPrefixedFrameReader(MESSAGE_BYTES_MAX);
   try {
     for (let chunk = await stream.read(); chunk; chunk = await stream.read()) {
       for (const message of reader.push(chunk)) {

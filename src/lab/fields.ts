@@ -5,7 +5,7 @@
 import { isMap, isScalar, isSeq, type LineCounter, type Node, type Pair, type YAMLMap } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
 import { ambiguousNumberReadings, describeAmbiguousNumber } from '#src/base/text.ts';
-import { parseOneDocument } from '#src/base/yaml-document.ts';
+import { parseSingleYamlDocument } from '#src/base/yaml-document.ts';
 
 /** The maximum size of a file. */
 const BYTES_MAX = 1024 * 1024;
@@ -28,7 +28,7 @@ export class YamlSource {
         `${path} has ${text.length} characters; an experiment has at most ${BYTES_MAX}`,
         'never',
       );
-    const { document, lines, errors } = parseOneDocument(text);
+    const { document, lines, errors } = parseSingleYamlDocument(text);
     this.#lines = lines;
     for (const { offset, message } of errors) this.fail(offset, '', message);
     this.end();

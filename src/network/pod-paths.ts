@@ -16,7 +16,7 @@
  * Read next: node/health/machines-probe.ts (runs the rounds), drivers/dataplane/crossing.ts (the packets).
  */
 import type { Node } from '#src/api/objects/node.ts';
-import type { PodRoute, RouteTestResult } from '#src/base/ports/dataplane.ts';
+import type { PodRoute, PodRouteTestResult } from '#src/base/ports/dataplane.ts';
 import { machineAddressOf } from './node-facts.ts';
 
 export const UNREACHED_ANNOTATION = 'kontiki/unreached';
@@ -80,7 +80,11 @@ export type PathVerdict = 'passed' | 'pending' | 'change' | 'failed' | 'unconfir
 
 export function evaluatePathTest(
   before: PathHistory | undefined,
-  { way, crossing, nowMs }: { way: PodPathChoice; crossing: Pick<RouteTestResult, 'echo' | 'otherWay'>; nowMs: number },
+  {
+    way,
+    crossing,
+    nowMs,
+  }: { way: PodPathChoice; crossing: Pick<PodRouteTestResult, 'echo' | 'otherWay'>; nowMs: number },
 ): { history: PathHistory; verdict: PathVerdict } {
   const isTunnelled = way.isTunnelled === true;
   const isSameWay = before?.isTunnelled === isTunnelled;

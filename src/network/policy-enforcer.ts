@@ -14,7 +14,7 @@ import { ipv6AddressFor } from '#src/api/dual-stack.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Dataplane, PodAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, PodNetworkAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createDebouncedApplier } from './applier.ts';
@@ -82,7 +82,7 @@ export function createNetworkPolicyEnforcer(options: {
   }
 
   /** Installs the rules, including those for the Pod's new address, before the Pod is connected. */
-  async function admit({ podUid, ip }: PodAttachment): Promise<void> {
+  async function admit({ podUid, ip }: PodNetworkAttachment): Promise<void> {
     given.set(podUid, ip);
     await within(clock, KNOWN_WAIT_MS, synced());
     if (policies.list().length === 0) return;

@@ -11,7 +11,7 @@ import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/a
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
-import type { DataplanePolicyRule, PodNetworkPolicy, PolicyPort } from '#src/base/ports/dataplane.ts';
+import type { DataplanePolicyRule, NetworkPolicyPortRange, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 
 export type PolicyDirection = 'ingress' | 'egress';
 
@@ -235,8 +235,11 @@ function egressRules(
   return rules;
 }
 
-function portOf({ protocol = 'TCP', port, endPort }: NetworkPolicyPort, pod: PodNetworkView | undefined): PolicyPort[] {
-  const known = protocol as PolicyPort['protocol'];
+function portOf(
+  { protocol = 'TCP', port, endPort }: NetworkPolicyPort,
+  pod: PodNetworkView | undefined,
+): NetworkPolicyPortRange[] {
+  const known = protocol as NetworkPolicyPortRange['protocol'];
   if (port === undefined) return [{ protocol: known }];
   if (typeof port === 'number') return [{ protocol: known, from: port, to: endPort ?? port }];
   const containers = [...(pod?.spec?.containers ?? []), ...(pod?.spec?.initContainers ?? [])];

@@ -49,7 +49,7 @@ import type { ApiServer } from '#src/server/apiserver/apiserver.ts';
 import type { NodeCertificates } from './credentials/certificates.ts';
 import { ALL_ADDRESSES } from './settings/addresses.ts';
 import type { NodeConfig, NodeTimes } from './settings/config.ts';
-import type { HttpHelpers } from '#src/base/ports/http.ts';
+import type { HttpHelperProcesses } from '#src/base/ports/http.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CONSENSUS_DIRECTORY } from './recovery/rebuild.ts';
 import { formatKontikiVersion } from './version.ts';
@@ -351,7 +351,7 @@ async function startServing(options: {
   own: NodeIdentity;
   apiServer: ApiServer;
   certificates: NodeCertificates;
-  helpers: HttpHelpers | undefined;
+  helpers: HttpHelperProcesses | undefined;
 }): Promise<void> {
   const { config, own, apiServer, addresses } = options;
   const { host, port, sharedPort } = config.api;

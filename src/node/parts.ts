@@ -67,7 +67,7 @@ import { PODS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { NodeHealthMonitor } from './health/health.ts';
-import { problemText } from '#src/base/problems.ts';
+import { formatNodeProblem } from '#src/base/problems.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 
 export interface NodeComponents {
@@ -316,7 +316,7 @@ function apiServerOf(
 ): ApiServer {
   const { ports, config } = options;
   const problemsText = (isMeant: (problem: Problem) => boolean): string | undefined =>
-    ports.log.problems.list().filter(isMeant).map(problemText).join(' ') || undefined;
+    ports.log.problems.list().filter(isMeant).map(formatNodeProblem).join(' ') || undefined;
   return createApiServer({
     http: access.http,
     clock: ports.clock,

@@ -1,6 +1,6 @@
 /** The messages between a node and its telemetry process, over the socket between them. */
 import type { LogFields } from '#src/base/ports/log.ts';
-import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import type { TelemetryRpcMessage } from './rpc-channel.ts';
 import type { TelemetrySettings } from './settings.ts';
 
@@ -18,5 +18,5 @@ export type MessageToTelemetry =
 
 export type MessageFromTelemetry =
   | { type: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; message: string; fields?: LogFields }
-  | ProblemMessage
+  | RelayedProblemMessage
   | TelemetryRpcMessage;

@@ -4,7 +4,7 @@ import { superviseChild } from '#src/base/supervised-child.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import { createTelemetryRpcChannel, type TelemetryRpcHandlers } from './rpc-channel.ts';
 import type { MessageFromTelemetry, MessageToTelemetry } from './messages.ts';
 import type { TelemetrySettings } from './settings.ts';
@@ -48,7 +48,7 @@ export function createTelemetryRunner(options: {
     send: (message: MessageToTelemetry) => companion.send(message),
   });
 
-  function take(message: Exclude<MessageFromTelemetry, ProblemMessage>): void {
+  function take(message: Exclude<MessageFromTelemetry, RelayedProblemMessage>): void {
     if (message.type === 'log') log[message.level](message.message, message.fields);
     else dialogue.take(message);
   }
@@ -66,7 +66,7 @@ export function createTelemetryRunner(options: {
       started();
       return [{ type: 'begin', ...(role && { role }), nodeName, version, settings } satisfies MessageToTelemetry];
     },
-    message: (message) => take(message as Exclude<MessageFromTelemetry, ProblemMessage>),
+    message: (message) => take(message as Exclude<MessageFromTelemetry, RelayedProblemMessage>),
     ended: (why) => dialogue.lost(`the telemetry of this node ended: ${why}`),
     problem: {
       part: 'telemetry',

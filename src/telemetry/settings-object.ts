@@ -10,7 +10,7 @@ import {
   matchesShape,
   isText,
   optionalCheck,
-  requireFields,
+  validateSettingsFields,
   invalidFieldError,
   type ValueCheck,
   type SettingsFields,
@@ -128,14 +128,15 @@ const REMOTE: SettingsFields = {
 
 /** Validates the settings. @throws Error that names the field, its value and what is expected. */
 export function validateMetricsSettings(value: unknown): MetricsAndAlertSettings {
-  requireFields('', value, TOP);
+  validateSettingsFields('', value, TOP);
   const settings = value as MetricsAndAlertSettings;
   for (const [i, item] of (settings.alerts ?? []).entries()) {
     const fields = Object.entries(RECEIVERS).find(([kind]) => matchesShape({})(item) && kind in item)?.[1];
     if (fields === undefined) throw invalidFieldError(`alerts[${i}]`, item, 'with webhook, alertmanager or mail');
-    requireFields(`alerts[${i}]`, item, fields);
+    validateSettingsFields(`alerts[${i}]`, item, fields);
   }
-  for (const [i, item] of (settings.remoteWrite ?? []).entries()) requireFields(`remoteWrite[${i}]`, item, REMOTE);
+  for (const [i, item] of (settings.remoteWrite ?? []).entries())
+    validateSettingsFields(`remoteWrite[${i}]`, item, REMOTE);
   const { alerts, remoteWrite } = settings;
   return {
     ...settings,

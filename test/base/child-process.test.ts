@@ -2,11 +2,11 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import test from 'ava';
-import { type ChildEnd, keepOutputTail, onChildEnd } from '#src/base/child-process.ts';
+import { type ChildProcessExit, keepOutputTail, onChildProcessExit } from '#src/base/child-process.ts';
 
-async function endsOf(child: ChildProcess): Promise<ChildEnd[]> {
-  const ends: ChildEnd[] = [];
-  onChildEnd(child, 10, (end) => ends.push(end));
+async function endsOf(child: ChildProcess): Promise<ChildProcessExit[]> {
+  const ends: ChildProcessExit[] = [];
+  onChildProcessExit(child, 10, (end) => ends.push(end));
   await new Promise((resolve) => child.on('close', resolve));
   return ends;
 }

@@ -3,7 +3,7 @@
  * advances the clock.
  */
 import test from 'ava';
-import { FairTurns } from '#src/base/fair-turns.ts';
+import { FairEventLoopQueue } from '#src/base/fair-turns.ts';
 import { TIME_SLICE_MS } from '#src/base/slices.ts';
 import { createClock } from '#src/drivers/clock.ts';
 
@@ -13,7 +13,7 @@ import { createClock } from '#src/drivers/clock.ts';
  */
 async function play(flows: string[], workMs: number, perTurn: number): Promise<string[]> {
   let nowMs = 0;
-  const turns = new FairTurns({ ...createClock(), monotonicMs: () => nowMs }, perTurn);
+  const turns = new FairEventLoopQueue({ ...createClock(), monotonicMs: () => nowMs }, perTurn);
   const worked = [''];
   const work = async (flow: string): Promise<void> => {
     const waiting = turns.enter(flow);

@@ -1,7 +1,7 @@
 /** The hashes that are stored, or compared between nodes, are pinned to what earlier releases computed. Never update these values. */
 import test from 'ava';
 import { templateHash } from '#actors/deployment/template-hash.ts';
-import { FNV_START, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 import { DeepHash, HASH_START, mixNumber, mixString } from '#src/consensus/store/hash.ts';
 import { clusterTieBreaker } from '#src/federation/placement/division.ts';
 import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
@@ -19,7 +19,7 @@ for (const [text, bits32, bits64] of [
     const bytes = Buffer.from(text);
     t.is(fnvText(text) >>> 0, bits32);
     t.is(fnvBytes(bytes) >>> 0, bits32);
-    t.is(bytes.reduce(fnvStep, FNV_START) >>> 0, bits32);
+    t.is(bytes.reduce(fnvStep, FNV_OFFSET_BASIS) >>> 0, bits32);
     t.is(fnvBytes64(bytes), bits64);
   });
 

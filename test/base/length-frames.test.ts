@@ -1,14 +1,14 @@
 import test from 'ava';
 import { isFault } from '#src/base/fault.ts';
-import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
+import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 
 test('LengthFrameReader returns complete messages however the stream is split into chunks', (t) => {
   const messages = ['', 'a', 'two words', 'x'.repeat(300)];
   const bytes = Uint8Array.from(
-    messages.flatMap((message) => [...encodeLengthFrame(new TextEncoder().encode(message))]),
+    messages.flatMap((message) => [...encodeLengthPrefixedFrame(new TextEncoder().encode(message))]),
   );
   for (const size of [1, 2, 3, 5, 7, 64, bytes.length]) {
-    const reader = new LengthFrameReader(1024);
+    const reader = new LengthPrefixedFrameReader(1024);
     const got: string[] = [];
     for (let at = 0; at < bytes.length; at += size) {
       for (const message of reader.push(bytes.slice(at, at + size))) got.push(new TextDecoder().decode(message));
@@ -18,6 +18,6 @@ test('LengthFrameReader returns complete messages however the stream is split in
 });
 
 test('LengthFrameReader throws FRAME_TOO_LARGE as soon as it reads an oversized length', (t) => {
-  const error = t.throws(() => new LengthFrameReader(10).push(new Uint8Array([0, 0, 0, 11])));
+  const error = t.throws(() => new LengthPrefixedFrameReader(10).push(new Uint8Array([0, 0, 0, 11])));
   t.true(isFault(error, 'FRAME_TOO_LARGE'));
 });

@@ -1,12 +1,14 @@
 import test from 'ava';
-import { createLoop, pause, type LoopOptions } from '#src/base/loop.ts';
+import { createLoop, pause, type PeriodicLoopOptions } from '#src/base/loop.ts';
 import { alignDelayMs } from '#src/drivers/clock.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { drained } from '../support/virtual.ts';
 import { memoryLog } from '../support/memory-log.ts';
 
 /** Creates a polling loop that records the start time of each iteration. */
-function lab(options: Partial<Pick<LoopOptions, 'look' | 'pauseMs' | 'retryMs' | 'retryMsMax' | 'clock'>> = {}) {
+function lab(
+  options: Partial<Pick<PeriodicLoopOptions, 'look' | 'pauseMs' | 'retryMs' | 'retryMsMax' | 'clock'>> = {},
+) {
   const { clock, move } = byHand();
   const rounds: number[] = [];
   const told: string[] = [];

@@ -1,6 +1,11 @@
 /** Tests the user-facing descriptions of the state machines' states. */
 import test from 'ava';
-import { decisionText, findStateDescription, transitionText, whyLinkStateText } from '#src/base/state-texts.ts';
+import {
+  describeCauseChainLinkState,
+  describeLifecycleTransition,
+  describeStateMachineDecision,
+  findLifecycleStateText,
+} from '#src/base/state-texts.ts';
 import { buildLifecycleGraphs } from '#src/dashboard/lifecycle-charts.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -15,14 +20,14 @@ test('every state of every controller, of a Pod and of a container has a descrip
   controllers.close();
   t.true(states.length > 100);
   t.deepEqual(
-    states.filter(({ kind, name }) => (findStateDescription(kind, name)?.length ?? Infinity) > 27),
+    states.filter(({ kind, name }) => (findLifecycleStateText(kind, name)?.length ?? Infinity) > 27),
     [],
   );
 });
 
 test("transitionText uses the descriptions of the object's kind, and names the container for a container's transition", (t) => {
   const text = (kind: string, from: string, to: string, event = 'OBSERVED') =>
-    transitionText(kind, { from, to, event });
+    describeLifecycleTransition(kind, { from, to, event });
   t.is(text('Deployment', 'annotating', 'waiting'), 'recording the revision → waiting for Pods');
   t.is(text('Service', '', 'writing'), 'updating endpoints');
   t.is(text('Pod', 'creating', 'failing', 'c.FAILED'), 'container c: starting → failed to start');
@@ -36,14 +41,20 @@ test("transitionText uses the descriptions of the object's kind, and names the c
 
 test('whyLinkStateText replaces only the machine state name in an explanation with its description', (t) => {
   const state = 'settled; 1 Pod was evicted';
-  t.is(whyLinkStateText({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
-  t.is(whyLinkStateText({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }), 'back-off after a failure');
-  t.is(whyLinkStateText({ kind: 'Job', state: 'waiting' }), 'waiting');
+  t.is(describeCauseChainLinkState({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
+  t.is(
+    describeCauseChainLinkState({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }),
+    'back-off after a failure',
+  );
+  t.is(describeCauseChainLinkState({ kind: 'Job', state: 'waiting' }), 'waiting');
 });
 
 test("transitionText uses a transition's lifecycle state, and decisionText shows the guard and action names", (t) => {
   const transition = { event: 'OBSERVED', from: 'writing', to: 'settled', lifecycleTo: 'serving' };
-  t.is(transitionText('Service', transition), 'updating endpoints → serving');
-  t.is(decisionText({ guards: ['hasTooFewPods'], actions: ['createPods'] }), 'hasTooFewPods → createPods');
-  t.is(decisionText({}), '');
+  t.is(describeLifecycleTransition('Service', transition), 'updating endpoints → serving');
+  t.is(
+    describeStateMachineDecision({ guards: ['hasTooFewPods'], actions: ['createPods'] }),
+    'hasTooFewPods → createPods',
+  );
+  t.is(describeStateMachineDecision({}), '');
 });

@@ -3,7 +3,7 @@ import test from 'ava';
 import {
   CLOCK_SKEW_MS,
   CLOCK_TRUSTED_AFTER_MS,
-  expiredBeforeMs,
+  expiryCutoffMs,
   untilDueMs,
   watchClockJumps,
 } from '#src/base/stored-time.ts';
@@ -32,7 +32,7 @@ test('expiredBeforeMs never expires a stored time before it is really that old, 
         stored.push({ atMs: clock.wallMs(), realMs: clock.monotonicMs() });
         move(minutes * MINUTE_MS);
         jump(jumpHours * 60 * MINUTE_MS);
-        const limitMs = expiredBeforeMs(keptMs, read());
+        const limitMs = expiryCutoffMs(keptMs, read());
         const expired = stored.filter(({ atMs }) => atMs < limitMs);
         expiredCount += expired.length;
         if (expired.some(({ realMs }) => clock.monotonicMs() - realMs < keptMs)) return false;
@@ -48,11 +48,11 @@ test('expiredBeforeMs trusts a long age only after the clock has been steady for
   const read = watchClockJumps(clock);
   const keptMs = 30 * 86_400_000;
   move(CLOCK_TRUSTED_AFTER_MS - 1);
-  t.is(expiredBeforeMs(keptMs, read()), -Infinity);
+  t.is(expiryCutoffMs(keptMs, read()), -Infinity);
   move(1);
-  t.is(expiredBeforeMs(keptMs, read()), clock.wallMs() - keptMs);
+  t.is(expiryCutoffMs(keptMs, read()), clock.wallMs() - keptMs);
   jump(keptMs);
-  t.is(expiredBeforeMs(keptMs, read()), -Infinity);
+  t.is(expiryCutoffMs(keptMs, read()), -Infinity);
 });
 
 test('untilDueMs never waits longer than the interval plus the allowed clock skew, for any stored time', (t) => {

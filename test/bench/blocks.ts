@@ -20,7 +20,7 @@ import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { LinkIdentity } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials } from '#src/base/ports/transport.ts';
 import { createReplica, type Replica } from '#src/consensus/replica/replica.ts';
 import { createWire } from '#src/consensus/wire/wire.ts';
 import { row, titles } from './load.ts';
@@ -44,7 +44,7 @@ interface Seat {
   name: string;
   port: number;
   directory: string;
-  identity: LinkIdentity;
+  identity: LinkTlsCredentials;
   founder: boolean;
 }
 

@@ -3,7 +3,7 @@
  * member (A3.12).
  */
 import test, { type ExecutionContext } from 'ava';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { DiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { createClusterWorkload } from '#src/lab/sim/workload.ts';
@@ -50,7 +50,10 @@ for (const seed of isLong ? [21, 22, 23] : [21]) {
     await stage.until('all have answers', () => workload.isIdle());
     workload.close();
     const ranges = cluster.node('n1').process?.node.inspect()?.reads.local();
-    t.is(ranges?.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...WHOLE_RANGE }).items.length, 3);
+    t.is(
+      ranges?.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...UNLIMITED_RANGE_READ }).items.length,
+      3,
+    );
     t.deepEqual(stage.leader?.replica.removed, [victim, `${victim}.2`]);
     // Commands that use the node's name refer to its newest member.
     t.is((await stage.ask('n1', 'demote', victim)).status, 200);

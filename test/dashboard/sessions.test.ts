@@ -1,7 +1,7 @@
 /** Tests of signing in to the dashboard, and of cross-site requests. */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { DASHBOARD_REQUESTS_PER_USER_MAX, DashboardRequestLimiter } from '#src/dashboard/request-limiter.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { isCrossSiteRequest } from '#src/server/apiserver/authenticate.ts';
@@ -104,7 +104,7 @@ test('a used login token and a sign-out apply on all nodes, and no token is writ
     401,
     'a copy of the token is worth nothing',
   );
-  const { items } = f.replica.store.range({ from: '/kontiki/', to: '/kontiki0', ...WHOLE_RANGE });
+  const { items } = f.replica.store.range({ from: '/kontiki/', to: '/kontiki0', ...UNLIMITED_RANGE_READ });
   const stored = items.map(({ key, value }) => key + new TextDecoder().decode(value.bytes)).join('\n');
   t.false([login, token].some((one) => stored.includes(one.split('.')[2] ?? '')));
 });
@@ -151,7 +151,8 @@ test('signing out with a session token ends only that session; signing out every
 
 test('the dashboard deletes its records of expired tokens when the next token is used', async (t) => {
   const f = await fixture();
-  const spent = () => f.replica.store.range({ from: '/kontiki/spent', to: '/kontiki/spent~', ...WHOLE_RANGE }).count;
+  const spent = () =>
+    f.replica.store.range({ from: '/kontiki/spent', to: '/kontiki/spent~', ...UNLIMITED_RANGE_READ }).count;
   const spend = (id: string) => {
     const issuedMs = f.clock.wallMs();
     const ends = { expiresMs: issuedMs + 60_000, untilMs: Infinity };

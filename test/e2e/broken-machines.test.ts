@@ -9,8 +9,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { createKeyedSerializer } from '#src/base/in-sequence.ts';
-import { problemText } from '#src/base/problems.ts';
+import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
+import { formatNodeProblem } from '#src/base/problems.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import { canMakeNetns, createLabWithoutTurn, eventually, kubectlPath, MAIN } from '#test/support/lab.ts';
@@ -23,7 +23,7 @@ import { BREAKAGES, relayEngine, type Breakage, type Machine } from './breakages
 const AT_ONCE = 7;
 const MINUTE_MS = 60_000;
 const canRun = canMakeNetns() && kubectlPath !== undefined && hasEngine();
-const inSequence = createKeyedSerializer();
+const inSequence = createPerKeyTaskQueue();
 let lanes = 0;
 const turn = canRun ? takeTurn() : undefined;
 test.after.always(async () => await (await turn)?.release());
@@ -55,7 +55,7 @@ async function play(t: ExecutionContext, breakage: Breakage): Promise<void> {
     return stdout;
   };
   const machine: Machine = { lab, data: join(lab.data, 'n1'), sh, engine };
-  const problems = (): string => readProblemsFile(machine.data).map(problemText).join('\n');
+  const problems = (): string => readProblemsFile(machine.data).map(formatNodeProblem).join('\n');
   const until = (what: string, holds: (text: string) => boolean): Promise<boolean> =>
     eventually(what, MINUTE_MS, () =>
       holds(problems()) ? Promise.resolve(true) : Promise.reject(new Error(problems())),

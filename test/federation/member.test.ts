@@ -5,7 +5,7 @@
 import test from 'ava';
 
 import { runFor, settle } from '#test/support/virtual.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { DISK, found } from './founded.ts';
 
 const OBJECTS = 13;
@@ -16,7 +16,7 @@ test("the federation log is truncated after snapshots, and the cluster's next le
   const { world, member, cluster } = await found();
   const stored = (): number =>
     cluster.store
-      .range({ from: DISK, to: `${DISK}~`, ...WHOLE_RANGE })
+      .range({ from: DISK, to: `${DISK}~`, ...UNLIMITED_RANGE_READ })
       .items.reduce((sum, { value }) => sum + value.bytes.length, 0);
   let most = 0;
   for (let write = 0; write < WRITES; write += 1) {

@@ -6,7 +6,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
 import { SimApiClient } from '#src/lab/sim/api-client.ts';
@@ -61,7 +61,7 @@ function heapKb(): number {
 async function measure(stage: Stage) {
   const { world, nodes, agents } = stage.cluster;
   const all = [...nodes, ...agents];
-  const { items } = newestStoreView(nodes)!.range({ from: '', to: '\uffff', ...WHOLE_RANGE });
+  const { items } = newestStoreView(nodes)!.range({ from: '', to: '\uffff', ...UNLIMITED_RANGE_READ });
   const files = await settle(world, Promise.all(all.map(({ process }) => filesOn(process!.disk))));
   let series = 0;
   for (const { name } of nodes) series += (await stage.text(name, '/metrics')).split('\n').length;

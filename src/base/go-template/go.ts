@@ -6,33 +6,33 @@ import { compileRegexp } from '#src/base/re2.ts';
 import {
   formatGoFloat,
   formatTemplateValue,
+  GoTemplateError,
   isTemplateList,
   isTemplateMap,
   isTemplateTruthy,
   padExponent,
-  TemplateProblem,
   type TemplateValue,
   templateValueToNumber,
   unwrapGoCollection,
 } from './values.ts';
 
 /** One sample in the result of a template's `query`. */
-export interface TemplateQuerySample {
+export interface GoTemplateQuerySample {
   labels: Readonly<Record<string, string>>;
   value: number;
 }
 
 /** The context that functions get in addition to their arguments. */
-export interface TemplateContext {
+export interface GoTemplateContext {
   nowMs: number;
   /** The external URL of Prometheus; '' if it is not set. */
   externalUrl: string;
-  query: (text: string) => readonly TemplateQuerySample[];
+  query: (text: string) => readonly GoTemplateQuerySample[];
   /** Runs a named template that `define` has declared. */
   run: (name: string, data: TemplateValue) => string;
 }
 
-export type TemplateFunction = (around: TemplateContext, ...values: TemplateValue[]) => TemplateValue;
+export type TemplateFunction = (around: GoTemplateContext, ...values: TemplateValue[]) => TemplateValue;
 export type TemplateFunctions = Readonly<Record<string, TemplateFunction>>;
 
 /** Go's built-in template functions. `and` and `or` are implemented elsewhere, because they short-circuit. */
@@ -56,7 +56,7 @@ export const GO_STANDARD_FUNCTIONS: TemplateFunctions = {
     if (typeof content === 'string') return BigInt(bytesOf(content).length);
     if (isTemplateList(content)) return BigInt(content.length);
     if (isTemplateMap(content)) return BigInt(Object.keys(content).length);
-    throw new TemplateProblem(`${formatTemplateValue(value)} has no length`);
+    throw new GoTemplateError(`${formatTemplateValue(value)} has no length`);
   },
   index: (_, value, ...keys) => keys.reduce((one, key) => itemOf(one, key), value),
   slice: (_, value, from = 0n, to) => {
@@ -86,7 +86,7 @@ export function compareTemplateValues(a: TemplateValue, b: TemplateValue): numbe
 
 export function requireTemplateList(value: TemplateValue): readonly TemplateValue[] {
   if (isTemplateList(value)) return value;
-  throw new TemplateProblem(`${formatTemplateValue(value)} is no result of a query`);
+  throw new GoTemplateError(`${formatTemplateValue(value)} is no result of a query`);
 }
 
 const HTML: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&#34;', "'": '&#39;' };
@@ -98,7 +98,7 @@ function itemOf(container: TemplateValue, key: TemplateValue): TemplateValue {
   const items = typeof value === 'string' ? Array.from(bytesOf(value), BigInt) : requireTemplateList(value);
   const at = templateValueToNumber(key);
   if (!(at >= 0 && at < items.length))
-    throw new TemplateProblem(`there is no item ${formatTemplateValue(key)} of ${items.length}`);
+    throw new GoTemplateError(`there is no item ${formatTemplateValue(key)} of ${items.length}`);
   return items[at];
 }
 

@@ -5,39 +5,39 @@
  */
 import type { TemplateFunctions } from './go.ts';
 import { unquote } from './quoted.ts';
-import { TemplateProblem, type TemplateValue } from './values.ts';
+import { GoTemplateError, type TemplateValue } from './values.ts';
 
-export type TemplateNode =
+export type GoTemplateNode =
   | { type: 'text'; text: string }
-  | { type: 'value'; value: TemplatePipeline }
+  | { type: 'value'; value: GoTemplatePipeline }
   | {
       type: 'branch';
       kind: 'if' | 'with' | 'range';
-      value: TemplatePipeline;
-      then: TemplateNode[];
-      otherwise: TemplateNode[];
+      value: GoTemplatePipeline;
+      then: GoTemplateNode[];
+      otherwise: GoTemplateNode[];
     }
-  | { type: 'template'; name: string; value: TemplatePipeline | undefined }
+  | { type: 'template'; name: string; value: GoTemplatePipeline | undefined }
   | { type: 'break' | 'continue' };
 
-export interface ParsedTemplate {
-  nodes: TemplateNode[];
+export interface ParsedGoTemplate {
+  nodes: GoTemplateNode[];
   /** The named templates, keyed by name. */
-  defined: ReadonlyMap<string, TemplateNode[]>;
+  defined: ReadonlyMap<string, GoTemplateNode[]>;
   functions: TemplateFunctions;
 }
 
 const DEPTH_MAX = 20;
 
 /**
- * Parses a template. `variables` are those that are defined outside of all blocks. @throws `TemplateProblem` for a
+ * Parses a template. `variables` are those that are defined outside of all blocks. @throws `GoTemplateError` for a
  * syntax error.
  */
-export function parseTemplate(
+export function parseGoTemplate(
   text: string,
   functions: TemplateFunctions,
   variables: readonly string[] = [],
-): ParsedTemplate {
+): ParsedGoTemplate {
   const reader = new Reader(partsOf(text), functions);
   return { nodes: reader.whole(variables), defined: reader.defined, functions };
 }
@@ -46,7 +46,7 @@ export function parseTemplate(
  * Returns true if a template definition has only white space and comments. In Go such a definition does not replace an
  * earlier definition.
  */
-export const isBlankTemplate = (nodes: readonly TemplateNode[]): boolean =>
+export const isBlankGoTemplate = (nodes: readonly GoTemplateNode[]): boolean =>
   nodes.every((node) => node.type === 'text' && node.text.trim() === '');
 
 interface Part {
@@ -66,7 +66,7 @@ function partsOf(text: string): Part[] {
   let trims = false;
   const plain = (end: number, trimsEnd: boolean): void => {
     let own = text.slice(at, end);
-    if (own.includes('{{')) throw new TemplateProblem("an action has no end: '{{' without '}}'");
+    if (own.includes('{{')) throw new GoTemplateError("an action has no end: '{{' without '}}'");
     if (trims) own = own.replace(BEGIN_BLANKS, '');
     if (trimsEnd) own = own.replace(END_BLANKS, '');
     if (own !== '') parts.push({ isAction: false, text: own });
@@ -90,7 +90,7 @@ interface Place {
 }
 
 class Reader {
-  readonly defined = new Map<string, TemplateNode[]>();
+  readonly defined = new Map<string, GoTemplateNode[]>();
   readonly #parts: readonly Part[];
   readonly #functions: TemplateFunctions;
   #at = 0;
@@ -100,22 +100,22 @@ class Reader {
     this.#functions = functions;
   }
 
-  #read(text: string, known: Set<string>, isRange = false): TemplatePipeline {
+  #read(text: string, known: Set<string>, isRange = false): GoTemplatePipeline {
     const isFunction = (name: string): boolean =>
       Object.hasOwn(this.#functions, name) || name === 'and' || name === 'or';
     return readPipeline(text, { known, isFunction, isRange });
   }
 
-  whole(variables: readonly string[]): TemplateNode[] {
+  whole(variables: readonly string[]): GoTemplateNode[] {
     const { nodes, end } = this.#until({ depth: 0, known: new Set(['$', ...variables]), isInRange: false });
-    if (end !== '') throw new TemplateProblem(`'{{ ${end} }}' has no beginning`);
+    if (end !== '') throw new GoTemplateError(`'{{ ${end} }}' has no beginning`);
     return nodes;
   }
 
   /** Reads up to the `end` or `else` of the block. */
-  #until(place: Place): { nodes: TemplateNode[]; end: string } {
-    if (place.depth > DEPTH_MAX) throw new TemplateProblem(`more than ${DEPTH_MAX} blocks inside each other`);
-    const nodes: TemplateNode[] = [];
+  #until(place: Place): { nodes: GoTemplateNode[]; end: string } {
+    if (place.depth > DEPTH_MAX) throw new GoTemplateError(`more than ${DEPTH_MAX} blocks inside each other`);
+    const nodes: GoTemplateNode[] = [];
     for (let part = this.#parts[this.#at]; part !== undefined; part = this.#parts[this.#at]) {
       this.#at += 1;
       if (!part.isAction) {
@@ -131,16 +131,16 @@ class Reader {
     return { nodes, end: '' };
   }
 
-  #node(word: string, rest: string, place: Place): TemplateNode | undefined {
+  #node(word: string, rest: string, place: Place): GoTemplateNode | undefined {
     if (word === 'if' || word === 'with' || word === 'range') return this.#branch(word, rest, place);
     if (word === 'break' || word === 'continue') {
-      if (!place.isInRange) throw new TemplateProblem(`'{{ ${word} }}' stands outside of range`);
+      if (!place.isInRange) throw new GoTemplateError(`'{{ ${word} }}' stands outside of range`);
       return { type: word };
     }
     if (word === '') return { type: 'value', value: this.#read(rest, place.known) };
     const [, quoted = '', data = ''] = /^("(?:[^"\\]|\\.)*"|`[^`]*`)\s*([^]*)$/.exec(rest) ?? [];
     const name = quoted.slice(1, -1);
-    if (quoted === '') throw new TemplateProblem(`'{{ ${word} ${rest} }}' needs a name in quotes`);
+    if (quoted === '') throw new GoTemplateError(`'{{ ${word} ${rest} }}' needs a name in quotes`);
     if (word !== 'template') this.#define(word, name);
     if (word === 'define') return undefined;
     return { type: 'template', name, value: data === '' ? undefined : this.#read(data, place.known) };
@@ -148,40 +148,40 @@ class Reader {
 
   #define(word: string, name: string): void {
     const { nodes, end } = this.#until({ depth: 1, known: new Set(['$']), isInRange: false });
-    if (end !== 'end') throw new TemplateProblem(`'{{ ${word} "${name}" }}' has no end`);
-    if (!isBlankTemplate(nodes) || !this.defined.has(name)) this.defined.set(name, nodes);
+    if (end !== 'end') throw new GoTemplateError(`'{{ ${word} "${name}" }}' has no end`);
+    if (!isBlankGoTemplate(nodes) || !this.defined.has(name)) this.defined.set(name, nodes);
   }
 
-  #branch(kind: 'if' | 'with' | 'range', condition: string, outer: Place): TemplateNode {
+  #branch(kind: 'if' | 'with' | 'range', condition: string, outer: Place): GoTemplateNode {
     const known = new Set(outer.known);
     const value = this.#read(condition, known, kind === 'range');
     const place = { depth: outer.depth + 1, known, isInRange: outer.isInRange || kind === 'range' };
     const { nodes: then, end } = this.#until({ ...place, known: new Set(known) });
     const branch = { type: 'branch', kind, value, then } as const;
-    if (end === '') throw new TemplateProblem(`'{{ ${kind} ${condition} }}' has no end`);
+    if (end === '') throw new GoTemplateError(`'{{ ${kind} ${condition} }}' has no end`);
     if (end === 'end') return { ...branch, otherwise: [] };
     const [, other, next = ''] = /^else\s+(if|with)\b\s*([^]*)$/.exec(end) ?? [];
     if (other !== undefined) return { ...branch, otherwise: [this.#branch(other as 'if', next, place)] };
     const { nodes: otherwise, end: last } = this.#until({ ...place, known: new Set(known) });
-    if (last !== 'end') throw new TemplateProblem(`'{{ else }}' has no end`);
+    if (last !== 'end') throw new GoTemplateError(`'{{ else }}' has no end`);
     return { ...branch, otherwise };
   }
 }
 
-export type TemplateOperand = (
+export type GoTemplateOperand = (
   | { type: 'constant'; value: TemplateValue }
   | { type: 'dot' }
   | { type: 'variable'; name: string }
   | { type: 'call'; name: string }
-  | { type: 'pipeline'; pipeline: TemplatePipeline }
+  | { type: 'pipeline'; pipeline: GoTemplatePipeline }
 ) & { /** The chain of fields that are read from the operand. */ fields: readonly string[] };
 
-export interface TemplatePipeline {
+export interface GoTemplatePipeline {
   /** The variables that the pipeline assigns. In a `range`, the second is the item. */
   sets: readonly string[];
   /** False for `=`, which changes a variable of an outer block. */
   declares: boolean;
-  commands: readonly (readonly TemplateOperand[])[];
+  commands: readonly (readonly GoTemplateOperand[])[];
 }
 
 interface Reading {
@@ -204,12 +204,12 @@ const KINDS = ['text', 'letter', 'number', 'variable', 'set', 'word', 'field', '
 
 /**
  * Parses a pipeline such as `$free := query "up" | first | value`, in which each command gets the previous result as
- * its last argument. Variables that it declares are added to `known`. @throws `TemplateProblem`.
+ * its last argument. Variables that it declares are added to `known`. @throws `GoTemplateError`.
  */
-function readPipeline(text: string, reading: Reading): TemplatePipeline {
+function readPipeline(text: string, reading: Reading): GoTemplatePipeline {
   const reader = new PipelineReader(tokensOf(text), text, reading);
   const pipeline = reader.pipeline(0);
-  if (!reader.isDone) throw new TemplateProblem(`a parenthesis is wrong in '{{ ${text} }}'`);
+  if (!reader.isDone) throw new GoTemplateError(`a parenthesis is wrong in '{{ ${text} }}'`);
   return pipeline;
 }
 
@@ -220,7 +220,7 @@ function tokensOf(text: string): Token[] {
   while (TOKEN.lastIndex < whole.length) {
     const from = TOKEN.lastIndex;
     const found = TOKEN.exec(whole);
-    if (found === null) throw new TemplateProblem(`'${whole.slice(from).trim()}' cannot be read in '{{ ${whole} }}'`);
+    if (found === null) throw new GoTemplateError(`'${whole.slice(from).trim()}' cannot be read in '{{ ${whole} }}'`);
     const at = found.slice(1).findIndex((part) => part !== undefined);
     tokens.push({ kind: KINDS[at] ?? 'mark', text: found[at + 1] ?? '', isApart: /^\s/.test(found[0]) || from === 0 });
   }
@@ -247,18 +247,18 @@ class PipelineReader {
     return this.#tokens[this.#at + offset]?.text === mark && this.#tokens[this.#at + offset]?.kind !== 'text';
   }
 
-  pipeline(depth: number): TemplatePipeline {
+  pipeline(depth: number): GoTemplatePipeline {
     if (depth > PIPELINE_DEPTH_MAX)
-      throw new TemplateProblem(`more than ${PIPELINE_DEPTH_MAX} parentheses inside each other`);
+      throw new GoTemplateError(`more than ${PIPELINE_DEPTH_MAX} parentheses inside each other`);
     const { sets, declares } = this.#sets();
-    const commands: TemplateOperand[][] = [];
+    const commands: GoTemplateOperand[][] = [];
     do commands.push(this.#command(depth, commands.length > 0));
     while (this.#next('|') && (this.#at += 1) > 0);
     for (const name of sets) this.#reading.known.add(name);
     return { sets, declares, commands };
   }
 
-  #sets(): Pick<TemplatePipeline, 'sets' | 'declares'> {
+  #sets(): Pick<GoTemplatePipeline, 'sets' | 'declares'> {
     const names: string[] = [];
     let at = this.#at;
     while (this.#tokens[at]?.kind === 'variable') {
@@ -276,21 +276,21 @@ class PipelineReader {
   }
 
   #check(name: string): void {
-    if (!this.#reading.known.has(name)) throw new TemplateProblem(`there is no variable ${name}`);
+    if (!this.#reading.known.has(name)) throw new GoTemplateError(`there is no variable ${name}`);
   }
 
-  #command(depth: number, isLater: boolean): TemplateOperand[] {
-    const operands: TemplateOperand[] = [];
+  #command(depth: number, isLater: boolean): GoTemplateOperand[] {
+    const operands: GoTemplateOperand[] = [];
     while (!this.isDone && !this.#next('|') && !this.#next(')')) operands.push(this.#operand(depth));
     const [first] = operands;
-    if (first === undefined) throw new TemplateProblem(`a command is missing in '{{ ${this.#text} }}'`);
+    if (first === undefined) throw new GoTemplateError(`a command is missing in '{{ ${this.#text} }}'`);
     const isCall = first.type === 'call' || first.fields.length > 0;
     if (!isCall && (isLater || operands.length > 1))
-      throw new TemplateProblem(`a value is no function in '{{ ${this.#text} }}'`);
+      throw new GoTemplateError(`a value is no function in '{{ ${this.#text} }}'`);
     return operands;
   }
 
-  #operand(depth: number): TemplateOperand {
+  #operand(depth: number): GoTemplateOperand {
     const token = this.#tokens[this.#at]!;
     this.#at += 1;
     const { kind, text } = token;
@@ -304,20 +304,20 @@ class PipelineReader {
     }
     if (text === '(') {
       const pipeline = this.pipeline(depth + 1);
-      if (!this.#next(')')) throw new TemplateProblem(`a parenthesis is wrong in '{{ ${this.#text} }}'`);
+      if (!this.#next(')')) throw new GoTemplateError(`a parenthesis is wrong in '{{ ${this.#text} }}'`);
       this.#at += 1;
       return { type: 'pipeline', pipeline, fields: this.#fields() };
     }
     if (text === '.') return { type: 'dot', fields: [] };
     if (kind === 'field') return { type: 'dot', fields: [text.slice(1), ...this.#fields()] };
     if (kind === 'word') return this.#word(text);
-    throw new TemplateProblem(`'${text}' is wrong in '{{ ${this.#text} }}'`);
+    throw new GoTemplateError(`'${text}' is wrong in '{{ ${this.#text} }}'`);
   }
 
-  #word(text: string): TemplateOperand {
+  #word(text: string): GoTemplateOperand {
     if (text === 'true' || text === 'false') return { type: 'constant', value: text === 'true', fields: [] };
     if (text === 'nil') return { type: 'constant', value: undefined, fields: [] };
-    if (!this.#reading.isFunction(text)) throw new TemplateProblem(`there is no function '${text}'`);
+    if (!this.#reading.isFunction(text)) throw new GoTemplateError(`there is no function '${text}'`);
     return { type: 'call', name: text, fields: [] };
   }
 
@@ -338,7 +338,7 @@ class PipelineReader {
 
 function textOf(literal: string): string {
   const found = unquote(literal);
-  if (found === undefined) throw new TemplateProblem(`${literal} is no text`);
+  if (found === undefined) throw new GoTemplateError(`${literal} is no text`);
   return found;
 }
 

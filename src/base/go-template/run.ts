@@ -1,13 +1,13 @@
 /** Executes parsed templates. Source: text/template of Go 1.25. */
-import type { TemplateContext } from './go.ts';
-import type { TemplateNode, ParsedTemplate, TemplateOperand, TemplatePipeline } from './parse.ts';
+import type { GoTemplateContext } from './go.ts';
+import type { GoTemplateNode, ParsedGoTemplate, GoTemplateOperand, GoTemplatePipeline } from './parse.ts';
 import {
   formatTemplateValue,
   GoStruct,
+  GoTemplateError,
   isTemplateList,
   isTemplateMap,
   isTemplateTruthy,
-  TemplateProblem,
   type TemplateValue,
   templateValueToNumber,
   unwrapGoCollection,
@@ -16,7 +16,7 @@ import {
 /** The length at which the output of an alert rule's template is truncated. */
 export const TEMPLATE_OUTPUT_CHARACTERS_MAX = 16_384;
 
-export interface TemplateRunOptions {
+export interface GoTemplateRunOptions {
   charactersMax: number;
   /** The maximum depth of templates that call each other. */
   depthMax: number;
@@ -30,7 +30,7 @@ export interface TemplateRunOptions {
   isStrict?: boolean;
 }
 
-const OF_ALERTS: TemplateRunOptions = {
+const OF_ALERTS: GoTemplateRunOptions = {
   charactersMax: TEMPLATE_OUTPUT_CHARACTERS_MAX,
   depthMax: 50,
   stepsMax: 10_000,
@@ -38,7 +38,7 @@ const OF_ALERTS: TemplateRunOptions = {
   nothing: '<no value>',
 };
 
-type Run = Omit<TemplateContext, 'run'>;
+type Run = Omit<GoTemplateContext, 'run'>;
 interface Variable {
   name: string;
   value: TemplateValue;
@@ -50,9 +50,9 @@ interface Scope {
   variables: Variable[];
 }
 
-/** Executes a template. @throws `TemplateProblem` for an evaluation error, and whatever `query` throws. */
-export function runTemplate(
-  parsed: ParsedTemplate,
+/** Executes a template. @throws `GoTemplateError` for an evaluation error, and whatever `query` throws. */
+export function executeGoTemplate(
+  parsed: ParsedGoTemplate,
   around: Run,
   data: TemplateValue,
   variables: Readonly<Record<string, TemplateValue>>,
@@ -64,21 +64,21 @@ export function runTemplate(
 }
 
 class Runner {
-  readonly #parsed: ParsedTemplate;
-  readonly #around: TemplateContext;
-  readonly #manner: TemplateRunOptions;
+  readonly #parsed: ParsedGoTemplate;
+  readonly #around: GoTemplateContext;
+  readonly #manner: GoTemplateRunOptions;
   #depth = 0;
   #steps = 0;
   /** A pending `break` or `continue` of the enclosing range. */
   #jump: 'break' | 'continue' | undefined;
 
-  constructor(parsed: ParsedTemplate, around: Run, manner: TemplateRunOptions) {
+  constructor(parsed: ParsedGoTemplate, around: Run, manner: GoTemplateRunOptions) {
     this.#parsed = parsed;
     this.#manner = manner;
     this.#around = { ...around, run: (name, data) => this.#named(name, data) };
   }
 
-  text(nodes: readonly TemplateNode[], scope: Scope): string {
+  text(nodes: readonly GoTemplateNode[], scope: Scope): string {
     let text = '';
     const before = scope.variables.length;
     for (const node of nodes) {
@@ -93,17 +93,17 @@ class Runner {
   #isFull({ length }: string): boolean {
     const { charactersMax, isStrict } = this.#manner;
     if (isStrict && length > charactersMax)
-      throw new TemplateProblem(`the result has more than ${charactersMax} characters`);
+      throw new GoTemplateError(`the result has more than ${charactersMax} characters`);
     return length > charactersMax;
   }
 
   #step(): void {
     this.#steps += 1;
     const { stepsMax } = this.#manner;
-    if (this.#steps > stepsMax) throw new TemplateProblem(`it takes more than ${stepsMax} steps`);
+    if (this.#steps > stepsMax) throw new GoTemplateError(`it takes more than ${stepsMax} steps`);
   }
 
-  #node(node: TemplateNode, scope: Scope): string {
+  #node(node: GoTemplateNode, scope: Scope): string {
     switch (node.type) {
       case 'text':
         return node.text;
@@ -127,16 +127,16 @@ class Runner {
 
   #named(name: string, data: TemplateValue): string {
     const nodes = this.#parsed.defined.get(name);
-    if (nodes === undefined) throw new TemplateProblem(`there is no template '${name}'; define it in the same text`);
+    if (nodes === undefined) throw new GoTemplateError(`there is no template '${name}'; define it in the same text`);
     this.#depth += 1;
     const { depthMax } = this.#manner;
-    if (this.#depth > depthMax) throw new TemplateProblem(`more than ${depthMax} templates inside each other`);
+    if (this.#depth > depthMax) throw new GoTemplateError(`more than ${depthMax} templates inside each other`);
     const text = this.text(nodes, { dot: data, variables: [{ name: '$', value: data }] });
     this.#depth -= 1;
     return text;
   }
 
-  #branch({ kind, value, then, otherwise }: Extract<TemplateNode, { type: 'branch' }>, scope: Scope): string {
+  #branch({ kind, value, then, otherwise }: Extract<GoTemplateNode, { type: 'branch' }>, scope: Scope): string {
     const before = scope.variables.length;
     const found = this.#value(kind === 'range' ? { ...value, sets: [] } : value, scope);
     let text = '';
@@ -150,7 +150,7 @@ class Runner {
   #range(
     names: readonly string[],
     over: TemplateValue,
-    { then, otherwise, scope }: { then: readonly TemplateNode[]; otherwise: readonly TemplateNode[]; scope: Scope },
+    { then, otherwise, scope }: { then: readonly GoTemplateNode[]; otherwise: readonly GoTemplateNode[]; scope: Scope },
   ): string {
     const items = itemsOf(over, this.#manner.stepsMax + 1);
     if (items.length === 0) return this.text(otherwise, scope);
@@ -167,7 +167,7 @@ class Runner {
     return text;
   }
 
-  #value({ sets, declares, commands }: TemplatePipeline, scope: Scope): TemplateValue {
+  #value({ sets, declares, commands }: GoTemplatePipeline, scope: Scope): TemplateValue {
     let last: { value: TemplateValue } | undefined;
     for (const command of commands) last = { value: this.#command(command, scope, last) };
     const value = last?.value;
@@ -180,7 +180,7 @@ class Runner {
   }
 
   #command(
-    [first, ...rest]: readonly TemplateOperand[],
+    [first, ...rest]: readonly GoTemplateOperand[],
     scope: Scope,
     before: { value: TemplateValue } | undefined,
   ): TemplateValue {
@@ -207,12 +207,12 @@ class Runner {
     try {
       return call?.(this.#around, ...values);
     } catch (error) {
-      if (error instanceof TemplateProblem) throw new TemplateProblem(`${first.name}: ${error.message}`);
+      if (error instanceof GoTemplateError) throw new GoTemplateError(`${first.name}: ${error.message}`);
       throw error;
     }
   }
 
-  #operand(operand: TemplateOperand, scope: Scope, given: () => TemplateValue[] = () => []): TemplateValue {
+  #operand(operand: GoTemplateOperand, scope: Scope, given: () => TemplateValue[] = () => []): TemplateValue {
     let value: TemplateValue;
     if (operand.type === 'constant') value = operand.value;
     else if (operand.type === 'dot') value = scope.dot;
@@ -229,7 +229,7 @@ class Runner {
   #field(value: TemplateValue, name: string, given: () => TemplateValue[]): TemplateValue {
     const isMethod = value instanceof GoStruct && typeof value.fields[name] === 'function';
     if (this.#manner.isStrict && !isMethod && given().length > 0)
-      throw new TemplateProblem(`${name} is not a method but has arguments`);
+      throw new GoTemplateError(`${name} is not a method but has arguments`);
     if (isTemplateMap(value)) return Object.hasOwn(value, name) ? value[name] : this.#manner.lacking(value);
     if (value instanceof GoStruct && Object.hasOwn(value.fields, name)) {
       const found = value.fields[name];
@@ -240,7 +240,7 @@ class Runner {
       value instanceof GoStruct
         ? `the data; known: ${Object.keys(value.fields).join(', ')}`
         : `'${formatTemplateValue(value)}'`;
-    throw new TemplateProblem(`can't evaluate field ${name} of ${whole}`);
+    throw new GoTemplateError(`can't evaluate field ${name} of ${whole}`);
   }
 }
 
@@ -253,6 +253,6 @@ function itemsOf(value: TemplateValue, most: number): [TemplateValue, TemplateVa
       .toSorted()
       .map((key) => [key, over[key]]);
   if (over === undefined) return [];
-  if (typeof over !== 'bigint') throw new TemplateProblem(`range can't iterate over ${formatTemplateValue(over)}`);
+  if (typeof over !== 'bigint') throw new GoTemplateError(`range can't iterate over ${formatTemplateValue(over)}`);
   return Array.from({ length: Math.min(templateValueToNumber(over), most) }, (_, i) => [BigInt(i), BigInt(i)]);
 }

@@ -2,7 +2,7 @@
  * Go time values, as `toTime` returns them. They print in the default format or with a layout such as `2006-01-02
  * 15:04`, always in UTC.
  */
-import { formatTemplateValue, GoStruct, TemplateProblem, type TemplateValue } from './values.ts';
+import { formatTemplateValue, GoStruct, GoTemplateError, type TemplateValue } from './values.ts';
 
 const MS_MAX = 8.64e15;
 const MONTHS = ['January', 'February', 'March', 'April', 'May', 'June', 'July'].concat([
@@ -15,10 +15,10 @@ const PART =
 
 const two = (value: number): string => String(value).padStart(2, '0');
 
-/** Converts Unix seconds to a Go time value. @throws `TemplateProblem` for a number that is out of range. */
+/** Converts Unix seconds to a Go time value. @throws `GoTemplateError` for a number that is out of range. */
 export function goTimeFromSeconds(seconds: number): GoStruct {
   const ms = Math.round(seconds * 1000);
-  if (!(Math.abs(ms) <= MS_MAX)) throw new TemplateProblem(`${formatTemplateValue(seconds)} is no time`);
+  if (!(Math.abs(ms) <= MS_MAX)) throw new GoTemplateError(`${formatTemplateValue(seconds)} is no time`);
   const date = new Date(ms);
   const text = `${formatted(date, '2006-01-02 15:04:05.999')} +0000 UTC`;
   const itself = (): TemplateValue => goTimeFromSeconds(seconds);

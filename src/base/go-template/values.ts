@@ -3,7 +3,7 @@
  * Source: fmt and text/template of Go 1.25.
  */
 
-export class TemplateProblem extends Error {}
+export class GoTemplateError extends Error {}
 
 /** A Go struct with named fields and methods. Unlike a map, it has no other keys. */
 export class GoStruct {
@@ -81,7 +81,7 @@ const plain = (value: number): string =>
 
 /**
  * Converts a value to a number as Prometheus' template functions do, which also accept strings. @throws
- * `TemplateProblem`.
+ * `GoTemplateError`.
  */
 export function templateValueToNumber(value: TemplateValue): number {
   if (typeof value === 'number') return value;
@@ -93,5 +93,5 @@ export function templateValueToNumber(value: TemplateValue): number {
     const number = Number(value);
     if (!Number.isNaN(number) && value.trim() === value && value !== '') return number;
   }
-  throw new TemplateProblem(`'${formatTemplateValue(value)}' is no number`);
+  throw new GoTemplateError(`'${formatTemplateValue(value)}' is no number`);
 }

@@ -65,7 +65,7 @@ export interface PodRoute {
   wireguardPort?: number;
 }
 
-export interface PodAttachment {
+export interface PodNetworkAttachment {
   podUid: string;
   ip: string;
   /** The Pod's IPv6 address. */
@@ -157,10 +157,10 @@ export interface DataplanePolicyRule {
   /**
    * The allowed ports of the receiving side; all if absent. An entry without numbers means all ports of its protocol.
    */
-  ports?: readonly PolicyPort[];
+  ports?: readonly NetworkPolicyPortRange[];
 }
 
-export interface PolicyPort {
+export interface NetworkPolicyPortRange {
   protocol: 'TCP' | 'UDP' | 'SCTP';
   from?: number;
   to?: number;
@@ -176,7 +176,7 @@ export interface ServiceRuleContext {
   needPodSource?: readonly string[];
 }
 
-export interface NetworkTest {
+export interface NetworkSelfTest {
   /** The address of the API's Service; absent if it does not exist. */
   service?: { ip: string; port: number } | undefined;
   /** A name that the DNS server at IP:PORT must resolve. If absent, DNS is not tested. */
@@ -190,19 +190,19 @@ export interface NetworkCheckResult {
   detail: string;
 }
 
-export interface NetworkTestResults {
+export interface NetworkSelfTestResults {
   services: NetworkCheckResult;
   dns: NetworkCheckResult;
 }
 
 /** The test packets that came back from another machine: `none`, only `small` ones, or `full`-size ones too. */
-export type RouteEchoResult = 'none' | 'small' | 'full';
+export type PodRouteEchoResult = 'none' | 'small' | 'full';
 
-export interface RouteTestResult {
+export interface PodRouteTestResult {
   /** The result over the route that Pods use. */
-  echo: RouteEchoResult;
+  echo: PodRouteEchoResult;
   /** The result over the alternative route; absent unless the route has `triesOtherWay`. */
-  otherWay?: RouteEchoResult;
+  otherWay?: PodRouteEchoResult;
   /** The size of a full IP packet on the route. */
   bytes: number;
 }
@@ -228,7 +228,7 @@ export interface Dataplane {
    */
   useCarrier(carrier: RemotePodDialer): boolean;
   /** Connects a Pod to the network; each node does this for its own Pods. Idempotent. */
-  attachPod(attachment: PodAttachment): Promise<void>;
+  attachPod(attachment: PodNetworkAttachment): Promise<void>;
   detachPod(podUid: string): Promise<void>;
   /**
    * Replaces all Service rules atomically; only the owner calls it. `nodeIps` are the addresses of this machine's
@@ -243,13 +243,13 @@ export interface Dataplane {
    * Tests a Service address and DNS over the network path that Pods use; each node calls it. Rejects if the test itself
    * cannot run.
    */
-  selfTest(request: NetworkTest): Promise<NetworkTestResults>;
+  selfTest(request: NetworkSelfTest): Promise<NetworkSelfTestResults>;
   /**
    * Exchanges test packets between a Pod network on this machine and a Pod network at the end of each route, and
    * responds to such packets from then on. Each node calls it. The results are in the order of the routes. Absent where
    * Pods have no routes. Rejects if the test cannot run.
    */
-  cross?(routes: readonly PodRoute[]): Promise<RouteTestResult[]>;
+  cross?(routes: readonly PodRoute[]): Promise<PodRouteTestResult[]>;
   /**
    * Replaces the routes to the Pods of all other machines; only the owner calls it. It is cheap when nothing differs.
    */

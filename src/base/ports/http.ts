@@ -129,7 +129,7 @@ export type AcceptedConnection = object;
  * Helper processes that serve an HTTP server's connections, and forward to that server the requests that they do not
  * handle themselves.
  */
-export interface HttpHelpers {
+export interface HttpHelperProcesses {
   /** Offers a connection to the helper processes, and returns true if one accepts it. */
   take(connection: AcceptedConnection): boolean;
   /** The folder in which the helper processes find this server. Only the user who owns the folder can open it. */
@@ -159,7 +159,7 @@ export interface HttpServeOptions extends HttpServerIdentity {
   handle: (request: HttpRequest, response: HttpResponse) => void;
   upgrade?: (upgrade: HttpUpgrade) => void;
   /** The helper processes. If absent, this process serves all connections itself. */
-  helpers?: HttpHelpers | undefined;
+  helpers?: HttpHelperProcesses | undefined;
 }
 
 /**

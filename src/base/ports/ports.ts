@@ -7,13 +7,13 @@
  */
 import type { Acme } from './acme.ts';
 import type { Datagrams } from './datagrams.ts';
-import type { PolicyRunner } from './policies.ts';
+import type { UserPolicyRunner } from './policies.ts';
 import type { Prober } from './prober.ts';
 import type { Clock } from './clock.ts';
 import type { Log } from './log.ts';
 import type { Random } from './random.ts';
 import type { HelperProcesses } from './companions.ts';
-import type { LastingRelay, TcpRelay } from './relay.ts';
+import type { RestartSafeRelay, TcpRelay } from './relay.ts';
 import type { ContainerLogs, Runtime } from './runtime.ts';
 import type { Crypto } from './crypto.ts';
 import type { Transport } from './transport.ts';
@@ -55,9 +55,9 @@ export interface Ports {
    * The TCP relay whose ports stay open while the node restarts. If absent, an agent does not accept Ingress traffic on
    * this node.
    */
-  lastingRelay?: LastingRelay;
+  lastingRelay?: RestartSafeRelay;
   /** The port for OpenID signing keys. If absent, this node cannot verify tokens of OpenID issuers. */
   webKeys?: WebKeys;
   /** The runner for user policies. If absent, this node cannot run them. */
-  policies?: PolicyRunner;
+  policies?: UserPolicyRunner;
 }

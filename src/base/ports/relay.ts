@@ -23,7 +23,7 @@ export interface RelayedPort {
 }
 
 /** A relay whose ports stay open while its node restarts. Real: drivers/lasting-relay.ts. */
-export interface LastingRelay {
+export interface RestartSafeRelay {
   /**
    * Takes over the ports from the stand-in process that served them while the node restarted, or else opens them.
    * Clients wait until `targetsKnown` has resolved. Faults: those of `TcpRelay`; no port stays open after a fault.
@@ -32,10 +32,10 @@ export interface LastingRelay {
     host: string;
     ports: readonly RelayedPort[];
     targetsKnown: Promise<void>;
-  }): Promise<LastingListener>;
+  }): Promise<RestartSafeRelayListener>;
 }
 
-export interface LastingListener extends RelayListener {
+export interface RestartSafeRelayListener extends RelayListener {
   /**
    * Hands the ports and their connections to a stand-in process, which forwards to the current targets until the
    * restarted node listens again. If there are no targets it does nothing.

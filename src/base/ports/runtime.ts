@@ -240,7 +240,7 @@ export interface ContainerUsage {
   /** Bytes read from and written to disk since the container started. */
   disk?: { readBytes: number; writtenBytes: number };
   /** Bytes read and written by device, with the number of operations. */
-  devices?: DeviceTraffic[];
+  devices?: BlockDeviceIoCounters[];
   processes?: number;
   /**
    * CPU throttling since the container started: the number of CPU quota periods, the number in which it was throttled,
@@ -249,7 +249,7 @@ export interface ContainerUsage {
   throttled?: { periods: number; waits: number; waitMicros: number };
 }
 
-export interface DeviceTraffic {
+export interface BlockDeviceIoCounters {
   /** The device path, such as `/dev/sda`. */
   device: string;
   readBytes: number;
@@ -279,7 +279,7 @@ export interface RuntimeEvent {
   containerId?: string;
 }
 
-export interface LogOptions {
+export interface ContainerLogOptions {
   follow: boolean;
   timestamps: boolean;
   tailLines?: number;
@@ -339,7 +339,7 @@ export interface RegistryCredentials {
    * The Secret or ServiceAccount that supplied the credentials; its Pods may use the images pulled with them. Absent
    * for the node's own credentials, whose images all Pods may use.
    */
-  holder?: CredentialHolder;
+  holder?: ImagePullCredentialSource;
 }
 
 /**
@@ -352,7 +352,7 @@ export interface ImageVerification {
   allowlist?: readonly string[];
 }
 
-export interface CredentialHolder {
+export interface ImagePullCredentialSource {
   kind: 'Secret' | 'ServiceAccount';
   namespace: string;
   name: string;
@@ -390,10 +390,10 @@ export interface ArchivedImage {
  * A callback that receives the images found in an archive and returns the images to load, with their new names. If it
  * throws, the container engine stores no image.
  */
-export type ChooseImages = (found: ArchivedImage[]) => Promise<ArchivedImage[]>;
+export type ArchivedImageChooser = (found: ArchivedImage[]) => Promise<ArchivedImage[]>;
 
 /** A node's record that it has installed one of the images that were loaded into the cluster. */
-export interface ImageReceipt {
+export interface InstalledImageRecord {
   /**
    * The load time, which distinguishes repeated loads of the same image name. It is only compared, never used as a
    * deadline.
@@ -408,9 +408,9 @@ export interface ImageReceipt {
  * A node's records of the loaded images that it has installed, keyed by the container engine's name for the image. They
  * persist across restarts, and `removeUnusedImage` does not remove these images.
  */
-export interface ImageReceipts {
-  readonly all: ReadonlyMap<string, ImageReceipt>;
-  set(name: string, receipt: ImageReceipt | undefined): void;
+export interface InstalledImageRecords {
+  readonly all: ReadonlyMap<string, InstalledImageRecord>;
+  set(name: string, receipt: InstalledImageRecord | undefined): void;
 }
 
 export interface Runtime {
@@ -452,7 +452,7 @@ export interface Runtime {
    * lost, so the kubelet also lists the containers.
    */
   onEvent(handle: (event: RuntimeEvent) => void): () => void;
-  logs(containerId: string, options: LogOptions): Promise<OutputStream>;
+  logs(containerId: string, options: ContainerLogOptions): Promise<OutputStream>;
   /**
    * Runs a command in a container. If `timeoutMs` is set, the caller will cancel the session after that time and needs
    * the output only at the end.
@@ -489,7 +489,7 @@ export interface Runtime {
   loadImages(
     archive: AsyncIterable<Uint8Array>,
     granted?: { image: string; login: RegistryCredentials },
-    choose?: ChooseImages,
+    choose?: ArchivedImageChooser,
   ): Promise<string[]>;
   /**
    * Removes an image name, and the image itself if that was its last name. Drivers without images omit this method.
@@ -497,7 +497,7 @@ export interface Runtime {
    */
   removeImage?(name: string): Promise<void>;
   /** The node's records of the loaded images that it has installed. Absent in drivers that have no images. */
-  readonly imageReceipts?: ImageReceipts;
+  readonly imageReceipts?: InstalledImageRecords;
   /**
    * Remove the least recently used image among those that this node has pulled and that no container uses. Returns its name;
    * undefined if there is none.

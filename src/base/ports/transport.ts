@@ -3,7 +3,7 @@
  * once, or else the link closes. Real driver: WebSocket over TLS; simulated: sim/transport.ts.
  */
 
-export interface LinkIdentity {
+export interface LinkTlsCredentials {
   certificatePem: string;
   privateKeyPem: string;
   /** The concatenated PEM certificates of the only certificate authorities that are trusted. */
@@ -44,7 +44,7 @@ export interface TransportLink {
 export interface LinkListener {
   readonly port: number;
   /** Replaces the certificates that are presented and trusted on new links. Open links are not affected. */
-  renew(identity: LinkIdentity): void;
+  renew(identity: LinkTlsCredentials): void;
   close(): Promise<void>;
 }
 
@@ -55,14 +55,14 @@ export type LinkKind = 'peer' | 'bulk';
  * Additional servers that share the listener's port. A client selects one by its TLS server name (SNI), and each has
  * its own certificates.
  */
-export interface GuestServers {
+export interface SharedPortServers {
   /** The suffix that the names of all guest servers end with. */
   readonly suffix: string;
   /**
    * Returns the certificate of the named guest server and the CA of its clients. If it returns undefined, there is no
    * such server and the link is rejected.
    */
-  identityFor(serverName: string): Promise<LinkIdentity | undefined>;
+  identityFor(serverName: string): Promise<LinkTlsCredentials | undefined>;
   accept(link: TransportLink, kind: LinkKind, serverName: string): void;
 }
 
@@ -71,19 +71,19 @@ export interface Transport {
   listen(options: {
     host: string;
     port: number;
-    identity: LinkIdentity;
+    identity: LinkTlsCredentials;
     frameBytesMax: number;
     accept: (link: TransportLink, kind: LinkKind) => void;
-    guests?: GuestServers | undefined;
+    guests?: SharedPortServers | undefined;
   }): Promise<LinkListener>;
   /** Opens a link to another node. Faults: NETWORK_UNREACHABLE, NETWORK_TIMEOUT, NETWORK_CERTIFICATE. */
   connect(options: {
     address: string;
     kind: LinkKind;
-    identity: LinkIdentity;
+    identity: LinkTlsCredentials;
     /** Refuse a server whose certificate carries another common name. */
     expectedCommonName?: string;
-    /** The TLS server name (SNI) that selects one of the additional servers on the listener's port (`GuestServers`). */
+    /** The TLS server name (SNI) that selects one of the additional servers on the listener's port (`SharedPortServers`). */
     serverName?: string;
     frameBytesMax: number;
     timeoutMs: number;

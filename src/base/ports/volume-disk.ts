@@ -47,12 +47,12 @@ export interface VolumeFileHandle {
  * How a file is opened. `existing` fails if the file is missing, `new` fails if it exists, and `any` creates it if
  * needed. `durable` is like `existing`, and each write is durable when it finishes.
  */
-export type OpenMode = 'existing' | 'new' | 'any' | 'durable';
+export type VolumeFileOpenMode = 'existing' | 'new' | 'any' | 'durable';
 
 export interface VolumeDisk {
   /** Returns an id that changes at every boot of the machine. After a reboot, unsynced data may be lost. */
   bootId(): string;
-  open(path: string, mode: OpenMode): Promise<VolumeFileHandle>;
+  open(path: string, mode: VolumeFileOpenMode): Promise<VolumeFileHandle>;
   exists(path: string): boolean;
   stat(path: string): Promise<VolumeFileStat>;
   /** Returns the total and free bytes of the file system that contains the path. */

@@ -15,7 +15,7 @@ export interface VolumeTlsCredentials {
 }
 
 /** Handles one request for volume content: it consumes and yields extents of data, and returns the result. */
-export type ContentRequestHandler = (
+export type VolumeContentHandler = (
   asked: object,
   given: AsyncGenerator<VolumeExtent, unknown, void>,
 ) => AsyncGenerator<VolumeExtent, unknown, void>;
@@ -42,7 +42,7 @@ export interface VolumePeerHandler {
    * format; otherwise the listener must close the connection.
    */
   linked(caller: VolumePeerIdentity, connection: VolumeConnection, isCompatible: boolean): void;
-  answererFor(caller: VolumePeerIdentity): ContentRequestHandler;
+  answererFor(caller: VolumePeerIdentity): VolumeContentHandler;
 }
 
 export interface VolumeServerHandle {
@@ -77,11 +77,11 @@ export interface VolumeNetwork {
   /** Accepts connections at a path that only this user can open. Returns a function that stops accepting. */
   listenLocally(path: string, accept: (connection: VolumeConnection) => void): Promise<() => void>;
   /** Like `listenLocally`, but serves requests for volume content. */
-  answerLocally(path: string, answerer: () => ContentRequestHandler): Promise<() => void>;
+  answerLocally(path: string, answerer: () => VolumeContentHandler): Promise<() => void>;
 }
 
 /** The size of the largest extent of volume data that the receiver accepts. */
-export const EXTENT_BYTES_MAX = 16 * 1024 * 1024;
+export const VOLUME_EXTENT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * The errors that the real driver can produce, as `operation CODE`. test/base/ports/failures.test.ts checks the driver

@@ -18,9 +18,9 @@ export const JWT_SIGNING_ALGORITHMS = [
 export type JwtSigningAlgorithm = (typeof JWT_SIGNING_ALGORITHMS)[number];
 
 /** One JSON Web Key from a key set. */
-export type WebKey = Readonly<Record<string, unknown>>;
+export type JsonWebKeyData = Readonly<Record<string, unknown>>;
 
 export interface WebKeys {
   /** Verifies the signature of a compact token, not its claims. A key that is malformed or does not fit the algorithm yields false. */
-  verify(key: WebKey, algorithm: JwtSigningAlgorithm, token: string): Promise<boolean>;
+  verify(key: JsonWebKeyData, algorithm: JwtSigningAlgorithm, token: string): Promise<boolean>;
 }

@@ -13,8 +13,8 @@ export const SPDY_CONTROL_BYTES_MAX = 64 * 1024;
 export const SPDY_DATA_BYTES_MAX = 32 * 1024;
 const SETTINGS_MAX = 64;
 
-export const FLAG_FIN = 1;
-export const SETTING_INITIAL_WINDOW_SIZE = 7;
+export const SPDY_FLAG_FIN = 1;
+export const SPDY_SETTING_INITIAL_WINDOW_SIZE = 7;
 /** Status codes of RST_STREAM (§2.6.3). */
 export const SPDY_RESET_STATUS = {
   protocolError: 1,
@@ -82,7 +82,7 @@ export class SpdyFrameReader {
         const streamId = head.getUint32(0);
         if (streamId === 0) throw spdyProtocolFault('data of stream 0');
         at += HEAD_BYTES;
-        const fin = (flags & FLAG_FIN) !== 0;
+        const fin = (flags & SPDY_FLAG_FIN) !== 0;
         if (length > 0) this.#data = { streamId, left: length, fin };
         else yield { type: 'data', streamId, payload: new Uint8Array(), fin };
         continue;
@@ -104,7 +104,7 @@ export class SpdyFrameReader {
 /** Unknown types are ignored, as §2.2.1 demands. */
 function controlFrame(type: number, flags: number, payload: Uint8Array): SpdyFrame | undefined {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.length);
-  const fin = (flags & FLAG_FIN) !== 0;
+  const fin = (flags & SPDY_FLAG_FIN) !== 0;
   const need = (bytes: number, what: string): void => {
     if (payload.length < bytes) throw spdyProtocolFault(`${what} of ${payload.length} bytes`);
   };
@@ -158,7 +158,7 @@ export function encodeSpdyFrame(frame: SpdyFrame): Uint8Array {
       const bytes = new Uint8Array(HEAD_BYTES + frame.payload.length);
       bytes.set([
         ...encodeUint32BigEndian(frame.streamId),
-        frame.fin ? FLAG_FIN : 0,
+        frame.fin ? SPDY_FLAG_FIN : 0,
         ...encodeUint32BigEndian(frame.payload.length).slice(1),
       ]);
       bytes.set(frame.payload, HEAD_BYTES);
@@ -205,7 +205,15 @@ export function encodeSpdyFrame(frame: SpdyFrame): Uint8Array {
 
 function control(type: number, fin: boolean, fixed: number[], rest: Uint8Array = new Uint8Array()): Uint8Array {
   const length = fixed.length + rest.length;
-  const head = [CONTROL_BIT, VERSION, 0, type, fin ? FLAG_FIN : 0, ...encodeUint32BigEndian(length).slice(1), ...fixed];
+  const head = [
+    CONTROL_BIT,
+    VERSION,
+    0,
+    type,
+    fin ? SPDY_FLAG_FIN : 0,
+    ...encodeUint32BigEndian(length).slice(1),
+    ...fixed,
+  ];
   const bytes = new Uint8Array(head.length + rest.length);
   bytes.set(head);
   bytes.set(rest, head.length);

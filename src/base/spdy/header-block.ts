@@ -17,8 +17,8 @@ import { assert, Fault } from '#src/base/fault.ts';
 export type SpdyHeaders = ReadonlyMap<string, string>;
 
 /** Limits on one header block: its decompressed size and its number of name-value pairs. */
-export const HEADER_BYTES_MAX = 64 * 1024;
-export const HEADER_PAIRS_MAX = 128;
+export const SPDY_HEADER_BYTES_MAX = 64 * 1024;
+export const SPDY_HEADER_PAIRS_MAX = 128;
 const STORED_BYTES_MAX = 0xffff;
 /** The zlib header: deflate, a window of 32 KiB, and a dictionary, which is named by its Adler-32. */
 const ZLIB_HEADER = [0x78, 0xbb];
@@ -69,7 +69,7 @@ function adler32(bytes: Uint8Array): number {
  * Encodes the header blocks of one connection. The peer must read them in the order written, because they form one
  * compression stream.
  */
-export class HeaderWriter {
+export class SpdyHeaderWriter {
   #begun = false;
 
   write(headers: SpdyHeaders): Uint8Array {
@@ -93,7 +93,7 @@ export class HeaderWriter {
   }
 }
 
-export class HeaderReader {
+export class SpdyHeaderReader {
   readonly #inflater = new Inflater(SPDY_DICTIONARY);
 
   /**
@@ -101,7 +101,7 @@ export class HeaderReader {
    * read.
    */
   read(compressed: Uint8Array): SpdyHeaders {
-    const bytes = this.#inflater.inflate(compressed, HEADER_BYTES_MAX);
+    const bytes = this.#inflater.inflate(compressed, SPDY_HEADER_BYTES_MAX);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     const decoder = new TextDecoder();
     let at = 0;
@@ -117,7 +117,7 @@ export class HeaderReader {
       return decoder.decode(bytes.subarray(at - length, at));
     };
     const count = number();
-    if (count > HEADER_PAIRS_MAX) throw spdyProtocolFault(`${count} headers; at most ${HEADER_PAIRS_MAX}`);
+    if (count > SPDY_HEADER_PAIRS_MAX) throw spdyProtocolFault(`${count} headers; at most ${SPDY_HEADER_PAIRS_MAX}`);
     const headers = new Map<string, string>();
     for (let i = 0; i < count; i += 1) {
       const name = text().toLowerCase();

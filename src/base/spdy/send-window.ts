@@ -4,14 +4,14 @@
  */
 
 /** The window of streams and connections until SETTINGS change it (§2.6.8, and 3.1 for connections). */
-export const INITIAL_WINDOW_BYTES = 64 * 1024;
-export const WINDOW_BYTES_MAX = 0x7fff_ffff;
+export const SPDY_INITIAL_WINDOW_BYTES = 64 * 1024;
+export const SPDY_WINDOW_BYTES_MAX = 0x7fff_ffff;
 
 /**
  * A send window. It is unlimited until the peer shows that it uses flow control; bytes sent before that point are then
  * counted too.
  */
-export class SendWindow {
+export class SpdySendWindow {
   #leftBytes: number | undefined;
   #sentBytes = 0;
   readonly #waiting: (() => void)[] = [];
@@ -26,11 +26,11 @@ export class SendWindow {
 
   /** Grows the window. Returns false if it would overflow, in which case it is set to its maximum. */
   widen(deltaBytes: number): boolean {
-    this.limit(INITIAL_WINDOW_BYTES);
+    this.limit(SPDY_INITIAL_WINDOW_BYTES);
     const wanted = (this.#leftBytes ?? 0) + deltaBytes;
-    this.#leftBytes = Math.min(wanted, WINDOW_BYTES_MAX);
+    this.#leftBytes = Math.min(wanted, SPDY_WINDOW_BYTES_MAX);
     this.wake();
-    return wanted <= WINDOW_BYTES_MAX;
+    return wanted <= SPDY_WINDOW_BYTES_MAX;
   }
 
   /**

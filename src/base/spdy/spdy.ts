@@ -10,13 +10,13 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
   encodeSpdyFrame,
-  SETTING_INITIAL_WINDOW_SIZE,
   SPDY_RESET_STATUS,
+  SPDY_SETTING_INITIAL_WINDOW_SIZE,
   type SpdyFrame,
   SpdyFrameReader,
 } from './frames.ts';
-import { HeaderReader, HeaderWriter, type SpdyHeaders, spdyProtocolFault } from './header-block.ts';
-import { INITIAL_WINDOW_BYTES, SendWindow, WINDOW_BYTES_MAX } from './send-window.ts';
+import { SpdyHeaderReader, type SpdyHeaders, SpdyHeaderWriter, spdyProtocolFault } from './header-block.ts';
+import { SPDY_INITIAL_WINDOW_BYTES, SPDY_WINDOW_BYTES_MAX, SpdySendWindow } from './send-window.ts';
 import { type SpdyStream, SpdyStreamImpl } from './stream.ts';
 
 export type { SpdyStream } from './stream.ts';
@@ -24,7 +24,7 @@ export type { SpdyStream } from './stream.ts';
 /** The maximum number of concurrently open streams. A port-forward needs two per forwarded connection. */
 export const SPDY_STREAMS_MAX = 512;
 /** The maximum of received but unread bytes across all streams. Above it, the transport is paused. */
-export const UNREAD_BYTES_MAX = 1024 * 1024;
+export const SPDY_UNREAD_BYTES_MAX = 1024 * 1024;
 
 /** The transport of the connection: a socket, or a WebSocket that tunnels one. */
 export interface SpdyTransport {
@@ -66,11 +66,11 @@ export class SpdyConnectionImpl implements SpdyConnection {
   readonly keepsUnread: boolean;
   readonly #options: SpdyOptions;
   readonly #frames = new SpdyFrameReader();
-  readonly #headerReader = new HeaderReader();
-  readonly #headerWriter = new HeaderWriter();
+  readonly #headerReader = new SpdyHeaderReader();
+  readonly #headerWriter = new SpdyHeaderWriter();
   readonly #streams = new Map<number, SpdyStreamImpl>();
-  readonly #window = new SendWindow();
-  #streamWindowBytes = INITIAL_WINDOW_BYTES;
+  readonly #window = new SpdySendWindow();
+  #streamWindowBytes = SPDY_INITIAL_WINDOW_BYTES;
   #lastPeerId = 0;
   #nextId: number;
   #closed: string | undefined;
@@ -126,11 +126,11 @@ export class SpdyConnectionImpl implements SpdyConnection {
   take(bytes: number): void {
     this.#unreadBytes -= bytes;
     this.#owedCredit += bytes;
-    if (this.#owedCredit >= INITIAL_WINDOW_BYTES / 2) {
+    if (this.#owedCredit >= SPDY_INITIAL_WINDOW_BYTES / 2) {
       this.send({ type: 'windowUpdate', streamId: 0, delta: this.#owedCredit });
       this.#owedCredit = 0;
     }
-    if (this.#paused && this.#unreadBytes <= UNREAD_BYTES_MAX / 2) {
+    if (this.#paused && this.#unreadBytes <= SPDY_UNREAD_BYTES_MAX / 2) {
       this.#paused = false;
       this.#options.transport.resume();
     }
@@ -189,7 +189,7 @@ export class SpdyConnectionImpl implements SpdyConnection {
       case 'goAway':
         break; // Ignore GOAWAY: this side opens no new streams anyway, and open streams continue.
       case 'settings':
-        this.#changeStreamWindows(frame.values.get(SETTING_INITIAL_WINDOW_SIZE));
+        this.#changeStreamWindows(frame.values.get(SPDY_SETTING_INITIAL_WINDOW_SIZE));
         break;
       case 'windowUpdate':
         this.#limitWindows();
@@ -238,7 +238,7 @@ export class SpdyConnectionImpl implements SpdyConnection {
     if (frame.payload.length > 0) {
       this.#unreadBytes += frame.payload.length;
       stream.receive(frame.payload);
-      if (!this.#paused && this.#unreadBytes > UNREAD_BYTES_MAX) {
+      if (!this.#paused && this.#unreadBytes > SPDY_UNREAD_BYTES_MAX) {
         this.#paused = true;
         this.#options.transport.pause();
       }
@@ -249,13 +249,13 @@ export class SpdyConnectionImpl implements SpdyConnection {
   /** Starts enforcing the send windows, once the peer has shown that it uses flow control. */
   #limitWindows(): void {
     if (this.#window.isLimited) return;
-    this.#window.limit(INITIAL_WINDOW_BYTES);
+    this.#window.limit(SPDY_INITIAL_WINDOW_BYTES);
     for (const stream of this.#streams.values()) stream.window.limit(this.#streamWindowBytes);
   }
 
   #changeStreamWindows(bytes: number | undefined): void {
     if (bytes === undefined) return;
-    if (bytes > WINDOW_BYTES_MAX) throw spdyProtocolFault(`a first window of ${bytes} bytes`);
+    if (bytes > SPDY_WINDOW_BYTES_MAX) throw spdyProtocolFault(`a first window of ${bytes} bytes`);
     const difference = bytes - this.#streamWindowBytes;
     this.#streamWindowBytes = bytes;
     if (!this.#window.isLimited) this.#limitWindows();

@@ -2,7 +2,7 @@
 import { assert, Fault } from '#src/base/fault.ts';
 import { SPDY_DATA_BYTES_MAX, SPDY_RESET_STATUS, type SpdyFrame } from './frames.ts';
 import type { SpdyHeaders } from './header-block.ts';
-import { INITIAL_WINDOW_BYTES, SendWindow } from './send-window.ts';
+import { SPDY_INITIAL_WINDOW_BYTES, SpdySendWindow } from './send-window.ts';
 
 const MERGED_BYTES_MAX = 4096;
 
@@ -43,7 +43,7 @@ interface Reader {
 export class SpdyStreamImpl implements SpdyStream {
   readonly id: number;
   readonly headers: SpdyHeaders;
-  readonly window = new SendWindow();
+  readonly window = new SpdySendWindow();
   readonly #connection: Carrier;
   /** Data that arrived and was not read yet. */
   readonly #incoming: Uint8Array[] = [];
@@ -176,7 +176,7 @@ export class SpdyStreamImpl implements SpdyStream {
   #taken(chunk: Uint8Array): Uint8Array {
     this.#owedCredit += chunk.length;
     this.#connection.take(chunk.length);
-    if (this.#owedCredit >= INITIAL_WINDOW_BYTES / 2 && !this.#otherEnded) {
+    if (this.#owedCredit >= SPDY_INITIAL_WINDOW_BYTES / 2 && !this.#otherEnded) {
       this.#connection.send({ type: 'windowUpdate', streamId: this.id, delta: this.#owedCredit });
       this.#owedCredit = 0;
     }

@@ -74,7 +74,7 @@ export type TransactionResult =
  * A group of independent transactions from one proposer, each with its own result. A retry uses the same (session,
  * sequence) and receives the outcome of the first attempt (Raft §8).
  */
-export type BatchItem = { session: string; sequence: number; transactions: Transaction[] };
+export type TransactionBatchItem = { session: string; sequence: number; transactions: Transaction[] };
 
 /** The store command that one Raft log entry contains. */
 export type StoreCommand =
@@ -82,7 +82,7 @@ export type StoreCommand =
    * A batch of transactions. Its version is 2 if a transaction uses a feature that version 1 lacks
    * (`commandVersionNeeded`).
    */
-  | { version: CommandVersion; type: 'batch'; items: BatchItem[] }
+  | { version: StoreCommandVersion; type: 'batch'; items: TransactionBatchItem[] }
   | { version: 1; type: 'openSession'; session: string }
   | { version: 1; type: 'compact'; revision: number }
   /**
@@ -99,7 +99,7 @@ export type StoreCommand =
  * The version of the command format. Each release supports a range of versions, and a cluster uses a version that all
  * its members support (`Store.commandVersion`).
  */
-export type CommandVersion = 1 | 2 | 3;
+export type StoreCommandVersion = 1 | 2 | 3;
 
 /**
  * A marker key that exists while the store may contain encrypted values. Releases below command version 3 cannot read
@@ -108,7 +108,7 @@ export type CommandVersion = 1 | 2 | 3;
 export const ENCRYPTION_MARKER_KEY: StoreKey = '/kontiki/sealed';
 
 /** The store key that records which cluster key encrypts the private keys in the store (cluster/own-key.ts). */
-export const CLUSTER_KEY_RECORD: StoreKey = '/kontiki/cluster-key';
+export const CLUSTER_KEY_STORE_KEY: StoreKey = '/kontiki/cluster-key';
 
 /**
  * The outcome of a batch item. `unknown` means that the item was not executed, because its sequence number is older
@@ -130,10 +130,10 @@ export type StoredValue = {
    * Information about an encrypted value that is available without decrypting it; absent for plain values. Reading
    * `bytes` of an encrypted value decrypts it.
    */
-  readonly outline?: EncryptedValueOutline;
+  readonly outline?: EncryptedValueSummary;
 };
 
-export interface EncryptedValueOutline {
+export interface EncryptedValueSummary {
   byteLength: number;
   /**
    * The object fields that list requests most often filter by. Undefined if the value is not an object in the usual
@@ -149,7 +149,7 @@ export const storedValueByteLength = (value: StoredValue): number => value.outli
 const KEY_OVERHEAD_BYTES = 256;
 
 /** Returns how many bytes a key with a value of this length adds to the size of the store's state. */
-export const keyValueStateBytes = (key: StoreKey, valueBytes: number): number =>
+export const storeEntrySizeBytes = (key: StoreKey, valueBytes: number): number =>
   key.length + valueBytes + KEY_OVERHEAD_BYTES;
 
 export type StoreEvent =

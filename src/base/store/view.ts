@@ -41,7 +41,7 @@ export interface KeyRange {
   to: StoreKey;
 }
 
-export interface RangeOptions extends KeyRange {
+export interface StoreRangeOptions extends KeyRange {
   /** The maximum number of items to return; 0 means no limit. */
   limit: number;
   /** The size limit of the result, which ends with the value that reaches this many bytes. */
@@ -59,11 +59,11 @@ export interface RangeOptions extends KeyRange {
  * must all be applied, and where only keys are read. Code that decodes users' objects instead reads them in steps, with
  * a budget for each step.
  */
-export const WHOLE_RANGE = { limit: 0, bytesMax: Infinity } as const;
+export const UNLIMITED_RANGE_READ = { limit: 0, bytesMax: Infinity } as const;
 /** The limits of a read that needs only the first key of its range, or the number of keys. */
-export const FIRST_KEY = { limit: 1, bytesMax: Infinity } as const;
+export const FIRST_KEY_RANGE_READ = { limit: 1, bytesMax: Infinity } as const;
 
-export interface RangeResult {
+export interface StoreRangeResult {
   items: { key: StoreKey; value: StoredValue }[];
   /** True if there are more keys after the last item. */
   more: boolean;
@@ -100,7 +100,7 @@ export interface StoreView {
    */
   readonly compactedRevision: number;
   get(key: StoreKey): StoredValue | undefined;
-  range(options: RangeOptions): RangeResult;
+  range(options: StoreRangeOptions): StoreRangeResult;
   /**
    * The total size of the current keys and values (see `keyValueStateBytes`), excluding history. Computing it reads no
    * values.

@@ -1,5 +1,5 @@
 /** `kontiki actors`: the live actors of every node, with their state, last decision and last transitions. */
-import { decisionText, stateText } from '#src/base/state-texts.ts';
+import { describeLifecycleState, describeStateMachineDecision } from '#src/base/state-texts.ts';
 import { formatTransitionStep } from '#src/node/health/why/print.ts';
 import { noNodeRespondsFault, readAdminCredentials, requestNode } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -37,9 +37,9 @@ export async function actorsCommand(args: string[]): Promise<number> {
   if (isSilent) throw noNodeRespondsFault(shape);
   for (const row of rows) {
     console.log(
-      `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${stateText(row.kind, row.lifecycleState ?? row.state)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,
+      `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${describeLifecycleState(row.kind, row.lifecycleState ?? row.state)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,
     );
-    const decision = decisionText(row);
+    const decision = describeStateMachineDecision(row);
     if (decision !== '') console.log(`      last decision: ${decision}`);
     for (const step of row.transitions.slice(-3)) console.log(`      ${formatTransitionStep(row.kind, step)}`);
   }

@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises';
 import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { FIRST_KEY } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
@@ -254,7 +254,7 @@ async function opening<T>(file: string, use: (backup: VerifiedBackup, bytes: num
 async function printSummary(file: string, isJson: boolean, name = file): Promise<void> {
   await opening(file, async ({ header, body }, bytes) => {
     const store = await loadStoreFromBackup(body());
-    const keys = store.range({ from: '', to: '~~', ...FIRST_KEY }).count;
+    const keys = store.range({ from: '', to: '~~', ...FIRST_KEY_RANGE_READ }).count;
     const { clusterId, node, takenAtMs, revision, index, term, voters } = header;
     if (isJson) {
       // Print only selected fields, because the header may also contain the cluster key.

@@ -1,5 +1,5 @@
 /** `kontiki status`: shows what the nodes report about the cluster. The exit code is 0 only when they agree on a leader. */
-import { problemText } from '#src/base/problems.ts';
+import { formatNodeProblem } from '#src/base/problems.ts';
 import { poorLinksOf } from '#src/cluster/findings.ts';
 import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { slowDisksOf } from '#src/cluster/slow-leader.ts';
@@ -349,7 +349,7 @@ export async function statusCommand(args: string[]): Promise<number> {
     for (const alarm of status.alarms) printLine(`ALARM ${alarm}`);
     for (const { name, problems = [] } of status.health)
       for (const problem of problems)
-        if (!isLeaderOrAlarmProblem(problem)) printLine(`PROBLEM ${name}: ${problemText(problem)}`);
+        if (!isLeaderOrAlarmProblem(problem)) printLine(`PROBLEM ${name}: ${formatNodeProblem(problem)}`);
     for (const sentence of [...status.slowDisks, ...status.poorLinks]) printLine(sentence);
     for (const alert of (alerts ?? []).slice(0, ALERTS_SHOWN)) printLine(`ALERT ${alert}`);
     if ((alerts?.length ?? 0) > ALERTS_SHOWN) printLine(`ALERT and ${(alerts?.length ?? 0) - ALERTS_SHOWN} more`);

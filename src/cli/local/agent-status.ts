@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { problemText } from '#src/base/problems.ts';
+import { formatNodeProblem } from '#src/base/problems.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
@@ -34,7 +34,7 @@ export function printAgentStatus(agent: AgentStatusFile, directory: string, isJs
   else {
     const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
     console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it is connected to ${server}`}`);
-    for (const problem of agent.problems ?? []) console.log(`PROBLEM ${name}: ${problemText(problem)}`);
+    for (const problem of agent.problems ?? []) console.log(`PROBLEM ${name}: ${formatNodeProblem(problem)}`);
     const places = Object.entries(apis).map(([member, address]) => `${nodeNameOfMember(member)} at https://${address}`);
     console.log(`for the whole cluster, ask a server: ${places.join(', ')}`);
   }

@@ -2,7 +2,7 @@
  * The lines that `kontiki up` and `kontiki join` print about the self-tests and problems of the nodes that they have
  * started.
  */
-import { problemText } from '#src/base/problems.ts';
+import { formatNodeProblem } from '#src/base/problems.ts';
 import { isLeaderOrAlarmProblem, type HealthReport } from '#src/node/health/health.ts';
 import type { SelfTest } from '#src/node/health/self-tests.ts';
 import { withUserInvocation } from '../self.ts';
@@ -81,6 +81,6 @@ export function healthLines(nodes: readonly NamedHealthReport[]): Line[] {
   }
   for (const { name, problems = [] } of nodes)
     for (const problem of problems)
-      if (!isLeaderOrAlarmProblem(problem)) lines.push(['!', name, withUserInvocation(problemText(problem))]);
+      if (!isLeaderOrAlarmProblem(problem)) lines.push(['!', name, withUserInvocation(formatNodeProblem(problem))]);
   return lines;
 }

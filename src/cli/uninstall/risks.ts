@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRecord } from '#src/base/is-record.ts';
-import { parseOneDocument } from '#src/base/yaml-document.ts';
+import { parseSingleYamlDocument } from '#src/base/yaml-document.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
@@ -88,7 +88,7 @@ export async function assessUninstallRisks(
  * `settings` is YAML, from the Settings object or a ConfigMap.
  */
 export function backupRisk(settings: string, name: string): string | undefined {
-  const { document, errors } = parseOneDocument(settings);
+  const { document, errors } = parseSingleYamlDocument(settings);
   const values: unknown = errors.length === 0 ? document.toJS() : undefined;
   if (!isRecord(values) || values['node'] !== name) return undefined;
   const place = typeof values['directory'] === 'string' ? ` to ${values['directory']}` : '';

@@ -21,7 +21,7 @@ import {
   optionalCheck,
 } from '#src/base/shape.ts';
 import { checkEncodedBatchItem, type CommandRange } from '#src/consensus/store/codec.ts';
-import type { CommandVersion } from '#src/base/store/command.ts';
+import type { StoreCommandVersion } from '#src/base/store/command.ts';
 import type { SnapshotOffer } from '#src/consensus/wal/wal.ts';
 
 /** The maximum length of a node or session name, in characters. */
@@ -43,7 +43,7 @@ export type ProposalMessage = {
   items: Uint8Array[];
   open?: string;
   /** The highest command version that an item needs; 1 when absent. */
-  version?: CommandVersion;
+  version?: StoreCommandVersion;
 };
 
 /**

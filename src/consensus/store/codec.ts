@@ -14,7 +14,7 @@
  */
 import { Fault, assert, assertUnreachable } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter, type ByteArena } from './bytes.ts';
-import type { BatchItem, CommandVersion, StoreCommand, Transaction } from '#src/base/store/command.ts';
+import type { StoreCommand, StoreCommandVersion, Transaction, TransactionBatchItem } from '#src/base/store/command.ts';
 import { SEQUENCES_MAX } from './sessions.ts';
 import { writeTransaction, readTransaction, skipTransactions } from './transaction-codec.ts';
 
@@ -33,7 +33,7 @@ export const ITEM_HEADER_BYTES = 4;
 export type CommandRange = { min: number; max: number };
 
 /** Returns the lowest command version that supports everything that these transactions use. */
-export function commandVersionNeeded(transactions: readonly Transaction[]): CommandVersion {
+export function commandVersionNeeded(transactions: readonly Transaction[]): StoreCommandVersion {
   for (const { conditions, operations } of transactions) {
     for (const { type } of conditions) if (type === 'leaseRenewed') return 2;
     for (const operation of operations) {
@@ -58,7 +58,7 @@ export function commandVersionNeeded(transactions: readonly Transaction[]): Comm
 }
 
 /** Encode one batch item, to be joined by `joinBatchItems`. */
-export function encodeBatchItem(item: BatchItem): Uint8Array {
+export function encodeBatchItem(item: TransactionBatchItem): Uint8Array {
   const writer = new ByteWriter(sizeHint(item.transactions));
   writeItem(writer, item);
   return writer.take();
@@ -92,7 +92,7 @@ export function checkTransactions(bytes: Uint8Array, count: number): number {
  * Verifies, without decoding them, that `bytes` are a valid proposer's item for an entry of this version. Invalid bytes
  * cause an assertion failure.
  */
-export function checkEncodedBatchItem(bytes: Uint8Array, version: CommandVersion): void {
+export function checkEncodedBatchItem(bytes: Uint8Array, version: StoreCommandVersion): void {
   const reader = new ByteReader(bytes);
   reader.skip(reader.varint());
   const sequence = reader.varint();
@@ -119,7 +119,7 @@ export function assembleBatchItem(options: {
 /**
  * Builds the data of a batch entry from encoded items, in order. `version` is the highest version that any item needs.
  */
-export function joinBatchItems(items: readonly Uint8Array[], version: CommandVersion = 1): Uint8Array {
+export function joinBatchItems(items: readonly Uint8Array[], version: StoreCommandVersion = 1): Uint8Array {
   let length = BATCH_HEADER_BYTES;
   for (const item of items) length += ITEM_HEADER_BYTES + item.length;
   const joined = new ByteWriter(length);
@@ -191,12 +191,12 @@ function checkCommandVersion(version: number, { min, max }: CommandRange): void 
  */
 export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VERSIONS): StoreCommand {
   const reader = new ByteReader(data);
-  const version = reader.byte() as CommandVersion;
+  const version = reader.byte() as StoreCommandVersion;
   checkCommandVersion(version, range);
   const type = reader.byte();
   switch (type) {
     case BATCH: {
-      const items: BatchItem[] = [];
+      const items: TransactionBatchItem[] = [];
       while (reader.remaining > 0) {
         const length = reader.u32();
         items.push(decodeBatchItem(reader.raw(length), version));
@@ -218,8 +218,8 @@ export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VE
 
 export function decodeBatchItem(
   bytes: Uint8Array,
-  version: CommandVersion = COMMAND_VERSIONS.max as CommandVersion,
-): BatchItem {
+  version: StoreCommandVersion = COMMAND_VERSIONS.max as StoreCommandVersion,
+): TransactionBatchItem {
   const reader = new ByteReader(bytes);
   const session = reader.string();
   const sequence = reader.varint();
@@ -229,7 +229,7 @@ export function decodeBatchItem(
   return { session, sequence, transactions };
 }
 
-function writeItem(writer: ByteWriter, item: BatchItem): void {
+function writeItem(writer: ByteWriter, item: TransactionBatchItem): void {
   writer.string(item.session);
   writer.varint(item.sequence);
   writer.varint(item.transactions.length);

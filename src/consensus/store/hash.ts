@@ -2,9 +2,9 @@
  * A 32-bit FNV-1a-style hash for comparing replicas. It detects accidental divergence and is not cryptographically
  * secure.
  */
-import { FNV_START, fnvStep, fnvText } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 
-export const HASH_START = FNV_START;
+export const HASH_START = FNV_OFFSET_BASIS;
 
 export function mixNumber(hash: number, value: number): number {
   const low = (value % 0x100000000) | 0;
@@ -19,7 +19,7 @@ export function mixString(hash: number, text: string): number {
 
 /** A 64-bit hash over all bytes, fed in pieces. */
 export class DeepHash {
-  #high = FNV_START;
+  #high = FNV_OFFSET_BASIS;
   #low = 0x1b873593;
 
   update(chunk: Uint8Array): void {

@@ -3,7 +3,7 @@
  * bytes, so a sum over a range costs one step per chunk. A separate Map serves single-key lookups.
  */
 import { assert } from '#src/base/fault.ts';
-import { keyValueStateBytes, type StoreKey } from '#src/base/store/command.ts';
+import { storeEntrySizeBytes, type StoreKey } from '#src/base/store/command.ts';
 import type { IndexedKey, KeyVersion } from './version.ts';
 
 /** A chunk with more keys than this is split in two. 100,000 keys make about 300 chunks. */
@@ -14,7 +14,7 @@ type Chunk = { records: IndexedKey[]; live: number; bytes: number };
 /** A record's contribution to its chunk's key and byte counts. A tombstone contributes nothing. */
 const liveOf = ({ latest }: IndexedKey): number => (latest.deleted ? 0 : 1);
 const bytesOf = ({ key, latest }: IndexedKey): number =>
-  latest.deleted ? 0 : keyValueStateBytes(key, latest.bytes.length);
+  latest.deleted ? 0 : storeEntrySizeBytes(key, latest.bytes.length);
 
 export class KeyIndex {
   /**

@@ -8,7 +8,6 @@
 import { assert, assertUnreachable, Fault } from '#src/base/fault.ts';
 import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
 import {
-  type BatchItem,
   type BatchItemOutcome,
   ENCRYPTION_MARKER_KEY,
   type LeaseId,
@@ -16,9 +15,10 @@ import {
   type StoredValue,
   type StoreKey,
   type Transaction,
+  type TransactionBatchItem,
   type TransactionResult,
 } from '#src/base/store/command.ts';
-import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
+import type { KeyRange, StoreRangeOptions, StoreRangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { buildFloorsTransaction, isQuietSince } from './floors.ts';
 import { DeepHash, mixNumber, mixString } from './hash.ts';
 import type { StoreLease } from './leases.ts';
@@ -179,7 +179,7 @@ class MemoryStore implements KeyValueStore {
     return () => void this.#counterWatches.delete(handle);
   }
 
-  #reportCounters({ transactions }: BatchItem): void {
+  #reportCounters({ transactions }: TransactionBatchItem): void {
     for (const { operations } of transactions)
       for (const operation of operations)
         if (operation.type === 'addBounded') for (const handle of this.#counterWatches) handle(operation.key);
@@ -316,7 +316,7 @@ class MemoryStore implements KeyValueStore {
     return this.#state.index.bytesIn(from, to);
   }
 
-  range(options: RangeOptions): RangeResult {
+  range(options: StoreRangeOptions): StoreRangeResult {
     const { from, to, limit, bytesMax = Infinity, atRevision, uncounted = false } = options;
     if (atRevision !== undefined) this.#checkRevision('read', atRevision);
     const revision = atRevision ?? this.#state.revision;
@@ -390,7 +390,7 @@ class MemoryStore implements KeyValueStore {
     return hash.digest();
   }
 
-  #applyItem(item: BatchItem, entry: { index: number; term: number }): BatchItemOutcome {
+  #applyItem(item: TransactionBatchItem, entry: { index: number; term: number }): BatchItemOutcome {
     const state = this.#state;
     const known = state.sessions.judge(item.session, item.sequence);
     if (known === UNKNOWN_ITEM_OUTCOME) this.#mark('store: sequence below the window');

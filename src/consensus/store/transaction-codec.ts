@@ -4,7 +4,12 @@
  */
 import { assert, assertUnreachable } from '#src/base/fault.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
-import type { CommandVersion, StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
+import type {
+  StoreCommandVersion,
+  StoreOperation,
+  Transaction,
+  TransactionCondition,
+} from '#src/base/store/command.ts';
 
 const CONDITION_CODES = { modRevision: 1, exists: 2, absent: 3, entryTerm: 4, leaseRenewed: 5 } as const;
 
@@ -82,7 +87,7 @@ function writeOperation(writer: ByteWriter, operation: StoreOperation): void {
   }
 }
 
-export function readTransaction(reader: ByteReader, version: CommandVersion): Transaction {
+export function readTransaction(reader: ByteReader, version: StoreCommandVersion): Transaction {
   // Start with a one-element array: most transactions have one condition and one operation, and an array that grows
   // from empty allocates seventeen slots.
   let left = reader.varint();
@@ -94,7 +99,7 @@ export function readTransaction(reader: ByteReader, version: CommandVersion): Tr
   return { conditions, operations };
 }
 
-function readCondition(reader: ByteReader, version: CommandVersion): TransactionCondition {
+function readCondition(reader: ByteReader, version: StoreCommandVersion): TransactionCondition {
   const code = reader.byte();
   assert(version > 1 || code <= CONDITION_CODE_MAX_1, 'condition type % in a log entry of version %', code, version);
   switch (code) {
@@ -114,7 +119,7 @@ function readCondition(reader: ByteReader, version: CommandVersion): Transaction
 }
 
 /** Skips transactions without decoding them, and returns their number of operations. */
-export function skipTransactions(reader: ByteReader, count: number, version: CommandVersion): number {
+export function skipTransactions(reader: ByteReader, count: number, version: StoreCommandVersion): number {
   let passed = 0;
   for (let left = count; left > 0; left--) {
     for (let conditions = reader.varint(); conditions > 0; conditions--) skipCondition(reader, version);
@@ -123,7 +128,7 @@ export function skipTransactions(reader: ByteReader, count: number, version: Com
   return passed;
 }
 
-function skipCondition(reader: ByteReader, version: CommandVersion): void {
+function skipCondition(reader: ByteReader, version: StoreCommandVersion): void {
   const code = reader.byte();
   const last = version > 1 ? CONDITION_CODES.leaseRenewed : CONDITION_CODE_MAX_1;
   assert(
@@ -136,7 +141,7 @@ function skipCondition(reader: ByteReader, version: CommandVersion): void {
   if (code !== CONDITION_CODES.exists && code !== CONDITION_CODES.absent) reader.varint();
 }
 
-function skipOperation(reader: ByteReader, version: CommandVersion): void {
+function skipOperation(reader: ByteReader, version: StoreCommandVersion): void {
   const code = reader.byte();
   const last = version > 1 ? OPERATION_CODES.revokeLease : OPERATION_CODE_MAX_1;
   assert(code >= OPERATION_CODES.put && code <= last, 'operation type % is unknown in version %', code, version);
@@ -164,7 +169,7 @@ function skipOperation(reader: ByteReader, version: CommandVersion): void {
   }
 }
 
-function readOperation(reader: ByteReader, version: CommandVersion): StoreOperation {
+function readOperation(reader: ByteReader, version: StoreCommandVersion): StoreOperation {
   const code = reader.byte();
   assert(version > 1 || code <= OPERATION_CODE_MAX_1, 'operation type % in a log entry of version %', code, version);
   switch (code) {

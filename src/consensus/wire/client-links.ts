@@ -7,7 +7,7 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { LinkIdentity, Transport, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX, type PeerHello, PROTOCOL_VERSION } from './frames.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
 
@@ -142,7 +142,7 @@ export async function connectClient(options: {
   transport: Transport;
   clock: Clock;
   log: Log;
-  identity: LinkIdentity;
+  identity: LinkTlsCredentials;
   clusterId: string;
   /** The common name of the client's certificate. */
   name: string;

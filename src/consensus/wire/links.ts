@@ -4,7 +4,7 @@
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import type { NodeName, Peers } from '#src/base/ports/peers.ts';
-import type { LinkIdentity, LinkKind, Transport, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkKind, LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault, errorMessageOf, isFault } from '#src/base/fault.ts';
 import {
   admitPeer,
@@ -65,7 +65,7 @@ interface LinksOptions extends PeerLinkSetOptions {
   handlers: WireHandlerRegistry;
   clients: ClientLinks;
   /** Returns the certificates that this node currently presents. */
-  shown: () => LinkIdentity;
+  shown: () => LinkTlsCredentials;
 }
 
 export class PeerLinkSet {

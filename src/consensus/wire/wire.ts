@@ -10,7 +10,7 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, NodeName, Peers, PeerState } from '#src/base/ports/peers.ts';
-import type { GuestServers, LinkIdentity } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials, SharedPortServers } from '#src/base/ports/transport.ts';
 import { connectingProcessOf } from './admission.ts';
 import type { StreamHandler } from './bulk-link.ts';
 import { createStreamEnd } from './byte-stream.ts';
@@ -31,7 +31,7 @@ export interface WireOptions extends PeerLinkSetOptions {
   boots?: number;
   /** The run ids of the most recent starts, ending with the current one. See cluster/identity.ts. */
   runs?: readonly string[];
-  identity: LinkIdentity;
+  identity: LinkTlsCredentials;
   /**
    * Whether the client certificate (admission.ts) with this fingerprint has been revoked. If absent, no certificate
    * counts as revoked.
@@ -39,7 +39,7 @@ export interface WireOptions extends PeerLinkSetOptions {
   isWithdrawn?: (fingerprint: string) => boolean;
   listen: { host: string; port: number };
   /** Handles links that arrive on the same port but do not belong to this peer network. */
-  guests?: GuestServers | undefined;
+  guests?: SharedPortServers | undefined;
 }
 
 export interface Wire extends Peers {
@@ -56,7 +56,7 @@ export interface Wire extends Peers {
    */
   judgeAgain(): void;
   /** Replaces the certificates that new links present and verify. Open links stay open. */
-  renew(identity: LinkIdentity): void;
+  renew(identity: LinkTlsCredentials): void;
   close(): Promise<void>;
 }
 

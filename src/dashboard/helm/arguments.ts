@@ -7,9 +7,9 @@ import type { TemplateFunction } from '#src/base/go-template/go.ts';
 import {
   formatTemplateValue,
   GoStruct,
+  GoTemplateError,
   isTemplateList,
   isTemplateMap,
-  TemplateProblem,
   type TemplateValue,
   unwrapGoCollection,
 } from '#src/base/go-template/values.ts';
@@ -21,11 +21,11 @@ type Readers<T extends unknown[]> = { [At in keyof T]: Reader<T[At]> };
 
 /** Throws for a feature that Helm may support, but for which this renderer is not known to give the same result. */
 export function failUnsupported(what: string): never {
-  throw new TemplateProblem(`the dashboard does not support ${what}`);
+  throw new GoTemplateError(`the dashboard does not support ${what}`);
 }
 
 export function failTemplate(message: string): never {
-  throw new TemplateProblem(message);
+  throw new GoTemplateError(message);
 }
 
 const wrong = (expected: string, value: TemplateValue): never =>

@@ -13,7 +13,7 @@ import {
   type TemplateValue,
 } from '#src/base/go-template/values.ts';
 import { goTimeFromSeconds } from '#src/base/go-template/times.ts';
-import { readYamlDocuments, YamlProblem } from '#src/base/kubernetes-yaml.ts';
+import { readYamlDocuments, YamlParseError } from '#src/base/kubernetes-yaml.ts';
 import {
   anyArg,
   binaryArg,
@@ -125,7 +125,7 @@ const reading = (read: (text: string) => unknown, wantsList: boolean): TemplateF
       if (value === undefined && read === readYaml) return wantsList ? [] : {};
       if (wantsList ? isTemplateList(value) : isTemplateMap(value)) return value;
     } catch (error) {
-      if (!(error instanceof SyntaxError || error instanceof YamlProblem)) throw error;
+      if (!(error instanceof SyntaxError || error instanceof YamlParseError)) throw error;
     }
     return failUnsupported(`reading a text that is not a valid ${wantsList ? 'list' : 'map'}`);
   });

@@ -3,13 +3,13 @@
  * Source: helm.sh/helm/v4, pkg/engine, pkg/action and pkg/release/v1/util.
  */
 import type { TemplateFunctions } from '#src/base/go-template/go.ts';
-import { isBlankTemplate, parseTemplate, type TemplateNode } from '#src/base/go-template/parse.ts';
-import { runTemplate, type TemplateRunOptions } from '#src/base/go-template/run.ts';
+import { type GoTemplateNode, isBlankGoTemplate, parseGoTemplate } from '#src/base/go-template/parse.ts';
+import { executeGoTemplate, type GoTemplateRunOptions } from '#src/base/go-template/run.ts';
 import {
   formatTemplateValue,
   GoStruct,
+  GoTemplateError,
   isTemplateMap,
-  TemplateProblem,
   type TemplateValue,
 } from '#src/base/go-template/values.ts';
 import { RegexpError } from '#src/base/re2.ts';
@@ -53,7 +53,7 @@ interface RenderRequest {
 
 /** Go prints this for a missing value. Helm removes it from the finished text, so `include` still returns it. */
 const NO_VALUE = '<no value>';
-const MANNER: TemplateRunOptions = {
+const MANNER: GoTemplateRunOptions = {
   charactersMax: 50_000_000,
   depthMax: 200,
   stepsMax: 5_000_000,
@@ -99,15 +99,15 @@ interface Template {
 }
 
 function rendered(asked: RenderRequest, known: ReadonlyMap<string, TemplateValue>): RenderedRelease {
-  const defined = new Map<string, TemplateNode[]>();
+  const defined = new Map<string, GoTemplateNode[]>();
   const around = { nowMs: asked.nowMs, externalUrl: '', query: () => [] };
   const functions: TemplateFunctions = {
     ...HELM_TEMPLATE_FUNCTIONS,
     ...createSprigRandomFunctions(asked.random),
     tpl: typedFunction([stringArg, anyArg], (text, data) => {
-      const { nodes, defined: own } = parseTemplate(text, functions);
+      const { nodes, defined: own } = parseGoTemplate(text, functions);
       const all = { nodes, defined: own.size === 0 ? defined : new Map([...defined, ...own]), functions };
-      return runTemplate(all, around, data, {}, MANNER).replaceAll(NO_VALUE, '');
+      return executeGoTemplate(all, around, data, {}, MANNER).replaceAll(NO_VALUE, '');
     }),
     lookup: typedFunction([stringArg, stringArg, stringArg, stringArg], (...question) => {
       const key = question.join('|');
@@ -127,8 +127,8 @@ function rendered(asked: RenderRequest, known: ReadonlyMap<string, TemplateValue
   const read = templates
     .toSorted((a, b) => depth(b) - depth(a) || compareGoStrings(b.path, a.path))
     .map((template) => {
-      const { nodes, defined: own } = named(template, () => parseTemplate(chartFileText(template.file), functions));
-      for (const [name, body] of own) if (!isBlankTemplate(body) || !defined.has(name)) defined.set(name, body);
+      const { nodes, defined: own } = named(template, () => parseGoTemplate(chartFileText(template.file), functions));
+      for (const [name, body] of own) if (!isBlankGoTemplate(body) || !defined.has(name)) defined.set(name, body);
       defined.set(template.path, nodes);
       return { ...template, nodes };
     });
@@ -139,7 +139,7 @@ function rendered(asked: RenderRequest, known: ReadonlyMap<string, TemplateValue
     pages.set(
       path,
       named(template, () =>
-        stringArg(runTemplate({ nodes, defined, functions }, around, data, {}, MANNER)).replaceAll(NO_VALUE, ''),
+        stringArg(executeGoTemplate({ nodes, defined, functions }, around, data, {}, MANNER)).replaceAll(NO_VALUE, ''),
       ),
     );
   }
@@ -152,7 +152,7 @@ function named<T>({ path }: Pick<Template, 'path'>, work: () => T): T {
     return work();
   } catch (error) {
     if (error instanceof LookupNeeded) throw error;
-    const isOurs = [TemplateProblem, RangeError, ChartProblem, RegexpError].some((type) => error instanceof type);
+    const isOurs = [GoTemplateError, RangeError, ChartProblem, RegexpError].some((type) => error instanceof type);
     if (!isOurs || !(error instanceof Error)) throw error;
     throw new ChartProblem(`${path}: ${error.message}`, { cause: error });
   }

@@ -1,5 +1,5 @@
 /** Semantic versions and their ranges. Source: Masterminds/semver 3. */
-import { TemplateProblem } from '#src/base/go-template/values.ts';
+import { GoTemplateError } from '#src/base/go-template/values.ts';
 import { failUnsupported } from './arguments.ts';
 
 interface Version {
@@ -13,7 +13,7 @@ const VERSION = /^v?(\d+)(?:\.(\d+))?(?:\.(\d+))?(?:-([\dA-Za-z-]+(?:\.[\dA-Za-z
 
 export function parseChartSemver(text: string): Version {
   const [, major, minor = '0', patch = '0', pre = ''] = VERSION.exec(text) ?? [];
-  if (major === undefined) throw new TemplateProblem(`'${text}' is not a semantic version`);
+  if (major === undefined) throw new GoTemplateError(`'${text}' is not a semantic version`);
   return { major: Number(major), minor: Number(minor), patch: Number(patch), pre };
 }
 
@@ -103,6 +103,6 @@ function fits(version: Version, [, sign = '', ...given]: readonly (string | unde
       return known === 0 || (order >= 0 && isBelow(after(first < 0 ? known - 1 : first)));
     }
     default:
-      throw new TemplateProblem(`'${sign}' is not a version operator`);
+      throw new GoTemplateError(`'${sign}' is not a version operator`);
   }
 }

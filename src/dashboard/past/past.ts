@@ -13,7 +13,7 @@ import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import { buildMetaTable, type MetaTable } from '#src/api/table.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -220,7 +220,7 @@ const rangeOfKey = (key: string): { from: string; to: string } => ({ from: key, 
 
 function namespacesIn(view: StoreView): string[] {
   const from = '/registry/core/namespaces/';
-  const { items } = view.range({ from, to: '/registry/core/namespaces0', ...WHOLE_RANGE, uncounted: true });
+  const { items } = view.range({ from, to: '/registry/core/namespaces0', ...UNLIMITED_RANGE_READ, uncounted: true });
   return items.map(({ key }) => key.slice(from.length));
 }
 
@@ -303,7 +303,7 @@ function objectsThen(
   const then = new Map<string, KubeObject | undefined>(
     changed.map(({ key, was }) => [key, within(life, pastOf(kind, was))]),
   );
-  const present = view.range({ ...range, ...WHOLE_RANGE, uncounted: true }).items;
+  const present = view.range({ ...range, ...UNLIMITED_RANGE_READ, uncounted: true }).items;
   const values = new Map(present.map(({ key, value }) => [key, value]));
   const keys = [...new Set([...values.keys(), ...then.keys()])].toSorted();
   const objects: KubeObject[] = [];

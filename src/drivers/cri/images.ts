@@ -8,8 +8,8 @@ import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type {
   EnsuredImage,
-  ImageReceipts,
   ImageVerification,
+  InstalledImageRecords,
   RegistryCredentials,
   Runtime,
 } from '#src/base/ports/runtime.ts';
@@ -56,7 +56,7 @@ export interface CriImages {
   ensure: EnsureImage<LocalCriImage>;
   removeUnused: Runtime['removeUnusedImage'];
   remove: (name: string) => Promise<void>;
-  receipts: ImageReceipts;
+  receipts: InstalledImageRecords;
   /** The directory of the images and containers. */
   directory: () => Promise<string | undefined>;
   list: Runtime['listImages'];
@@ -211,7 +211,7 @@ async function usesOf(engine: CriEngine): Promise<(image: LocalCriImage) => bool
 async function removeUnused(
   engine: CriEngine,
   pulled: PulledImages,
-  receipts: ImageReceipts,
+  receipts: InstalledImageRecords,
 ): Promise<string | undefined> {
   const unused = pulled.unusedFor(IMAGE_UNUSED_MS_MIN).filter((image) => !receipts.all.has(fullImageName(image)));
   if (unused.length === 0) return undefined;

@@ -7,7 +7,7 @@
  * All commands run in one shell script, because each spawn copies the page tables of the large node process and blocks
  * its event loop.
  */
-import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodNetworkAttachment } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
 
 const GATEWAY = '169.254.1.1';
@@ -33,7 +33,7 @@ const setting = (family: 'ipv4' | 'ipv6', device: string, name: string): string 
  * bypass all NetworkPolicies.
  */
 function secondFamily(
-  { ip, ip6 }: PodAttachment,
+  { ip, ip6 }: PodNetworkAttachment,
   { device, network }: HostSide,
 ): { inside: string[]; outside: string[] } {
   const { ipv6 } = network;
@@ -54,14 +54,14 @@ function secondFamily(
 
 type HostSide = Pick<PodLinkSpec, 'device' | 'network'>;
 
-const hostSideIpv4 = ({ ip }: PodAttachment, { device, network }: HostSide): string[] => [
+const hostSideIpv4 = ({ ip }: PodNetworkAttachment, { device, network }: HostSide): string[] => [
   `link set dev ${device} up`,
   `route replace ${ip}/32 dev ${device} scope link src ${network.nodeIp}`,
   `neighbour replace ${ip} lladdr ${podMac(ip)} dev ${device} nud permanent`,
 ];
 
 /** The `ip` commands that configure the host end of an existing link. Pure. */
-export const hostLinkCommands = (pod: PodAttachment, link: HostSide): string[] => [
+export const hostLinkCommands = (pod: PodNetworkAttachment, link: HostSide): string[] => [
   ...hostSideIpv4(pod, link),
   ...secondFamily(pod, link).outside,
 ];
@@ -85,7 +85,7 @@ export interface PodLinkSpec {
 }
 
 /** Builds the shell script that connects a Pod, or repairs its existing link. Pure. */
-export function buildAttachScript(programs: Programs, pod: PodAttachment, link: PodLinkSpec): string {
+export function buildAttachScript(programs: Programs, pod: PodNetworkAttachment, link: PodLinkSpec): string {
   const { ip, nsenter } = programs;
   const { device, mtu } = link;
   const pid = /^\/proc\/(\d+)\/ns\/net$/.exec(pod.netnsPath)?.[1] ?? '';
@@ -141,6 +141,10 @@ export function buildAttachScript(programs: Programs, pod: PodAttachment, link: 
 }
 
 /** Connects a Pod. Returns true if node ports also answer on 127.0.0.1. */
-export async function attachPodLink(programs: Programs, pod: PodAttachment, link: PodLinkSpec): Promise<boolean> {
+export async function attachPodLink(
+  programs: Programs,
+  pod: PodNetworkAttachment,
+  link: PodLinkSpec,
+): Promise<boolean> {
   return !(await runSystemCommand('/bin/sh', ['-s'], buildAttachScript(programs, pod, link))).includes(NO_LOCALNET);
 }

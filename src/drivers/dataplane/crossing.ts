@@ -8,7 +8,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NodeNetwork, PodRoute, RouteEchoResult, RouteTestResult } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodRoute, PodRouteEchoResult, PodRouteTestResult } from '#src/base/ports/dataplane.ts';
 import type { PathFinder } from './paths.ts';
 import { planPodRoutes, routeMtu } from './routes.ts';
 import {
@@ -45,7 +45,7 @@ interface Target {
   bytes: number;
 }
 
-type Cross = (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<RouteTestResult[]>;
+type Cross = (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<PodRouteTestResult[]>;
 
 export function createCrossNodeTest(parts: {
   main: TestNamespace;
@@ -80,7 +80,7 @@ export function createCrossNodeTest(parts: {
  * Returns a function that sends echo requests from this namespace. From its first call on, the namespace also answers
  * the requests of other nodes.
  */
-function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) => Promise<RouteEchoResult[]> {
+function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) => Promise<PodRouteEchoResult[]> {
   /** The packets of the running test that have no reply yet, keyed by id. */
   const unanswered = new Map<string, { ip: string; packet: Buffer }>();
   let served: TestSockets | undefined;

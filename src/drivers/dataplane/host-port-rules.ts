@@ -3,7 +3,7 @@
  * portmap. The Pod and its NetworkPolicies see the real clients, and connections continue while the node process is
  * down. Only ports that the node has reserved (host-ports.ts) are redirected, never those of another server.
  */
-import type { NodeNetwork, PodAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodNetworkAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -50,7 +50,7 @@ export interface HostPortRules {
 export interface HostPortProgram extends HostPortRules {
   prepare: (network: NodeNetwork) => void;
   /** Records a connected Pod, so that its IPv6 address gets rules too. */
-  connected: (pod: PodAttachment) => Promise<void>;
+  connected: (pod: PodNetworkAttachment) => Promise<void>;
   disconnected: (podUid: string) => void;
   limit: (policies: readonly PodNetworkPolicy[]) => void;
   /** Writes the rules again if they were removed. */

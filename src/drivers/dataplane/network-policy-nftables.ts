@@ -10,7 +10,12 @@
  * that process is down.
  */
 import { createHash } from 'node:crypto';
-import type { DataplanePolicyRule, NodeNetwork, PodNetworkPolicy, PolicyPort } from '#src/base/ports/dataplane.ts';
+import type {
+  DataplanePolicyRule,
+  NetworkPolicyPortRange,
+  NodeNetwork,
+  PodNetworkPolicy,
+} from '#src/base/ports/dataplane.ts';
 import { networkForFamily, NFT_IPV4, type NftFamily } from './family.ts';
 import { antiSpoofingRules, CLUSTER_DNS_PORT, clusterNftTableName } from './service-nftables.ts';
 
@@ -24,7 +29,7 @@ export function policyTableName({ clusterId, podCidr }: Pick<NodeNetwork, 'clust
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 12);
 
 /** The port ranges of one protocol, merged because nft rejects overlaps; undefined means all ports. */
-function portSet(ports: readonly PolicyPort[]): string | undefined {
+function portSet(ports: readonly NetworkPolicyPortRange[]): string | undefined {
   if (ports.some(({ from }) => from === undefined)) return undefined;
   const merged: [number, number][] = [];
   for (const { from = 0, to = from } of ports.toSorted((a, b) => (a.from ?? 0) - (b.from ?? 0))) {

@@ -3,8 +3,8 @@
  * the host side.
  */
 import { readFileSync, readlinkSync } from 'node:fs';
-import { createKeyedSerializer } from '#src/base/in-sequence.ts';
-import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
+import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
+import type { NodeNetwork, PodNetworkAttachment } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import { runSystemCommand } from '../system/commands.ts';
@@ -17,7 +17,7 @@ import { parseIpv4RouteTable } from './routes.ts';
 
 export interface PodLinks {
   /** Connects a Pod. Idempotent. */
-  attach(pod: PodAttachment, network: NodeNetwork): Promise<void>;
+  attach(pod: PodNetworkAttachment, network: NodeNetwork): Promise<void>;
   detach(podUid: string, network: NodeNetwork): Promise<void>;
   /** Restores missing links and routes. It starts no process while everything is in place. */
   repair(network: NodeNetwork): Promise<void>;
@@ -33,10 +33,10 @@ export function createPodLinks(options: {
    * The attached Pods, each with the identity of its network namespace, because a PID may be reused after the Pod
    * exits.
    */
-  const attached = new Map<string, { pod: PodAttachment; namespace: string }>();
-  const inSequence = createKeyedSerializer();
+  const attached = new Map<string, { pod: PodNetworkAttachment; namespace: string }>();
+  const inSequence = createPerKeyTaskQueue();
 
-  async function connect(pod: PodAttachment, network: NodeNetwork): Promise<void> {
+  async function connect(pod: PodNetworkAttachment, network: NodeNetwork): Promise<void> {
     const namespace = readlinkSync(pod.netnsPath);
     const link = { ...linkOf(pod, namespace, network), mtu: await options.uplinkMtu(), network };
     if (!(await attachPodLink(tools, pod, link)))
@@ -79,7 +79,7 @@ export function createPodLinks(options: {
 
 const routed = (): ReadonlyMap<string, string> => parseIpv4RouteTable(readFileSync('/proc/self/net/route', 'utf8'));
 
-function namespaceOf({ netnsPath }: PodAttachment): string | undefined {
+function namespaceOf({ netnsPath }: PodNetworkAttachment): string | undefined {
   try {
     return readlinkSync(netnsPath);
   } catch {
@@ -89,7 +89,7 @@ function namespaceOf({ netnsPath }: PodAttachment): string | undefined {
 
 /** Inspects the current state of a Pod's link. */
 function linkOf(
-  pod: PodAttachment,
+  pod: PodNetworkAttachment,
   namespace: string,
   { clusterId }: NodeNetwork,
 ): { device: string; isThere: boolean; isStale: boolean; losesIpv6: boolean } {

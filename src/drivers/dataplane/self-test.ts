@@ -10,8 +10,8 @@ import { connect } from 'node:net';
 import type {
   DataplaneServicePort,
   NetworkCheckResult,
-  NetworkTest,
-  NetworkTestResults,
+  NetworkSelfTest,
+  NetworkSelfTestResults,
   NodeNetwork,
 } from '#src/base/ports/dataplane.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -73,8 +73,8 @@ Promise.all([service, server ? resolve().catch((error) => error.code) : null]).t
 export async function testNetworkFromPod(
   namespace: TestNamespace,
   network: NodeNetwork,
-  request: NetworkTest,
-): Promise<NetworkTestResults> {
+  request: NetworkSelfTest,
+): Promise<NetworkSelfTestResults> {
   if (findProgram('unshare') === undefined)
     return both({ result: 'not measured', detail: 'the program unshare is missing' });
   let command: [string, ...string[]];
@@ -104,7 +104,7 @@ export async function testNetworkFromPod(
  * Tests the network from this process, against the API server's Service. Without privileges, Pods share the machine's
  * network.
  */
-export async function testNetworkFromHost(request: NetworkTest): Promise<NetworkTestResults> {
+export async function testNetworkFromHost(request: NetworkSelfTest): Promise<NetworkSelfTestResults> {
   const { service, dns } = request;
   const [serviceError, dnsError] = await Promise.all([
     service &&
@@ -133,7 +133,7 @@ function connectError(host: string, port: number): Promise<string | null> {
   });
 }
 
-async function resolveError({ server, name }: NonNullable<NetworkTest['dns']>): Promise<string | null> {
+async function resolveError({ server, name }: NonNullable<NetworkSelfTest['dns']>): Promise<string | null> {
   const resolver = new Resolver({ timeout: ANSWER_MS / 2, tries: 2 });
   resolver.setServers([server]);
   return await resolver.resolve4(name).then(
@@ -142,14 +142,14 @@ async function resolveError({ server, name }: NonNullable<NetworkTest['dns']>): 
   );
 }
 
-const both = (result: NetworkCheckResult): NetworkTestResults => ({ services: result, dns: result });
+const both = (result: NetworkCheckResult): NetworkSelfTestResults => ({ services: result, dns: result });
 
 const resultOf = (what: string, error: string | null | undefined): NetworkCheckResult =>
   error === null
     ? { result: 'passed', detail: `${what} was answered` }
     : { result: 'failed', detail: `${what} failed: ${error}` };
 
-const dnsResultOf = ({ dns }: NetworkTest, error: string | null | undefined): NetworkCheckResult =>
+const dnsResultOf = ({ dns }: NetworkSelfTest, error: string | null | undefined): NetworkCheckResult =>
   dns === undefined
     ? { result: 'not measured', detail: 'the Service kube-dns is missing, or is served by another DNS server' }
     : resultOf(`a query for ${dns.name} at ${dns.server}`, error);

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import type { Socket as UdpSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import type { PodAttachment } from '#src/base/ports/dataplane.ts';
+import type { PodNetworkAttachment } from '#src/base/ports/dataplane.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 
@@ -52,7 +52,7 @@ export function lastAddressOf(range: string): string {
 export function createTestNamespace(options: {
   nsenter: string;
   ip: () => string;
-  attach: (pod: PodAttachment) => Promise<void>;
+  attach: (pod: PodNetworkAttachment) => Promise<void>;
 }): TestNamespace {
   let holder: Promise<ChildProcess> | undefined;
   let sockets: Promise<TestSockets> | undefined;

@@ -8,7 +8,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { EnsuredImage, ImageReceipts, ImageVerification, Runtime } from '#src/base/ports/runtime.ts';
+import type { EnsuredImage, ImageVerification, InstalledImageRecords, Runtime } from '#src/base/ports/runtime.ts';
 import { engineImageReference } from '../engines/demo-image.ts';
 import { isDemoImage } from '../engines/demo-name.ts';
 import { createImageReceipts, hasImageReceipt } from '../engines/image-receipts.ts';
@@ -42,7 +42,7 @@ export interface DockerImages {
   list: Runtime['listImages'];
   removeUnused: Runtime['removeUnusedImage'];
   remove(name: string): Promise<void>;
-  receipts: ImageReceipts;
+  receipts: InstalledImageRecords;
   save: Runtime['saveImage'];
   load: Runtime['loadImages'];
 }
@@ -153,7 +153,7 @@ async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uin
 async function removeUnused(
   engine: DockerEngine,
   pulled: PulledImages,
-  receipts: ImageReceipts,
+  receipts: InstalledImageRecords,
 ): Promise<string | undefined> {
   const unused = pulled.unusedFor(IMAGE_UNUSED_MS_MIN);
   const isId = (image: string): boolean => image.startsWith('sha256:');

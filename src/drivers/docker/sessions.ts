@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { Duplex } from 'node:stream';
 import type { Exec } from 'dockerode';
-import type { ExecSession, LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
+import type { ContainerLogOptions, ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isContainerProcess, killContainerProcess } from '../engines/container-processes.ts';
 import { writeWithBackpressure } from '../system/pipes.ts';
@@ -43,7 +43,7 @@ function openStream(
 export async function openLogs(
   engine: DockerEngine,
   id: string,
-  options: LogOptions & { tty: boolean },
+  options: ContainerLogOptions & { tty: boolean },
 ): Promise<OutputStream> {
   const query = {
     stdout: options.stream !== 'stderr',

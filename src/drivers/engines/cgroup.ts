@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
-import type { ContainerResources, ContainerUsage, DeviceTraffic } from '#src/base/ports/runtime.ts';
+import type { BlockDeviceIoCounters, ContainerResources, ContainerUsage } from '#src/base/ports/runtime.ts';
 
 const ROOT = '/sys/fs/cgroup';
 
@@ -112,16 +112,16 @@ function deviceName(number: string, read: (path: string) => string): string {
   return name;
 }
 
-type Amounts = Omit<DeviceTraffic, 'device'>;
+type Amounts = Omit<BlockDeviceIoCounters, 'device'>;
 
 /** Builds the I/O statistics of each device. Missing counters are zero. */
-function devicesOf(found: Map<string, Partial<Amounts>>, read: Read): DeviceTraffic[] {
+function devicesOf(found: Map<string, Partial<Amounts>>, read: Read): BlockDeviceIoCounters[] {
   const nothing = { readBytes: 0, writtenBytes: 0, reads: 0, writes: 0 };
   return [...found].map(([number, amounts]) => ({ device: deviceName(number, read), ...nothing, ...amounts }));
 }
 
 /** Parses cgroup v1 I/O statistics, with lines of the form `8:0 Read 4096`. */
-function legacyDevices(bytes: string, times: string, read: Read): DeviceTraffic[] {
+function legacyDevices(bytes: string, times: string, read: Read): BlockDeviceIoCounters[] {
   const found = new Map<string, Partial<Amounts>>();
   for (const [text, keys] of [
     [bytes, { Read: 'readBytes', Write: 'writtenBytes' }],
@@ -133,7 +133,7 @@ function legacyDevices(bytes: string, times: string, read: Read): DeviceTraffic[
 }
 
 /** Parses cgroup v2 I/O statistics, with lines of the form `8:0 rbytes=4096 wbytes=0 rios=1 wios=0 dbytes=0 dios=0`. */
-function unifiedDevices(text: string, read: Read): DeviceTraffic[] {
+function unifiedDevices(text: string, read: Read): BlockDeviceIoCounters[] {
   const found = new Map<string, Partial<Amounts>>();
   for (const line of text.split('\n')) {
     const [number = '', ...pairs] = line.trim().split(' ');

@@ -11,7 +11,7 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { extract, pack, type Pack } from 'tar-stream';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import type { ArchivedImage, ChooseImages } from '#src/base/ports/runtime.ts';
+import type { ArchivedImage, ArchivedImageChooser } from '#src/base/ports/runtime.ts';
 
 const GIB = 2 ** 30;
 const ARCHIVE_BYTES_MAX = 64 * GIB;
@@ -43,7 +43,7 @@ interface Found extends ArchivedImage {
  */
 export async function loadSelectedImages<T>(
   archive: AsyncIterable<Uint8Array>,
-  { choose, load }: { choose: ChooseImages; load: (archive: AsyncIterable<Uint8Array>) => Promise<T> },
+  { choose, load }: { choose: ArchivedImageChooser; load: (archive: AsyncIterable<Uint8Array>) => Promise<T> },
 ): Promise<T> {
   const output = pack();
   let failure: Error | undefined;

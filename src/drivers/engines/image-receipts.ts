@@ -1,7 +1,7 @@
 /** Records in a file which of the cluster's loaded images a node has installed. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ImageReceipt, ImageReceipts } from '#src/base/ports/runtime.ts';
+import type { InstalledImageRecord, InstalledImageRecords } from '#src/base/ports/runtime.ts';
 import { isText, matchesShape } from '#src/base/shape.ts';
 import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
 
@@ -12,9 +12,9 @@ const isReceipt = matchesShape({ loadedAt: isText(64), digest: isText(256), imag
  * Creates the store that records which images were installed from the cluster. `directory` is the node's `runtime`
  * folder; without it the records are kept only in memory. A lost record only costs another check.
  */
-export function createImageReceipts(directory: string | undefined): ImageReceipts {
+export function createImageReceipts(directory: string | undefined): InstalledImageRecords {
   const stored =
-    directory === undefined ? undefined : readJsonFile<Record<string, ImageReceipt>>(join(directory, FILE));
+    directory === undefined ? undefined : readJsonFile<Record<string, InstalledImageRecord>>(join(directory, FILE));
   const all = new Map(Object.entries(stored ?? {}).filter(([, receipt]) => isReceipt(receipt)));
   return {
     all,
@@ -32,5 +32,5 @@ export function createImageReceipts(directory: string | undefined): ImageReceipt
  * Returns true if the image was installed from the cluster. Such an image must never be garbage-collected, because no
  * registry could supply it again.
  */
-export const hasImageReceipt = ({ all }: ImageReceipts, imageId: string): boolean =>
+export const hasImageReceipt = ({ all }: InstalledImageRecords, imageId: string): boolean =>
   all.values().some((receipt) => receipt.imageId === imageId);

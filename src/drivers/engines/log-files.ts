@@ -3,7 +3,7 @@
  * files.
  */
 import { closeSync, existsSync, fstatSync, openSync, readSync, statSync, watch } from 'node:fs';
-import type { LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
+import type { ContainerLogOptions, OutputStream } from '#src/base/ports/runtime.ts';
 import { ROTATED } from '#src/base/rotate-log.js';
 
 const CHUNK_BYTES = 64 * 1024;
@@ -90,7 +90,7 @@ function tailOffset(path: string, count: number): number {
  * Opens a log file as a stream. `isOver` reports that the container has exited, so that following stops after its last
  * line.
  */
-export function openCriLogFile(path: string, options: LogOptions, isOver: () => boolean): OutputStream {
+export function openCriLogFile(path: string, options: ContainerLogOptions, isOver: () => boolean): OutputStream {
   let cancelled = false;
   let wake: (() => void) | undefined;
 

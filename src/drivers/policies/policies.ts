@@ -7,7 +7,7 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { Fault } from '#src/base/fault.ts';
-import type { PolicyRunner } from '#src/base/ports/policies.ts';
+import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 
 /** The memory limit of one policy, including its copy of the cluster's state. */
 const MEMORY_MB_MAX = 1_024;
@@ -19,7 +19,7 @@ interface Waiting {
   reject: (error: Error) => void;
 }
 
-export function createPolicies(): PolicyRunner {
+export function createPolicies(): UserPolicyRunner {
   return {
     async fingerprint(file) {
       const { mtimeMs, size, ino } = await stat(resolve(file));

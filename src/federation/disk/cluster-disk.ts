@@ -14,7 +14,7 @@
  *
  * A sync is atomic, unless it is larger than SYNC_BYTES_MAX.
  */
-import { FIRST_KEY, type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ, type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { Proposer, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
@@ -212,7 +212,7 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
 
 /** The operations that remove all keys of a cluster disk from the store. */
 export function clusterDiskRemovalOps(view: StoreView, prefix: string): StoreOperation[] {
-  return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, ...FIRST_KEY }).count);
+  return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, ...FIRST_KEY_RANGE_READ }).count);
 }
 
 /** The operations that remove up to `count` keys with this prefix. */
@@ -321,7 +321,8 @@ class StoredDisk implements ClusterDisk {
     const { prefix } = this.#options;
     const byId = new Map<number, Content>();
     const names = `${prefix}names/`;
-    for (const { key } of view.range({ from: names, to: `${names}~`, ...WHOLE_RANGE, uncounted: true }).items) {
+    for (const { key } of view.range({ from: names, to: `${names}~`, ...UNLIMITED_RANGE_READ, uncounted: true })
+      .items) {
       const path = key.slice(names.length);
       const { revision: _own, ...name } = getClusterRecord<Name & { revision: number }>(view, key)!;
       this.#stored.set(path, JSON.stringify(name));
@@ -334,7 +335,8 @@ class StoredDisk implements ClusterDisk {
       }
     }
     const pages = `${prefix}pages/`;
-    for (const { key, value } of view.range({ from: pages, to: `${pages}~`, ...WHOLE_RANGE, uncounted: true }).items) {
+    for (const { key, value } of view.range({ from: pages, to: `${pages}~`, ...UNLIMITED_RANGE_READ, uncounted: true })
+      .items) {
       const [id = '', page = ''] = key.slice(pages.length).split('/');
       this.#keeps(Number(id), 1);
       this.#nextId = Math.max(this.#nextId, Number(id) + 1);

@@ -3,7 +3,7 @@
  * clusters have pinned.
  */
 import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
-import type { LinkIdentity } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials } from '#src/base/ports/transport.ts';
 import { decodeHexOrZeros, encodeHex } from '#src/cluster/join.ts';
 
 /** The encryption context of the link CA's private key. */
@@ -23,7 +23,7 @@ export async function createLinkAuthority(crypto: Crypto, clusterKey: string): P
   return { certificatePem: authority.certificatePem, sealedAuthority: encodeHex(sealed) };
 }
 
-export type LinkCredentials = Omit<LinkIdentity, 'authorityPem'>;
+export type LinkCredentials = Omit<LinkTlsCredentials, 'authorityPem'>;
 
 /**
  * Issues a certificate for this process, with a private key that is never stored. Each cluster key is tried to decrypt

@@ -1,6 +1,6 @@
 /** Forwards the frames of another cluster's link through a stream, from the node that accepted it to the leader. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
+import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
@@ -31,7 +31,7 @@ export function forwardLinkOverStream(link: TransportLink, stream: ByteStream): 
 
 /** Wraps a byte stream as a link. */
 export function linkFromStream(stream: ByteStream, address: string): TransportLink {
-  const reader = new LengthFrameReader(FRAME_BYTES_MAX);
+  const reader = new LengthPrefixedFrameReader(FRAME_BYTES_MAX);
   let handleFrame: ((frame: Uint8Array) => void) | undefined;
   let handleClose: ((reason: string) => void) | undefined;
   let handleDrain: (() => void) | undefined;
@@ -67,7 +67,7 @@ export function linkFromStream(stream: ByteStream, address: string): TransportLi
     peer: { commonName: '', organizations: [], address },
     send(frame) {
       if (closedWith !== undefined) return;
-      const bytes = encodeLengthFrame(frame);
+      const bytes = encodeLengthPrefixedFrame(frame);
       waiting += bytes.length;
       wasFull ||= waiting > DRAIN_ABOVE_BYTES;
       if (waiting > WAITING_BYTES_MAX) end('the other side takes no more');

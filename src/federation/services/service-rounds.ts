@@ -10,7 +10,7 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL, MULTICLUSTER_SERVICE_LABEL } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationComponent } from '#src/federation/federation.ts';
@@ -232,7 +232,8 @@ class ServiceRounds {
     const term = this.#federation.leadingTerm();
     if (term === undefined) return;
     for (const prefix of [SERVICE_EXPORTS_PREFIX, RELAYS]) {
-      for (const { key } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...WHOLE_RANGE }).items) {
+      for (const { key } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ })
+        .items) {
         if (!members.has(clusterIn(key, prefix))) writes.remove(key, { type: 'entryTerm', term });
       }
     }

@@ -8,7 +8,7 @@
  * KEY is KIND.GROUP/NAMESPACE/NAME, with `-` for no namespace.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { PropagatedCopyHealth } from '../placement/health.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
@@ -172,7 +172,8 @@ const decoded = new WeakMap<Uint8Array, object>();
  */
 export function readCachedRecords<T extends object>(view: StoreView, prefix: string): Map<string, T> {
   const found = new Map<string, T>();
-  for (const { key, value } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...WHOLE_RANGE }).items) {
+  for (const { key, value } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...UNLIMITED_RANGE_READ })
+    .items) {
     let record = decoded.get(value.bytes) as T | undefined;
     if (record === undefined) {
       // The `revision` field, which the store adds to each record, is removed.

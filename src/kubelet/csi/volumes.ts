@@ -5,7 +5,7 @@
 import { csiVolumeInUseName, isSinglePodCapability } from '#src/api/csi-volumes.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { createKeyedSerializer } from '#src/base/in-sequence.ts';
+import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -87,7 +87,7 @@ export function createCsiVolumes(options: {
    * Operations on one volume run in sequence, so that the last Pod to leave does not unstage the volume while a new Pod
    * is mounting it.
    */
-  const sequences = createKeyedSerializer();
+  const sequences = createPerKeyTaskQueue();
   /** The volumes staged by this process. What an earlier process staged may have been lost in a reboot. */
   const staged = new Set<string>();
   const recovered = Promise.withResolvers<void>();

@@ -6,7 +6,7 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createKeyedSerializer } from '#src/base/in-sequence.ts';
+import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { PluginFolder, PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { DEVICE_PLUGIN_SERVICE, type DevicePluginRegistry, type DevicePluginResource } from './registry.ts';
@@ -67,7 +67,7 @@ export function createDeviceAllocations(options: {
     for (const one of before) all.set(idOf(one), one);
   });
   /** Runs one allocation at a time for each resource: two Pods must not get the same device. */
-  const inSequence = createKeyedSerializer();
+  const inSequence = createPerKeyTaskQueue();
 
   const callPlugin = async (
     plugin: PluginInfo,

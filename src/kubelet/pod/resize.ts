@@ -2,7 +2,7 @@
  * In-place resizing of the CPU and memory of running containers (KEP-1287). A resize is accepted for the whole Pod if
  * it fits on the node, and then applied in place, or by a restart if the container's resizePolicy requires that.
  */
-import { stateText } from '#src/base/state-texts.ts';
+import { describeLifecycleState } from '#src/base/state-texts.ts';
 import { isSemanticallyEqual, withImpliedValues } from '#src/api/always-written.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { KubeletDependencies, ReservedResources } from '../parts.ts';
@@ -128,7 +128,7 @@ export function describePodWorker(
     uid,
     state: phase,
     waitsFor: waiting
-      .map(({ spec, state }) => `container ${spec.name} (${stateText('Container', state.value)})`)
+      .map(({ spec, state }) => `container ${spec.name} (${describeLifecycleState('Container', state.value)})`)
       .join(', '),
     transitions,
   };

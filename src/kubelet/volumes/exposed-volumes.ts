@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { claimNameOf, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { createKeyedSerializer } from '#src/base/in-sequence.ts';
+import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { createPodResourceSweeper } from '../devices.ts';
@@ -54,7 +54,7 @@ export function createExposedVolumes(options: {
   references: (namespace: string) => ClaimReferences;
 }): ExposedVolumes {
   const { folder, log, pods, references } = options;
-  const inSequence = createKeyedSerializer();
+  const inSequence = createPerKeyTaskQueue();
   /**
    * The Pods whose volumes are mounted, keyed by uid, so that their volumes can be exposed to an agent that starts
    * later.

@@ -7,7 +7,7 @@
  * injection), run.ts (a complete run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { PolicyRunner } from '#src/base/ports/policies.ts';
+import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { createKontikiNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
@@ -76,7 +76,7 @@ export interface SimClusterOptions {
   replica?: Partial<ReplicaSettings>;
   controllers?: NodeOptions['controllers'];
   /** Runs user-defined scheduling policies. */
-  policies?: PolicyRunner | undefined;
+  policies?: UserPolicyRunner | undefined;
   /**
    * Creates the helper-process port of a node from its other ports. By default a node cannot start helper processes.
    */

@@ -4,7 +4,7 @@ import type {
   DATAPLANE_FAILURES,
   Dataplane,
   NodeNetwork,
-  PodAttachment,
+  PodNetworkAttachment,
   DataplaneServicePort,
   NetworkCheckResult,
 } from '#src/base/ports/dataplane.ts';
@@ -14,7 +14,7 @@ export interface SimDataplaneHost {
   owner: object | undefined;
   waiting: { who: object; take: () => void }[];
   services: DataplaneServicePort[];
-  pods: Map<string, PodAttachment>;
+  pods: Map<string, PodNetworkAttachment>;
   /** Addresses that this host answers for. */
   announced: readonly string[];
   /** The reason why Pod connections fail on this host; undefined if they work. */

@@ -6,7 +6,7 @@
  */
 import { SimApiClient } from './api-client.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { SimCluster } from './cluster.ts';
 import { newestStoreView } from './node.ts';
 
@@ -148,7 +148,7 @@ function createView({ nodes }: SimCluster): View {
   const newest = (): StoreView | undefined => newestStoreView(nodes);
   return {
     pods() {
-      const items = newest()?.range({ ...podsRange, ...WHOLE_RANGE }).items ?? [];
+      const items = newest()?.range({ ...podsRange, ...UNLIMITED_RANGE_READ }).items ?? [];
       return items.map(({ value }) => parse(value.bytes) as PodObject);
     },
     replicas() {
@@ -189,7 +189,7 @@ function finalPhaseCheck(cluster: SimCluster): () => void {
   return () => {
     const view = newestStoreView(cluster.nodes);
     if (view === undefined || view.revision <= revision) return;
-    const present = new Set(view.range({ ...podsRange, ...WHOLE_RANGE }).items.map(({ key }) => key));
+    const present = new Set(view.range({ ...podsRange, ...UNLIMITED_RANGE_READ }).items.map(({ key }) => key));
     for (const key of revision < view.compactedRevision ? [] : keys.difference(present)) {
       let last = view.getAt(key, revision);
       for (let at = revision + 1; at < view.revision; at += 1) last = view.getAt(key, at) ?? last;

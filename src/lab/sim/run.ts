@@ -3,7 +3,7 @@
  * histories are checked.
  * Read next: cluster.ts, workload.ts, faults.ts, history.ts.
  */
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { ClusterFaultInjector, faultProfileSettings, type FaultProfile } from './faults.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
@@ -160,7 +160,7 @@ export function readFinalNodeStates(cluster: SimCluster): FinalNodeState[] {
   for (const { name, process } of cluster.nodes) {
     const view = process?.node.inspect()?.reads.local();
     if (!view) continue;
-    const { items, revision } = view.range({ ...configMapsRange, ...WHOLE_RANGE });
+    const { items, revision } = view.range({ ...configMapsRange, ...UNLIMITED_RANGE_READ });
     const objects: FinalNodeState['objects'] = new Map();
     for (const { key, value } of items) {
       const object = JSON.parse(new TextDecoder().decode(value.bytes)) as { data?: { token?: string } };

@@ -5,9 +5,9 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type {
+  ContainerLogOptions,
   ContainerSpec,
   ExecSession,
-  LogOptions,
   OutputStream,
   Runtime,
   RuntimeContainerState,
@@ -251,7 +251,7 @@ function readingCalls(access: Access): Pick<Runtime, 'listContainers' | 'inspect
 function sessionCalls(access: Access): Pick<Runtime, 'logs' | 'exec' | 'attach' | 'dial'> {
   const { host, take } = access;
   return {
-    async logs(id, { tailLines, limitBytes }: LogOptions) {
+    async logs(id, { tailLines, limitBytes }: ContainerLogOptions) {
       await take(1);
       const text = programOfSimContainer(host, find(access, id)).output ?? '';
       const lines = text.split('\n').filter((line) => line !== '');

@@ -1,5 +1,5 @@
 /** Checks after every event: the invariants of consensus, and equal states of all replicas at an equal applied index. */
-import { FNV_START, fnvBytes, fnvStep, fnvText } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvBytes, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 import { createClusterChecker } from '#src/consensus/raft/invariants.ts';
 import { RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
@@ -76,7 +76,7 @@ export interface EventTraceHash {
 
 /** Creates a trace that computes the 32-bit FNV-1a hash of all values in order. */
 export function createEventTraceHash(): EventTraceHash {
-  let hash = FNV_START;
+  let hash = FNV_OFFSET_BASIS;
   const word = new Float64Array(1);
   const parts = new Uint32Array(word.buffer);
   const mix = (value: number): void => {

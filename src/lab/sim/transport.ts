@@ -5,7 +5,7 @@
  * Read next: connection.ts (connections), http.ts (the other port over the same fabric).
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { LinkIdentity, LinkKind, LinkPeer, Transport, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkKind, LinkPeer, LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import type { NodeClock, SimWorld } from './clock.ts';
 import {
   type FabricAcceptResult,
@@ -134,7 +134,7 @@ function networkOf(fabric: NetworkFabric, place: FabricHost, troubles: Troubles)
           for (const end of accepted) end.close('the listener was closed');
           return Promise.resolve();
         };
-        const renew = (next: LinkIdentity): void => void (identity = next);
+        const renew = (next: LinkTlsCredentials): void => void (identity = next);
         return Promise.resolve({ port: listener.port, renew, close });
       }
       const message = `peer address ${host}:${port} is in use by another process; stop it, or change peer.port`;

@@ -2,7 +2,7 @@
  * A cache of encoded replies, keyed by the bytes of the query, because most queries are repeats. The code that adds a
  * reply must clear the cache when the reply becomes outdated.
  */
-import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvStep } from '#src/base/fnv1a.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { DatagramTransport } from '#src/base/ports/datagrams.ts';
 
@@ -75,7 +75,7 @@ function inOnePiece(parts: readonly Uint8Array[]): Uint8Array[] {
  * more than the rest of a cached lookup. If two queries collide, the later query is cached.
  */
 function numberOf(question: Uint8Array): number {
-  let number = FNV_START;
+  let number = FNV_OFFSET_BASIS;
   let i = 2;
   for (; i + 3 < question.length; i += 4) {
     const four = question[i]! | (question[i + 1]! << 8) | (question[i + 2]! << 16) | (question[i + 3]! << 24);

@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
 import type { RoutingTableLedger } from './pending-changes.ts';
 import { type MessageFromProxy, PROXY_DRAIN_MS_MAX, type ProxySettings } from './messages.ts';
 
@@ -112,7 +112,7 @@ export function createProxySupervisor(options: {
         host,
         logFile: companions.logFile(LOG),
         isTableNext: true,
-        handoverPath: `${companions.folder(INGRESS_PROXY_FOLDER)}/${HANDOVER_SOCKET}`,
+        handoverPath: `${companions.folder(INGRESS_PROXY_FOLDER)}/${SOCKET_HANDOVER_FILE}`,
         ...settings,
       },
       ...changes(true),

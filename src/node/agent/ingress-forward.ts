@@ -7,7 +7,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { LastingListener, LastingRelay } from '#src/base/ports/relay.ts';
+import type { RestartSafeRelay, RestartSafeRelayListener } from '#src/base/ports/relay.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { INGRESS_PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import { nodeInternalIpOf } from '#src/network/node-facts.ts';
@@ -37,7 +37,7 @@ export function ingressProxyAddresses(nodes: readonly Node[], own: string, which
 }
 
 export function createAgentIngressForwarder(options: {
-  relay: LastingRelay | undefined;
+  relay: RestartSafeRelay | undefined;
   clock: Clock;
   nodes: Informer<Node>;
   nodeName: string;
@@ -45,7 +45,7 @@ export function createAgentIngressForwarder(options: {
   log: Log;
 }): AgentIngressForwarder {
   const { relay, clock, nodes, nodeName, host, log } = options;
-  let listener: LastingListener | undefined;
+  let listener: RestartSafeRelayListener | undefined;
   let listTimer: Timer | undefined;
   return {
     async start() {

@@ -28,7 +28,7 @@ import {
 } from './companion-registry.ts';
 import { type FeedFromWorkerMessage, type FeedToWorkerMessage, WorkerStoreReader } from './feed.ts';
 import { createLogSender, type RelayedLogMessage } from '#src/base/log-relay.ts';
-import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import { isTokenRevoked } from '#src/server/registry/tokens/spent-tokens.ts';
 
 export interface ApiWorkerSettings extends RegistrySettings {
@@ -53,7 +53,7 @@ export type FromApiWorker =
   /** The worker accepts connections from now on. */
   | { type: 'ready' }
   | RelayedLogMessage
-  | ProblemMessage
+  | RelayedProblemMessage
   | { type: 'audit'; line: Uint8Array }
   /** The worker's metrics. Sent every second, even when empty, as a heartbeat. */
   | { type: 'counted'; counted: MetricSeriesDelta[] }

@@ -7,7 +7,7 @@
  */
 import { superviseChild, type SupervisedChild } from '#src/base/supervised-child.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { HttpHelpers } from '#src/base/ports/http.ts';
+import type { HttpHelperProcesses } from '#src/base/ports/http.ts';
 import type { MetricSeriesDelta } from '#src/base/metrics.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { writeRelayedLogLine } from '#src/base/log-relay.ts';
@@ -19,7 +19,7 @@ import { noLeaderReason } from '../health/status.ts';
 import { versionInfo } from '../version.ts';
 import { createWorkerStateFeed, type WorkerStateFeed } from './feed.ts';
 import type { FromApiWorker, ToApiWorker } from './worker.ts';
-import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AuditLog } from '#src/server/apiserver/audit/log-file.ts';
 
@@ -68,7 +68,7 @@ export function defaultApiWorkerCount(
 
 export interface ApiWorkers {
   /** The workers, as the API's HTTP server uses them; undefined if there are none. */
-  helpers: HttpHelpers | undefined;
+  helpers: HttpHelperProcesses | undefined;
   start(): void;
   stop(): void;
 }
@@ -118,7 +118,7 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
       retryMsMax: RETRY_MS_MAX,
       ended: () => forget(worker),
       first: () => [{ type: 'begin', settings: settingsOf(ground), keys: keysNow() } satisfies ToApiWorker],
-      message: (message) => take(worker, message as Exclude<FromApiWorker, ProblemMessage>, send),
+      message: (message) => take(worker, message as Exclude<FromApiWorker, RelayedProblemMessage>, send),
       problem: {
         part: 'api-worker',
         effect: 'This server answers fewer API requests per second.',
@@ -148,7 +148,7 @@ export function createApiWorkers(ground: ServerContext, { auditLog }: { auditLog
 
   function take(
     worker: Worker,
-    message: Exclude<FromApiWorker, ProblemMessage>,
+    message: Exclude<FromApiWorker, RelayedProblemMessage>,
     send: (message: ToApiWorker) => void,
   ): void {
     worker.quietLooks = 0;

@@ -12,7 +12,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
 import { decodeBatchItem } from '#src/consensus/store/codec.ts';
@@ -120,7 +120,7 @@ export function createControllerProcessLink(
     retryMs: CONTROLLER_PROCESS_RETRY_MS,
     retryMsMax: RETRY_MS_MAX,
     first: () => [open()],
-    message: (message) => take(message as Exclude<FromControllerProcess, ProblemMessage>),
+    message: (message) => take(message as Exclude<FromControllerProcess, RelayedProblemMessage>),
     ended(why) {
       failure = why;
       close();
@@ -193,7 +193,7 @@ export function createControllerProcessLink(
     }
   }
 
-  function take(message: Exclude<FromControllerProcess, ProblemMessage>): void {
+  function take(message: Exclude<FromControllerProcess, RelayedProblemMessage>): void {
     if (session === undefined) return;
     session.missedReports = 0;
     if (isProcessRpcMessage(message)) session.calls.take(message);

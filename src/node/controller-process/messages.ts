@@ -1,7 +1,7 @@
 /** The messages between a leader and its controller process. */
 import type { RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { MetricSeriesDelta } from '#src/base/metrics.ts';
-import type { ProblemMessage } from '#src/base/problem-relay.ts';
+import type { RelayedProblemMessage } from '#src/base/problem-relay.ts';
 import type { TransactionResult } from '#src/base/store/command.ts';
 import type { FeedFromWorkerMessage, FeedToWorkerMessage } from '../api-workers/feed.ts';
 import type { HelperProcessKeys, RegistrySettings } from '../api-workers/companion-registry.ts';
@@ -32,7 +32,7 @@ export type FromControllerProcess =
   | FeedFromWorkerMessage
   | ProcessRpcMessage
   | RelayedLogMessage
-  | ProblemMessage
+  | RelayedProblemMessage
   /** The process has started and is waiting for the state. */
   | { type: 'begun' }
   /** The process's caches are complete, so it can take over at once. */

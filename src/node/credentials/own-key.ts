@@ -5,7 +5,7 @@
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { CLUSTER_KEY_RECORD } from '#src/base/store/command.ts';
+import { CLUSTER_KEY_STORE_KEY } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 import type { EncryptedRecordGroup } from '#src/cluster/own-key-rotation.ts';
@@ -110,7 +110,7 @@ export function createClusterKeySync(options: {
   }
 
   return async () => {
-    const record = reader.local().get(CLUSTER_KEY_RECORD);
+    const record = reader.local().get(CLUSTER_KEY_STORE_KEY);
     const present = keys.clusterKey;
     if (record !== followed && (await follow())) followed = record;
     const isChanged = keys.clusterKey !== present || keys.nextClusterKey !== nextKey;

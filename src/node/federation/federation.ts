@@ -20,7 +20,7 @@ import type { Federation, FederationComponent } from '#src/federation/federation
 import { remoteUserName, remoteUsersGroupName } from '#src/federation/identities.ts';
 import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
-import type { GuestServers, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkKind, SharedPortServers, TransportLink } from '#src/base/ports/transport.ts';
 import { nodeApiAddressOf } from '#src/network/node-facts.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { RemoteClusterFlow, TracedServicePort } from './federation-reach.ts';
@@ -47,7 +47,7 @@ export type WithFederation<T> = T & { federation: NodeFederation };
 
 export class NodeFederation {
   /** Links from other clusters arrive at the nodes' peer port. */
-  readonly guests: GuestServers = {
+  readonly guests: SharedPortServers = {
     suffix: FEDERATION_SNI_SUFFIX,
     identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
     accept: (link, kind, serverName) => void this.#accept(link, kind, serverName),

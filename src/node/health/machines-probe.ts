@@ -11,8 +11,8 @@ import type {
   Dataplane,
   NetworkCheckResult,
   PodRoute,
-  RouteEchoResult,
-  RouteTestResult,
+  PodRouteEchoResult,
+  PodRouteTestResult,
 } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeCache } from '#src/client/cache.ts';
@@ -37,7 +37,7 @@ const NOT_ROUTED: NetworkCheckResult = {
   result: 'not measured',
   detail: 'Pods here have no routes to other machines; their connections go over the peer links',
 };
-const ECHOES: readonly RouteEchoResult[] = ['full', 'small', 'none'];
+const ECHOES: readonly PodRouteEchoResult[] = ['full', 'small', 'none'];
 
 interface MachinesProbeParts {
   clock: Clock;
@@ -52,7 +52,7 @@ interface MachinesProbeParts {
 interface PathResult {
   name: string;
   route: PodRoute;
-  crossing: RouteTestResult;
+  crossing: PodRouteTestResult;
   verdict: PathVerdict;
 }
 
@@ -164,7 +164,7 @@ export function machinesProbe(parts: MachinesProbeParts): SelfTestProbe<'machine
 
 const takesPart = (node: Node): boolean => answersSelfTest(node) && isNodeReadyAndReachable(node);
 
-const rankOf = ({ echo, otherWay = 'none' }: RouteTestResult): number =>
+const rankOf = ({ echo, otherWay = 'none' }: PodRouteTestResult): number =>
   ECHOES.indexOf(echo) * ECHOES.length + ECHOES.indexOf(otherWay);
 
 const namesOf = (paths: readonly PathResult[]): string => formatTruncatedNames(paths.map(({ name }) => name));

@@ -3,7 +3,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Dataplane, NetworkCheckResult, NetworkTestResults } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NetworkCheckResult, NetworkSelfTestResults } from '#src/base/ports/dataplane.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { NodeCache } from '#src/client/cache.ts';
@@ -78,9 +78,9 @@ export function networkProbe(parts: {
  * true if Pods are given the cluster's DNS server.
  */
 export function resultsValidForPods(
-  found: NetworkTestResults,
+  found: NetworkSelfTestResults,
   { podNetwork, hasResolver }: { podNetwork: RuntimeInfo['network']; hasResolver: boolean },
-): NetworkTestResults {
+): NetworkSelfTestResults {
   const unproven = (test: NetworkCheckResult, detail: string): NetworkCheckResult =>
     test.result === 'passed' ? { result: 'not measured', detail } : test;
   if (podNetwork === 'bridge')

@@ -4,7 +4,7 @@
  * cannot return with their majority (docs/developers/raft-traps.md A3.27). The revision jumps far ahead, so that no
  * client mistakes new state for old. The trust roots are kept, so kubeconfigs and Pods' tokens keep working.
  */
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import {
   beginRebuild,
   endRebuild,
@@ -31,7 +31,7 @@ import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { CLUSTER_KEY_RECORD, type StoreOperation } from '#src/base/store/command.ts';
+import { CLUSTER_KEY_STORE_KEY, type StoreOperation } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
 import { writeClusterAccess } from '../membership/bootstrap.ts';
@@ -158,8 +158,8 @@ function settledOwnKey(store: KeyValueStore): StoreOperation[] {
   if (next === undefined) return [];
   return [
     id === undefined
-      ? { type: 'delete', key: CLUSTER_KEY_RECORD }
-      : putClusterRecord(CLUSTER_KEY_RECORD, { id, madeMs }),
+      ? { type: 'delete', key: CLUSTER_KEY_STORE_KEY }
+      : putClusterRecord(CLUSTER_KEY_STORE_KEY, { id, madeMs }),
   ];
 }
 
@@ -181,7 +181,7 @@ const FORMER_MAX = 16;
 const RECORDS_MAX = 100_000;
 
 function freePodIndex(store: KeyValueStore): number {
-  const { items } = store.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...WHOLE_RANGE });
+  const { items } = store.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...UNLIMITED_RANGE_READ });
   const taken = new Set(items.map(({ key }) => Number(key.slice('/kontiki/podcidr/'.length))));
   let index = 0;
   while (taken.has(index)) index += 1;

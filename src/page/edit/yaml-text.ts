@@ -1,6 +1,11 @@
 /** Converts objects to YAML and back. This file is loaded with the editor and with the first change. */
 import { LineCounter, parseDocument, type Document, type Node } from 'yaml';
-import { readYamlDocument, UNTYPED_YAML_OPTIONS, writeYamlDocument, YamlProblem } from '#src/base/kubernetes-yaml.ts';
+import {
+  readYamlDocument,
+  UNTYPED_YAML_OPTIONS,
+  writeYamlDocument,
+  YamlParseError,
+} from '#src/base/kubernetes-yaml.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 
 /** The annotation in which kubectl keeps a copy of the whole object. */
@@ -59,7 +64,7 @@ export function readEditedDocument(document: Document.Parsed): { value: unknown;
     }));
     return { value: null, mistakes: twice };
   } catch (error) {
-    if (!(error instanceof YamlProblem)) throw error;
+    if (!(error instanceof YamlParseError)) throw error;
     const [from, to] = document.range;
     return { value: null, mistakes: [{ from, to: Math.max(to, from + 1), message: error.message }] };
   }

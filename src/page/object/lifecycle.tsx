@@ -2,7 +2,12 @@
 import lives, { type Graph } from 'virtual:lives';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { decisionText, machineEventText, stateText, transitionText } from '#src/base/state-texts.ts';
+import {
+  describeLifecycleState,
+  describeLifecycleTransition,
+  describeStateMachineDecision,
+  describeStateMachineEvent,
+} from '#src/base/state-texts.ts';
 import type { DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { makeKeyboardScrollable } from '../parts/keyboard-scroll.ts';
@@ -30,7 +35,7 @@ export function LifecycleTab({ kind, object }: { kind: DiscoveredKind; object: P
   const current = [actor?.lifecycleState ?? actor?.state, ...past, settled].find(
     (name) => name !== undefined && names.has(name),
   );
-  const decision = actor === undefined ? '' : decisionText(actor);
+  const decision = actor === undefined ? '' : describeStateMachineDecision(actor);
   const state = graph.states.find(({ name }) => name === current);
   return (
     <div class="life">
@@ -40,7 +45,7 @@ export function LifecycleTab({ kind, object }: { kind: DiscoveredKind; object: P
             'The current state is unknown.'
           ) : (
             <>
-              Current state: <b>{stateText(kind.kind, current)}</b>
+              Current state: <b>{describeLifecycleState(kind.kind, current)}</b>
               {state?.isSettled && link?.actor === undefined && ' (no work pending)'}
               {link?.actor !== undefined && link.actor.waitsFor !== '' && `, waiting for ${link.actor.waitsFor}`}.
             </>
@@ -63,7 +68,7 @@ const ANY_STATE = '*';
 /** Describes when a transition is taken; '' for a lifecycle defined as a table, which has no such information. */
 function conditionOf({ from, event, guard }: Arrow, { states }: Graph): string {
   if (event !== undefined)
-    return `${machineEventText(event) || 'observed'}${guard === undefined ? '' : `, if ${guard}`}`;
+    return `${describeStateMachineEvent(event) || 'observed'}${guard === undefined ? '' : `, if ${guard}`}`;
   if (guard !== undefined) return `if ${guard}`;
   return states.some(({ name, isChoice }) => name === from && isChoice) ? 'otherwise' : '';
 }
@@ -93,9 +98,9 @@ function Transitions({ kind, graph }: { kind: string; graph: Graph }): JSX.Eleme
           <tbody>
             {graph.arrows.map((arrow, at) => (
               <tr key={at}>
-                <td>{arrow.from === ANY_STATE ? 'any state' : stateText(kind, arrow.from)}</td>
+                <td>{arrow.from === ANY_STATE ? 'any state' : describeLifecycleState(kind, arrow.from)}</td>
                 <td>{conditionOf(arrow, graph)}</td>
-                <td>{stateText(kind, arrow.to)}</td>
+                <td>{describeLifecycleState(kind, arrow.to)}</td>
                 <td>{actionsOf(arrow).join(', ')}</td>
               </tr>
             ))}
@@ -107,7 +112,7 @@ function Transitions({ kind, graph }: { kind: string; graph: Graph }): JSX.Eleme
 }
 
 function Chart({ kind, graph, current }: { kind: string; graph: Graph; current: string | undefined }): JSX.Element {
-  const textOf = (state: string): string => stateText(kind, state);
+  const textOf = (state: string): string => describeLifecycleState(kind, state);
   const layout = layoutOf(graph, textOf);
   const [looked, setLooked] = useState<string>();
   const focus = looked ?? current;
@@ -208,7 +213,7 @@ function Steps({ kind, steps }: { kind: string; steps: readonly WhyTransition[] 
         {steps.toReversed().map((step) => (
           <li key={step.at + step.event + step.to}>
             <LiveAge since={step.at} />
-            <span>{transitionText(kind, step)}</span>
+            <span>{describeLifecycleTransition(kind, step)}</span>
           </li>
         ))}
       </ol>

@@ -1,6 +1,6 @@
 /** Shows `kontiki why` as a chain: what the object waits for, what that waits for, down to the cause. Each link leads to its object. */
 import type { JSX } from 'preact';
-import { whyLinkStateText } from '#src/base/state-texts.ts';
+import { describeCauseChainLinkState } from '#src/base/state-texts.ts';
 import { discoveredKindOf, apiPathForKind, type DiscoveredKind } from '../cluster/kinds.ts';
 import type { PageObject } from '../cluster/live-object.ts';
 import { CopyableCommand } from '../parts/command.tsx';
@@ -65,7 +65,7 @@ export function WhyChain({ kind, object }: { kind: DiscoveredKind; object: PageO
   if (!isWaiting && value?.remedy === undefined && value?.problems === undefined)
     return (
       <section class="card why calm">
-        <StatusBadge state={wordsOf(whyLinkStateText(first))} tone={statusToneOf(first.state)} />{' '}
+        <StatusBadge state={wordsOf(describeCauseChainLinkState(first))} tone={statusToneOf(first.state)} />{' '}
         <span class="soft">
           ·{' '}
           {first.waitsFor === undefined ? (
@@ -88,7 +88,7 @@ export function WhyChain({ kind, object }: { kind: DiscoveredKind; object: PageO
             <div>
               {at === 0 ? <b>{name}</b> : <ObjectLink kind={type} namespace={namespace} name={name} withKind />}{' '}
               <StatusBadge
-                state={wordsOf(whyLinkStateText({ kind: type, state, actor }), waitsFor)}
+                state={wordsOf(describeCauseChainLinkState({ kind: type, state, actor }), waitsFor)}
                 tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'}
               />
             </div>

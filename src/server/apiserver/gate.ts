@@ -5,7 +5,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { FairTurns } from '#src/base/fair-turns.ts';
+import { FairEventLoopQueue } from '#src/base/fair-turns.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -111,7 +111,7 @@ interface GateState {
   fairness: PriorityAndFairness;
   largeWrites: LargeWriteLimiter;
   /** Limits how many requests start in one event-loop turn, which priority-and-fairness seats do not. */
-  turns: FairTurns;
+  turns: FairEventLoopQueue;
   load: RequestLoadTracker;
   deadlines: RequestDeadlines;
   bodyReader: BodyReader;
@@ -147,7 +147,7 @@ export function createRequestGate(options: RequestGateOptions): RequestGate {
     options,
     fairness: createPriorityAndFairness({ clock, metrics }),
     largeWrites: new LargeWriteLimiter(clock),
-    turns: new FairTurns(clock, RESUMED_PER_TURN_MAX),
+    turns: new FairEventLoopQueue(clock, RESUMED_PER_TURN_MAX),
     load: new RequestLoadTracker(clock),
     deadlines: new RequestDeadlines(clock, REQUEST_DEADLINE_MS),
     bodyReader: new BodyReader(),

@@ -8,7 +8,7 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 import { LARGE_OBJECT_BYTES } from '#src/server/registry/large-writes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import type { RawList } from '#src/server/registry/read.ts';
-import { SharedTimeSlicer, waitForSharedSlice } from '#src/base/shared-slices.ts';
+import { SharedTimeSlicer, waitForSharedTimeSlice } from '#src/base/shared-slices.ts';
 import type { ApiExchange } from './exchange.ts';
 import { PARTIAL_METADATA_SUFFIX, partialMetadataPrefix, tableFor, type Presenter } from './present.ts';
 import { sendProtobufList } from './protobuf-response.ts';
@@ -48,7 +48,7 @@ export async function sendList(exchange: ApiExchange, presenter: Presenter, list
   // A list with large objects yields first. All lists confirmed by one quorum read start in the same event-loop turn,
   // and none can pause while it decrypts an object.
   if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => storedValueByteLength(value) >= LARGE_OBJECT_BYTES))
-    await waitForSharedSlice(clock);
+    await waitForSharedTimeSlice(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;
   if (presentation.form === 'table') {
     const { rows: _none, ...head } = tableFor(presenter, [], { listMeta: metaOf(list) });
@@ -150,7 +150,7 @@ export async function writeAndYield(
       ? response.write(chunk)
       : (response.writeAll?.(chunk) ?? response.write(joinBytePieces(chunk)));
   if (!isTaken) await drained(response, clock);
-  await waitForSharedSlice(clock);
+  await waitForSharedTimeSlice(clock);
   return !response.closed;
 }
 

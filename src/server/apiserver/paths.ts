@@ -15,7 +15,7 @@ import {
   openApiV3Parts,
   openApiV3Paths,
 } from '#src/api/openapi.ts';
-import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvStep } from '#src/base/fnv1a.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
@@ -267,7 +267,7 @@ function sendTagged(
  * Hashes bytes with FNV-1a over four-byte words, in two 32-bit lanes. It identifies content, but is not cryptographic.
  */
 export function documentHashOf(bytes: Uint8Array): string {
-  let low = FNV_START;
+  let low = FNV_OFFSET_BASIS;
   let high = 0xcbf29ce4;
   const whole = bytes.length - (bytes.length % 4);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -11,7 +11,7 @@ import type { HttpWebSocket } from '#src/base/ports/http.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
+import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import { requestedContainerName } from './pod-logs.ts';
 import { booleanQueryParam } from './query.ts';
 import { clientDrained, createStreamIdleTimer } from './stream-socket.ts';
@@ -123,7 +123,7 @@ function relayIn(socket: HttpWebSocket, stream: ByteStream, { closed, touch }: R
       paused = true;
       socket.pause();
     }
-    const frame = encodeLengthFrame(message);
+    const frame = encodeLengthPrefixedFrame(message);
     last = last
       .then(async () => await stream.write(frame))
       .then(
@@ -150,7 +150,7 @@ async function relayOut(
   stream: ByteStream,
   at: Relay & { protocol: string; clock: Clock },
 ): Promise<void> {
-  const reader = new LengthFrameReader(EXEC_MESSAGE_BYTES_MAX);
+  const reader = new LengthPrefixedFrameReader(EXEC_MESSAGE_BYTES_MAX);
   try {
     for (;;) {
       const chunk = await stream.read();

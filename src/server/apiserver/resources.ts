@@ -8,7 +8,7 @@ import { scalePrinter } from '#src/api/tables/autoscaling.ts';
 import { type ExpectedBody, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { waitForSharedSlice } from '#src/base/shared-slices.ts';
+import { waitForSharedTimeSlice } from '#src/base/shared-slices.ts';
 import { storedValueByteLength } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { PatchType, Write } from '#src/client/client.ts';
@@ -138,7 +138,7 @@ async function handleNamed(call: Call): Promise<void> {
       const resourceVersion = exchange.query.get('resourceVersion') ?? undefined;
       const raw = await verbs.get(kind, { ...place, resourceVersion });
       markStaleResponse(exchange, verbs);
-      if (storedValueByteLength(raw.value) >= LARGE_OBJECT_BYTES) await waitForSharedSlice(call.clock);
+      if (storedValueByteLength(raw.value) >= LARGE_OBJECT_BYTES) await waitForSharedTimeSlice(call.clock);
       sendOne(call, presenter, raw);
       return;
     }

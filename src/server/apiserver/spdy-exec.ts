@@ -3,7 +3,7 @@
  * `streamType`. They are relayed to and from the channels of the kubelet (pod-exec.ts).
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
+import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
@@ -105,7 +105,7 @@ function messageWriter(stream: ByteStream): (channel: number, payload: Uint8Arra
     const message = new Uint8Array(payload.length + 1);
     message[0] = channel;
     message.set(payload, 1);
-    last = last.then(async () => await stream.write(encodeLengthFrame(message)));
+    last = last.then(async () => await stream.write(encodeLengthPrefixedFrame(message)));
     last.catch(() => undefined); // The caller that awaits this write handles the failure.
     return last;
   };
@@ -142,7 +142,7 @@ async function relayResizes(resize: SpdyStream | undefined, write: Write): Promi
 }
 
 async function relayOutput(streams: ExecStreams, stream: ByteStream, protocol: string): Promise<void> {
-  const reader = new LengthFrameReader(EXEC_MESSAGE_BYTES_MAX);
+  const reader = new LengthPrefixedFrameReader(EXEC_MESSAGE_BYTES_MAX);
   const targets: Record<number, SpdyStream | undefined> = {
     1: streams.get('stdout'),
     2: streams.get('stderr'),

@@ -1,29 +1,29 @@
 /** Reads the YAML body of a request: one document, read as kubectl reads a file. */
 import { parseAllDocuments, type Document } from 'yaml';
-import { isEmptyYamlNode, readYamlDocument, UNTYPED_YAML_OPTIONS, YamlProblem } from '#src/base/kubernetes-yaml.ts';
+import { isEmptyYamlNode, readYamlDocument, UNTYPED_YAML_OPTIONS, YamlParseError } from '#src/base/kubernetes-yaml.ts';
 import type { ParsedJson } from '#src/base/strict-json.ts';
 import { decodeText, EncodingError } from '#src/base/text.ts';
 
-export { YamlProblem };
+export { YamlParseError as YamlProblem };
 
-/** Parses the body, which may have at most one non-empty document. @throws `YamlProblem`. */
+/** Parses the body, which may have at most one non-empty document. @throws `YamlParseError`. */
 export function readYamlBody(bytes: Uint8Array): ParsedJson {
   const text = decodeYamlText(bytes);
   let documents: Document.Parsed[];
   try {
     documents = parseAllDocuments(text, UNTYPED_YAML_OPTIONS) as Document.Parsed[];
   } catch (error) {
-    if (error instanceof RangeError) throw new YamlProblem(TOO_DEEP, { cause: error });
+    if (error instanceof RangeError) throw new YamlParseError(TOO_DEEP, { cause: error });
     throw error;
   }
   const filled: Document.Parsed[] = [];
   for (const document of documents) {
     const [problem] = document.errors;
-    if (problem !== undefined) throw new YamlProblem(inWords(problem.message));
+    if (problem !== undefined) throw new YamlParseError(inWords(problem.message));
     if (!isEmptyYamlNode(document.contents)) filled.push(document);
   }
   if (filled.length > 1)
-    throw new YamlProblem(`yaml: the text holds ${filled.length} documents; a request takes one, send each alone`);
+    throw new YamlParseError(`yaml: the text holds ${filled.length} documents; a request takes one, send each alone`);
   const [document] = filled;
   return document === undefined ? { value: null, duplicates: [] } : readYamlDocument(document);
 }
@@ -40,12 +40,12 @@ function inWords(message: string): string {
   return line === undefined ? `yaml: ${what}` : `yaml: line ${line}: ${what}`;
 }
 
-/** Decodes the body as text. @throws `YamlProblem` for encodings other than UTF-8 and UTF-16. */
+/** Decodes the body as text. @throws `YamlParseError` for encodings other than UTF-8 and UTF-16. */
 export function decodeYamlText(bytes: Uint8Array): string {
   try {
     return decodeText(bytes);
   } catch (error) {
-    if (error instanceof EncodingError) throw new YamlProblem(`yaml: ${error.message}`, { cause: error });
+    if (error instanceof EncodingError) throw new YamlParseError(`yaml: ${error.message}`, { cause: error });
     throw error;
   }
 }

@@ -6,7 +6,7 @@ import type { StatusCause } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { type ConditionLike, formatTime, type KubeObject, type ObjectMeta, withCondition } from '#src/api/object.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import { decodeStoredObject } from './bytes.ts';
@@ -120,7 +120,7 @@ export function remoteApiService(core: RegistryCore, group: string, version: str
 export function remoteApiServices(core: RegistryCore): () => readonly StoredApiService[] {
   let known: { values: readonly StoredValue[]; services: readonly StoredApiService[] } = { values: [], services: [] };
   return () => {
-    const { items } = core.reader.local().range({ ...objectRange(kindOf(), undefined), ...WHOLE_RANGE });
+    const { items } = core.reader.local().range({ ...objectRange(kindOf(), undefined), ...UNLIMITED_RANGE_READ });
     const isSame = items.length === known.values.length && items.every(({ value }, at) => value === known.values[at]);
     if (!isSame) {
       const values = items.map(({ value }) => value);

@@ -13,7 +13,7 @@ import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { decodeStoredObject } from './bytes.ts';
 import { objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
@@ -78,16 +78,18 @@ function takenNames(view: StoreView, kind: ApiKind, definition: CustomResourceDe
     kind: known.kind,
     listKind: known.listKind,
   }));
-  const stored = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE }).items.flatMap(({ key, value }) => {
-    // A CRD's name ends with its group, so those of other groups need not be decoded.
-    if (!key.endsWith(`.${group}`)) return [];
-    const other = decodeStoredObject(value) as unknown as CustomResourceDefinition;
-    const names = other.status?.acceptedNames;
-    if (other.spec.group !== group || other.metadata.name === definition.metadata.name || names === undefined)
-      return [];
-    const { plural, singular = '', shortNames = [], kind: name, listKind = '' } = names;
-    return plural === '' ? [] : [{ plural, singular, shortNames, kind: name, listKind }];
-  });
+  const stored = view
+    .range({ ...objectRange(kind, undefined), ...UNLIMITED_RANGE_READ })
+    .items.flatMap(({ key, value }) => {
+      // A CRD's name ends with its group, so those of other groups need not be decoded.
+      if (!key.endsWith(`.${group}`)) return [];
+      const other = decodeStoredObject(value) as unknown as CustomResourceDefinition;
+      const names = other.status?.acceptedNames;
+      if (other.spec.group !== group || other.metadata.name === definition.metadata.name || names === undefined)
+        return [];
+      const { plural, singular = '', shortNames = [], kind: name, listKind = '' } = names;
+      return plural === '' ? [] : [{ plural, singular, shortNames, kind: name, listKind }];
+    });
   return [...fixed, ...stored];
 }
 

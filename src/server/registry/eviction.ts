@@ -18,7 +18,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { isPodActive, isPodTerminal } from '#src/api/pod-state.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { thenMaybeAsync } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
@@ -95,7 +95,7 @@ interface FoundBudget {
 function budgetOf(core: RegistryCore, view: StoreView, pod: PodObject): FoundBudget | undefined {
   const kind = findKindByName('policy/v1', 'PodDisruptionBudget');
   if (kind === undefined) return undefined;
-  const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), ...WHOLE_RANGE });
+  const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), ...UNLIMITED_RANGE_READ });
   const found = items.flatMap(({ key, value }) => {
     const budget = core.decoded.peek(kind, value) as BudgetObject;
     return budgetSelectsPod(budget, pod) ? [{ key, value, kind, budget }] : [];
@@ -163,7 +163,7 @@ function refused(budget: BudgetObject, desired: number, current: number): ApiErr
 }
 
 function podsOf(core: RegistryCore, view: StoreView, kind: ApiKind, budget: BudgetObject): PodObject[] {
-  const { items } = view.range({ ...objectRange(kind, budget.metadata.namespace), ...WHOLE_RANGE });
+  const { items } = view.range({ ...objectRange(kind, budget.metadata.namespace), ...UNLIMITED_RANGE_READ });
   return items
     .map(({ value }) => core.decoded.peek(kind, value) as PodObject)
     .filter((pod) => budgetSelectsPod(budget, pod) && !isPodTerminal(pod));

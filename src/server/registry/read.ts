@@ -8,7 +8,7 @@ import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { isFault } from '#src/base/fault.ts';
 import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
-import type { KeyRange, RangeResult, ReadFreshness, StoreView } from '#src/base/store/view.ts';
+import type { KeyRange, ReadFreshness, StoreRangeResult, StoreView } from '#src/base/store/view.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import { awaitFreshView, parseResourceVersion, type RegistryCore } from './core.ts';
 import { keyAfter, objectRange, objectStoreKey } from './keys.ts';
@@ -193,7 +193,7 @@ function rangeAt(
   from: StoreKey,
   limit: number,
   at: { revision?: number | undefined; uncounted?: boolean },
-): RangeResult {
+): StoreRangeResult {
   const { revision, uncounted = false } = at;
   try {
     return page.view.range({
@@ -227,7 +227,7 @@ export async function readRange(
   core: RegistryCore,
   view: StoreView,
   range: KeyRange & { limit: number; atRevision?: number | undefined },
-): Promise<RangeResult> {
+): Promise<StoreRangeResult> {
   const { from, to, limit, atRevision } = range;
   const objectsMax = limit === 0 ? Infinity : limit;
   const bytesMax = limit === 0 ? Infinity : LIST_PAGE_BYTES_MAX;
@@ -281,7 +281,7 @@ async function readPage(core: RegistryCore, page: Page): Promise<RawList> {
   };
 }
 
-async function rangeOf(core: RegistryCore, page: Page): Promise<RangeResult> {
+async function rangeOf(core: RegistryCore, page: Page): Promise<StoreRangeResult> {
   try {
     return await readRange(core, page.view, { ...page.range, limit: page.limit, atRevision: page.plan.atRevision });
   } catch (error) {

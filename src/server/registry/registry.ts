@@ -7,7 +7,7 @@
  * proposed), read.ts, watch.ts.
  */
 import { type ApiKind } from '#src/api/kinds.ts';
-import { FIRST_KEY } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import { assert } from '#src/base/fault.ts';
 import type { AccessWebhook, AuthorizationAttributes } from './authorization-queries.ts';
 import { POD_SECURITY_DEFAULTS } from './admission/pod-security-policy.ts';
@@ -160,7 +160,9 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     requirePath: (identity, verb, path) => requirePathAllowed({ identity, verb, path }, core.rbac),
     impersonate: (identity, as) => impersonate(core.rbac, identity, as),
     countOf: (kind, namespace) =>
-      core.reader.local().range({ ...objectRange(kind, kind.namespaced ? namespace : undefined), ...FIRST_KEY }).count,
+      core.reader
+        .local()
+        .range({ ...objectRange(kind, kind.namespaced ? namespace : undefined), ...FIRST_KEY_RANGE_READ }).count,
     bytesOf(kind, { namespace, name }) {
       const from = name === undefined ? undefined : objectStoreKey(kind, namespace, name);
       const range = from === undefined ? objectRange(kind, namespace) : { from, to: keyAfter(from) };

@@ -8,7 +8,7 @@ import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import { type ApiKind, type ApiVerb, BUILT_IN_KINDS, findKindByName, findKindByResource } from '#src/api/kinds.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { decodeStoredObject } from './bytes.ts';
 import { objectRange, objectStoreKey } from './keys.ts';
 import { methodNotAllowed } from './refusals.ts';
@@ -61,7 +61,7 @@ export function createServedKinds(reader: StoreReader): ServedKinds {
   };
 
   const all = (): readonly ApiKind[] => {
-    const { items } = reader.local().range({ ...objectRange(CRD_RESOURCE_KIND, undefined), ...WHOLE_RANGE });
+    const { items } = reader.local().range({ ...objectRange(CRD_RESOURCE_KIND, undefined), ...UNLIMITED_RANGE_READ });
     const values = items.map((item) => item.value);
     const same = values.length === whole.values.length && values.every((value, i) => value === whole.values[i]);
     if (!same) {

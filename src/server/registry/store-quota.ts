@@ -13,7 +13,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { keyValueStateBytes, storedValueByteLength } from '#src/base/store/command.ts';
+import { storedValueByteLength, storeEntrySizeBytes } from '#src/base/store/command.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { WritePlan } from './plan.ts';
@@ -118,7 +118,7 @@ export class StoreQuota {
 function writtenBy({ operations }: WritePlan): number {
   let bytes = 0;
   for (const one of operations)
-    if (one.type === 'put') bytes += keyValueStateBytes(one.key, one.head.length + one.tail.length);
+    if (one.type === 'put') bytes += storeEntrySizeBytes(one.key, one.head.length + one.tail.length);
   return bytes;
 }
 
@@ -132,7 +132,7 @@ function growthOf(plan: WritePlan, view: StoreView): number {
   for (const one of plan.operations) {
     const before = one.type === 'put' ? view.get(one.key) : undefined;
     if (one.type === 'put' && before !== undefined)
-      bytes -= keyValueStateBytes(one.key, storedValueByteLength(before) - before.revisionLength);
+      bytes -= storeEntrySizeBytes(one.key, storedValueByteLength(before) - before.revisionLength);
   }
   return bytes;
 }

@@ -3,7 +3,7 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
-import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ, type StoreView } from '#src/base/store/view.ts';
 
 /** The space used by the objects of one resource in one namespace. */
 export interface ResourceStoreUsage {
@@ -26,7 +26,7 @@ export async function findLargestStoreUsage(view: StoreView, clock: Clock): Prom
   const slices = new TimeSlicer(clock, SLICE_SHARES);
   let largest: ResourceStoreUsage | undefined;
   for (let { from } = OBJECTS; ;) {
-    const [first] = view.range({ from, to: OBJECTS.to, ...FIRST_KEY, uncounted: true }).items;
+    const [first] = view.range({ from, to: OBJECTS.to, ...FIRST_KEY_RANGE_READ, uncounted: true }).items;
     if (first === undefined) return largest;
     const folder = first.key.slice(0, first.key.lastIndexOf('/'));
     // The next range starts after this key prefix, since '0' is the code unit after '/'.

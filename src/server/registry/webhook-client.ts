@@ -2,7 +2,7 @@
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeStoredObject, utf8 } from './bytes.ts';
@@ -135,7 +135,7 @@ export function findReadyServiceEndpoint(
   if (wanted === undefined) throw new Error(`no service port ${port} found for service "${name}"`);
   if (service.spec?.type === 'ExternalName') return { host: service.spec.externalName ?? '', port };
   const range = objectRange(kindOf('discovery.k8s.io', 'endpointslices'), namespace);
-  const found = view.range({ ...range, ...WHOLE_RANGE }).items.flatMap(({ value }) => {
+  const found = view.range({ ...range, ...UNLIMITED_RANGE_READ }).items.flatMap(({ value }) => {
     if (!mayHaveLabels(value, (labels) => labels[SERVICE_NAME_LABEL] === name)) return [];
     const slice = decodeStoredObject(value) as unknown as EndpointSlice;
     if (slice.metadata.labels?.[SERVICE_NAME_LABEL] !== name) return [];

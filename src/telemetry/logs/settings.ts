@@ -6,8 +6,8 @@ import {
   isText,
   matchesShape,
   optionalCheck,
-  requireFields,
   type SettingsFields,
+  validateSettingsFields,
   type ValueCheck,
 } from '#src/base/shape.ts';
 import {
@@ -86,17 +86,18 @@ const RECEIVE = {
 /** Reads the settings. @throws Error that names the field, its value, and what it must be. */
 export function parseLogSettings(text: string): TelemetryLogSettings {
   const value = (parse(text) ?? {}) as TelemetryLogSettings;
-  requireFields('', value, TOP);
+  validateSettingsFields('', value, TOP);
   const { send = [], receive = {} } = value;
   for (const [at, one] of send.entries()) {
     const kind = Object.keys(SEND).find((name) => matchesShape({})(one) && Object.hasOwn(one, name));
     if (kind === undefined)
       throw invalidFieldError(`send[${at}]`, one, `a mapping with one of ${Object.keys(SEND).join(', ')}`);
-    requireFields(`send[${at}]`, one, SEND[kind]!);
+    validateSettingsFields(`send[${at}]`, one, SEND[kind]!);
   }
   const isMapping = optionalCheck(matchesShape({}));
-  requireFields('receive', receive, { forward: [isMapping, 'a mapping'], otlp: [isMapping, 'a mapping'] });
-  for (const name of ['forward', 'otlp'] as const) requireFields(`receive.${name}`, receive[name] ?? {}, RECEIVE[name]);
+  validateSettingsFields('receive', receive, { forward: [isMapping, 'a mapping'], otlp: [isMapping, 'a mapping'] });
+  for (const name of ['forward', 'otlp'] as const)
+    validateSettingsFields(`receive.${name}`, receive[name] ?? {}, RECEIVE[name]);
   const names = send.map(logDestinationName);
   const twice = names.find((name, at) => names.indexOf(name) !== at);
   if (twice !== undefined)

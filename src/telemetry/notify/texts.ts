@@ -7,8 +7,8 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Alert } from '../rules/alerts.ts';
 import { ALERT_TEMPLATE_FUNCTIONS } from '../rules/template/functions.ts';
 import type { TemplateFunctions } from '#src/base/go-template/go.ts';
-import { parseTemplate } from '#src/base/go-template/parse.ts';
-import { runTemplate } from '#src/base/go-template/run.ts';
+import { parseGoTemplate } from '#src/base/go-template/parse.ts';
+import { executeGoTemplate } from '#src/base/go-template/run.ts';
 import { goTimeFromSeconds } from '#src/base/go-template/times.ts';
 import {
   formatTemplateValue,
@@ -138,8 +138,8 @@ export function createAlertTemplateRenderer(notice: AlertNotification): RenderAl
   return (text) => {
     if (!text.includes('{{')) return text;
     try {
-      const parsed = parseTemplate(GIVEN + text, OF_ALERTMANAGER);
-      return runTemplate(parsed, { nowMs: 0, externalUrl: notice.externalUrl, query: () => [] }, data, {});
+      const parsed = parseGoTemplate(GIVEN + text, OF_ALERTMANAGER);
+      return executeGoTemplate(parsed, { nowMs: 0, externalUrl: notice.externalUrl, query: () => [] }, data, {});
     } catch (error) {
       return `<error in a template: ${errorMessageOf(error)}>`;
     }

@@ -25,7 +25,7 @@ import type {
 } from '#src/telemetry/object-requests.ts';
 import { OBJECT_HISTORY_MB_DEFAULT } from '#src/telemetry/settings.ts';
 import type { TelemetrySubsystem, TelemetrySubsystemOptions } from '#src/telemetry/telemetry.ts';
-import { expiredBeforeMs, isInFuture, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, isInFuture, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 
 /** The schema version. Increment it with every schema change, and keep reading the earlier versions. */
 const FORMAT = 1;
@@ -243,7 +243,7 @@ export function openObjectHistory(
         reach.sinceMs = Math.min(nowMs(), numberOf('SELECT min(at_ms) - 1 FROM changes') || Infinity);
         store();
       }
-      let sinceMs = Math.max(reach.sinceMs, expiredBeforeMs(ageMsMax, now()));
+      let sinceMs = Math.max(reach.sinceMs, expiryCutoffMs(ageMsMax, now()));
       const pages = numberOf('PRAGMA page_count') - numberOf('PRAGMA freelist_count');
       if (pages * numberOf('PRAGMA page_size') > bytesMax) {
         const count = Math.ceil(numberOf('SELECT count(*) FROM changes') * PART_REMOVED);

@@ -4,9 +4,9 @@
  * Source: Prometheus 3, rules/alerting.go.
  * Read next: src/base/go-template/, and template/functions.ts.
  */
-import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
-import { parseTemplate } from '#src/base/go-template/parse.ts';
-import { runTemplate } from '#src/base/go-template/run.ts';
+import type { GoTemplateQuerySample } from '#src/base/go-template/go.ts';
+import { parseGoTemplate } from '#src/base/go-template/parse.ts';
+import { executeGoTemplate } from '#src/base/go-template/run.ts';
 import { GoStruct } from '#src/base/go-template/values.ts';
 import { ALERT_TEMPLATE_FUNCTIONS } from './template/functions.ts';
 
@@ -18,7 +18,7 @@ export interface AlertTemplateData {
   externalUrl?: string;
   nowMs?: number;
   /** Runs a query for the template. Errors that it throws propagate unchanged. */
-  query?: (text: string) => readonly TemplateQuerySample[];
+  query?: (text: string) => readonly GoTemplateQuerySample[];
 }
 
 export type AlertTemplate = (data: AlertTemplateData) => string;
@@ -32,7 +32,7 @@ const GIVEN = ['$labels', '$value', '$externalLabels', '$externalURL'];
  */
 export function compileAlertTemplate(text: string): AlertTemplate {
   if (!text.includes('{{')) return () => text;
-  const parsed = parseTemplate(text, ALERT_TEMPLATE_FUNCTIONS, GIVEN);
+  const parsed = parseGoTemplate(text, ALERT_TEMPLATE_FUNCTIONS, GIVEN);
   return ({ labels, value, externalLabels = {}, externalUrl = '', nowMs = 0, query = () => [] }) => {
     const data = new GoStruct({
       Labels: labels,
@@ -41,6 +41,6 @@ export function compileAlertTemplate(text: string): AlertTemplate {
       ExternalURL: externalUrl,
     });
     const variables = { $labels: labels, $value: value, $externalLabels: externalLabels, $externalURL: externalUrl };
-    return runTemplate(parsed, { nowMs, externalUrl, query }, data, variables);
+    return executeGoTemplate(parsed, { nowMs, externalUrl, query }, data, variables);
   };
 }

@@ -1,6 +1,6 @@
 /** Converts query results into the elements that rules and alert templates work with. */
-import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
-import { TemplateProblem } from '#src/base/go-template/values.ts';
+import type { GoTemplateQuerySample } from '#src/base/go-template/go.ts';
+import { GoTemplateError } from '#src/base/go-template/values.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { PromqlResult } from '../promql/promql.ts';
 import { parseSampleValue } from '../scrape/exposition.ts';
@@ -21,7 +21,7 @@ const QUERIES_MAX = 200;
 
 interface TextQueries {
   /** Returns the cached result of a query. @throws TemplateProblem if the query is invalid or has not run yet. */
-  query: (text: string) => readonly TemplateQuerySample[];
+  query: (text: string) => readonly GoTemplateQuerySample[];
   /** Runs the queries that templates requested during rendering. Returns false if there were none. */
   answer: () => Promise<boolean>;
 }
@@ -31,17 +31,17 @@ interface TextQueries {
  * recorded and run afterwards, and the templates are rendered again.
  */
 export function createTemplateQueries(ask: (text: string) => Promise<readonly RuleResultElement[]>): TextQueries {
-  const known = new Map<string, readonly TemplateQuerySample[] | TemplateProblem>();
+  const known = new Map<string, readonly GoTemplateQuerySample[] | GoTemplateError>();
   const noted = new Set<string>();
   return {
     query(text) {
       const found = known.get(text);
-      if (found instanceof TemplateProblem) throw found;
+      if (found instanceof GoTemplateError) throw found;
       if (found !== undefined) return found;
       if (known.size + noted.size >= QUERIES_MAX)
-        throw new TemplateProblem(`the texts of one rule have at most ${QUERIES_MAX} different queries`);
+        throw new GoTemplateError(`the texts of one rule have at most ${QUERIES_MAX} different queries`);
       noted.add(text);
-      throw new TemplateProblem('the query has no answer yet');
+      throw new GoTemplateError('the query has no answer yet');
     },
     async answer() {
       const texts = [...noted];
@@ -50,7 +50,7 @@ export function createTemplateQueries(ask: (text: string) => Promise<readonly Ru
         try {
           known.set(text, await ask(text));
         } catch (error) {
-          known.set(text, new TemplateProblem(errorMessageOf(error)));
+          known.set(text, new GoTemplateError(errorMessageOf(error)));
         }
       return texts.length > 0;
     },

@@ -1,5 +1,5 @@
 /** Keys for label sets, and the normalized form in which the store keeps labels. */
-import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvStep } from '#src/base/fnv1a.ts';
 import type { SeriesLabels } from './series.ts';
 
 const NAME_END = '\u0000';
@@ -39,7 +39,7 @@ export function hashLabelsWithoutName(key: string): number {
   const from = key.startsWith(name) ? 0 : key.indexOf(VALUE_END + name) + 1;
   const hasName = from > 0 || key.startsWith(name);
   const to = hasName ? key.indexOf(VALUE_END, from) + 1 : 0;
-  let low = FNV_START;
+  let low = FNV_OFFSET_BASIS;
   let high = 0x9747b28c;
   for (let at = 0; at < key.length; at++) {
     if (at === from && hasName) at = to;

@@ -3,7 +3,7 @@
  * blocked for long.
  */
 import type { Log } from '#src/base/ports/log.ts';
-import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, type ClockReading } from '#src/base/stored-time.ts';
 import { decodeSeriesValues, type EncodedSeries, readSeriesBlock, type SeriesSampleRange } from './block.ts';
 import type { CatalogSeries, SeriesCatalog } from './catalog.ts';
 import type { BlockRow, SeriesDatabase } from './database.ts';
@@ -52,7 +52,7 @@ export class SeriesRetention {
   }
 
   #thin(database: SeriesDatabase, now: ClockReading): void {
-    const last = firstWindowOfSpan(blockWindowAt(expiredBeforeMs(FULL_MS, now))) - 1;
+    const last = firstWindowOfSpan(blockWindowAt(expiryCutoffMs(FULL_MS, now))) - 1;
     let samples = 0;
     while (samples === 0 || samples < this.#catalog.size * THINNED_A_SERIES) {
       const [next] = database.rows<{ metric: number; window: number }>('unthinned', last);
@@ -73,7 +73,7 @@ export class SeriesRetention {
 
   #delete(database: SeriesDatabase, now: ClockReading): void {
     const { ageMsMax, bytesMax, log } = this.#limits;
-    const expiredMs = expiredBeforeMs(ageMsMax, now);
+    const expiredMs = expiryCutoffMs(ageMsMax, now);
     let deleted = 0;
     while (deleted < DELETED_A_CHECK) {
       const [oldest] = database.rows<{ level: number; window: number }>('oldest');

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { fairShare } from '#src/telemetry/fair-share.ts';
 import type { StoredTraceSpan, TraceSearchRequest, TraceSpan } from './span.ts';
-import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, type ClockReading } from '#src/base/stored-time.ts';
 
 const KEPT_MS = 24 * 3_600_000;
 const FOUND_MAX = 10_000;
@@ -59,7 +59,7 @@ export function openSpanStore(
         .toSorted((a, b) => a.beganUs - b.beganUs);
     },
     tidy() {
-      database.prepare('DELETE FROM spans WHERE at_ms < ?').run(expiredBeforeMs(KEPT_MS, now()));
+      database.prepare('DELETE FROM spans WHERE at_ms < ?').run(expiryCutoffMs(KEPT_MS, now()));
       const pages = numberOf('PRAGMA page_count') - numberOf('PRAGMA freelist_count');
       const usedBytes = pages * numberOf('PRAGMA page_size');
       if (usedBytes >= bytesMax) shrink(database, (bytesMax * PART_KEPT) / usedBytes);

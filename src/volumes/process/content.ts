@@ -4,7 +4,7 @@
  * processes of other nodes.
  */
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import type { ContentRequestHandler } from '#src/base/ports/volume-network.ts';
+import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { cloneSnapshotName, hostsVolume, type VolumeRecord, type VolumeSnapshotRecord } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
@@ -36,10 +36,7 @@ const PAGE_BYTES = 4096;
 const SNAPSHOTS_MAX = 256;
 
 /** Returns the handler for content requests. `agent` is the name of the requesting node, if it is an agent. */
-export const createContentRequestHandler = (
-  process: VolumesProcess,
-  agent: string | undefined,
-): ContentRequestHandler =>
+export const createContentRequestHandler = (process: VolumesProcess, agent: string | undefined): VolumeContentHandler =>
   async function* (asked: VolumeContentRequest, given) {
     if (agent !== undefined) await refuseAgent(process, agent, asked);
     if (asked.look !== undefined) return await process.newest(asked.look.volume);

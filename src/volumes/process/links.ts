@@ -6,8 +6,8 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type {
-  ContentRequestHandler,
   VolumeConnection,
+  VolumeContentHandler,
   VolumeNetwork,
   VolumePeerIdentity,
   VolumeServerHandle,
@@ -43,7 +43,7 @@ export interface VolumeLinkEvents {
    * Returns the handler for content requests from another process (content.ts). `agent` is the requesting node, if it
    * is an agent.
    */
-  answererFor(agent: string | undefined): ContentRequestHandler;
+  answererFor(agent: string | undefined): VolumeContentHandler;
   /** Called when an incoming link has closed. */
   lost(node: string): void;
   /** Called when an outgoing link has closed. */

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
-import { createKeyedSerializer } from '#src/base/in-sequence.ts';
+import { createPerKeyTaskQueue } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isCopyWithinLineage, type VolumeCopyMetadata } from '#src/volumes/records/lineage.ts';
 import type { VolumeProcessProblems } from '#src/volumes/records/process-problems.ts';
@@ -87,7 +87,7 @@ export class NodeVolumeCopies {
   readonly #removed: RemovedCopies;
   readonly #setAside: SetAsideCopies;
   /** Serializes opening, closing and moving the files of each volume. */
-  readonly #serialized = createKeyedSerializer();
+  readonly #serialized = createPerKeyTaskQueue();
   /** Messages from the writer of a volume whose record has not arrived yet. */
   readonly #early = new Map<string, () => void>();
   /** For each volume copy that no volume record lists, the time since which it has been unlisted. */

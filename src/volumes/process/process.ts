@@ -13,7 +13,7 @@
 import { dirname, join } from 'node:path';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { ContentRequestHandler } from '#src/base/ports/volume-network.ts';
+import type { VolumeContentHandler } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -55,7 +55,7 @@ export interface VolumesProcessOptions {
    */
   serveCsi: () => Promise<() => Promise<void>>;
   /** Returns the handler for requests about the content of volumes (content.ts). */
-  answerFor: (agent: string | undefined) => ContentRequestHandler;
+  answerFor: (agent: string | undefined) => VolumeContentHandler;
   /** Called when the process can exit, because a successor has taken over all volumes or there are none. */
   gone: () => void;
 }

@@ -7,7 +7,7 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { SCRATCH_VOLUME_PREFIX } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeCopyHeader } from '#src/volumes/replication/copy.ts';
-import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, type ClockReading } from '#src/base/stored-time.ts';
 import { CopyFiles } from './copy-files.ts';
 import { deleteCopyFolder, listFolderIfExists, unlessDamaged, unlessMissing } from './folders.ts';
 
@@ -98,7 +98,7 @@ export class RemovedCopies {
     );
     let hasDeleted = false;
     for (const { id, atMs } of aside.toSorted((a, b) => a.atMs - b.atMs)) {
-      if (atMs > expiredBeforeMs(KEPT_MS, now) && (await freePart()) >= FREE_FRACTION_MIN) continue;
+      if (atMs > expiryCutoffMs(KEPT_MS, now) && (await freePart()) >= FREE_FRACTION_MIN) continue;
       await deleteCopyFolder(this.#disk, join(this.#removed, id));
       hasDeleted = true;
     }

@@ -10,7 +10,7 @@
  * one disk would count twice.
  * Read next: src/node/storage/volumes.ts (the caller).
  */
-import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { assert, Fault } from '#src/base/fault.ts';
@@ -53,8 +53,8 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
   /** The cached state, which is decoded again only after a write. */
   let known: VolumesState | undefined;
   function stateOf(view: StoreView): VolumesState {
-    const volumes = view.range({ from: VOLUMES, to: `${VOLUMES}~`, ...WHOLE_RANGE }).items;
-    const places = view.range({ from: PLACES, to: `${PLACES}~`, ...WHOLE_RANGE }).items;
+    const volumes = view.range({ from: VOLUMES, to: `${VOLUMES}~`, ...UNLIMITED_RANGE_READ }).items;
+    const places = view.range({ from: PLACES, to: `${PLACES}~`, ...UNLIMITED_RANGE_READ }).items;
     let newest = 0;
     for (const { value } of [...volumes, ...places]) newest = Math.max(newest, value.modRevision);
     const mark = `${newest}/${volumes.length + places.length}`;
@@ -129,7 +129,7 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
 
 export const listVolumeRecords = (view: StoreView): VolumeRecord[] =>
   view
-    .range({ from: VOLUMES, to: `${VOLUMES}~`, ...WHOLE_RANGE })
+    .range({ from: VOLUMES, to: `${VOLUMES}~`, ...UNLIMITED_RANGE_READ })
     .items.flatMap(({ key }) => getVolumeRecord(view, key.slice(VOLUMES.length)) ?? []);
 
 export function getVolumeRecord(view: StoreView, id: string): VolumeRecord | undefined {

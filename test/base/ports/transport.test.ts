@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { GuestServers, LinkIdentity, Transport, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials, SharedPortServers, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimNetwork } from '#src/lab/sim/transport.ts';
@@ -44,7 +44,7 @@ const guestsOf = async (
   t: ExecutionContext,
   { crypto, transport, run }: { crypto: Crypto; transport: Transport; run: <T>(promise: Promise<T>) => Promise<T> },
 ): Promise<void> => {
-  const identity = async (commonName: string): Promise<LinkIdentity> => {
+  const identity = async (commonName: string): Promise<LinkTlsCredentials> => {
     const authority = await crypto.createAuthority({ commonName: `${commonName}-ca`, validityDays: 1 });
     const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
     const spec = { publicKeyPem, commonName, usages: ['server' as const, 'client' as const], validityDays: 1 };
@@ -59,7 +59,7 @@ const guestsOf = async (
       came.push(`${whom} ${link.peer.commonName} ${kind} ${serverName}`);
       link.onFrame((frame) => link.send(frame));
     };
-  const guests: GuestServers = {
+  const guests: SharedPortServers = {
     suffix: '.guests',
     identityFor: (name) =>
       Promise.resolve(name === 'known.guests' ? { ...host, authorityPem: guest.authorityPem } : undefined),
@@ -74,7 +74,7 @@ const guestsOf = async (
     guests,
   });
   t.teardown(() => listener.close());
-  const connect = (as: LinkIdentity, authorityPem: string, serverName?: string): Promise<TransportLink> =>
+  const connect = (as: LinkTlsCredentials, authorityPem: string, serverName?: string): Promise<TransportLink> =>
     transport.connect({
       address: `127.0.0.1:${listener.port}`,
       kind: 'peer',

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { Fault } from '#src/base/fault.ts';
-import type { ContentRequestHandler, VolumeConnection, VolumePeerIdentity } from '#src/base/ports/volume-network.ts';
+import type { VolumeConnection, VolumeContentHandler, VolumePeerIdentity } from '#src/base/ports/volume-network.ts';
 import { collect, realPair, simulatedPair } from './volume-networks.ts';
 
 const closeOf = (connection: VolumeConnection): Promise<void> => new Promise((resolve) => connection.onClose(resolve));
@@ -64,7 +64,7 @@ for (const [side, makePair] of [
   test(`${side} volume network: a volume content request yields the data chunks, and then the result or the Fault`, async (t) => {
     const pair = await makePair(t);
     const piece = { offset: 4096, bytes: Buffer.alloc(4096, 7) };
-    const answerer: ContentRequestHandler = async function* (request) {
+    const answerer: VolumeContentHandler = async function* (request) {
       yield await Promise.resolve(piece);
       if ('shallFail' in request) throw new Fault('VOLUME_FULL', 'the disk is full', 'later');
       return { request };

@@ -1,7 +1,7 @@
 /** Two volume processes, `a` and `b`, on the real VolumeNetwork driver or on the simulated one. */
 import type { ExecutionContext } from 'ava';
 import type {
-  ContentRequestHandler,
+  VolumeContentHandler,
   VolumeNetwork,
   VolumePeerAddress,
   VolumePeerHandler,
@@ -66,7 +66,7 @@ export const simulatedPair: MakePair = (t) => {
 
 /** Reads all pieces and the result of a response to a content request. */
 export async function collect(
-  response: ReturnType<ContentRequestHandler>,
+  response: ReturnType<VolumeContentHandler>,
 ): Promise<{ pieces: VolumeExtent[]; result: unknown }> {
   const pieces: VolumeExtent[] = [];
   for (;;) {

@@ -10,17 +10,17 @@ import {
   SpdyFrameReader,
 } from '#src/base/spdy/frames.ts';
 import {
-  HEADER_BYTES_MAX,
-  HeaderReader,
-  HeaderWriter,
   SPDY_DICTIONARY,
   SPDY_DICTIONARY_ID,
+  SPDY_HEADER_BYTES_MAX,
+  SpdyHeaderReader,
+  SpdyHeaderWriter,
 } from '#src/base/spdy/header-block.ts';
-import { INITIAL_WINDOW_BYTES } from '#src/base/spdy/send-window.ts';
+import { SPDY_INITIAL_WINDOW_BYTES } from '#src/base/spdy/send-window.ts';
 import {
   createSpdyConnection,
   SPDY_STREAMS_MAX,
-  UNREAD_BYTES_MAX,
+  SPDY_UNREAD_BYTES_MAX,
   type SpdyConnection,
   type SpdyStream,
 } from '#src/base/spdy/spdy.ts';
@@ -87,14 +87,14 @@ for (const [level, strategy] of [
       'x-long': 'abc'.repeat(i * 400) + String.fromCodePoint(200 + i),
       'user-agent': 'kubectl/v1.33',
     }));
-    const reader = new HeaderReader();
+    const reader = new SpdyHeaderReader();
     for (const [i, block] of (await zlibBlocks(sent.map(blockOf), { level, strategy })).entries())
       t.deepEqual(Object.fromEntries(reader.read(block)), sent[i]);
   });
 }
 
 test('SPDY: zlib decodes the headers that HeaderWriter writes', async (t) => {
-  const writer = new HeaderWriter();
+  const writer = new SpdyHeaderWriter();
   const inflate = createInflate({ dictionary: SPDY_DICTIONARY });
   const got: Buffer[] = [];
   inflate.on('data', (chunk: Buffer) => got.push(chunk));
@@ -106,12 +106,14 @@ test('SPDY: zlib decodes the headers that HeaderWriter writes', async (t) => {
 });
 
 test('SPDY: a header block that inflates beyond the limit, uses another dictionary or is truncated is rejected', async (t) => {
-  const [bomb = Buffer.alloc(0)] = await zlibBlocks([blockOf({ a: 'x'.repeat(HEADER_BYTES_MAX) })], { level: 9 });
+  const [bomb = Buffer.alloc(0)] = await zlibBlocks([blockOf({ a: 'x'.repeat(SPDY_HEADER_BYTES_MAX) })], { level: 9 });
   t.true(bomb.length < 1000);
-  t.throws(() => new HeaderReader().read(bomb), { code: 'SPDY_COMPRESSION', message: /more than 65536 bytes/ });
-  t.throws(() => new HeaderReader().read(bomb.subarray(0, 5)), { code: 'SPDY_PROTOCOL', message: /ends early/ });
-  t.throws(() => new HeaderReader().read(new Uint8Array([0x78, 0xbb, 1, 2, 3, 4])), { message: /another dictionary/ });
-  t.throws(() => new HeaderReader().read(new Uint8Array([0x78, 0xbc])), { message: /incorrect header check/ });
+  t.throws(() => new SpdyHeaderReader().read(bomb), { code: 'SPDY_COMPRESSION', message: /more than 65536 bytes/ });
+  t.throws(() => new SpdyHeaderReader().read(bomb.subarray(0, 5)), { code: 'SPDY_PROTOCOL', message: /ends early/ });
+  t.throws(() => new SpdyHeaderReader().read(new Uint8Array([0x78, 0xbb, 1, 2, 3, 4])), {
+    message: /another dictionary/,
+  });
+  t.throws(() => new SpdyHeaderReader().read(new Uint8Array([0x78, 0xbc])), { message: /incorrect header check/ });
 });
 
 const anyId = fc.integer({ min: 1, max: 0x7fff_ffff });
@@ -297,9 +299,9 @@ test('SPDY: a client that ignores flow control is slowed by pausing its transpor
   const [there] = server.streams;
   if (there === undefined) return t.fail('no stream');
   const frame = encodeSpdyFrame({ type: 'data', streamId: here.id, payload: new Uint8Array(100_000), fin: false });
-  for (let sent = 0; sent <= UNREAD_BYTES_MAX; sent += 100_000) server.connection.receive(frame);
+  for (let sent = 0; sent <= SPDY_UNREAD_BYTES_MAX; sent += 100_000) server.connection.receive(frame);
   t.true(server.paused);
-  for (let read = 0; read < UNREAD_BYTES_MAX / 2 + 100_000;) read += (await there.read())?.length ?? 0;
+  for (let read = 0; read < SPDY_UNREAD_BYTES_MAX / 2 + 100_000;) read += (await there.read())?.length ?? 0;
   t.false(server.paused);
   t.is(server.closed, undefined);
 });
@@ -310,7 +312,7 @@ test('SPDY: a peer that has announced a window size is not sent more than the wi
   await settled();
   const [there] = server.streams;
   if (there === undefined) return t.fail('no stream');
-  const size = INITIAL_WINDOW_BYTES / 4;
+  const size = SPDY_INITIAL_WINDOW_BYTES / 4;
   server.connection.receive(encodeSpdyFrame({ type: 'settings', values: new Map([[7, size]]) }));
   let done = false;
   const writing = there.write(new Uint8Array(size + 10)).then(() => (done = true));
@@ -335,7 +337,7 @@ test('SPDY: a stream beyond STREAMS_MAX is refused, and the connection stays ope
 
 /** A header block that is not the first of its connection. */
 function laterBlock(): Uint8Array {
-  const writer = new HeaderWriter();
+  const writer = new SpdyHeaderWriter();
   writer.write(new Map());
   return writer.write(new Map());
 }
@@ -375,7 +377,7 @@ test('SPDY: random bytes either close the connection with a protocol error or ar
     type: 'synStream',
     streamId: 1,
     fin: false,
-    headers: new HeaderWriter().write(new Map([['a', 'b']])),
+    headers: new SpdyHeaderWriter().write(new Map([['a', 'b']])),
   });
   const control = fc
     .tuple(fc.integer({ min: 0, max: 10 }), fc.uint8Array({ maxLength: 60 }))

@@ -1,6 +1,6 @@
 /** Checks that a replica's log, history and snapshots stay bounded in memory and on disk under any write load. */
 import test from 'ava';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { SNAPSHOT_IDLE_BYTES } from '#src/consensus/replica/settings.ts';
 import { Cluster, put, type Member } from './cluster.ts';
 
@@ -37,7 +37,7 @@ test('entries that all members have are dropped from memory before a snapshot, a
     cluster
       .member('n2')
       .replica.reads.local()
-      .range({ from: 'k', to: 'l', ...WHOLE_RANGE }).count,
+      .range({ from: 'k', to: 'l', ...UNLIMITED_RANGE_READ }).count,
     40,
   );
 });
@@ -145,5 +145,5 @@ test('a small disk holds a state a quarter of its size under any write load, bec
   cluster.crash('n1');
   const again = await cluster.start('n1');
   await cluster.leader();
-  t.is(again.replica.reads.local().range({ from: 'k', to: 'l', ...WHOLE_RANGE }).count, 24);
+  t.is(again.replica.reads.local().range({ from: 'k', to: 'l', ...UNLIMITED_RANGE_READ }).count, 24);
 });

@@ -3,7 +3,7 @@
  * whether that write had been acknowledged.
  */
 import test from 'ava';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { Cluster, put, type Member } from './cluster.ts';
 
@@ -60,7 +60,7 @@ test('a member that may have lost an acknowledged write neither elects a leader 
   await cluster.start(leader);
   const { replica } = await cluster.leader();
   await cluster.settle(replica.writes.propose([put('after')], WAIT));
-  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...WHOLE_RANGE }).count, 1);
+  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...UNLIMITED_RANGE_READ }).count, 1);
   t.true(await cluster.converged());
   await cluster.run(1000);
   t.false(await cluster.settle(cluster.member(loser).disk.exists('raft/doubt.json')), 'it is settled');
@@ -73,7 +73,7 @@ test('with the planted bug lost-write-taken-for-torn, which behaves like etcd, a
   await cluster.settle(replica.writes.propose([put('after')], WAIT));
   await cluster.start(leader);
   await cluster.run(1000);
-  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...WHOLE_RANGE }).count, 0);
+  t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...UNLIMITED_RANGE_READ }).count, 0);
 });
 
 test("after a power cut that tears every member's last write, the cluster recovers by itself within seconds", async (t) => {
@@ -139,7 +139,9 @@ async function keepsFirstOfBatch(seed: number, mutations: ReplicaMutation[]): Pr
   for (const { id } of [leader, loser, third]) await cluster.start(id);
   const { replica } = await cluster.leader();
   await cluster.settle(replica.writes.propose([put('after')], WAIT));
-  return replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...WHOLE_RANGE }).count === 1;
+  return (
+    replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...UNLIMITED_RANGE_READ }).count === 1
+  );
 }
 
 test('an acknowledged entry survives the loss of a batch whose last entry no disk has', async (t) => {

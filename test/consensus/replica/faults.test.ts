@@ -1,5 +1,5 @@
 import test from 'ava';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
@@ -118,7 +118,7 @@ async function simulate(seed: number, mutations: ReplicaMutation[] = []): Promis
   for (const [key, revision] of acknowledged) {
     if (store.get(key)?.modRevision !== revision) wrong.push(`${key} was acknowledged at ${revision} and is lost`);
   }
-  const { count } = store.range({ from: 'k', to: 'l', ...WHOLE_RANGE });
+  const { count } = store.range({ from: 'k', to: 'l', ...UNLIMITED_RANGE_READ });
   if (store.counter('made') !== count) wrong.push(`${count} keys were made, ${store.counter('made')} were counted`);
   for (const { fatal } of cluster.members.values()) if (fatal !== undefined) wrong.push(fatal.message);
   return { wrong, acknowledged: acknowledged.size, made };

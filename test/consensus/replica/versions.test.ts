@@ -1,5 +1,5 @@
 import test from 'ava';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { ENCRYPTION_MARKER_KEY, type Transaction } from '#src/base/store/command.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Cluster, put } from './cluster.ts';
@@ -97,7 +97,7 @@ test('lowering the command version is refused while leases exist, and afterwards
     cluster
       .member('n1')
       .replica.reads.local()
-      .range({ from: '', to: 'z', ...WHOLE_RANGE }).count,
+      .range({ from: '', to: 'z', ...UNLIMITED_RANGE_READ }).count,
     4,
   );
 });

@@ -1,7 +1,7 @@
 /** Tests each named guarantee that the store gives its readers, and checks that a planted bug breaks it. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreWatch, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { commandVersionNeeded, encodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreEvent, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
@@ -275,7 +275,7 @@ test('store leases enforce their limits, a key belongs to the lease of its last 
   t.truthy(subject.store.get('d'));
   t.like(subject.run(revoke('l')), { ok: true, deleted: [1] });
   t.deepEqual(
-    subject.store.range({ from: '', to: 'z', ...WHOLE_RANGE }).items.map(({ key }) => key),
+    subject.store.range({ from: '', to: 'z', ...UNLIMITED_RANGE_READ }).items.map(({ key }) => key),
     ['a', 'b', 'c'],
   );
   t.false(subject.run({ type: 'keepAlive', lease: 'l' }).ok, 'not found');

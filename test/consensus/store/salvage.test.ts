@@ -2,7 +2,7 @@
  * Checks that salvaging a damaged store snapshot recovers everything outside the damage, and reports what was affected.
  */
 import test from 'ava';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
@@ -66,7 +66,7 @@ function salvaged(whole: Uint8Array, damage: (bytes: Uint8Array) => void) {
 const valuesOf = (store: KeyValueStore): Map<string, string> =>
   new Map(
     store
-      .range({ from: '', to: '\uffff', ...WHOLE_RANGE })
+      .range({ from: '', to: '\uffff', ...UNLIMITED_RANGE_READ })
       .items.map(({ key, value }) => [key, new TextDecoder().decode(value.bytes)]),
   );
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreWatch, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { commandVersionNeeded, encodeCommand } from '#src/consensus/store/codec.ts';
 import type {
   StoreCommand,
@@ -193,17 +193,17 @@ test('reads below the compaction floor fail and reads at the floor succeed, and 
     message: 'read at revision 2, but history begins at 3; list again',
   });
   t.throws(() => store.watch({ ...all, afterRevision: 2 }), { code: 'STORE_COMPACTED' });
-  t.throws(() => store.range({ ...all, ...WHOLE_RANGE, atRevision: 6 }), { code: 'STORE_FUTURE_REVISION' });
+  t.throws(() => store.range({ ...all, ...UNLIMITED_RANGE_READ, atRevision: 6 }), { code: 'STORE_FUTURE_REVISION' });
   t.throws(() => store.watch({ ...all, afterRevision: 6 }), { code: 'STORE_FUTURE_REVISION' });
   t.is(textOf(store.getAt('b', 4)), 'b@2.');
   t.is(store.getAt('a', 3), undefined);
   t.deepEqual(
-    store.range({ ...all, ...WHOLE_RANGE, atRevision: 4 }).items.map(({ key }) => key),
+    store.range({ ...all, ...UNLIMITED_RANGE_READ, atRevision: 4 }).items.map(({ key }) => key),
     ['b', 'c'],
   );
   subject.compact(99);
   t.is(store.compactedRevision, 5, 'a floor past the newest revision stops there');
-  t.is(store.range({ ...all, ...WHOLE_RANGE }).count, 2);
+  t.is(store.range({ ...all, ...UNLIMITED_RANGE_READ }).count, 2);
   t.true(store.historyBytes < 400, `${store.historyBytes} bytes: only the event at the floor stays`);
 });
 

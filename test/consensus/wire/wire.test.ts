@@ -8,7 +8,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
-import type { LinkIdentity, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
 import { decodeBulkFrame, decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { createWire, LINKS_PER_PEER_MAX, type Wire } from '#src/consensus/wire/wire.ts';
@@ -22,7 +22,7 @@ test.before(async () => {
   authority = await crypto.createAuthority({ commonName: 'peers', validityDays: 1 });
 });
 
-async function identityOf(name: string, signer = authority, organizations: string[] = []): Promise<LinkIdentity> {
+async function identityOf(name: string, signer = authority, organizations: string[] = []): Promise<LinkTlsCredentials> {
   const pair = await crypto.generateKeyPair();
   const certificatePem = await crypto.issueCertificate(signer, {
     publicKeyPem: pair.publicKeyPem,
@@ -39,7 +39,7 @@ const log = memoryLog();
 async function node(
   t: ExecutionContext,
   name: string,
-  overrides: { clusterId?: string; identity?: LinkIdentity; incarnation?: string; clock?: Clock } = {},
+  overrides: { clusterId?: string; identity?: LinkTlsCredentials; incarnation?: string; clock?: Clock } = {},
 ): Promise<Wire> {
   const wire = await createWire({
     transport: createTransport(),
@@ -157,7 +157,7 @@ test('both sides of a link measure the clock offset, and an older peer without t
   old.close('done');
 });
 
-async function client(at: Wire, identity: LinkIdentity, clusterId = 'c1'): Promise<WireClient> {
+async function client(at: Wire, identity: LinkTlsCredentials, clusterId = 'c1'): Promise<WireClient> {
   const address = `127.0.0.1:${at.port}`;
   const own = { identity, clusterId, name: 'client:x', incarnation: 'x1', address, node: at.self };
   return await connectClient({ transport: createTransport(), clock: createClock(), log, ...own });

@@ -1,6 +1,6 @@
 import test from 'ava';
 
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { openClusterDisk, clusterDiskRemovalOps, type ClusterDisk } from '#src/federation/disk/cluster-disk.ts';
 import { diskContract } from '#test/base/ports/contracts/disk.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
@@ -148,7 +148,7 @@ test("removing a file or all of the federation's store-backed disk leaves none o
   const cluster = memoryReplica();
   const disk = await open(cluster);
   const keys = (): string[] =>
-    cluster.store.range({ from: PREFIX, to: `${PREFIX}~`, ...WHOLE_RANGE }).items.map(({ key }) => key);
+    cluster.store.range({ from: PREFIX, to: `${PREFIX}~`, ...UNLIMITED_RANGE_READ }).items.map(({ key }) => key);
   const file = await disk.open('a', { create: true });
   await file.write(0, [new Uint8Array(2_000_000).fill(7)]);
   await file.sync();

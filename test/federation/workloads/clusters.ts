@@ -5,7 +5,7 @@ import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationComponent } from '#src/federation/federation.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
@@ -254,7 +254,7 @@ export async function clusters(
     record: (key) => getClusterRecord<object>(shared.reader.local(), key),
     share: (key, record) => void shared.apply([{ conditions: [], operations: [putClusterRecord(key, record)] }]),
     shared() {
-      const { items } = shared.reader.local().range({ from: 'a', to: 'z', ...WHOLE_RANGE });
+      const { items } = shared.reader.local().range({ from: 'a', to: 'z', ...UNLIMITED_RANGE_READ });
       return items.map(({ value }) => new TextDecoder().decode(value.bytes)).join('\n');
     },
     by,

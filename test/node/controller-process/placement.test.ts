@@ -5,7 +5,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { FIRST_KEY } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import type { SimNodeProcess } from '#src/lab/sim/node.ts';
 import type { ControllerProcessMode } from '#src/node/settings/config.ts';
 import { CONTROLLER_PROCESS_RETRY_MS, MISSED_REPORTS_MAX } from '#src/node/controller-process/link.ts';
@@ -55,7 +55,7 @@ class Cluster {
   }
 
   get pods(): number {
-    return this.leader.node.inspect()!.store.range({ ...PODS, ...FIRST_KEY }).count;
+    return this.leader.node.inspect()!.store.range({ ...PODS, ...FIRST_KEY_RANGE_READ }).count;
   }
 
   async up(): Promise<this> {

@@ -5,7 +5,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import type { PodRoute, RouteEchoResult, RouteTestResult } from '#src/base/ports/dataplane.ts';
+import type { PodRoute, PodRouteEchoResult, PodRouteTestResult } from '#src/base/ports/dataplane.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { describeTunnels } from '#src/network/pod-paths.ts';
@@ -35,7 +35,7 @@ const nodeOf = (name: string, at: number, isCurrent: boolean): Node => ({
 
 async function twoNodes(
   t: ExecutionContext,
-  carries: { direct: RouteEchoResult; tunnel: RouteEchoResult },
+  carries: { direct: PodRouteEchoResult; tunnel: PodRouteEchoResult },
   { isMixed = false } = {},
 ) {
   const { world, admin, run } = await apiFixture();
@@ -56,9 +56,9 @@ async function twoNodes(
     if (way !== ways.at(-1)) ways.push(way);
   });
 
-  async function cross(routes: readonly PodRoute[]): Promise<RouteTestResult[]> {
+  async function cross(routes: readonly PodRoute[]): Promise<PodRouteTestResult[]> {
     await new Promise<void>((resolve) => void clock.after(1000, resolve));
-    const echoOf = (isTunnel: boolean): RouteEchoResult =>
+    const echoOf = (isTunnel: boolean): PodRouteEchoResult =>
       running.size < 2 ? 'none' : carries[isTunnel ? 'tunnel' : 'direct'];
     return routes.map(({ isTunnelled = false, triesOtherWay }) => ({
       echo: echoOf(isTunnelled),
@@ -129,7 +129,7 @@ for (const [direct, ways] of [
   });
 
 test('when neither route works, a problem is reported within 20 s and Pod traffic keeps its route until the network recovers', async (t) => {
-  const carries = { direct: 'none' as RouteEchoResult, tunnel: 'none' as RouteEchoResult };
+  const carries = { direct: 'none' as PodRouteEchoResult, tunnel: 'none' as PodRouteEchoResult };
   const pair = await twoNodes(t, carries);
   await pair.pass(20_000);
   t.deepEqual(pair.problems(), ['no packet gets to the Pod network of b and back']);
@@ -145,7 +145,7 @@ test('when only small packets get through, the network problem names the failing
 });
 
 test('when the tunnel stops working and direct routes work, the nodes switch back to direct routes', async (t) => {
-  const carries = { direct: 'none' as RouteEchoResult, tunnel: 'full' as RouteEchoResult };
+  const carries = { direct: 'none' as PodRouteEchoResult, tunnel: 'full' as PodRouteEchoResult };
   const pair = await twoNodes(t, carries);
   await pair.pass(MINUTE_MS);
   Object.assign(carries, { direct: 'full', tunnel: 'none' });

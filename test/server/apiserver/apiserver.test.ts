@@ -5,7 +5,7 @@ import { API_BODY_BYTES_MAX } from '#src/server/apiserver/body.ts';
 import { STALLED_READER_MS } from '#src/server/apiserver/list-response.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
-import { encodeLengthFrame } from '#src/base/length-frames.ts';
+import { encodeLengthPrefixedFrame } from '#src/base/length-frames.ts';
 import type { FakeAnswer, FakeRequest } from '#test/support/fake-exchange.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import { drained } from '#test/support/virtual.ts';
@@ -745,7 +745,7 @@ test("exec connects the client's WebSocket to a stream of the kubelet", async (t
     write: async (chunk) => {
       taken.push(chunk);
       chunks.push(
-        encodeLengthFrame(new Uint8Array([1, 0x68, 0x69])).subarray(0, 5),
+        encodeLengthPrefixedFrame(new Uint8Array([1, 0x68, 0x69])).subarray(0, 5),
         new Uint8Array([0x68, 0x69]),
         undefined,
       );
@@ -788,7 +788,7 @@ test("exec connects the client's WebSocket to a stream of the kubelet", async (t
   t.like(asked[0], ['n1', 'kubelet.exec', want]);
   exec.type(0, 'in');
   await drained();
-  t.deepEqual(taken, [encodeLengthFrame(new Uint8Array([0, 0x69, 0x6e]))]);
+  t.deepEqual(taken, [encodeLengthPrefixedFrame(new Uint8Array([0, 0x69, 0x6e]))]);
   t.deepEqual([exec.received, exec.closed], [['1:hi'], 1000]);
 
   const cases: [string, string, number, RegExp][] = [

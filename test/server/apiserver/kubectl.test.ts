@@ -4,7 +4,7 @@
  */
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { ExecRequest } from '#src/server/apiserver/pod-exec.ts';
-import { encodeLengthFrame } from '#src/base/length-frames.ts';
+import { encodeLengthPrefixedFrame } from '#src/base/length-frames.ts';
 import { startKubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';
@@ -19,7 +19,7 @@ const kubelet = {
     if (method === 'kubelet.logs') waiting.push(encoder.encode('one line\n'));
     else {
       const channel = (number: number, text: string): Uint8Array =>
-        encodeLengthFrame(new Uint8Array([number, ...encoder.encode(text)]));
+        encodeLengthPrefixedFrame(new Uint8Array([number, ...encoder.encode(text)]));
       const failed = {
         status: 'Failure',
         reason: 'NonZeroExitCode',

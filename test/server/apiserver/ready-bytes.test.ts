@@ -9,7 +9,7 @@ import { decodeObject } from '#src/api/decode.ts';
 import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { buildMetaTable } from '#src/api/table.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isComponentStatus } from '#src/server/registry/component-statuses.ts';
 import { skimLabels, skimMetadata } from '#src/server/registry/skim-metadata.ts';
@@ -46,7 +46,7 @@ function shown(kind: ApiKind, value: StoredValue): KubeObject {
 }
 
 function allShown(f: ServerFixture, kind: ApiKind): KubeObject[] {
-  const { items } = f.replica.store.range({ ...objectRange(kind, namespaceOf(kind)), ...WHOLE_RANGE });
+  const { items } = f.replica.store.range({ ...objectRange(kind, namespaceOf(kind)), ...UNLIMITED_RANGE_READ });
   return items.map(({ value }) => shown(kind, value));
 }
 

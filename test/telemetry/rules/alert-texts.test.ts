@@ -1,7 +1,7 @@
 import test from 'ava';
 import { compileAlertTemplate } from '#src/telemetry/rules/alert-texts.ts';
-import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
-import { TemplateProblem } from '#src/base/go-template/values.ts';
+import type { GoTemplateQuerySample } from '#src/base/go-template/go.ts';
+import { GoTemplateError } from '#src/base/go-template/values.ts';
 import { TEXTS } from './template-texts.ts';
 
 const labels = { pod: 'web-1', namespace: 'shop', instance: 'n1:9100', device: 'sda' };
@@ -32,7 +32,7 @@ for (const [text, want] of [
     t.is(show(text), want);
   });
 
-const FREE: TemplateQuerySample[] = [
+const FREE: GoTemplateQuerySample[] = [
   { labels: { __name__: 'free', disk: 'b' }, value: 2048 },
   { labels: { __name__: 'free', disk: 'a' }, value: 1.5 },
 ];
@@ -72,5 +72,5 @@ for (const text of [
   '{{ $a := 1 2 }}',
 ])
   test(`refused: ${text}`, (t) => {
-    t.throws(() => show(text), { instanceOf: TemplateProblem });
+    t.throws(() => show(text), { instanceOf: GoTemplateError });
   });

@@ -18,7 +18,7 @@ import { StateSnapshotter } from './snapshots.ts';
 import { RaftSnapshotSender, SnapshotReceiver } from './snapshot-stream.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
-import type { BatchItem, LeaseId, Proposer, Transaction } from '#src/base/store/command.ts';
+import type { LeaseId, Proposer, Transaction, TransactionBatchItem } from '#src/base/store/command.ts';
 import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } from '../settings.ts';
 
 const PURGE_LOOK_MS = 100;
@@ -301,7 +301,7 @@ class SessionSweep {
     if (!this.#leads || now - this.#lookedAt < settings.sessionIdleMs / LOOKS) return;
     this.#lookedAt = now;
     const unused = new Map<string, { usedAt: number; sinceMs: number }>();
-    const items: BatchItem[] = [];
+    const items: TransactionBatchItem[] = [];
     for (const [session, { usedAt, low, results }] of store.sessions) {
       if (results === 0) continue;
       const before = this.#unused.get(session);

@@ -1,6 +1,6 @@
 /** Tracks the callers on this node that are waiting for the outcome of a write, and limits their number. */
 import { Fault } from '#src/base/fault.ts';
-import type { CommandVersion, TransactionResult } from '#src/base/store/command.ts';
+import type { StoreCommandVersion, TransactionResult } from '#src/base/store/command.ts';
 import {
   ITEM_TRANSACTIONS_MAX,
   LARGE_TRANSACTION_BYTES,
@@ -20,7 +20,7 @@ export type ProposeCall = {
   /** The encoded transactions. */
   body: Uint8Array;
   /** The command version that the transactions need. */
-  version: CommandVersion;
+  version: StoreCommandVersion;
   /** The number of transactions in the body. */
   count: number;
   beganAt: number;

@@ -3,7 +3,7 @@
  * under a session and a sequence number. The store remembers the outcome of each sequence number, so an item can safely
  * be resent.
  */
-import type { CommandVersion } from '#src/base/store/command.ts';
+import type { StoreCommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { assembleBatchItem } from '#src/consensus/store/codec.ts';
 import type { ProposalMessage } from '../message-validation.ts';
@@ -16,7 +16,7 @@ export type InFlightBatchItem = {
   sequence: number;
   calls: ProposeCall[];
   bytes: Uint8Array;
-  version: CommandVersion;
+  version: StoreCommandVersion;
   transactions: number;
   progress: { state: 'unsent'; notBefore: number } | { state: 'sent' | 'accepted'; leader: NodeId; term: number };
   /**

@@ -3,7 +3,7 @@
  * they fit.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { CommandVersion } from '#src/base/store/command.ts';
+import type { StoreCommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { BATCH_HEADER_BYTES, encodeCommand, ITEM_HEADER_BYTES, joinBatchItems } from '#src/consensus/store/codec.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
@@ -15,7 +15,7 @@ export const PROPOSE_METHOD = 'replica.propose';
 
 type Taken = {
   from: NodeId;
-  version: CommandVersion;
+  version: StoreCommandVersion;
   items: Uint8Array[];
   resolve: () => void;
   reject: (fault: Fault) => void;

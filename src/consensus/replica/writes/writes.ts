@@ -16,7 +16,7 @@ import { assert, Fault, isFault } from '#src/base/fault.ts';
 import { ByteArena } from '#src/consensus/store/bytes.ts';
 import { commandVersionNeeded, encodeTransactions } from '#src/consensus/store/codec.ts';
 import type {
-  CommandVersion,
+  StoreCommandVersion,
   BatchItemOutcome,
   Transaction,
   TransactionResult,
@@ -73,7 +73,7 @@ export class ReplicaWriter implements Proposer {
   proposeEncoded(
     body: Uint8Array,
     count: number,
-    options: { deadlineMs: number; version?: CommandVersion },
+    options: { deadlineMs: number; version?: StoreCommandVersion },
   ): Promise<TransactionResult[]> {
     if (this.#stopped !== undefined) return Promise.reject(this.#stopped);
     const { version = 1 } = options;
@@ -191,7 +191,7 @@ export class ReplicaWriter implements Proposer {
     return this.#calls.refusalOf(body, count);
   }
 
-  #refusalOfVersion(version: CommandVersion): Fault | undefined {
+  #refusalOfVersion(version: StoreCommandVersion): Fault | undefined {
     const { commandVersion } = this.#parts.store;
     if (version <= commandVersion) return undefined;
     const message =

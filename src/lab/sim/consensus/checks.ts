@@ -2,7 +2,7 @@
  * The invariants of a Raft group, checked after every event (docs/developers/simulator.md). A node is checked only when
  * it has changed, so that other events cost nothing.
  */
-import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvStep } from '#src/base/fnv1a.ts';
 import { configurationMembers, hasQuorum } from '#src/consensus/raft/configuration.ts';
 import { UNKNOWN_VOTE_RECIPIENT } from '#src/consensus/raft/core.ts';
 import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
@@ -333,7 +333,7 @@ export class RaftGroupChecks {
 
 /** Two 32-bit hashes in one number below 2^53. */
 function fingerprint(bytes: Uint8Array): number {
-  let a = FNV_START;
+  let a = FNV_OFFSET_BASIS;
   let b = 5381;
   for (const byte of bytes) {
     a = fnvStep(a, byte);

@@ -1,6 +1,6 @@
 /** The real store and API server in virtual time, without consensus, disks or nodes: a run costs milliseconds. */
 import type { KubeObject } from '#src/api/object.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -107,7 +107,8 @@ export class BareCluster implements StageApiClient {
       if (!key.startsWith('/registry/core/events/'))
         listener({ type, object: decodeStoredObject(value, true) as KubeObject });
     };
-    for (const { key, value } of store.range({ ...OBJECTS, ...WHOLE_RANGE }).items) report('ADDED', key, value);
+    for (const { key, value } of store.range({ ...OBJECTS, ...UNLIMITED_RANGE_READ }).items)
+      report('ADDED', key, value);
     const watch = store.watch({ ...OBJECTS, afterRevision: store.revision, queueBytesMax: WATCH_BYTES_MAX });
     void (async () => {
       for (let events = await watch.next(); events !== undefined; events = await watch.next())

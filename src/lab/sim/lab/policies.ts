@@ -2,9 +2,9 @@
  * Runs the scheduling policies of loaded modules without files or threads, so that a seed always gives the same
  * decisions.
  */
-import type { PolicyRunner } from '#src/base/ports/policies.ts';
+import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
 
-interface SimPolicies extends PolicyRunner {
+interface SimPolicies extends UserPolicyRunner {
   /** Adds or replaces a policy. With `hangs` it never answers. */
   put(file: string, policy: unknown, options?: { hangs?: boolean }): void;
 }

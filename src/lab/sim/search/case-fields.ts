@@ -3,7 +3,13 @@
  * steps, so a damaged file would appear to pass.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { isNonNegativeInteger, isFlag, requireFields, invalidFieldError, type ValueCheck } from '#src/base/shape.ts';
+import {
+  isNonNegativeInteger,
+  isFlag,
+  validateSettingsFields,
+  invalidFieldError,
+  type ValueCheck,
+} from '#src/base/shape.ts';
 
 /**
  * Validates a value at a path such as `steps[2].on`. @throws Error that names the path, the value and what was
@@ -84,7 +90,7 @@ export function objectRule(rules: CaseFieldValidators): CaseValidator {
   const known = Object.fromEntries(Object.keys(rules).map((name) => [name, [() => true, ''] as const]));
   return (value, place) => {
     mapping(value, place);
-    requireFields(place, value, known);
+    validateSettingsFields(place, value, known);
     for (const [name, one] of Object.entries(rules)) one((value as Record<string, unknown>)[name], `${place}.${name}`);
   };
 }

@@ -1,6 +1,6 @@
 /** Opens the proxy's ports: 80 and 443 if possible, otherwise the first free pair of high ports. */
 import type { Server } from 'node:net';
-import { socketName } from '#src/base/ports/socket-handover.ts';
+import { handoverSocketName } from '#src/base/ports/socket-handover.ts';
 
 const USUAL = { http: 80, https: 443 };
 /**
@@ -22,7 +22,7 @@ export interface IngressPorts {
 }
 
 /**
- * File descriptors of listening sockets inherited from the previous proxy, keyed by `socketName`. An entry is removed
+ * File descriptors of listening sockets inherited from the previous proxy, keyed by `handoverSocketName`. An entry is removed
  * when its socket is used.
  */
 export type InheritedSockets = Map<string, number>;
@@ -57,8 +57,8 @@ export async function listenOnPort(
   port: number,
   inherited?: InheritedSockets,
 ): Promise<string | undefined> {
-  const fd = inherited?.get(socketName(host, port));
-  inherited?.delete(socketName(host, port));
+  const fd = inherited?.get(handoverSocketName(host, port));
+  inherited?.delete(handoverSocketName(host, port));
   return await new Promise((resolve) => {
     const refused = (error: NodeJS.ErrnoException): void => resolve(REASONS[error.code ?? ''] ?? error.message);
     server.once('error', refused);

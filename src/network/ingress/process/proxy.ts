@@ -9,7 +9,7 @@
  */
 import type { Server } from 'node:net';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { type SocketHandover, socketName, type SocketOffer } from '#src/base/ports/socket-handover.ts';
+import { handoverSocketName, type SocketHandover, type SocketHandoverOffer } from '#src/base/ports/socket-handover.ts';
 import type { MessageFromProxy, MessageToProxy, ProxySettings } from '#src/network/ingress/messages.ts';
 import { changeReplacingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { ProxyWorkerPool } from './workers.ts';
@@ -44,7 +44,7 @@ export function createIngressProxy(
   const rates = createClientRateLimiter(() => performance.now());
   let crew: ProxyWorkerPool | undefined;
   let relay: LocalhostRelay | undefined;
-  let offer: SocketOffer | undefined;
+  let offer: SocketHandoverOffer | undefined;
   const inherited: InheritedSockets = new Map();
   let ticks = 0;
   let aloneSinceTick: number | undefined;
@@ -117,7 +117,7 @@ export function createIngressProxy(
       for (const door of doors.all()) crew.open(door);
     }
     if (localhost !== undefined) relay = await relayFromLocalhost(localhost, { host, ports: found });
-    const sockets = () => new Map(doors.all().map(({ port, server }) => [socketName(host, port), server]));
+    const sockets = () => new Map(doors.all().map(({ port, server }) => [handoverSocketName(host, port), server]));
     if (handoverPath !== undefined && !hasEnded)
       offer = await handover?.offer(handoverPath, { sockets, taken: () => end(true) }).catch(warn);
     send({ type: 'listening', ...found });

@@ -6,7 +6,7 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Server } from 'node:net';
-import { onChildEnd } from '#src/base/child-process.ts';
+import { onChildProcessExit } from '#src/base/child-process.ts';
 import type { MessageFromProxy, ProxySettings } from '#src/network/ingress/messages.ts';
 import { fullRoutingTableChange, type KeyedRoutingTable, type RoutingTableChange } from '#src/network/ingress/parts.ts';
 import type { ClientRateLimits } from '#src/network/ingress/route.ts';
@@ -153,7 +153,7 @@ export function createProxyWorkerPool(options: {
     sendTo(helper, { type: 'help', settings, ports });
     if (last !== undefined) for (const change of [fullRoutingTableChange(held), last]) give(helper, change);
     child.on('message', (message) => take(helper, message as FromProxyWorker));
-    onChildEnd(child, SAID_CHARS_MAX, ({ message, status }) => over(helper, message || status));
+    onChildProcessExit(child, SAID_CHARS_MAX, ({ message, status }) => over(helper, message || status));
   }
 
   function over(helper: Helper, why: string): void {

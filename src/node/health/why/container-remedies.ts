@@ -3,7 +3,11 @@
  * An unknown error gets no advice, because a guess would mislead the user. Pure.
  */
 import type { ContainerStatus } from '#src/api/objects/pod.ts';
-import { parseImageReference, PRESENT_IMAGE_NOTE, registryFailureOf } from '#src/base/image-reference.ts';
+import {
+  classifyImagePullFailure,
+  IMAGE_ALREADY_ON_NODE_HINT,
+  parseImageReference,
+} from '#src/base/image-reference.ts';
 
 const LOAD = 'or load the image with `kontiki image load`';
 const USE_PRESENT =
@@ -11,7 +15,7 @@ const USE_PRESENT =
 
 /** Whether registry credentials could fix this image pull failure. */
 export function pullMayNeedLogin(message: string, image: string): boolean {
-  return ['login', 'often', 'missing'].includes(registryFailureOf(message, image) ?? '');
+  return ['login', 'often', 'missing'].includes(classifyImagePullFailure(message, image) ?? '');
 }
 
 /** Returns the advice for an image pull error. */
@@ -19,15 +23,15 @@ export function imageRemedy(message: string, about: { image: string; node: strin
   if (message.includes('failed to get the loaded image '))
     return 'load the image again with `kontiki image load`, or start a node that has it; `kontiki image ls` lists them';
   const remedy = registryRemedy(message, about);
-  if (!message.includes(PRESENT_IMAGE_NOTE)) return remedy;
-  const isUnknownThere = ['login', 'missing'].includes(registryFailureOf(message, about.image) ?? '');
+  if (!message.includes(IMAGE_ALREADY_ON_NODE_HINT)) return remedy;
+  const isUnknownThere = ['login', 'missing'].includes(classifyImagePullFailure(message, about.image) ?? '');
   return remedy === undefined || isUnknownThere ? USE_PRESENT : `${remedy}; ${USE_PRESENT}`;
 }
 
 function registryRemedy(message: string, { image, node }: { image: string; node: string }): string | undefined {
   const { registry } = parseImageReference(image);
   const [, resolver] = /lookup \S+ on (\S+?):\d+:? /.exec(message) ?? [];
-  switch (registryFailureOf(message, image)) {
+  switch (classifyImagePullFailure(message, image)) {
     case 'name':
       return `node ${node} cannot resolve ${registry}: check its resolver${resolver === undefined ? '' : ` ${resolver}`} (/etc/resolv.conf), ${LOAD}; if the name is wrong, correct the container's \`image\``;
     case 'network':

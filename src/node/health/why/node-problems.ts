@@ -2,7 +2,7 @@
 import { nodeProblemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
-import { problemText } from '#src/base/problems.ts';
+import { formatNodeProblem } from '#src/base/problems.ts';
 
 const NETWORK = ['service-rules', 'service-proxy', 'pod-network', 'pod-routes', 'network-policies', 'firewall'];
 const SERVICES = [...NETWORK, 'dns', 'conntrack', 'load-balancers', 'kernel-settings'];
@@ -39,7 +39,9 @@ export const nodeProblemsAffecting = (kind: string, nodes: readonly Node[]): Nod
 
 /** Formats each problem as one line. */
 export function formatNodeProblems(problems: readonly NodeProblem[]): string[] {
-  const lines = problems.slice(0, LISTED_MAX).map((problem) => `problem on ${problem.node}: ${problemText(problem)}`);
+  const lines = problems
+    .slice(0, LISTED_MAX)
+    .map((problem) => `problem on ${problem.node}: ${formatNodeProblem(problem)}`);
   const more = problems.length - LISTED_MAX;
   return more > 0 ? [...lines, `${more} more problems: see 'kontiki status'`] : lines;
 }

@@ -1,5 +1,5 @@
 /** Formats an explanation for users: the chain from the object to the cause, then the suggested fix. */
-import { transitionText, whyLinkStateText } from '#src/base/state-texts.ts';
+import { describeCauseChainLinkState, describeLifecycleTransition } from '#src/base/state-texts.ts';
 import type { ActorTransitionStep, CauseChainLink, SchedulingExplanation, WhyExplanation } from './read-objects.ts';
 import { formatNodeProblems } from './node-problems.ts';
 
@@ -17,7 +17,7 @@ function linkLines(link: CauseChainLink): string[] {
   const { cluster, kind, namespace, name, waitsFor, warning, placement, transitions } = link;
   const place = namespace === undefined ? name : `${namespace}/${name}`;
   return [
-    `${cluster === undefined ? '' : `in cluster ${cluster}: `}${kind} ${place}: ${whyLinkStateText(link)}`,
+    `${cluster === undefined ? '' : `in cluster ${cluster}: `}${kind} ${place}: ${describeCauseChainLinkState(link)}`,
     ...(waitsFor === undefined ? [] : [`  waits for ${waitsFor}`]),
     ...(warning === undefined ? [] : [`  last warning: ${warning}`]),
     ...(placement === undefined ? [] : placementLines(placement).map((line) => `  ${line}`)),
@@ -26,7 +26,7 @@ function linkLines(link: CauseChainLink): string[] {
 }
 
 export const formatTransitionStep = (kind: string, step: ActorTransitionStep): string =>
-  `${step.at}  ${transitionText(kind, step)}`;
+  `${step.at}  ${describeLifecycleTransition(kind, step)}`;
 
 function placementLines({ fits, refused }: SchedulingExplanation): string[] {
   return [

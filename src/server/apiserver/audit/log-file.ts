@@ -8,7 +8,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { rotateLog } from '#src/base/rotate-log.js';
-import { expiredBeforeMs, watchClockJumps } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, watchClockJumps } from '#src/base/stored-time.ts';
 import type { AuditSink } from './audit.ts';
 
 const RECORDS_LOST: ExpiringProblemKind = {
@@ -96,7 +96,7 @@ export function createAuditLog(setup: {
   const removeOld = async (): Promise<void> => {
     const closedFiles = (await disk.list(settings.directory)).filter((name) => ROTATED.test(name)).toSorted();
     const surplus = settings.maxBackups === 0 ? 0 : Math.max(0, closedFiles.length - settings.maxBackups);
-    const oldestMs = settings.maxAgeDays === 0 ? 0 : expiredBeforeMs(settings.maxAgeDays * DAY_MS, readClock());
+    const oldestMs = settings.maxAgeDays === 0 ? 0 : expiryCutoffMs(settings.maxAgeDays * DAY_MS, readClock());
     const old = closedFiles.filter((name, at) => at < surplus || closedAtMs(name) < oldestMs);
     for (const name of old) await disk.remove(path(name));
   };

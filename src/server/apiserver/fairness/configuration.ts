@@ -2,7 +2,7 @@
  * The fields of FlowSchemas and PriorityLevelConfigurations (flowcontrol.apiserver.k8s.io/v1) that have an effect, and the
  * mandatory and suggested objects of Kubernetes (k8s.io/apiserver/pkg/apis/flowcontrol/bootstrap, 1.36).
  */
-import { FNV_START, fnvText } from '#src/base/fnv1a.ts';
+import { FNV_OFFSET_BASIS, fnvText } from '#src/base/fnv1a.ts';
 
 export interface PriorityLevelLimits {
   nominalConcurrencyShares: number;
@@ -198,7 +198,7 @@ export const SUGGESTED_FLOW_CONFIGURATION: FlowConfiguration = {
 
 /** The FNV-1a hash, to be used only for names. */
 export function hash32(text: string, seed: number): number {
-  let hash = fnvText(text, FNV_START ^ seed);
+  let hash = fnvText(text, FNV_OFFSET_BASIS ^ seed);
   // A final mixing step, without which the last characters would change only the hash's low bits.
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 0;
   return (hash ^ (hash >>> 13)) >>> 0;

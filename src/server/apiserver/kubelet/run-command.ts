@@ -1,6 +1,6 @@
 /** POST /run/NAMESPACE/POD/CONTAINER?cmd=…: runs a command and returns its output in a single response. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { LengthFrameReader } from '#src/base/length-frames.ts';
+import { LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ApiExchange } from '../exchange.ts';
 import { openKubeletStream } from '../kubelet-stream.ts';
@@ -25,7 +25,7 @@ export async function serveKubeletRun(
     header: execRequestOf(asked, pod, false),
   });
   exchange.response.onClose(() => stream.cancel('the client went away'));
-  const reader = new LengthFrameReader(EXEC_MESSAGE_BYTES_MAX);
+  const reader = new LengthPrefixedFrameReader(EXEC_MESSAGE_BYTES_MAX);
   const said: Uint8Array[] = [];
   let bytes = 0;
   let failure = '';

@@ -3,7 +3,7 @@ import { isCrdKind, type CustomResourceDefinition } from '#src/api/custom/defini
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
-import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { markerBytes } from '../bytes.ts';
 import { definitionNamesKey, objectRange } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
@@ -27,7 +27,7 @@ export const definitionNamesPlugin: AdmissionPlugin = {
 /** Returns the group key write for the removal of a CRD. The key is deleted with the group's last CRD. */
 export function releaseGroupKey(view: StoreView, kind: ApiKind, removed: NamedObject): GroupKeyWrite {
   const { group } = (removed as unknown as CustomResourceDefinition).spec;
-  const { items } = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });
+  const { items } = view.range({ ...objectRange(kind, undefined), ...UNLIMITED_RANGE_READ });
   // A definition is named PLURAL.GROUP.
   const ofGroup = items.filter(({ key }) => key.slice(key.indexOf('.', key.lastIndexOf('/')) + 1) === group);
   return writeGroupKey(view, group, ofGroup.length > 1 ? 'put' : 'delete');

@@ -12,7 +12,7 @@ import type {
   Variable,
 } from '#src/api/objects/admission.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { objectRange, objectStoreKey } from '../keys.ts';
 import { decodeObjectAsKind, type NamedObject } from '../raw.ts';
 import { mayHaveLabels } from '../skim-metadata.ts';
@@ -103,7 +103,7 @@ function paramsOf(
   }
   const matcher = labelSelectorMatcher(ref.selector);
   const found = view
-    .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE, uncounted: true })
+    .range({ ...objectRange(kind, namespace), ...UNLIMITED_RANGE_READ, uncounted: true })
     .items.filter(({ value }) => mayHaveLabels(value, (labels) => matcher.matches(labels)))
     .map(({ value }) => decodeObjectAsKind(kind, value))
     .filter(({ metadata }) => matcher.matches(metadata.labels ?? {}));

@@ -12,12 +12,12 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { EncryptedValueOutline, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
+import type { EncryptedValueSummary, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import { skimOutline } from '../skim-fields.ts';
 import { encryptedKeyPrefixes, type Keyring } from './keyring.ts';
 import { type DataEncryptionKey, dataKeyIdOf, decryptStoredValue, isEncryptedValue } from './encrypted-value.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
+import type { KeyRange, StoreRangeOptions, StoreRangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 
 const UNREADABLE: ExpiringProblemKind = {
   part: 'encryption',
@@ -45,7 +45,7 @@ class OutlinedValue implements StoredValue {
   readonly revisionLength: number;
   readonly modRevision: number;
   readonly createRevision: number;
-  readonly outline: EncryptedValueOutline;
+  readonly outline: EncryptedValueSummary;
   readonly #decrypt: () => StoredValue;
 
   constructor(decrypt: () => StoredValue) {
@@ -160,7 +160,7 @@ export class DecryptingStoreView implements StoreView {
     return this.#view.storedBytesIn(range);
   }
 
-  range(options: RangeOptions): RangeResult {
+  range(options: StoreRangeOptions): StoreRangeResult {
     const found = this.#view.range(options);
     if (!this.#opener.mayConcern(this.#view, options)) return found;
     const first = found.items.findIndex(({ value }) => isEncryptedValue(value));

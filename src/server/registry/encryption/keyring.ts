@@ -16,13 +16,13 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { toHex } from '#src/base/sha256.ts';
 import {
-  CLUSTER_KEY_RECORD,
+  CLUSTER_KEY_STORE_KEY,
   type StoredValue,
   type StoreKey,
   type StoreOperation,
   type TransactionCondition,
 } from '#src/base/store/command.ts';
-import { FIRST_KEY, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { DATA_KEY_ID_LENGTH, type DataEncryptionKey } from './encrypted-value.ts';
 
 export const ENCRYPTION_SETTINGS_KEY = '/kontiki/sealing/settings';
@@ -88,7 +88,7 @@ export function decodeEncryptionRecord<T>(value: StoredValue): T {
 }
 
 export function listDataKeys(view: StoreView, prefix: StoreKey): { id: string; record: DataKeyRecord }[] {
-  const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE, uncounted: true });
+  const { items } = view.range({ from: prefix, to: `${prefix}~`, ...UNLIMITED_RANGE_READ, uncounted: true });
   return items.map(({ key, value }) => ({
     id: key.slice(prefix.length),
     record: decodeEncryptionRecord<DataKeyRecord>(value),
@@ -105,10 +105,10 @@ export type ClusterKeys = (view: StoreView) => readonly Uint8Array[];
  * key must not be written after that.
  */
 export function clusterKeyUnchanged(view: StoreView): TransactionCondition {
-  const value = view.get(CLUSTER_KEY_RECORD);
+  const value = view.get(CLUSTER_KEY_STORE_KEY);
   return value === undefined
-    ? { type: 'absent', key: CLUSTER_KEY_RECORD }
-    : { type: 'modRevision', key: CLUSTER_KEY_RECORD, revision: value.modRevision };
+    ? { type: 'absent', key: CLUSTER_KEY_STORE_KEY }
+    : { type: 'modRevision', key: CLUSTER_KEY_STORE_KEY, revision: value.modRevision };
 }
 
 export class Keyring {
@@ -140,7 +140,7 @@ export class Keyring {
     const [first] = view.range({
       from: ACTIVE_DATA_KEY_PREFIX,
       to: `${ACTIVE_DATA_KEY_PREFIX}~`,
-      ...FIRST_KEY,
+      ...FIRST_KEY_RANGE_READ,
       uncounted: true,
     }).items;
     return first && this.find(view, first.key.slice(ACTIVE_DATA_KEY_PREFIX.length));

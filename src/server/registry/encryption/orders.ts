@@ -5,7 +5,7 @@
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
-import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import {
   dataKeyRotationTransaction,
   retireActiveDataKeys,
@@ -182,8 +182,12 @@ async function scan({ keyring, opener, clock }: EncryptionKeeperOptions, view: S
   for (const [resource, isWanted] of Object.entries(settings?.resources ?? {})) {
     const prefix = resourceKeyPrefixOf(resource);
     const row = { resource, isEncrypted: isWanted && active !== undefined, right: 0, other: 0 };
-    for (const { key, value } of view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE, uncounted: true })
-      .items) {
+    for (const { key, value } of view.range({
+      from: prefix,
+      to: `${prefix}~`,
+      ...UNLIMITED_RANGE_READ,
+      uncounted: true,
+    }).items) {
       const wanted = isWanted ? active : undefined;
       const isRight = isEncryptedValue(value) ? dataKeyIdOf(value) === wanted : wanted === undefined;
       if (typeof opener.open(view, key, value) === 'string') seen.unreadable.push(key);

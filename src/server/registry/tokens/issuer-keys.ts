@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { WebKey } from '#src/base/ports/web-keys.ts';
+import type { JsonWebKeyData } from '#src/base/ports/web-keys.ts';
 
 const NO_KEYS: ExpiringProblemKind = {
   part: 'authentication',
@@ -31,12 +31,12 @@ const FETCH_TIMEOUT_MS = 5_000;
 
 export interface IssuerKeys {
   /** Returns the keys that may have signed a token with this key id, or all keys if there is no id. */
-  find(keyId: string | undefined): Promise<readonly WebKey[]>;
+  find(keyId: string | undefined): Promise<readonly JsonWebKeyData[]>;
   /**
    * Like `find`, for a token that none of the returned keys has signed. The issuer may have new keys by now, without an
    * id or under the same id.
    */
-  findAgain(keyId: string | undefined): Promise<readonly WebKey[]>;
+  findAgain(keyId: string | undefined): Promise<readonly JsonWebKeyData[]>;
 }
 
 export function createIssuerKeys(options: {
@@ -48,7 +48,7 @@ export function createIssuerKeys(options: {
   log: Log;
 }): IssuerKeys {
   const { issuerUrl, authorityPem, http, clock, log } = options;
-  let keys: readonly WebKey[] = [];
+  let keys: readonly JsonWebKeyData[] = [];
   let fetchedMs = -Infinity;
   let triedMs = -Infinity;
   let fetching: Promise<void> | undefined;
@@ -76,9 +76,9 @@ export function createIssuerKeys(options: {
     if (typeof at !== 'string' || !at.startsWith('https://')) throw new Error('its jwks_uri is not an https:// URL');
     const { keys: found } = await documentAt(at);
     if (!Array.isArray(found)) throw new Error(`${at} has no list of keys`);
-    const isKey = (one: unknown): one is WebKey => typeof one === 'object' && one !== null;
+    const isKey = (one: unknown): one is JsonWebKeyData => typeof one === 'object' && one !== null;
     // Encryption keys are never used for signing, so they are skipped.
-    keys = found.slice(0, KEYS_MAX).filter((one: unknown) => isKey(one) && one['use'] !== 'enc') as WebKey[];
+    keys = found.slice(0, KEYS_MAX).filter((one: unknown) => isKey(one) && one['use'] !== 'enc') as JsonWebKeyData[];
     fetchedMs = clock.monotonicMs();
   }
 
@@ -101,7 +101,7 @@ export function createIssuerKeys(options: {
     return fetching;
   }
 
-  const fitting = (keyId: string | undefined): readonly WebKey[] =>
+  const fitting = (keyId: string | undefined): readonly JsonWebKeyData[] =>
     keyId === undefined ? keys : keys.filter((key) => key['kid'] === keyId);
 
   return {

@@ -4,7 +4,7 @@
  * apiserver/plugin/pkg/authenticator/token/oidc.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { JwtSigningAlgorithm, WebKey, WebKeys } from '#src/base/ports/web-keys.ts';
+import type { JsonWebKeyData, JwtSigningAlgorithm, WebKeys } from '#src/base/ports/web-keys.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { OidcSettings } from '../config.ts';
 import type { IssuerKeys } from './issuer-keys.ts';
@@ -27,7 +27,7 @@ export function createOidcAuthenticator(
   return async (token, asked) => {
     const jwt = decodeJwt(token, settings.signingAlgorithms);
     if (jwt === undefined || jwt.claims['iss'] !== settings.issuerUrl) return { ok: false, why: INVALID_TOKEN };
-    const isSignedByAny = async (candidates: readonly WebKey[]): Promise<boolean> => {
+    const isSignedByAny = async (candidates: readonly JsonWebKeyData[]): Promise<boolean> => {
       for (const key of candidates)
         if (await webKeys.verify(key, jwt.algorithm as JwtSigningAlgorithm, token)) return true;
       return false;

@@ -4,7 +4,7 @@
  * token, and neither helps anybody to sign in.
  */
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
-import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ, type StoreView } from '#src/base/store/view.ts';
 import { utf8 } from '../bytes.ts';
 import type { DashboardUser } from './dashboard-tokens.ts';
 
@@ -59,7 +59,7 @@ export async function revokeDashboardToken(
   if (isTokenRevoked(view, person)) return false;
   const key = keyOf(person);
   const over: StoreOperation = { type: 'deleteRange', from: SPENT, to: timeKey(nowMs), limit: REMOVED_MAX };
-  const excess = view.range({ from: SPENT, to: `${SPENT}~`, ...FIRST_KEY }).count + 1 - REVOKED_TOKENS_MAX;
+  const excess = view.range({ from: SPENT, to: `${SPENT}~`, ...FIRST_KEY_RANGE_READ }).count + 1 - REVOKED_TOKENS_MAX;
   const forgotten: StoreOperation[] =
     excess > 0 ? [{ type: 'deleteRange', from: SPENT, to: `${SPENT}~`, limit: excess }] : [];
   const put: StoreOperation = { type: 'put', key, head: utf8('{"revision":'), tail: utf8('}') };

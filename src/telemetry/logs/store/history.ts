@@ -9,7 +9,7 @@ import { statSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { expiredBeforeMs, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
+import { expiryCutoffMs, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
 import type { ContainerLogLine, ContainerRun, EpochMicros } from '../line.ts';
 import {
   completeLogSegment,
@@ -253,7 +253,7 @@ class StoredHistory implements LogHistory {
       this.#segment = this.#successorOf(this.#segment);
       this.#begunMs = now.nowMs;
     }
-    this.#removeFilesBefore(expiredBeforeMs(limits.ageMsMax, now));
+    this.#removeFilesBefore(expiryCutoffMs(limits.ageMsMax, now));
     const steps = shrinkLogHistory({
       directory,
       limits,

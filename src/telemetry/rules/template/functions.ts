@@ -11,15 +11,15 @@ import {
   goQueryEscape,
   goRegexpReplaceAll,
   type TemplateFunction,
-  type TemplateQuerySample,
+  type GoTemplateQuerySample,
   type TemplateFunctions,
 } from '#src/base/go-template/go.ts';
 import {
   formatGoFloat,
   formatTemplateValue,
   GoStruct,
+  GoTemplateError,
   isTemplateMap,
-  TemplateProblem,
   type TemplateValue,
   templateValueToNumber,
 } from '#src/base/go-template/values.ts';
@@ -82,13 +82,13 @@ function humanizeDuration(value: number): string {
 
 const humanizePercentage = (value: number): string => `${digits(value * 100)}%`;
 
-export const toTemplateSample = ({ labels, value }: TemplateQuerySample): GoStruct =>
+export const toTemplateSample = ({ labels, value }: GoTemplateQuerySample): GoStruct =>
   new GoStruct({ Labels: labels, Value: value }, `{${formatTemplateValue(labels)} ${formatTemplateValue(value)}}`);
 
 function fieldOf(sample: TemplateValue, name: 'Labels' | 'Value'): TemplateValue {
   const found = sample instanceof GoStruct ? sample.fields[name] : undefined;
   if (found === undefined)
-    throw new TemplateProblem(`${formatTemplateValue(sample)} is no element of a query's result; use first`);
+    throw new GoTemplateError(`${formatTemplateValue(sample)} is no element of a query's result; use first`);
   return found as TemplateValue;
 }
 
@@ -108,7 +108,7 @@ const PROMETHEUS: TemplateFunctions = {
   query: ({ query }, text) => query(formatTemplateValue(text)).map((one) => toTemplateSample(one)),
   first: (_, found) => {
     const [one] = requireTemplateList(found);
-    if (one === undefined) throw new TemplateProblem('first() called on vector with no elements');
+    if (one === undefined) throw new GoTemplateError('first() called on vector with no elements');
     return one;
   },
   value: (_, sample) => fieldOf(sample, 'Value'),
@@ -134,7 +134,7 @@ const PROMETHEUS: TemplateFunctions = {
   now: ({ nowMs }) => nowMs / 1000,
   parseDuration: (_, text) => {
     const ms = parsePrometheusDuration(formatTemplateValue(text));
-    if (ms === undefined) throw new TemplateProblem(`'${formatTemplateValue(text)}' is no duration, such as 1h30m`);
+    if (ms === undefined) throw new GoTemplateError(`'${formatTemplateValue(text)}' is no duration, such as 1h30m`);
     return ms / 1000;
   },
   title: (_, text) =>

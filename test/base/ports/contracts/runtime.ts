@@ -8,8 +8,8 @@ import { runContainerCommand } from '#src/kubelet/pod/run-command.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type {
+  ContainerLogOptions,
   ContainerSpec,
-  LogOptions,
   OutputStream,
   RuntimeContainerState,
   SandboxSpec,
@@ -84,7 +84,7 @@ export async function connectByRoute(netnsPath: string): Promise<void> {
   await promisify(execFile)('nsenter', [`--net=${netnsPath}`, 'sh', '-c', script]);
 }
 
-export const logOptions = (over: Partial<LogOptions> = {}): LogOptions => ({
+export const logOptions = (over: Partial<ContainerLogOptions> = {}): ContainerLogOptions => ({
   follow: false,
   timestamps: false,
   ...over,
@@ -181,7 +181,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     const followed = textOf(await runtime.logs(id, logOptions({ follow: true })));
     t.deepEqual(await followed, { stdout: 'one\ntwo\nthree\n', stderr: 'wrong\n' });
     await ended(runtime, id);
-    const read = async (over: Partial<LogOptions>): Promise<string> =>
+    const read = async (over: Partial<ContainerLogOptions>): Promise<string> =>
       (await textOf(await runtime.logs(id, logOptions(over)))).stdout;
     t.is(await read({ tailLines: 1 }), 'three\n');
     t.is(await read({ tailLines: 0 }), '');

@@ -2,7 +2,7 @@
 import type { ExecutionContext, TestFn } from 'ava';
 
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { LinkIdentity, LinkKind, Transport, TransportLink } from '#src/base/ports/transport.ts';
+import type { LinkKind, LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
 
 export interface TransportSetup {
   crypto: Crypto;
@@ -21,7 +21,7 @@ async function identityOf(
   crypto: Crypto,
   authority: { certificatePem: string; privateKeyPem: string },
   name: string,
-): Promise<LinkIdentity> {
+): Promise<LinkTlsCredentials> {
   const keys = await crypto.generateKeyPair();
   const certificatePem = await crypto.issueCertificate(authority, {
     publicKeyPem: keys.publicKeyPem,

@@ -6,7 +6,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import type { LinkIdentity, Transport } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials, Transport } from '#src/base/ports/transport.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
@@ -64,7 +64,7 @@ export function simulatedMachine(bindError?: BindError): Machine & { network: Si
 }
 
 /** Creates an authority and returns a function that issues identities signed by it. */
-export async function issuer(crypto: Crypto): Promise<(commonName: string) => Promise<LinkIdentity>> {
+export async function issuer(crypto: Crypto): Promise<(commonName: string) => Promise<LinkTlsCredentials>> {
   const authority = await crypto.createAuthority({ commonName: 'test', validityDays: 1 });
   return async (commonName) => {
     const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
@@ -79,4 +79,4 @@ export async function issuer(crypto: Crypto): Promise<(commonName: string) => Pr
   };
 }
 
-export const newIdentity = async (crypto: Crypto): Promise<LinkIdentity> => (await issuer(crypto))('a');
+export const newIdentity = async (crypto: Crypto): Promise<LinkTlsCredentials> => (await issuer(crypto))('a');

@@ -1,6 +1,6 @@
 /** Provokes the failures of the port VolumeNetwork. */
 import type { ExecutionContext } from 'ava';
-import { EXTENT_BYTES_MAX, VOLUME_NETWORK_FAILURES } from '#src/base/ports/volume-network.ts';
+import { VOLUME_EXTENT_BYTES_MAX, VOLUME_NETWORK_FAILURES } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { PortFailures } from '../contracts/failures.ts';
 import { collect, realPair, simulatedPair, type MakePair } from '../volume-networks.ts';
@@ -27,7 +27,7 @@ function onAny(makePair: MakePair) {
     },
     'askContent VOLUME_FAILED': askFor(() => Promise.reject(new Error('a bug in the other process'))),
     'askContent VOLUME_FRAME': askFor(() =>
-      Promise.resolve({ offset: 0, bytes: Buffer.alloc(EXTENT_BYTES_MAX + 4096) }),
+      Promise.resolve({ offset: 0, bytes: Buffer.alloc(VOLUME_EXTENT_BYTES_MAX + 4096) }),
     ),
   };
 }

@@ -9,7 +9,7 @@ import { Agent, get, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { processStartTime } from '#src/drivers/system/process-identity.ts';
@@ -28,7 +28,7 @@ function machine(t: ExecutionContext) {
   // Use an address that no other test uses, so that its ports are free.
   const host = `127.${1 + (process.pid % 250)}.${1 + ((process.pid >> 8) % 250)}.${20 + hosts}`;
   const directory = mkdtempSync(join(tmpdir(), 'kt-handover-'));
-  const handoverPath = join(directory, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET);
+  const handoverPath = join(directory, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE);
   mkdirSync(join(directory, INGRESS_PROXY_FOLDER));
   t.teardown(() => rmSync(directory, { recursive: true }));
 

@@ -3,7 +3,7 @@
  * kubelet.
  */
 import test from 'ava';
-import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
+import { IMAGE_ALREADY_ON_NODE_HINT } from '#src/base/image-reference.ts';
 import { isRegistryUnavailable } from '#src/kubelet/images.ts';
 import { imageRemedy, startRemedy } from '#src/node/health/why/container-remedies.ts';
 
@@ -30,11 +30,11 @@ for (const [said, want, isAway] of [
   ['no match for platform in manifest: not found', /not built for the platform/, false],
   ['pull access denied for team/app, repository does not exist or may require a login', /imagePullSecrets/, false],
   [
-    `pull access denied for team/app; ${PRESENT_IMAGE_NOTE}`,
+    `pull access denied for team/app; ${IMAGE_ALREADY_ON_NODE_HINT}`,
     /^to run the image that the node has, set `imagePullPolicy/,
     false,
   ],
-  [`dial tcp: connection refused; ${PRESENT_IMAGE_NOTE}`, /^node n1 cannot reach .*imagePullPolicy/, true],
+  [`dial tcp: connection refused; ${IMAGE_ALREADY_ON_NODE_HINT}`, /^node n1 cannot reach .*imagePullPolicy/, true],
   ['toomanyrequests: You have reached your pull rate limit', /rate limiting/, false],
   ['write /var/lib/docker/tmp/x: no space left on device', /free disk space on node n1/, false],
   ['manifest for registry.example.com/team/app:1 not found: manifest unknown', /has no such name or tag/, false],

@@ -2,7 +2,7 @@
  * Checks the operations that copy the store's state: a restore from a backup, a salvage, and a snapshot of corrupted
  * memory.
  */
-import { WHOLE_RANGE } from '#src/base/store/view.ts';
+import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
 import { createStore, type KeyValueStore, REVISION_JUMP, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { Prng } from '../../random.ts';
@@ -77,7 +77,7 @@ export function checkStoreRestore(store: KeyValueStore, model: StoreModel, prng:
   next.install(reader);
   const { from, to } = keyRangeOfPrefix(STORE_WORLD_KIND_PREFIXES[0]);
   assertEqualToModel(rule, 'a state with one kind', {
-    found: next.range({ ...ALL_KEYS_RANGE, ...WHOLE_RANGE }).items.map(({ key }) => key),
+    found: next.range({ ...ALL_KEYS_RANGE, ...UNLIMITED_RANGE_READ }).items.map(({ key }) => key),
     wanted: model.keys(from, to),
   });
 }

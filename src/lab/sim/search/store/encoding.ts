@@ -1,5 +1,5 @@
 /** Encodes a batch the way a real proposal is encoded, and applies the leader's checks to it. */
-import type { BatchItem, CommandVersion, Transaction } from '#src/base/store/command.ts';
+import type { StoreCommandVersion, Transaction, TransactionBatchItem } from '#src/base/store/command.ts';
 import type { ByteArena } from '#src/consensus/store/bytes.ts';
 import {
   assembleBatchItem,
@@ -26,8 +26,8 @@ function throws(act: () => void): boolean {
   }
 }
 
-export function encodeAndCheckBatch(items: readonly BatchItem[], arena: ByteArena): Uint8Array {
-  const versionOf = (transactions: Transaction[]): CommandVersion => (transactions.some(usesLeases) ? 2 : 1);
+export function encodeAndCheckBatch(items: readonly TransactionBatchItem[], arena: ByteArena): Uint8Array {
+  const versionOf = (transactions: Transaction[]): StoreCommandVersion => (transactions.some(usesLeases) ? 2 : 1);
   const encoded = items.map(({ session, sequence, transactions }) => {
     const version = versionOf(transactions);
     assertEqualToModel(RULE, 'the version of a proposal', {

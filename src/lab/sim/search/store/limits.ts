@@ -1,5 +1,5 @@
 /** Fills a separate store up to one of its limits, which the model is too slow to reach. */
-import { FIRST_KEY } from '#src/base/store/view.ts';
+import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import type { StoreOperation, TransactionResult } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
@@ -46,7 +46,7 @@ export function checkStoreLimit(prng: Prng): void {
         [put('more')],
       );
       const [deletion] = execute([{ type: 'deleteRange', ...ALL_KEYS_RANGE, limit: 2 * DELETE_RANGE_KEYS_MAX }]);
-      const left = store.range({ ...ALL_KEYS_RANGE, ...FIRST_KEY }).count;
+      const left = store.range({ ...ALL_KEYS_RANGE, ...FIRST_KEY_RANGE_READ }).count;
       apply({ version: 1, type: 'compact', revision: store.revision });
       for (let entries = 0; entries < 20; entries += 1) execute();
       return {

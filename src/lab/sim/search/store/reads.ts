@@ -1,6 +1,6 @@
 /** Compares the store's read results with the model. */
-import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { keyValueStateBytes } from '#src/base/store/command.ts';
+import { FIRST_KEY_RANGE_READ, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
+import { storeEntrySizeBytes } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
@@ -42,15 +42,15 @@ function demandValue(key: string, found: StoredValue | undefined, wanted: StoreM
 
 /** Checks that all keys of the store have the model's values at this revision. */
 export function checkAllStoreValues(store: KeyValueStore, model: StoreModel, revision = store.revision): void {
-  const { items } = store.range({ ...ALL_KEYS_RANGE, ...WHOLE_RANGE });
+  const { items } = store.range({ ...ALL_KEYS_RANGE, ...UNLIMITED_RANGE_READ });
   const wanted = model.keys(ALL_KEYS_RANGE.from, ALL_KEYS_RANGE.to, revision);
   assertEqualToModel(RULE, 'the list of all keys', { found: items.map(({ key }) => key), wanted });
   for (const { key, value } of items) demandValue(key, value, model.valueAt(key, revision));
   assertEqualToModel(RULE, 'the number of keys', {
-    found: store.range({ ...ALL_KEYS_RANGE, ...FIRST_KEY }).count,
+    found: store.range({ ...ALL_KEYS_RANGE, ...FIRST_KEY_RANGE_READ }).count,
     wanted: wanted.length,
   });
-  const bytes = items.reduce((sum, { key, value }) => sum + keyValueStateBytes(key, value.bytes.length), 0);
+  const bytes = items.reduce((sum, { key, value }) => sum + storeEntrySizeBytes(key, value.bytes.length), 0);
   assertEqualToModel(RULE, 'the size of the state', {
     found: [store.storedBytes, store.storedBytesIn(ALL_KEYS_RANGE)],
     wanted: [bytes, bytes],

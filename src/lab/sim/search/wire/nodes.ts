@@ -1,6 +1,6 @@
 /** The processes of the `wire` world: real wires on the simulated connections of the `nodes` tier. */
 import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
-import type { LinkIdentity, Transport } from '#src/base/ports/transport.ts';
+import type { LinkTlsCredentials, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
 import { createSimWorld, type NodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
@@ -40,7 +40,7 @@ export class SimWireNodes extends SynchronousSimRunner {
     // Nothing is checked per event, because the callers check their own results.
   }
 
-  async identityOf(commonName: string, organizations: string[] = []): Promise<LinkIdentity> {
+  async identityOf(commonName: string, organizations: string[] = []): Promise<LinkTlsCredentials> {
     const crypto = this.#crypto;
     const authority = await (this.#authority ??= crypto.createAuthority({ commonName: 'peers', validityDays: 9 }));
     const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();

@@ -1,9 +1,9 @@
 /** The disk of a simulated machine, behind the VolumeDisk port. It holds real bytes, and fails as real disks do. */
 import type {
-  OpenMode,
   SystemError,
   VolumeDisk,
   VolumeFileHandle,
+  VolumeFileOpenMode,
   VolumeFileStat,
 } from '#src/base/ports/volume-disk.ts';
 import type { NodeClock } from '../../clock.ts';
@@ -131,7 +131,7 @@ export class SimVolumeDisk {
       this.beforeChange?.();
       return call(path, work);
     };
-    const open = (path: string, mode: OpenMode): VolumeFileHandle => {
+    const open = (path: string, mode: VolumeFileOpenMode): VolumeFileHandle => {
       const file = this.#open(path, mode);
       const port = this.#openFile(file, { clock, isDurable: mode === 'durable', block, later, opened });
       opened.add(port);
@@ -305,7 +305,7 @@ export class SimVolumeDisk {
     return [this.#folder(path.slice(0, at)), path.slice(at + 1)];
   }
 
-  #open(path: string, mode: OpenMode): SimFsFile {
+  #open(path: string, mode: VolumeFileOpenMode): SimFsFile {
     if (this.find(path) === undefined && (mode === 'new' || mode === 'any')) return this.#create(path, new SimFsFile());
     const inode = this.#get(path);
     if (mode === 'new') throw errorOf('EEXIST', path);

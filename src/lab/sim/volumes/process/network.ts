@@ -1,8 +1,8 @@
 /** The network between simulated volume processes and their nodes, behind the VolumeNetwork port. */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import {
-  EXTENT_BYTES_MAX,
-  type ContentRequestHandler,
+  VOLUME_EXTENT_BYTES_MAX,
+  type VolumeContentHandler,
   type VolumeConnection,
   type VolumePeerHandler,
   type VolumeNetwork,
@@ -57,7 +57,7 @@ export class SimVolumeNetwork {
   /** The local sockets, keyed by node and path. */
   readonly #local = new Map<
     string,
-    { life: SimProcessIncarnation; accept?: (end: End) => void; answerer?: () => ContentRequestHandler }
+    { life: SimProcessIncarnation; accept?: (end: End) => void; answerer?: () => VolumeContentHandler }
   >();
   readonly #links = new Set<End>();
   #nextPort = FIRST_PORT;
@@ -149,7 +149,7 @@ export class SimVolumeNetwork {
     path: string,
     asked: object,
     given?: AsyncIterable<VolumeExtent>,
-  ): ReturnType<ContentRequestHandler> {
+  ): ReturnType<VolumeContentHandler> {
     const entry = this.#local.get(life.node + path);
     return this.#exchange(life, entry?.life, () => entry!.answerer!(), asked, given);
   }
@@ -181,16 +181,16 @@ export class SimVolumeNetwork {
   async *#exchange(
     from: SimProcessIncarnation,
     to: SimProcessIncarnation | undefined,
-    answerer: () => ContentRequestHandler,
+    answerer: () => VolumeContentHandler,
     asked: object,
     given?: AsyncIterable<VolumeExtent>,
-  ): ReturnType<ContentRequestHandler> {
+  ): ReturnType<VolumeContentHandler> {
     const source = given?.[Symbol.asyncIterator]();
     const pull = (): Promise<IteratorResult<VolumeExtent>> => this.call(to!, from, () => source!.next());
     async function* received(): AsyncGenerator<VolumeExtent, void, void> {
       if (source !== undefined) for (let next = await pull(); next.done !== true; next = await pull()) yield next.value;
     }
-    let pieces: ReturnType<ContentRequestHandler> | undefined;
+    let pieces: ReturnType<VolumeContentHandler> | undefined;
     const step = async (): Promise<IteratorResult<VolumeExtent, unknown>> => {
       pieces ??= answerer()(cloneViaJson(asked), received());
       return await pieces.next().catch((error: unknown) => {
@@ -202,7 +202,7 @@ export class SimVolumeNetwork {
         const next = await this.call(from, to, step);
         if (next.done === true) return cloneViaJson(next.value);
         const { length } = next.value.bytes;
-        if (length > EXTENT_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
+        if (length > VOLUME_EXTENT_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
         yield { offset: next.value.offset, bytes: Buffer.from(next.value.bytes) };
       }
     } finally {
