@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 import type * as Program from '../src/cli/cli.ts';
 import { completionScriptFor } from '../src/cli/commands/completion.ts';
 import { BUNDLE_CACHE_DIRECTORY, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../src/cli/joined.ts';
-import { PACKAGE_UNIT } from '../src/cli/machine/unit.ts';
+import { DEBIAN_SYSTEMD_UNIT } from '../src/cli/machine/unit.ts';
 import { appendFiles, packFolder, tarFolder } from './packing.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
@@ -60,7 +60,7 @@ export async function buildDebianPackage(options: {
     writeFileSync(join(tree, path), text, { mode });
   };
   write('data/usr/bin/kontiki', DEBIAN_LAUNCHER_SCRIPT, 0o755);
-  write('data/usr/lib/systemd/system/kontiki.service', PACKAGE_UNIT);
+  write('data/usr/lib/systemd/system/kontiki.service', DEBIAN_SYSTEMD_UNIT);
   write('data/etc/kontiki/node.yaml', SETTINGS);
   const { describeCommands } = (await import(pathToFileURL(join(folder, JOINED_PROGRAM)).href)) as typeof Program;
   const commands = await describeCommands();

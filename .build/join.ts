@@ -11,7 +11,7 @@ import {
   currentBundleFolder,
   fileFingerprint,
   FULL_BUNDLE_FILE,
-  hashSourceState,
+  hashProgramSources,
   PROGRAM_ROOT,
 } from '../src/cli/joined.ts';
 
@@ -21,7 +21,7 @@ const KEPT = 6;
 async function keepJoined(): Promise<void> {
   const { bundleModules } = await import('./bundling.ts');
   await keepManifests();
-  const state = hashSourceState();
+  const state = hashProgramSources();
   const made = join(BUNDLE_CACHE_DIRECTORY, `.${state}-${process.pid}`);
   const joined = await bundleModules({ root: PROGRAM_ROOT, into: made });
   for (const [file, sources] of joined)
@@ -29,7 +29,7 @@ async function keepJoined(): Promise<void> {
   await compileAhead(join(made, FULL_BUNDLE_FILE));
   const target = join(BUNDLE_CACHE_DIRECTORY, state);
   // Discard the result if another process finished first, or if a source file changed during the build.
-  if (hashSourceState() !== state || existsSync(target)) rmSync(made, { recursive: true });
+  if (hashProgramSources() !== state || existsSync(target)) rmSync(made, { recursive: true });
   else renameSync(made, target);
   const byAge = readdirSync(BUNDLE_CACHE_DIRECTORY)
     .map((name) => join(BUNDLE_CACHE_DIRECTORY, name))

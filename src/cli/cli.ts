@@ -31,25 +31,25 @@ const COMMANDS: Record<string, Command> = {
   up: {
     group: 'cluster',
     summary: "start a cluster on this machine (what npm start does), or this machine's node",
-    forms: async () => [(await import('./commands/up.ts')).upForm()],
+    forms: async () => [(await import('./commands/up.ts')).upUsageForm()],
     run: async (args) => (await import('./commands/up.ts')).upCommand(args),
   },
   down: {
     group: 'cluster',
     summary: 'stop the nodes that up or server started, and remove their containers and networks; the data stays',
-    forms: async () => [{ names: '', flags: (await import('./commands/down.ts')).DOWN_FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/down.ts')).DOWN_COMMAND_FLAGS }],
     run: async (args) => (await import('./commands/down.ts')).downCommand(args),
   },
   run: {
     group: 'testing',
     summary: 'run a command, such as a test suite, with a throw-away cluster: kontiki run -- go test ./...',
-    forms: async () => [(await import('./commands/run.ts')).RUN_COMMAND_FORM],
+    forms: async () => [(await import('./commands/run.ts')).RUN_USAGE_FORM],
     run: async (args) => (await import('./commands/run.ts')).runWithClusterCommand(args),
   },
   start: {
     group: 'cluster',
     summary: 'start one stopped node',
-    forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).START_FLAGS }],
+    forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).START_COMMAND_FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).startCommand(args),
   },
   stop: {
@@ -75,14 +75,14 @@ const COMMANDS: Record<string, Command> = {
   check: {
     group: 'inspect',
     summary: 'test network, Services, DNS, Ingress and volumes with real Pods on every node; exit 1 on a failure',
-    forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).CHECK_FLAGS }],
-    run: async (args) => (await import('./commands/check.ts')).checkCommand(args),
+    forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).CLUSTER_CHECK_FLAGS }],
+    run: async (args) => (await import('./commands/check.ts')).clusterCheckCommand(args),
   },
   report: {
     group: 'inspect',
     summary: 'write one archive for a bug report: versions, problems, settings and recent logs, without keys',
-    forms: async () => [{ names: '[FILE]', flags: (await import('./commands/report.ts')).REPORT_FLAGS }],
-    run: async (args) => (await import('./commands/report.ts')).reportCommand(args),
+    forms: async () => [{ names: '[FILE]', flags: (await import('./commands/report.ts')).BUG_REPORT_FLAGS }],
+    run: async (args) => (await import('./commands/report.ts')).bugReportCommand(args),
   },
   member: {
     group: 'members',
@@ -98,13 +98,13 @@ const COMMANDS: Record<string, Command> = {
     group: 'members',
     summary: "make this machine's node a server or an agent; its Pods keep running",
     forms: async () => {
-      const { ROLE_FLAGS } = await import('./commands/role.ts');
+      const { NODE_ROLE_FLAGS } = await import('./commands/role.ts');
       return [
-        { names: 'agent', flags: ROLE_FLAGS },
-        { names: 'server TOKEN@HOST:PORT', flags: ROLE_FLAGS },
+        { names: 'agent', flags: NODE_ROLE_FLAGS },
+        { names: 'server TOKEN@HOST:PORT', flags: NODE_ROLE_FLAGS },
       ];
     },
-    run: async (args) => (await import('./commands/role.ts')).roleCommand(args),
+    run: async (args) => (await import('./commands/role.ts')).nodeRoleCommand(args),
   },
   'transfer-leader': {
     group: 'members',
@@ -129,15 +129,15 @@ const COMMANDS: Record<string, Command> = {
     summary: 'create, list or withdraw join tokens',
     forms: async () => [
       { names: 'create', flags: (await import('./commands/token.ts')).TOKEN_CREATE_FLAGS },
-      { names: 'list', flags: (await import('./commands/token.ts')).TOKEN_FLAGS },
-      { names: 'withdraw ID', flags: (await import('./commands/token.ts')).TOKEN_FLAGS },
+      { names: 'list', flags: (await import('./commands/token.ts')).TOKEN_COMMAND_FLAGS },
+      { names: 'withdraw ID', flags: (await import('./commands/token.ts')).TOKEN_COMMAND_FLAGS },
     ],
     run: async (args) => (await import('./commands/token.ts')).tokenCommand(args),
   },
   federation: {
     group: 'members',
     summary: 'create, join, inspect or leave a federation of clusters',
-    forms: async () => (await import('./commands/federation.ts')).FEDERATION_FORMS,
+    forms: async () => (await import('./commands/federation.ts')).FEDERATION_USAGE_FORMS,
     run: async (args) => (await import('./commands/federation.ts')).federationCommand(args),
   },
   'join-token': {
@@ -172,8 +172,8 @@ const COMMANDS: Record<string, Command> = {
     summary: 'create, list or withdraw kubeconfigs for users',
     forms: async () => [
       { names: 'create NAME', flags: (await import('./commands/access.ts')).ACCESS_CREATE_FLAGS },
-      { names: 'list', flags: (await import('./commands/access.ts')).ACCESS_FLAGS },
-      { names: 'withdraw ID|NAME', flags: (await import('./commands/access.ts')).ACCESS_FLAGS },
+      { names: 'list', flags: (await import('./commands/access.ts')).ACCESS_COMMAND_FLAGS },
+      { names: 'withdraw ID|NAME', flags: (await import('./commands/access.ts')).ACCESS_COMMAND_FLAGS },
     ],
     run: async (args) => (await import('./commands/access.ts')).accessCommand(args),
   },
@@ -234,7 +234,7 @@ const COMMANDS: Record<string, Command> = {
   actors: {
     group: 'inspect',
     summary: 'show the running state machines, what they wait for, and their last decisions and transitions',
-    forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).ACTORS_FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).ACTORS_COMMAND_FLAGS }],
     run: async (args) => (await import('./commands/actors.ts')).actorsCommand(args),
     looks: true,
   },
@@ -248,7 +248,7 @@ const COMMANDS: Record<string, Command> = {
   changes: {
     group: 'inspect',
     summary: 'list changes to objects within the last day',
-    forms: async () => [{ names: '', flags: (await import('./commands/changes.ts')).CHANGES_FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/changes.ts')).CHANGES_COMMAND_FLAGS }],
     run: async (args) => (await import('./commands/changes.ts')).changesCommand(args),
     looks: true,
   },
@@ -310,13 +310,13 @@ const COMMANDS: Record<string, Command> = {
   server: {
     group: 'cluster',
     summary: 'run one node in the foreground',
-    forms: async () => (await import('./commands/node-settings.ts')).NODE_COMMAND_FORMS,
+    forms: async () => (await import('./commands/node-settings.ts')).NODE_USAGE_FORMS,
     run: async (args, keepCode) => (await import('./commands/server.ts')).serverCommand(args, keepCode),
   },
   agent: {
     group: 'cluster',
     summary: 'run one agent, a node that only runs Pods, in the foreground',
-    forms: async () => (await import('./commands/node-settings.ts')).NODE_COMMAND_FORMS,
+    forms: async () => (await import('./commands/node-settings.ts')).NODE_USAGE_FORMS,
     run: async (args) => (await import('./commands/agent.ts')).agentCommand(args),
   },
   'api-worker': {
@@ -372,7 +372,7 @@ const COMMANDS: Record<string, Command> = {
     group: 'internal',
     summary: 'internal, started by nodes: the server for replicated volumes',
     forms: [{ names: 'DIR', flags: {} }],
-    run: async (args) => (await import('./commands/volumes.ts')).volumesCommand(args),
+    run: async (args) => (await import('./commands/volumes.ts')).volumeProcessCommand(args),
   },
   config: {
     group: 'cluster',
@@ -392,7 +392,7 @@ const COMMANDS: Record<string, Command> = {
   lab: {
     group: 'testing',
     summary: 'run experiments that measure the effect of a setting or rule over many seeds',
-    forms: async () => (await import('./lab/lab.ts')).LAB_COMMAND_FORMS,
+    forms: async () => (await import('./lab/lab.ts')).LAB_USAGE_FORMS,
     run: async (args) => (await import('./lab/lab.ts')).labCommand(args),
     looks: true,
   },
@@ -432,7 +432,7 @@ const formsOf = async ({ forms }: Command): Promise<readonly CommandUsageForm[]>
   typeof forms === 'function' ? await forms() : forms;
 
 /** Returns the usage forms of every command. examples.ts has an example of each form. */
-export async function commandForms(): Promise<Map<string, readonly CommandUsageForm[]>> {
+export async function loadCommandUsageForms(): Promise<Map<string, readonly CommandUsageForm[]>> {
   const forms = Object.entries(COMMANDS).map(async ([name, command]) => [name, await formsOf(command)] as const);
   return new Map(await Promise.all(forms));
 }
@@ -441,7 +441,7 @@ export async function commandForms(): Promise<Map<string, readonly CommandUsageF
 export async function describeCommands(): Promise<
   { name: string; summary: string; forms: readonly CommandUsageForm[] }[]
 > {
-  const forms = await commandForms();
+  const forms = await loadCommandUsageForms();
   return Object.entries(COMMANDS).map(([name, { summary }]) => ({ name, summary, forms: forms.get(name) ?? [] }));
 }
 
@@ -505,8 +505,8 @@ export async function main(args: string[], keepCode?: SaveCodeCache): Promise<nu
     const directory = containerClusterOf(name, rest);
     if (directory === undefined) return await command.run(rest, keepCode);
     const flags = Object.fromEntries((await formsOf(command)).flatMap((form) => Object.entries(form.flags)));
-    const { runInContainer } = await import('./commands/in-container.ts');
-    return await runInContainer(directory, { command: name, args: rest, flags });
+    const { runCommandInNodeContainer } = await import('./commands/in-container.ts');
+    return await runCommandInNodeContainer(directory, { command: name, args: rest, flags });
   } catch (error) {
     if (error instanceof UsageError) {
       const usage = (await formsOf(command)).map((form) => usageLine(name, form));

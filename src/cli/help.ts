@@ -13,7 +13,7 @@ export interface CommandUsageForm {
 const wordOf = ([name, { type, short, value = 'VALUE' }]: [string, FlagDefinition]): string =>
   `${short === undefined ? '' : `-${short}, `}--${name}${type === 'boolean' ? '' : ` ${value}`}`;
 
-export function flagLines(flags: FlagTable): string[] {
+export function formatFlagHelpLines(flags: FlagTable): string[] {
   const rows = Object.entries(flags);
   const width = Math.max(0, ...rows.map((row) => wordOf(row).length));
   return rows.map((row) => {
@@ -30,7 +30,11 @@ export function usageLine(command: string, { names, flags }: CommandUsageForm): 
 
 export function commandHelp(command: string, summary: string, forms: readonly CommandUsageForm[]): string {
   const parts = forms.map((form) =>
-    [usageLine(command, form), ...flagLines(form.flags), ...(form.notes ?? []).map((note) => `\n${note}`)].join('\n'),
+    [
+      usageLine(command, form),
+      ...formatFlagHelpLines(form.flags),
+      ...(form.notes ?? []).map((note) => `\n${note}`),
+    ].join('\n'),
   );
   return [`kontiki ${command}: ${summary}`, ...parts].join('\n\n');
 }

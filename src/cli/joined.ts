@@ -47,7 +47,7 @@ export const COMMANDS_BY_BUNDLE: Readonly<Record<string, readonly string[]>> = {
  * Returns a hash that changes whenever a module is changed, added or removed. Computing it takes 30 ms, so only
  * .build/join.ts calls this.
  */
-export function hashSourceState(): string {
+export function hashProgramSources(): string {
   let text = '';
   const add = (path: string): void => {
     text += `${fileFingerprint(path).join(' ')}\n`;

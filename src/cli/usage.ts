@@ -41,12 +41,12 @@ export const DATA_FLAG = {
 } as const satisfies FlagDefinition;
 /** The --data flag of commands that act on one node and never on a local cluster. */
 export const NODE_DATA_FLAG = { ...DATA_FLAG, find: findNodeDataDirectory } as const satisfies FlagDefinition;
-export const RUNTIMES = ['auto', 'docker', 'containerd', 'process'] as const;
+export const CONTAINER_RUNTIME_CHOICES = ['auto', 'docker', 'containerd', 'process'] as const;
 export const RUNTIME_FLAG = {
   type: 'string',
   value: 'RUNTIME',
   default: 'auto',
-  choices: RUNTIMES,
+  choices: CONTAINER_RUNTIME_CHOICES,
   meaning: 'auto, docker, containerd or process',
 } as const satisfies FlagDefinition;
 export const JSON_FLAG = { type: 'boolean', meaning: 'print JSON' } as const satisfies FlagDefinition;

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { readAdminCredentials, requestNode } from '#src/cli/local/admin.ts';
+import { readAdminCredentials, sendRequestToNode } from '#src/cli/local/admin.ts';
 import {
   clusterFileLayoutOf,
   requireTopologyNode,
@@ -12,7 +12,7 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
 } from '#src/cli/local/layout.ts';
-import { runningPid, spawnServer } from '#src/cli/local/processes.ts';
+import { runningNodePid, spawnServer } from '#src/cli/local/processes.ts';
 import { clusterStatus } from '#src/cli/commands/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
 import { connectClient } from '#src/consensus/wire/client-links.ts';
@@ -73,11 +73,15 @@ export async function startKontiki(
     throw new Error('Kontiki elected no leader');
   }
 
-  const credentials = (await requestNode(readAdminCredentials(layout), requireTopologyNode(shape, await leader()), {
-    method: 'POST',
-    path: '/cluster/v1/client-certificate',
-    body: {},
-  })) as ClientCredentials | undefined;
+  const credentials = (await sendRequestToNode(
+    readAdminCredentials(layout),
+    requireTopologyNode(shape, await leader()),
+    {
+      method: 'POST',
+      path: '/cluster/v1/client-certificate',
+      body: {},
+    },
+  )) as ClientCredentials | undefined;
   if (!credentials) throw new Error('no node gave a client certificate');
 
   async function client(node: string): Promise<StoreClient> {
@@ -108,7 +112,7 @@ export async function startKontiki(
     };
   }
 
-  const pidOf = (node: string): number => runningPid(layout, node) ?? 0;
+  const pidOf = (node: string): number => runningNodePid(layout, node) ?? 0;
   return {
     layout,
     shape,
@@ -127,7 +131,7 @@ export async function startKontiki(
     },
     async close() {
       await run('down').catch(() => undefined); // Some nodes may be down already.
-      for (const pid of shape.nodes.map(({ name }) => runningPid(layout, name))) {
+      for (const pid of shape.nodes.map(({ name }) => runningNodePid(layout, name))) {
         if (pid !== undefined) process.kill(pid, 'SIGKILL');
       }
     },

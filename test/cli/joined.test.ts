@@ -10,7 +10,7 @@ import {
   commandBundleFile,
   COMMANDS_BY_BUNDLE,
   currentBundleFolder,
-  hashSourceState,
+  hashProgramSources,
   preferAgentCommand,
   PROGRAM_ROOT,
   TEST_CLUSTER_COMMAND,
@@ -103,8 +103,8 @@ test("a server's V8 flags keep Node's built-in code cache usable", (t) => {
 });
 
 test('hashSourceState returns the same hash while the sources are unchanged', (t) => {
-  t.is(hashSourceState(), hashSourceState());
-  t.regex(hashSourceState(), /^[0-9a-f]{16}$/);
+  t.is(hashProgramSources(), hashProgramSources());
+  t.regex(hashProgramSources(), /^[0-9a-f]{16}$/);
 });
 
 test('`kontiki server` with a settings file of role agent runs the `agent` command', (t) => {

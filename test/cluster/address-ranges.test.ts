@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { rangeSettings, requireUsableRanges } from '#src/cli/local/range-flags.ts';
+import { addressRangeSettings, requireUsableAddressRanges } from '#src/cli/local/range-flags.ts';
 import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
 
 const HALVES = ['0.0.0.0/1', '128.0.0.0/1'];
@@ -30,7 +30,7 @@ test("chooseRanges never overlaps the machine's own subnets, and its error names
 });
 
 const settingsOf = (values: Record<string, string>, data?: string): object =>
-  rangeSettings({ values, positionals: [] }, { nodes: 3, ...(data !== undefined && { data }) });
+  addressRangeSettings({ values, positionals: [] }, { nodes: 3, ...(data !== undefined && { data }) });
 
 for (const [values, message] of [
   [{ 'pod-range': '10.64.0.0' }, /--pod-range is '10.64.0.0'; it must be an IPv4 range/],
@@ -58,12 +58,12 @@ test('`kontiki up` accepts range flags that match an existing cluster, and rejec
 });
 
 test('`kontiki up` requires loopback ranges when Pods have no network of their own, and rejects them otherwise', (t) => {
-  requireUsableRanges({ pods: '10.8.0.0/16' }, { isRouted: true });
-  requireUsableRanges({ pods: '127.8.0.0/16' }, { isRouted: false });
-  t.throws(() => requireUsableRanges({ pods: '127.8.0.0/16' }, { isRouted: true }), {
+  requireUsableAddressRanges({ pods: '10.8.0.0/16' }, { isRouted: true });
+  requireUsableAddressRanges({ pods: '127.8.0.0/16' }, { isRouted: false });
+  t.throws(() => requireUsableAddressRanges({ pods: '127.8.0.0/16' }, { isRouted: true }), {
     message: /--pod-range .* outside/,
   });
-  t.throws(() => requireUsableRanges({ services: '10.8.0.0/16' }, { isRouted: false }), {
+  t.throws(() => requireUsableAddressRanges({ services: '10.8.0.0/16' }, { isRouted: false }), {
     message: /--service-range .* within/,
   });
 });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import { changesText } from '#src/cli/commands/changes.ts';
+import { formatClusterChanges } from '#src/cli/commands/changes.ts';
 import type { HistoryDiffResponse } from '#src/dashboard/answers.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { diffObjectFields, createObjectHistory } from '#src/dashboard/past/past.ts';
@@ -194,8 +194,11 @@ test('users see the history only of objects that they may list now, and invalid 
   t.regex(early.text, /history starts at/);
   const whole = await f.changed({ since: '2001-01-01T00:00:00Z' });
   t.like(whole, { isShort: true, fromMs: whole.sinceMs });
-  t.regex(changesText(whole, true), /ConfigMap default\/notes is new\n(.*\n)*since .*: the history starts there$/);
-  t.notRegex(changesText(await f.changed({ since }), true), /the history starts there/);
+  t.regex(
+    formatClusterChanges(whole, true),
+    /ConfigMap default\/notes is new\n(.*\n)*since .*: the history starts there$/,
+  );
+  t.notRegex(formatClusterChanges(await f.changed({ since }), true), /the history starts there/);
 });
 
 test('heartbeats, Leases and Events do not count as changes, so an idle cluster writes nothing to the object history', async (t) => {

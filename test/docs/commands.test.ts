@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { commandForms } from '#src/cli/cli.ts';
+import { loadCommandUsageForms } from '#src/cli/cli.ts';
 import { COMMAND_EXAMPLES } from '#src/cli/examples.ts';
 import { commandsPage } from '#test/support/commands-page.ts';
 
@@ -22,7 +22,7 @@ test('docs/reference/commands.md is up to date (regenerate it with node test/scr
 });
 
 test('every form of a command has an example with output, and every example belongs to a command', async (t) => {
-  const forms = await commandForms();
+  const forms = await loadCommandUsageForms();
   t.deepEqual(Object.keys(COMMAND_EXAMPLES).toSorted(), [...forms.keys()].toSorted());
   for (const [name, ways] of forms) {
     const lines = COMMAND_EXAMPLES[name]?.text.split('\n') ?? [];

@@ -6,7 +6,7 @@ import test from 'ava';
 import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
 import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
-import { PACKAGE_UNIT } from '#src/cli/machine/unit.ts';
+import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
 import { KUBERNETES_TIMES } from '#src/node/settings/config.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
@@ -125,7 +125,7 @@ test('the packaged executable starts Node.js with the same flags and memory sett
 test("the systemd unit in docs/operations.md equals the Debian package's unit, except for comments", (t) => {
   const unit = /^```ini\n(.*?)^```$/ms.exec(read('docs/operations.md'))?.[1] ?? '';
   const without = (text: string): string => text.replace(/^(Description=|#).*\n/gm, '');
-  t.is(without(unit), without(PACKAGE_UNIT));
+  t.is(without(unit), without(DEBIAN_SYSTEMD_UNIT));
 });
 
 test('raft-traps.md explains every bug that can be planted', (t) => {

@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { NODE_TESTS } from '#src/cli/check/node-tests.ts';
-import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
+import { CLUSTER_CHECK_NODE_TESTS } from '#src/cli/check/node-tests.ts';
+import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
@@ -84,7 +84,10 @@ test('checks.md lists every check of kontiki doctor, every test of kontiki check
   );
   // `pod-routes` is the self-test between machines, and is named after the problem that it reports.
   t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted([...checks, 'pod-routes']));
-  t.deepEqual(sorted(firstColumn('checks', 'check')), sorted(['pods', ...Object.keys(NODE_TESTS), 'claim/CLASS']));
+  t.deepEqual(
+    sorted(firstColumn('checks', 'check')),
+    sorted(['pods', ...Object.keys(CLUSTER_CHECK_NODE_TESTS), 'claim/CLASS']),
+  );
   const files = all(read('src/cli/report/contents.ts'), /(?:add|files\.set)\(\s*['`](?:\$\{folder\}\/)?([\w.-]+)/g);
   const listed = firstColumn('checks', 'report').map((name) => name.replace('NODE/', ''));
   t.deepEqual(sorted(listed), sorted([...files, PROBLEMS_FILE]));
@@ -124,7 +127,7 @@ test('metrics.md lists the built-in alerts with the correct waiting time of each
 });
 
 test("simulation.md lists the environments that the simulator's search runs, and every fault that it names exists", (t) => {
-  t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(SEARCH_WORLDS)));
+  t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(SIM_SEARCH_WORLDS)));
   const faults = firstColumn('simulation', 'Faults').filter((name) => name !== 'nodes');
   t.true(faults.length >= 5);
   for (const name of faults) t.true(name in FAULT_DESCRIPTIONS, `${name} is not a fault`);

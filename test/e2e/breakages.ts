@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { background, eventually, type Lab, type LabOptions } from '#test/support/lab.ts';
 import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
-import { runningPid } from '#src/cli/local/processes.ts';
+import { runningNodePid } from '#src/cli/local/processes.ts';
 
 /** The program is not looked up through PATH, where an npm package has a program of the same name. */
 const NFT = findProgram('nft') ?? 'nft';
@@ -76,7 +76,7 @@ async function occupy(lab: Lab, listen: string): Promise<Repair> {
 
 const childOf = ({ lab }: Machine, command: string): Promise<number> =>
   eventually(`the process '${command}'`, 20_000, () => {
-    const node = runningPid(clusterFileLayoutOf(lab.data), 'n1');
+    const node = runningNodePid(clusterFileLayoutOf(lab.data), 'n1');
     const children = readFileSync(`/proc/${node}/task/${node}/children`, 'utf8').trim().split(' ');
     const found = children.find((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').includes(command));
     return Promise.resolve(found === undefined ? undefined : Number(found));

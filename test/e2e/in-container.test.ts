@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { ClusterCheckReport } from '#src/cli/check/results.ts';
-import { clusterFileLayoutOf, readContainerRecord } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readNodeContainerInfo } from '#src/cli/local/layout.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import { canMakeNetns, createLab, eventually, kubectlPath, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -21,7 +21,7 @@ function succeeded(t: ExecutionContext, { code, stdout, stderr }: Output): strin
   return stdout;
 }
 
-const containerOf = (lab: Lab): string => readContainerRecord(clusterFileLayoutOf(lab.data)).name;
+const containerOf = (lab: Lab): string => readNodeContainerInfo(clusterFileLayoutOf(lab.data)).name;
 const fileOf = (lab: Lab, name: string): string => join(dirname(lab.data), name);
 
 /**

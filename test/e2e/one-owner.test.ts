@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { moveMembershipAside, prepareJoin } from '#src/cli/machine/anew.ts';
+import { archiveMembershipFiles, prepareJoin } from '#src/cli/machine/anew.ts';
 import { canMakeNetns, type Lab, MAIN, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
@@ -80,7 +80,7 @@ needs('root, for namespaces', canMakeNetns())(
     const others = join(lab.data, 'others.yaml');
     for (const path of [file, others]) writeFileSync(path, settings);
     const undo = await prepareJoin({ directory, file }, 'server', { server: 'https://127.0.0.1:1', token: 'none' });
-    moveMembershipAside(directory);
+    archiveMembershipFiles(directory);
     const start = [process.execPath, MAIN, 'server', '--data', directory, '--config', others];
     t.regex((await lab.exec('timeout', '60', ...start)).stderr, /waiting to rejoin its cluster/);
 

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { findEngine } from '#src/cli/local/preflight.ts';
+import { detectContainerEngine } from '#src/cli/local/preflight.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { KONTIKI_VERSION } from '#src/node/version.ts';
 import { installPackage, npmPath } from '#test/support/installed-package.ts';
@@ -91,7 +91,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       t.regex(cut.stderr, /kontiki: could not unpack the program to .*: the file is incomplete, or the disk is full/);
       const image = `kontiki-image-${process.arch}.tar`;
       t.regex((await typed(`tar -tf ${image}`)).stdout, /^oci-layout\nindex\.json\nmanifest\.json$/m);
-      if ((await findEngine()).version !== undefined) {
+      if ((await detectContainerEngine()).version !== undefined) {
         const loaded = await typed(`docker load -i ${image}`);
         t.true(loaded.stdout.includes(`Loaded image: kontiki:${KONTIKI_VERSION}\n`), loaded.stderr);
         const contained = await typed(`docker run --rm --network none kontiki:${KONTIKI_VERSION} version`);

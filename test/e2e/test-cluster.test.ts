@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { type ClusterOptions, startCluster } from 'kontiki';
-import { proxyCertificate } from '#src/cli/lab/real-controller/instances.ts';
+import { createLabProxyCertificate } from '#src/cli/lab/real-controller/instances.ts';
 import { connect } from '#test/kubernetes/connection.ts';
 import { background, createLab, createLabWithoutTurn, eventually, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';
 import { isLong } from '../lab/sim/seeds.ts';
@@ -93,7 +93,7 @@ test.serial(
   async (t) => {
     process.env['HTTPS_PROXY'] = 'http://127.0.0.1:9';
     const { api } = await clusterOf(t, { nodes: 0, without: 'all' }).finally(() => delete process.env['HTTPS_PROXY']);
-    const { authorityPem, cert, key } = await proxyCertificate('127.0.0.1');
+    const { authorityPem, cert, key } = await createLabProxyCertificate('127.0.0.1');
     const server = createServer({ cert, key }, (request, response) => {
       void request.toArray().then((parts) => {
         const { request: asked, ...review } = JSON.parse(parts.join('')) as { request: { uid: string } };

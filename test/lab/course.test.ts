@@ -6,12 +6,12 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { courseCommand } from '#src/cli/lab/course.ts';
-import { EXERCISES } from '#src/cli/lab/exercises.ts';
+import { labCourseCommand } from '#src/cli/lab/course.ts';
+import { COURSE_EXERCISES } from '#src/cli/lab/exercises.ts';
 import { labCommand } from '#src/cli/lab/lab.ts';
 import {
+  COURSE_PLANTED_BUGS,
   COURSE_PROGRAM_LETTERS,
-  COURSE_PROGRAMS,
   plantedBugIndexOf,
   resolvePlantedBugs,
 } from '#src/cli/lab/programs.ts';
@@ -32,11 +32,11 @@ test('an exercise seed assigns each program a distinct hidden bug or none, and t
     t.true(wrong.length >= 3 && wrong.length < COURSE_PROGRAM_LETTERS.length, programs.join());
     t.is(new Set(wrong).size, wrong.length);
   }
-  const starter = EXERCISES.find(({ name }) => name === 'programs')?.starter(9)['try-programs.yaml'] ?? '';
-  for (const { mutation } of COURSE_PROGRAMS) t.false(mutation !== undefined && starter.includes(mutation));
+  const starter = COURSE_EXERCISES.find(({ name }) => name === 'programs')?.starter(9)['try-programs.yaml'] ?? '';
+  for (const { mutation } of COURSE_PLANTED_BUGS) t.false(mutation !== undefined && starter.includes(mutation));
   const experiment = parseExperimentText('try-programs.yaml', starter);
   for (const [at, variant] of experiment.variants.entries()) {
-    const { mutation } = COURSE_PROGRAMS[plantedBugIndexOf(9, COURSE_PROGRAM_LETTERS[at] ?? '')] ?? {};
+    const { mutation } = COURSE_PLANTED_BUGS[plantedBugIndexOf(9, COURSE_PROGRAM_LETTERS[at] ?? '')] ?? {};
     const run = resolvePlantedBugs({ ...worldAndVariantOf(experiment, variant), seed: 1 });
     t.deepEqual(run.variant.mutations, mutation === undefined ? [] : [mutation]);
   }
@@ -50,20 +50,20 @@ test('a folder of submissions is graded even if some are incomplete, malformed o
   writeFileSync(join(path, 'cy.yaml'), 'A: [');
   mkdirSync(join(path, 'dan'));
   const csv = join(path, 'grades.csv');
-  t.is(await courseCommand(['programs', '--grade', path, '--seed', '4', '--csv', csv]), 0);
+  t.is(await labCourseCommand(['programs', '--grade', path, '--seed', '4', '--csv', csv]), 0);
   const rows = readFileSync(csv, 'utf8').match(/^"\w+",\d+,\d+,4/gm);
   t.deepEqual(rows, ['"ada",5,5,4', '"bob",4,5,4', '"cy",0,5,4', '"dan",0,5,4']);
-  await t.throwsAsync(courseCommand(['paxos']), {
+  await t.throwsAsync(labCourseCommand(['paxos']), {
     message: /'paxos' is not an exercise; the exercises are elections, programs/,
   });
-  await t.throwsAsync(courseCommand(['programs', '--grade', join(path, 'dan')]), { message: /has no submissions/ });
+  await t.throwsAsync(labCourseCommand(['programs', '--grade', join(path, 'dan')]), { message: /has no submissions/ });
 });
 
 test.serial(
   'a submitted protocol that commits nothing fails the first check, with a message that says so',
   async (t) => {
     const path = folder(t);
-    const raft = EXERCISES.find(({ name }) => name === 'raft');
+    const raft = COURSE_EXERCISES.find(({ name }) => name === 'raft');
     writeFileSync(join(path, 'raft.ts'), raft?.starter(1)['raft.ts'] ?? '');
     const findings = (await raft?.judge(join(path, 'raft.ts'), 1)) ?? [];
     t.regex(findings[0]?.text ?? '', /^While nothing fails: no write was acknowledged/);
@@ -75,7 +75,7 @@ test.serial(
 // check it.
 for (const name of ['programs', ...(isLong ? ['elections'] : [])])
   test.serial(`the unchanged starter file of the exercise ${name} earns no points`, async (t) => {
-    const exercise = EXERCISES.find((one) => one.name === name)!;
+    const exercise = COURSE_EXERCISES.find((one) => one.name === name)!;
     const path = join(folder(t), exercise.file);
     writeFileSync(path, exercise.starter(1)[exercise.file] ?? '');
     const findings = await exercise.judge(path, 1);

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
-import { traceCommand } from '#src/cli/lab/trace.ts';
+import { labTraceCommand } from '#src/cli/lab/trace.ts';
 import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { LabVariant, Outcome, Run } from '#src/lab/experiment.ts';
@@ -192,14 +192,14 @@ faults: [{ every: 1s, isolate: leader, for: 600ms }]
   const steps = join(directory, 'steps.json');
   const experiment = { ...experimentOf(''), variants: [run.variant], world: run.world };
   writeFileSync(results, JSON.stringify({ experiment, outcomes: [], cases: { v: shrunk } }));
-  await traceCommand([results, '--json', steps]);
+  await labTraceCommand([results, '--json', steps]);
   const { title, steps: shown } = JSON.parse(readFileSync(steps, 'utf8')) as RunTrace;
   t.is(title, `${results}, v, seed 1`);
   t.regex(JSON.stringify(shown), /may answer a read at entry/);
-  await traceCommand([results, '--seed', '2', '--json', steps]);
+  await labTraceCommand([results, '--seed', '2', '--json', steps]);
   t.is((JSON.parse(readFileSync(steps, 'utf8')) as RunTrace).title, 'test, v, seed 2');
   writeFileSync(results, '{}');
-  await t.throwsAsync(traceCommand([results]), {
+  await t.throwsAsync(labTraceCommand([results]), {
     message: /^\S+results\.json is not a recorded case: it needs 'seed'/,
   });
 });

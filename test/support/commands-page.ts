@@ -2,7 +2,7 @@
 import { wrapDocText } from '#src/api/effects/page.ts';
 import { describeCommands } from '#src/cli/cli.ts';
 import { COMMAND_EXAMPLES } from '#src/cli/examples.ts';
-import { type CommandUsageForm, flagLines } from '#src/cli/help.ts';
+import { type CommandUsageForm, formatFlagHelpLines } from '#src/cli/help.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG } from '#src/cli/usage.ts';
 import { WHY_COMMAND_FLAGS } from '#src/cli/commands/why.ts';
 
@@ -15,7 +15,7 @@ const INTRODUCTION = `# Commands
 Pods, Services and all other objects of Kubernetes use \`kubectl\`. Most commands have these flags, which are not repeated below:
 
 \`\`\`
-${flagLines(COMMON).join('\n')}
+${formatFlagHelpLines(COMMON).join('\n')}
 \`\`\`
 
 - \`why\`, \`logs\`, \`net\` and \`can-i\` connect like kubectl: as the user of \`--kubeconfig\` or \`KUBECONFIG\`, in the namespace of its
@@ -25,7 +25,7 @@ ${flagLines(COMMON).join('\n')}
 `;
 
 function ownFlags({ flags }: CommandUsageForm): string {
-  return flagLines(
+  return formatFlagHelpLines(
     Object.fromEntries(Object.entries(flags).filter(([name, flag]) => COMMON[name]?.meaning !== flag.meaning)),
   ).join('\n');
 }

@@ -10,21 +10,21 @@ import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts
 import type { AdminApiClient } from './api.ts';
 import { testStorageClass } from './claim-tests.ts';
 import {
-  abandonedNamespaces,
-  CHECK_NAMESPACE_PREFIX,
-  createCheckNamespace,
+  CLUSTER_CHECK_NAMESPACE_PREFIX,
+  createClusterCheckNamespace,
+  listAbandonedCheckNamespaces,
   PERSISTENT_VOLUMES_PATH,
-  removeCheckNamespace,
+  removeClusterCheckNamespace,
 } from './namespace.ts';
-import { NODE_TESTS } from './node-tests.ts';
+import { CLUSTER_CHECK_NODE_TESTS } from './node-tests.ts';
 import {
   type CheckResultsByNode,
-  type CheckTestResult,
   type ClusterCheckReport,
+  type ClusterCheckResult,
   countResultsWithOutcome,
-  notMeasuredResult,
+  notMeasuredCheckResult,
 } from './results.ts';
-import { type ClusterCheckRun, runCheckTest, withFreshDeadline } from './run.ts';
+import { type ClusterCheckRun, runClusterCheckTest, withFreshDeadline } from './run.ts';
 import { planNodeTestSetup, startNodeTestSetup, type RunningNodeTestSetup } from './node-setup.ts';
 
 /**
@@ -35,7 +35,7 @@ const STEPS_MAX = 4;
 /** Extra Pod lifetime beyond the steps' time limits, for steps that started late and for the cleanup. */
 const LIFE_SECONDS_MORE = 120;
 
-export interface CheckOptions {
+export interface ClusterCheckOptions {
   /** The time limit for each step, and separately for the cleanup. */
   timeoutSeconds: number;
   /** Aborts the tests. The cleanup still runs. */
@@ -48,7 +48,7 @@ export interface CheckOptions {
  */
 export async function checkCluster(
   api: AdminApiClient,
-  { timeoutSeconds, signal }: CheckOptions,
+  { timeoutSeconds, signal }: ClusterCheckOptions,
 ): Promise<ClusterCheckReport> {
   const beganMs = performance.now();
   const timeoutMs = timeoutSeconds * 1000;
@@ -56,21 +56,23 @@ export async function checkCluster(
     api.list<Node>('/api/v1/nodes'),
     api.list<StorageClass>('/apis/storage.k8s.io/v1/storageclasses'),
     api.list<PersistentVolume>(PERSISTENT_VOLUMES_PATH),
-    abandonedNamespaces(api),
+    listAbandonedCheckNamespaces(api),
   ]);
   const run: ClusterCheckRun = {
     api,
     signal,
-    namespace: CHECK_NAMESPACE_PREFIX + randomBytes(4).toString('hex'),
+    namespace: CLUSTER_CHECK_NAMESPACE_PREFIX + randomBytes(4).toString('hex'),
     key: randomBytes(16).toString('hex'),
     timeoutMs,
     deadlineMs: beganMs + timeoutMs,
     lifeSeconds: STEPS_MAX * timeoutSeconds + LIFE_SECONDS_MORE,
   };
-  const removals = abandoned.map((name) => removeCheckNamespace(api, name, timeoutMs));
+  const removals = abandoned.map((name) => removeClusterCheckNamespace(api, name, timeoutMs));
   const tested = testAll(run, { nodes, classes, volumes });
   await Promise.allSettled([tested]);
-  const leftovers = (await Promise.all([...removals, removeCheckNamespace(api, run.namespace, timeoutMs)])).flat();
+  const leftovers = (
+    await Promise.all([...removals, removeClusterCheckNamespace(api, run.namespace, timeoutMs)])
+  ).flat();
   const results = signal.aborted ? {} : await tested;
   return {
     ok:
@@ -88,7 +90,7 @@ async function testAll(
   cluster: { nodes: Node[]; classes: StorageClass[]; volumes: PersistentVolume[] },
 ): Promise<CheckResultsByNode> {
   const { nodes, classes, volumes } = cluster;
-  await createCheckNamespace(run);
+  await createClusterCheckNamespace(run);
   const sites = nodes.map((node, index) => planNodeTestSetup(run, node, index));
   const starts = sites.map((site) => startNodeTestSetup(run, site));
   const live = Promise.all(starts.map((start) => start.catch(() => undefined)));
@@ -96,21 +98,23 @@ async function testAll(
   async function testNode(
     start: Promise<RunningNodeTestSetup>,
     index: number,
-  ): Promise<Record<string, CheckTestResult>> {
-    const pods = await runCheckTest(async () => void (await start));
+  ): Promise<Record<string, ClusterCheckResult>> {
+    const pods = await runClusterCheckTest(async () => void (await start));
     const others = live.then((all) => [...all.slice(index + 1), ...all.slice(0, index)].flatMap((one) => one ?? []));
     // Most tests send requests to a Pod on another node, so their time limit starts once all Pods have started.
     await live;
     const step = withFreshDeadline(run);
-    const tests = Object.entries(NODE_TESTS).map(async ([name, test]): Promise<[string, CheckTestResult]> => {
-      if (pods.outcome !== 'passed') return [name, notMeasuredResult('the node runs no Pods')];
-      return [
-        name,
-        await runCheckTest(
-          async () => await test({ run: step, site: await start, others, isAlone: sites.length === 1 }),
-        ),
-      ];
-    });
+    const tests = Object.entries(CLUSTER_CHECK_NODE_TESTS).map(
+      async ([name, test]): Promise<[string, ClusterCheckResult]> => {
+        if (pods.outcome !== 'passed') return [name, notMeasuredCheckResult('the node runs no Pods')];
+        return [
+          name,
+          await runClusterCheckTest(
+            async () => await test({ run: step, site: await start, others, isAlone: sites.length === 1 }),
+          ),
+        ];
+      },
+    );
     return { pods, ...Object.fromEntries(await Promise.all(tests)) };
   }
 
@@ -121,7 +125,7 @@ async function testAll(
   return Object.fromEntries(
     sites.map(({ node, index }) => {
       const claims = classes.map(
-        ({ metadata }, i) => [`claim/${metadata.name}`, byClass[i]?.[index] as CheckTestResult] as const,
+        ({ metadata }, i) => [`claim/${metadata.name}`, byClass[i]?.[index] as ClusterCheckResult] as const,
       );
       return [node, { ...byNode[index], ...Object.fromEntries(claims) }];
     }),

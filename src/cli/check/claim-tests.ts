@@ -12,13 +12,13 @@ import {
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
-import { runCheckPod } from './pods.ts';
-import { type CheckTestResult, notMeasuredResult, PASSED_RESULT } from './results.ts';
+import { runClusterCheckPod } from './pods.ts';
+import { type ClusterCheckResult, notMeasuredCheckResult, PASSED_CHECK_RESULT } from './results.ts';
 import {
-  createCheckObject,
+  createClusterCheckObject,
   withFreshDeadline,
-  checkCollectionPath,
-  runCheckTest,
+  clusterCheckCollectionPath,
+  runClusterCheckTest,
   retryUntilDeadline,
   type ClusterCheckRun,
 } from './run.ts';
@@ -48,29 +48,29 @@ export async function testStorageClass(
   run: ClusterCheckRun,
   test: StorageClassTest,
   sites: readonly NodeTestSetup[],
-): Promise<CheckTestResult[]> {
+): Promise<ClusterCheckResult[]> {
   const { storageClass, index, volumes } = test;
   const name = storageClass.metadata.name ?? '';
-  const everywhere = (result: CheckTestResult): CheckTestResult[] => sites.map(() => result);
+  const everywhere = (result: ClusterCheckResult): ClusterCheckResult[] => sites.map(() => result);
   if (storageClass.provisioner === NO_PROVISIONER)
-    return everywhere(notMeasuredResult('the class provisions no volumes'));
+    return everywhere(notMeasuredCheckResult('the class provisions no volumes'));
   const free = volumes.find((volume) => storageClassNameOf(volume) === name && volume.spec?.claimRef === undefined);
   if (free !== undefined)
-    return everywhere(notMeasuredResult(`a claim might take your PersistentVolume ${free.metadata.name}`));
+    return everywhere(notMeasuredCheckResult(`a claim might take your PersistentVolume ${free.metadata.name}`));
 
   const isOwn = [LOCAL_PATH_DRIVER, REPLICATED_VOLUME_DRIVER].includes(storageClass.provisioner);
   const size = isOwn ? OWN_SIZE : OTHER_SIZE;
   if (isOwn && waitsForFirstConsumer(storageClass) && storageClass.allowedTopologies === undefined)
     return await Promise.all(
       sites.map(async (site) => {
-        if (site.unready !== undefined) return notMeasuredResult('the node runs no Pods');
+        if (site.unready !== undefined) return notMeasuredCheckResult('the node runs no Pods');
         const claim = { name: `claim-${index}-${site.index}`, storageClass, size, node: site.node };
         return (await testClaim(run, claim)).result;
       }),
     );
   // Test only one claim: the StorageClass decides where its volume can be used, and each volume may cost money.
   const { result, node } = await testClaim(run, { name: `claim-${index}`, storageClass, size });
-  const elsewhere = notMeasuredResult(`the class is tested with one claim, whose Pod ran on ${node}`);
+  const elsewhere = notMeasuredCheckResult(`the class is tested with one claim, whose Pod ran on ${node}`);
   return sites.map((site) => (node === undefined || site.node === node ? result : elsewhere));
 }
 
@@ -85,13 +85,13 @@ interface Claim {
 async function testClaim(
   run: ClusterCheckRun,
   claim: Claim,
-): Promise<{ result: CheckTestResult; node: string | undefined }> {
+): Promise<{ result: ClusterCheckResult; node: string | undefined }> {
   const { name, storageClass, size } = claim;
   let { node } = claim;
   const ended = new AbortController();
   const own = { ...run, signal: AbortSignal.any([run.signal, ended.signal]) };
-  const used = runCheckTest(async () => {
-    await createCheckObject(own, checkCollectionPath(run, 'persistentvolumeclaims'), {
+  const used = runClusterCheckTest(async () => {
+    await createClusterCheckObject(own, clusterCheckCollectionPath(run, 'persistentvolumeclaims'), {
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
       metadata: { name, annotations: { [SCRATCH_VOLUME_ANNOTATION]: 'true' } },
@@ -101,9 +101,9 @@ async function testClaim(
         resources: { requests: { storage: size } },
       },
     });
-    node = (await runCheckPod(own, { name: `${name}-write`, node, task: 'write', claim: name })).spec?.nodeName;
-    await runCheckPod(withFreshDeadline(own), { name: `${name}-read`, node, task: 'read', claim: name });
-    return PASSED_RESULT;
+    node = (await runClusterCheckPod(own, { name: `${name}-write`, node, task: 'write', claim: name })).spec?.nodeName;
+    await runClusterCheckPod(withFreshDeadline(own), { name: `${name}-read`, node, task: 'read', claim: name });
+    return PASSED_CHECK_RESULT;
   });
   const unable =
     storageClass.provisioner === REPLICATED_VOLUME_DRIVER ? untilUnable(own, node).catch(() => used) : used;
@@ -117,12 +117,12 @@ async function testClaim(
  * Waits until nodes report that they cannot host replicated volumes. A node detects this only when the first claim
  * starts its volume process.
  */
-async function untilUnable(run: ClusterCheckRun, node: string | undefined): Promise<CheckTestResult> {
+async function untilUnable(run: ClusterCheckRun, node: string | undefined): Promise<ClusterCheckResult> {
   return await retryUntilDeadline(run, async () => {
     const { unable } = await run.api.get<VolumesView>('/cluster/v1/volumes');
     const nodes = node === undefined ? (await run.api.list('/api/v1/nodes')).length : 1;
     const own = unable.filter((one) => (node === undefined || one.node === node) && LACKING.test(one.missing));
     if (own.length < nodes) throw new Error('a node can host replicated volumes');
-    return notMeasuredResult(own[0]?.missing ?? '');
+    return notMeasuredCheckResult(own[0]?.missing ?? '');
   });
 }

@@ -5,9 +5,9 @@ import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isFault } from '#src/base/fault.ts';
 import { requestFailureReason } from '../local/admin.ts';
 import type { AdminApiClient } from './api.ts';
-import { createCheckObject, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
+import { createClusterCheckObject, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
 
-export const CHECK_NAMESPACE_PREFIX = 'kontiki-check-';
+export const CLUSTER_CHECK_NAMESPACE_PREFIX = 'kontiki-check-';
 const NAMESPACES = '/api/v1/namespaces';
 export const PERSISTENT_VOLUMES_PATH = '/api/v1/persistentvolumes';
 const LABEL = 'kontiki/check';
@@ -15,13 +15,13 @@ const LABEL = 'kontiki/check';
 const OWNER = 'kontiki/check-by';
 const EXPIRES = 'kontiki/check-until';
 
-export async function createCheckNamespace(run: ClusterCheckRun): Promise<void> {
+export async function createClusterCheckNamespace(run: ClusterCheckRun): Promise<void> {
   // Use the `privileged` Pod Security level: the cluster's default may be `restricted`, which demands a profile that
   // the process runtime rejects.
   const security = ['enforce', 'warn', 'audit'].map(
     (mode) => [`pod-security.kubernetes.io/${mode}`, 'privileged'] as const,
   );
-  await createCheckObject(run, NAMESPACES, {
+  await createClusterCheckObject(run, NAMESPACES, {
     apiVersion: 'v1',
     kind: 'Namespace',
     metadata: {
@@ -39,13 +39,13 @@ export async function createCheckNamespace(run: ClusterCheckRun): Promise<void> 
  * Lists the Namespaces left behind by `kontiki check` runs that were killed. Namespaces of runs that are still in
  * progress are excluded.
  */
-export async function abandonedNamespaces(api: AdminApiClient): Promise<string[]> {
+export async function listAbandonedCheckNamespaces(api: AdminApiClient): Promise<string[]> {
   const all = await api.list<Namespace>(`${NAMESPACES}?labelSelector=${LABEL}`);
   return all.flatMap(({ metadata: { name = '', annotations = {} } }) => {
     const [host, pid] = annotations[OWNER]?.split('/') ?? [];
     const isOver =
       Date.parse(annotations[EXPIRES] ?? '') < Date.now() || (host === hostname() && !isRunning(Number(pid)));
-    return name.startsWith(CHECK_NAMESPACE_PREFIX) && isOver ? [name] : [];
+    return name.startsWith(CLUSTER_CHECK_NAMESPACE_PREFIX) && isOver ? [name] : [];
   });
 }
 
@@ -61,7 +61,11 @@ function isRunning(pid: number): boolean {
  * Deletes the Namespace and waits until it and its volumes are gone, even after an interruption. Returns a description
  * of each leftover.
  */
-export async function removeCheckNamespace(api: AdminApiClient, name: string, timeoutMs: number): Promise<string[]> {
+export async function removeClusterCheckNamespace(
+  api: AdminApiClient,
+  name: string,
+  timeoutMs: number,
+): Promise<string[]> {
   const waiting = { deadlineMs: performance.now() + timeoutMs, signal: new AbortController().signal };
   let isDeleted = false;
   try {

@@ -5,8 +5,8 @@ import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { machineAddressOf, nodeInternalIpOf } from '#src/network/node-facts.ts';
-import { CHECK_OPEN_PORT, CHECK_POD_LABEL, runCheckPod } from './pods.ts';
-import { checkCollectionPath, type ClusterCheckRun, createCheckObject } from './run.ts';
+import { CLUSTER_CHECK_OPEN_PORT, CLUSTER_CHECK_POD_LABEL, runClusterCheckPod } from './pods.ts';
+import { clusterCheckCollectionPath, type ClusterCheckRun, createClusterCheckObject } from './run.ts';
 
 /** The text by which every release reports a userspace proxy in the Node condition KontikiLimited. */
 const USERSPACE = 'Services go through a userspace proxy';
@@ -62,26 +62,30 @@ export async function startNodeTestSetup(run: ClusterCheckRun, site: NodeTestSet
   const { node, server, client } = site;
   const service = createService(run, site);
   const ingress = createIngress(run, site);
-  const pods = [server, client].map((name) => runCheckPod(run, { name, node, task: 'serve' }));
+  const pods = [server, client].map((name) => runClusterCheckPod(run, { name, node, task: 'serve' }));
   await Promise.allSettled([...pods, service, ingress]);
   const [pod] = await Promise.all(pods);
   return { ...site, serverIp: pod?.status?.podIP ?? '', service, ingress };
 }
 
 async function createService(run: ClusterCheckRun, { server }: NodeTestSetup): RunningNodeTestSetup['service'] {
-  const { spec } = await createCheckObject<Service>(run, checkCollectionPath(run, 'services'), {
+  const { spec } = await createClusterCheckObject<Service>(run, clusterCheckCollectionPath(run, 'services'), {
     apiVersion: 'v1',
     kind: 'Service',
     metadata: { name: server },
-    spec: { type: 'NodePort', selector: { [CHECK_POD_LABEL]: server }, ports: [{ port: CHECK_OPEN_PORT }] },
+    spec: {
+      type: 'NodePort',
+      selector: { [CLUSTER_CHECK_POD_LABEL]: server },
+      ports: [{ port: CLUSTER_CHECK_OPEN_PORT }],
+    },
   });
   return { clusterIp: spec?.clusterIP ?? '', nodePort: spec?.ports?.[0]?.nodePort ?? 0 };
 }
 
 async function createIngress(run: ClusterCheckRun, { server, host }: NodeTestSetup): Promise<unknown> {
   const apiVersion = 'networking.k8s.io/v1';
-  const backend = { service: { name: server, port: { number: CHECK_OPEN_PORT } } };
-  return await createCheckObject(run, checkCollectionPath(run, 'ingresses', apiVersion), {
+  const backend = { service: { name: server, port: { number: CLUSTER_CHECK_OPEN_PORT } } };
+  return await createClusterCheckObject(run, clusterCheckCollectionPath(run, 'ingresses', apiVersion), {
     apiVersion,
     kind: 'Ingress',
     metadata: { name: server },

@@ -8,15 +8,20 @@ import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { INGRESS_PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import {
-  CHECK_OPEN_PORT,
-  CHECK_POD_LABEL,
-  CHECK_POLICY_BLOCKED_PORT,
-  fetchCheckPodLog,
+  CLUSTER_CHECK_BLOCKED_PORT,
+  CLUSTER_CHECK_OPEN_PORT,
+  CLUSTER_CHECK_POD_LABEL,
+  fetchClusterCheckPodLog,
   type NetworkProbe,
   runProbesFromPod,
 } from './pods.ts';
-import { type CheckTestResult, notMeasuredResult } from './results.ts';
-import { createCheckObject, checkCollectionPath, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
+import { type ClusterCheckResult, notMeasuredCheckResult } from './results.ts';
+import {
+  createClusterCheckObject,
+  clusterCheckCollectionPath,
+  retryUntilDeadline,
+  type ClusterCheckRun,
+} from './run.ts';
 import type { RunningNodeTestSetup } from './node-setup.ts';
 
 const OUTSIDE_TIMEOUT_MS = 2000;
@@ -31,10 +36,10 @@ export interface NodeTestContext {
   isAlone: boolean;
 }
 
-type Test = (subject: NodeTestContext) => Promise<CheckTestResult | void>;
+type Test = (subject: NodeTestContext) => Promise<ClusterCheckResult | void>;
 
 /** The tests by name, in the order of the result table's columns. */
-export const NODE_TESTS: Readonly<Record<string, Test>> = {
+export const CLUSTER_CHECK_NODE_TESTS: Readonly<Record<string, Test>> = {
   'pod-to-pod': podToPod,
   'cluster-ip': clusterIp,
   'node-port': nodePort,
@@ -82,13 +87,13 @@ async function untilAnswered(
   });
 }
 
-const toServer = ({ serverIp, server }: RunningNodeTestSetup, port = CHECK_OPEN_PORT): NetworkProbe => ({
+const toServer = ({ serverIp, server }: RunningNodeTestSetup, port = CLUSTER_CHECK_OPEN_PORT): NetworkProbe => ({
   host: serverIp,
   port,
   expected: server,
 });
 
-async function podToPod(subject: NodeTestContext): Promise<CheckTestResult | void> {
+async function podToPod(subject: NodeTestContext): Promise<ClusterCheckResult | void> {
   const { site, isAlone } = subject;
   const others = await subject.others;
   const peers = others.filter((other) => isDirect(site, other));
@@ -97,25 +102,25 @@ async function podToPod(subject: NodeTestContext): Promise<CheckTestResult | voi
     new Map([site, ...peers].map((peer) => [`the Pod on ${peer.node} (${peer.serverIp})`, toServer(peer)])),
   );
   if (isAlone || peers.length > 0) return;
-  return notMeasuredResult(
+  return notMeasuredCheckResult(
     others.length === 0
       ? 'no other node runs Pods'
       : 'without nftables on both machines, these Pods have no route to each other',
   );
 }
 
-async function clusterIp(subject: NodeTestContext): Promise<CheckTestResult | void> {
+async function clusterIp(subject: NodeTestContext): Promise<ClusterCheckResult | void> {
   const { userspace, hasEngine } = subject.site;
   if (userspace !== undefined && hasEngine)
-    return notMeasuredResult(`Pods on the engine's network do not reach Services (${userspace})`);
+    return notMeasuredCheckResult(`Pods on the engine's network do not reach Services (${userspace})`);
   const { node, server, service } = await targetOf(subject);
   const host = (await service).clusterIp;
   await untilAnswered(
     subject,
     new Map([
       [
-        `the Service ${host}:${CHECK_OPEN_PORT} with its Pod on ${node}`,
-        { host, port: CHECK_OPEN_PORT, expected: server },
+        `the Service ${host}:${CLUSTER_CHECK_OPEN_PORT} with its Pod on ${node}`,
+        { host, port: CLUSTER_CHECK_OPEN_PORT, expected: server },
       ],
     ]),
   );
@@ -127,7 +132,7 @@ async function nodePort(subject: NodeTestContext): Promise<void> {
   await retryUntilDeadline(subject.run, () => requestFromOutside(`${subject.site.address}:${port}`, target));
 }
 
-async function dns({ run, site }: NodeTestContext): Promise<CheckTestResult | void> {
+async function dns({ run, site }: NodeTestContext): Promise<ClusterCheckResult | void> {
   const name = `${site.server}.${run.namespace}.svc.${CLUSTER_DOMAIN}`;
   const expected = (await site.service).clusterIp;
   const only = site.userspace === undefined ? {} : { only: [site.address, await dnsAddressOf(run)] };
@@ -135,7 +140,7 @@ async function dns({ run, site }: NodeTestContext): Promise<CheckTestResult | vo
     const [answer] = await runProbesFromPod(run, site.client, [{ name, expected, ...only }]);
     if (answer?.error !== undefined) throw new Error(`the name of a Service is not resolved: ${answer.error}`);
     return answer?.isSkipped
-      ? notMeasuredResult(`Pods use the DNS servers of the host (${site.userspace})`)
+      ? notMeasuredCheckResult(`Pods use the DNS servers of the host (${site.userspace})`)
       : undefined;
   });
 }
@@ -149,31 +154,31 @@ async function dnsAddressOf({ api }: ClusterCheckRun): Promise<string> {
  * Tests NetworkPolicy: a port that responded before must stop responding, while the port that the policy allows keeps
  * working.
  */
-async function policy(subject: NodeTestContext): Promise<CheckTestResult | void> {
+async function policy(subject: NodeTestContext): Promise<ClusterCheckResult | void> {
   const { run, site } = subject;
-  if (site.userspace !== undefined) return notMeasuredResult(`NetworkPolicies need nftables (${site.userspace})`);
-  await untilAnswered(subject, new Map([['before the policy', toServer(site, CHECK_POLICY_BLOCKED_PORT)]]));
+  if (site.userspace !== undefined) return notMeasuredCheckResult(`NetworkPolicies need nftables (${site.userspace})`);
+  await untilAnswered(subject, new Map([['before the policy', toServer(site, CLUSTER_CHECK_BLOCKED_PORT)]]));
   const apiVersion = 'networking.k8s.io/v1';
-  await createCheckObject(run, checkCollectionPath(run, 'networkpolicies', apiVersion), {
+  await createClusterCheckObject(run, clusterCheckCollectionPath(run, 'networkpolicies', apiVersion), {
     apiVersion,
     kind: 'NetworkPolicy',
     metadata: { name: site.server },
     spec: {
-      podSelector: { matchLabels: { [CHECK_POD_LABEL]: site.server } },
-      ingress: [{ ports: [{ port: CHECK_OPEN_PORT }] }],
+      podSelector: { matchLabels: { [CLUSTER_CHECK_POD_LABEL]: site.server } },
+      ingress: [{ ports: [{ port: CLUSTER_CHECK_OPEN_PORT }] }],
     },
   });
   await retryUntilDeadline(run, async () => {
     const [open, guarded] = await runProbesFromPod(run, site.client, [
       toServer(site),
-      toServer(site, CHECK_POLICY_BLOCKED_PORT),
+      toServer(site, CLUSTER_CHECK_BLOCKED_PORT),
     ]);
     if (guarded?.isConnected !== false) throw new Error('a port that the NetworkPolicy forbids accepts connections');
     if (open?.error !== undefined) throw new Error(`a port that the NetworkPolicy allows: ${open.error}`);
   });
 }
 
-async function ingress(subject: NodeTestContext): Promise<CheckTestResult | void> {
+async function ingress(subject: NodeTestContext): Promise<ClusterCheckResult | void> {
   const { run, site } = subject;
   const target = await targetOf(subject);
   await target.ingress;
@@ -182,7 +187,7 @@ async function ingress(subject: NodeTestContext): Promise<CheckTestResult | void
     const [port] = own?.metadata.annotations?.[INGRESS_PORTS_ANNOTATION]?.split(',') ?? [];
     if (port === undefined) throw new Error("the node's ingress proxy does not listen");
     if (port === '')
-      return notMeasuredResult('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');
+      return notMeasuredCheckResult('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');
     return await requestFromOutside(`${site.address}:${port}`, target);
   });
 }
@@ -204,7 +209,7 @@ async function requestFromOutside(address: string, { host, server, node }: Runni
 
 async function logs({ run, site }: NodeTestContext): Promise<void> {
   await retryUntilDeadline(run, async () => {
-    if (!(await fetchCheckPodLog(run, site.server)).includes(`${site.server} serves`))
+    if (!(await fetchClusterCheckPodLog(run, site.server)).includes(`${site.server} serves`))
       throw new Error('the log lacks the line that the Pod has printed');
   });
 }
@@ -212,7 +217,7 @@ async function logs({ run, site }: NodeTestContext): Promise<void> {
 /** Tests exec. Printing the Pod's environment variable proves that the command ran inside the container. */
 async function exec({ run, site }: NodeTestContext): Promise<void> {
   await retryUntilDeadline(run, async () => {
-    const said = await run.api.exec(`${checkCollectionPath(run, 'pods')}/${site.server}`, [
+    const said = await run.api.exec(`${clusterCheckCollectionPath(run, 'pods')}/${site.server}`, [
       'sh',
       '-c',
       'echo "$CHECK_NAME"',

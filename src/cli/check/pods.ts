@@ -9,22 +9,22 @@ import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
 import type { WhyExplanation } from '#src/node/health/why/read-objects.ts';
 import { requestFailureReason } from '../local/admin.ts';
 import {
-  createCheckObject,
+  createClusterCheckObject,
   NonRetryableError,
   withFreshDeadline,
-  checkCollectionPath,
+  clusterCheckCollectionPath,
   retryUntilDeadline,
   type ClusterCheckRun,
 } from './run.ts';
 
-export const CHECK_OPEN_PORT = 8080;
+export const CLUSTER_CHECK_OPEN_PORT = 8080;
 /** The port that the test's NetworkPolicy blocks. */
-export const CHECK_POLICY_BLOCKED_PORT = 8081;
-export const CHECK_POD_LABEL = 'kontiki/check-pod';
+export const CLUSTER_CHECK_BLOCKED_PORT = 8081;
+export const CLUSTER_CHECK_POD_LABEL = 'kontiki/check-pod';
 
 const PROBE = new URL('./probe.js', import.meta.url);
 
-export interface CheckPodOptions {
+export interface ClusterCheckPodOptions {
   name: string;
   /** The node to run the Pod on. If absent, the scheduler chooses. */
   node?: string | undefined;
@@ -36,9 +36,9 @@ export interface CheckPodOptions {
  * Creates a Pod and returns it once it is listening or, for a volume task, has succeeded. @throws Error that says what
  * the Pod is waiting for.
  */
-export async function runCheckPod(run: ClusterCheckRun, wish: CheckPodOptions): Promise<Pod> {
+export async function runClusterCheckPod(run: ClusterCheckRun, wish: ClusterCheckPodOptions): Promise<Pod> {
   const { name, task } = wish;
-  await createCheckObject(run, checkCollectionPath(run, 'pods'), podOf(run, wish));
+  await createClusterCheckObject(run, clusterCheckCollectionPath(run, 'pods'), podOf(run, wish));
   let hasStarted = false;
   try {
     await retryUntilDeadline(run, () => startedPod(run, wish));
@@ -59,14 +59,14 @@ export async function runCheckPod(run: ClusterCheckRun, wish: CheckPodOptions): 
       hasStarted && !(error instanceof NonRetryableError)
         ? `its container has started, but its program ${state}; on a busy machine, give a larger --timeout`
         : await causeOf(run, name).catch(() => requestFailureReason(error));
-    const log = error instanceof NonRetryableError ? await fetchCheckPodLog(run, name).catch(() => '') : '';
+    const log = error instanceof NonRetryableError ? await fetchClusterCheckPodLog(run, name).catch(() => '') : '';
     throw new Error(`${what}${when}: ${why}${log === '' ? '' : `; its log: ${log.trim()}`}`, { cause: error });
   }
 }
 
 /** Returns the Pod if it is running or has completed its volume task. @throws Error otherwise. */
-async function startedPod(run: ClusterCheckRun, { name, task }: CheckPodOptions): Promise<Pod> {
-  const pod = (await run.api.list<Pod>(checkCollectionPath(run, 'pods'))).find(
+async function startedPod(run: ClusterCheckRun, { name, task }: ClusterCheckPodOptions): Promise<Pod> {
+  const pod = (await run.api.list<Pod>(clusterCheckCollectionPath(run, 'pods'))).find(
     ({ metadata }) => metadata.name === name,
   );
   const { phase, podIP } = pod?.status ?? {};
@@ -80,12 +80,12 @@ async function startedPod(run: ClusterCheckRun, { name, task }: CheckPodOptions)
  * network fail only their own tests.
  */
 async function requireListening(run: ClusterCheckRun, name: string): Promise<void> {
-  if ((await fetchCheckPodLog(run, name).catch(() => '')).includes(`${name} serves`)) return;
+  if ((await fetchClusterCheckPodLog(run, name).catch(() => '')).includes(`${name} serves`)) return;
   await runProbesFromPod(run, name, []);
 }
 
-export const fetchCheckPodLog = (run: ClusterCheckRun, name: string): Promise<string> =>
-  run.api.text('GET', `${checkCollectionPath(run, 'pods')}/${name}/log`);
+export const fetchClusterCheckPodLog = (run: ClusterCheckRun, name: string): Promise<string> =>
+  run.api.text('GET', `${clusterCheckCollectionPath(run, 'pods')}/${name}/log`);
 
 /** Returns the reason why a Pod is not running, taken from the root cause that `kontiki why` reports. */
 async function causeOf({ api, namespace }: ClusterCheckRun, name: string): Promise<string> {
@@ -103,19 +103,19 @@ async function causeOf({ api, namespace }: ClusterCheckRun, name: string): Promi
     .join('; ');
 }
 
-function podOf({ key, lifeSeconds }: ClusterCheckRun, { name, node, task, claim }: CheckPodOptions) {
+function podOf({ key, lifeSeconds }: ClusterCheckRun, { name, node, task, claim }: ClusterCheckPodOptions) {
   const env = {
     NODE_OPTIONS: `--import=data:text/javascript;base64,${readFileSync(PROBE, 'base64')}`,
     CHECK_NAME: name,
     CHECK_KEY: key,
     CHECK_TASK: task,
-    CHECK_PORTS: `${CHECK_OPEN_PORT},${CHECK_POLICY_BLOCKED_PORT}`,
+    CHECK_PORTS: `${CLUSTER_CHECK_OPEN_PORT},${CLUSTER_CHECK_BLOCKED_PORT}`,
   };
   const nodeSelectorTerms = [{ matchFields: [{ key: 'metadata.name', operator: 'In', values: [node] }] }];
   return {
     apiVersion: 'v1',
     kind: 'Pod',
-    metadata: { name, labels: { [CHECK_POD_LABEL]: name } },
+    metadata: { name, labels: { [CLUSTER_CHECK_POD_LABEL]: name } },
     spec: {
       // Use node affinity rather than `nodeName`, because the scheduler is also under test and claims wait for its
       // decision.
@@ -163,7 +163,7 @@ export async function runProbesFromPod(
   pod: string,
   questions: readonly NetworkProbe[],
 ): Promise<NetworkProbeResult[]> {
-  const path = `${checkCollectionPath(run, 'pods')}/${pod}:${CHECK_OPEN_PORT}/proxy/${run.key}`;
+  const path = `${clusterCheckCollectionPath(run, 'pods')}/${pod}:${CLUSTER_CHECK_OPEN_PORT}/proxy/${run.key}`;
   const said = await run.api.text('POST', path, questions).catch((error: unknown) => {
     throw new Error(`the API cannot reach the client Pod: ${requestFailureReason(error)}`, { cause: error });
   });

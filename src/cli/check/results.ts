@@ -1,14 +1,14 @@
 /** The results of `kontiki check`, and their table. Pure. */
 import { formatTextTable } from '../help.ts';
 
-export type CheckTestResult = { outcome: 'passed' } | { outcome: 'failed' | 'not measured'; reason: string };
+export type ClusterCheckResult = { outcome: 'passed' } | { outcome: 'failed' | 'not measured'; reason: string };
 
-export const PASSED_RESULT: CheckTestResult = { outcome: 'passed' };
-export const failedResult = (reason: string): CheckTestResult => ({ outcome: 'failed', reason });
-export const notMeasuredResult = (reason: string): CheckTestResult => ({ outcome: 'not measured', reason });
+export const PASSED_CHECK_RESULT: ClusterCheckResult = { outcome: 'passed' };
+export const failedCheckResult = (reason: string): ClusterCheckResult => ({ outcome: 'failed', reason });
+export const notMeasuredCheckResult = (reason: string): ClusterCheckResult => ({ outcome: 'not measured', reason });
 
 /** Test results keyed by node name, then by test name. Every node has the same tests. */
-export type CheckResultsByNode = Record<string, Record<string, CheckTestResult>>;
+export type CheckResultsByNode = Record<string, Record<string, ClusterCheckResult>>;
 
 export interface ClusterCheckReport {
   /** True if no test failed and no object was left behind. */
@@ -21,7 +21,7 @@ export interface ClusterCheckReport {
 
 const MARKS = { passed: '✔', failed: '✘', 'not measured': '-' } as const;
 
-export const countResultsWithOutcome = (nodes: CheckResultsByNode, wanted: CheckTestResult['outcome']): number =>
+export const countResultsWithOutcome = (nodes: CheckResultsByNode, wanted: ClusterCheckResult['outcome']): number =>
   Object.values(nodes)
     .flatMap((tests) => Object.values(tests))
     .filter(({ outcome }) => outcome === wanted).length;

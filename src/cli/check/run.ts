@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isFault } from '#src/base/fault.ts';
 import { requestFailureReason } from '../local/admin.ts';
 import type { AdminApiClient } from './api.ts';
-import { type CheckTestResult, failedResult, PASSED_RESULT } from './results.ts';
+import { type ClusterCheckResult, failedCheckResult, PASSED_CHECK_RESULT } from './results.ts';
 
 const PAUSE_MS = 200;
 /** The minimum time limit of a step, even if it started late after waiting for another node's Pod. */
@@ -55,19 +55,22 @@ export async function retryUntilDeadline<T>(
 }
 
 /** Runs a test and returns its result. The test passes unless it throws or returns a different result. */
-export async function runCheckTest(test: () => Promise<CheckTestResult | void>): Promise<CheckTestResult> {
+export async function runClusterCheckTest(test: () => Promise<ClusterCheckResult | void>): Promise<ClusterCheckResult> {
   try {
-    return (await test()) ?? PASSED_RESULT;
+    return (await test()) ?? PASSED_CHECK_RESULT;
   } catch (error) {
-    return failedResult(requestFailureReason(error));
+    return failedCheckResult(requestFailureReason(error));
   }
 }
 
 /** The path of a collection in the namespace of the run. */
-export const checkCollectionPath = ({ namespace }: ClusterCheckRun, resource: string, apiVersion = 'v1'): string =>
-  `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}/namespaces/${namespace}/${resource}`;
+export const clusterCheckCollectionPath = (
+  { namespace }: ClusterCheckRun,
+  resource: string,
+  apiVersion = 'v1',
+): string => `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}/namespaces/${namespace}/${resource}`;
 
-export interface CheckManifest {
+export interface ClusterCheckManifest {
   apiVersion: string;
   kind: string;
   metadata: { name: string; labels?: Record<string, string>; annotations?: Record<string, string> };
@@ -78,7 +81,11 @@ export interface CheckManifest {
  * Creates an object and returns the stored version. If it already exists, an earlier attempt created it and the
  * response was lost.
  */
-export async function createCheckObject<T>(run: ClusterCheckRun, path: string, object: CheckManifest): Promise<T> {
+export async function createClusterCheckObject<T>(
+  run: ClusterCheckRun,
+  path: string,
+  object: ClusterCheckManifest,
+): Promise<T> {
   return await retryUntilDeadline(run, async () => {
     try {
       return JSON.parse(await run.api.text('POST', path, object)) as T;

@@ -24,7 +24,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/access';
 
-export const ACCESS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const ACCESS_COMMAND_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 export const ACCESS_CREATE_FLAGS = {
   data: DATA_FLAG,
   for: { type: 'string', value: 'TIME', default: '365d', meaning: 'validity, such as 8h or 90d' },
@@ -39,7 +39,11 @@ export const ACCESS_CREATE_FLAGS = {
 export async function accessCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const task = requireSubcommand(given, ['create', 'list', 'withdraw']);
-  const flags = readFlags(rest, task === 'create' ? ACCESS_CREATE_FLAGS : ACCESS_FLAGS, task === 'list' ? 0 : 1);
+  const flags = readFlags(
+    rest,
+    task === 'create' ? ACCESS_CREATE_FLAGS : ACCESS_COMMAND_FLAGS,
+    task === 'list' ? 0 : 1,
+  );
   const lifeSeconds =
     task === 'create' ? parseValiditySeconds(textFlag(flags, 'for', ACCESS_CREATE_FLAGS.for.default)) : 0;
   if (task === 'create' && lifeSeconds === 0)

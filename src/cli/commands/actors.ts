@@ -1,11 +1,11 @@
 /** `kontiki actors`: the live actors of every node, with their state, last decision and last transitions. */
 import { describeLifecycleState, describeStateMachineDecision } from '#src/base/state-texts.ts';
 import { formatTransitionStep } from '#src/node/health/why/print.ts';
-import { noNodeRespondsFault, readAdminCredentials, requestNode } from '../local/admin.ts';
+import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 
-export const ACTORS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const ACTORS_COMMAND_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
 interface ActorRow {
   node: string;
@@ -21,12 +21,12 @@ interface ActorRow {
 }
 
 export async function actorsCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, ACTORS_FLAGS);
+  const flags = readFlags(args, ACTORS_COMMAND_FLAGS);
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const credentials = readAdminCredentials(layout);
   const answers = await Promise.all(
-    shape.nodes.map((node) => requestNode(credentials, node, { method: 'GET', path: '/cluster/v1/actors' })),
+    shape.nodes.map((node) => sendRequestToNode(credentials, node, { method: 'GET', path: '/cluster/v1/actors' })),
   );
   const rows = answers.flatMap((answer) => (answer as { actors: ActorRow[] } | undefined)?.actors ?? []);
   const isSilent = answers.every((answer) => answer === undefined);

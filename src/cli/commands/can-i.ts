@@ -6,9 +6,9 @@ import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/objects/access.ts';
 import { isFault } from '#src/base/fault.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
-import { kubeconfigPathsOf, openKubeconfig, type UserApi } from '../local/user-kubeconfig.ts';
+import { type KubeconfigApiClient, kubeconfigPathsOf, openKubeconfig } from '../local/user-kubeconfig.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
-import { type CheckedAction, type NamedRole, suggestRbacFix } from './missing-binding.ts';
+import { type NamedRole, type RbacCheckedAction, suggestRbacFix } from './missing-binding.ts';
 
 const ACCESS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 const SELF = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
@@ -61,10 +61,10 @@ export async function canICommand(args: string[]): Promise<number> {
 
 /** Parses the action to check, such as `get pods/log web`, `create deployments.apps` or `get /metrics`. */
 async function questionOf(
-  api: UserApi,
+  api: KubeconfigApiClient,
   [verb, what, name, ...more]: string[],
   namespace: string,
-): Promise<CheckedAction> {
+): Promise<RbacCheckedAction> {
   if (verb === undefined || what === undefined || more.length > 0)
     throw new UsageError('a verb and a resource must be given, and at most one name: get pods, delete deployments web');
   if (what.startsWith('/')) return { verb, path: what };
@@ -111,7 +111,7 @@ interface Discovery {
 }
 
 /** Discovers the kinds added by CustomResourceDefinitions and aggregated API servers. Every user may read discovery. */
-async function customKinds(api: UserApi): Promise<Named[]> {
+async function customKinds(api: KubeconfigApiClient): Promise<Named[]> {
   const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
   const { items } = (await api.get('/apis', { accept })) as Discovery;
   return items.flatMap(({ metadata, versions = [] }) =>
@@ -127,7 +127,7 @@ async function customKinds(api: UserApi): Promise<Named[]> {
   );
 }
 
-function specOf(asked: CheckedAction): SelfSubjectAccessReview['spec'] {
+function specOf(asked: RbacCheckedAction): SelfSubjectAccessReview['spec'] {
   if ('path' in asked) return { nonResourceAttributes: { verb: asked.verb, path: asked.path } };
   return { resourceAttributes: asked };
 }
@@ -148,8 +148,8 @@ function impersonationHeaders(user: string, groups: string): Record<string, stri
 const headerOf = (name: string): string => Buffer.from(name, 'utf8').toString('latin1');
 
 async function missingFor(
-  api: UserApi,
-  asked: CheckedAction,
+  api: KubeconfigApiClient,
+  asked: RbacCheckedAction,
   headers: Record<string, string | string[]>,
 ): Promise<string[]> {
   const { status } = (await api.post(SELF, {}, headers)) as SelfSubjectReview;
@@ -163,7 +163,7 @@ async function missingFor(
 }
 
 /** Lists the roles at an API path. If the caller may not read roles, the suggested fix is computed without them. */
-async function rolesAt(api: UserApi, path: string): Promise<NamedRole[]> {
+async function rolesAt(api: KubeconfigApiClient, path: string): Promise<NamedRole[]> {
   try {
     return ((await api.get(path)) as { items: NamedRole[] }).items;
   } catch (error) {

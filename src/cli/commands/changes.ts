@@ -9,7 +9,7 @@ import { choiceFlag, DATA_FLAG, readFlags, textFlag, type FlagTable } from '../u
 
 const TIMEOUT_MS = 30_000;
 
-export const CHANGES_FLAGS = {
+export const CHANGES_COMMAND_FLAGS = {
   since: { type: 'string', value: 'TIME', default: '1h', meaning: 'start time: 30m, 3h or 2026-01-31T09:00:00Z' },
   until: { type: 'string', value: 'TIME', meaning: 'end time (default: now)' },
   namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: 'in this namespace only' },
@@ -20,10 +20,10 @@ export const CHANGES_FLAGS = {
 } as const satisfies FlagTable;
 
 export async function changesCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, CHANGES_FLAGS);
+  const flags = readFlags(args, CHANGES_COMMAND_FLAGS);
   const { values } = flags;
   const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
-  const query = new URLSearchParams({ since: textFlag(flags, 'since', CHANGES_FLAGS.since.default) });
+  const query = new URLSearchParams({ since: textFlag(flags, 'since', CHANGES_COMMAND_FLAGS.since.default) });
   for (const name of ['until', 'namespace'] as const)
     if (typeof values[name] === 'string') query.set(name, values[name]);
   const path = `/ui/api/changed?${query.toString()}`;
@@ -31,7 +31,7 @@ export async function changesCommand(args: string[]): Promise<number> {
   const found = (
     user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path)
   ) as HistoryDiffResponse;
-  console.log(output === 'json' ? JSON.stringify(found, null, 2) : changesText(found, values['all'] === true));
+  console.log(output === 'json' ? JSON.stringify(found, null, 2) : formatClusterChanges(found, values['all'] === true));
   return 0;
 }
 
@@ -45,7 +45,10 @@ async function queryCluster(directory: string, path: string): Promise<unknown> {
   });
 }
 
-export function changesText({ changed, isCut, fromMs, isShort }: HistoryDiffResponse, isWhole: boolean): string {
+export function formatClusterChanges(
+  { changed, isCut, fromMs, isShort }: HistoryDiffResponse,
+  isWhole: boolean,
+): string {
   const shown = isWhole ? changed : changed.filter(({ isOwned, isStatus }) => !isOwned && !isStatus);
   const left = changed.length - shown.length;
   return [

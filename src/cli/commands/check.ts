@@ -13,7 +13,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const SIGNALLED = 128;
 const FIRST_TIMEOUT_MS = 10_000;
 
-export const CHECK_FLAGS = {
+export const CLUSTER_CHECK_FLAGS = {
   data: DATA_FLAG,
   json: JSON_FLAG,
   timeout: {
@@ -24,8 +24,8 @@ export const CHECK_FLAGS = {
   },
 } as const satisfies FlagTable;
 
-export async function checkCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, CHECK_FLAGS);
+export async function clusterCheckCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, CLUSTER_CHECK_FLAGS);
   const timeoutSeconds = integerFlag(flags, 'timeout', 0, { min: 1, max: 3600 });
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);

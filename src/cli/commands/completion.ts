@@ -2,10 +2,10 @@
 import { bashCompletion } from '../completion/bash.ts';
 import {
   type CommandDescription,
-  type CompletionForm,
-  completionFormsOf,
-  type CompletionSource,
   flagValueCompletion,
+  type ShellCompletionForm,
+  shellCompletionFormsOf,
+  type ShellCompletionSource,
   shellSingleQuote,
   subcommandNamesOf,
 } from '../completion/grammar.ts';
@@ -35,7 +35,7 @@ const ARGUMENTS = { directory: '(__fish_complete_directories)', file: '', node: 
 /** Completion for fish. */
 function fishCompletion(commands: readonly CommandDescription[]): string {
   const lines = commands.flatMap((command) => {
-    const ways = completionFormsOf(command);
+    const ways = shellCompletionFormsOf(command);
     const tasks = subcommandNamesOf(ways);
     return [
       `complete -c kontiki -n '__kontiki_next' -a ${command.name} -d ${quoted(command.summary)}`,
@@ -48,7 +48,7 @@ function fishCompletion(commands: readonly CommandDescription[]): string {
   return `${HEAD}${lines.join('\n')}\n`;
 }
 
-function linesOf({ command, task, flags, names }: CompletionForm): string[] {
+function linesOf({ command, task, flags, names }: ShellCompletionForm): string[] {
   const at = `complete -c kontiki -n '__kontiki_at ${command}${task === undefined ? '' : ` ${task}`}'`;
   // The fish script does not distinguish positional arguments: one kind of completion is offered for all of them.
   const offer = names.find(({ of }) => of !== 'nothing');
@@ -61,7 +61,7 @@ function linesOf({ command, task, flags, names }: CompletionForm): string[] {
   ];
 }
 
-function offersOf(offer: CompletionSource): string {
+function offersOf(offer: ShellCompletionSource): string {
   if (offer.of === 'file') return '-F';
   if (offer.of === 'nothing') return '-f';
   return `-f -a ${quoted(offer.of === 'words' ? offer.words.join(' ') : ARGUMENTS[offer.of])}`;

@@ -6,7 +6,7 @@ import type { DoctorReport } from '#src/node/health/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
+import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
 import {
   clusterFileLayoutOf,
@@ -14,8 +14,8 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
 } from '../local/layout.ts';
-import { formatDiagnosticLines, groupSharedFindings, hasErrors } from '../machine/findings.ts';
-import { hasIdentity, hasSupervisor, startAdvice } from '../machine/machine.ts';
+import { formatDiagnosticLines, groupDiagnosticsByHosts, hasDiagnosticErrors } from '../machine/findings.ts';
+import { hasNodeIdentity, hasSupervisor, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { DATA_FLAG, dataFlagSuffix, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
@@ -44,7 +44,7 @@ export async function doctorCommand(args: string[]): Promise<number> {
   const all = Object.values(nodes).flat();
   if (flags.values['json'] === true) console.log(JSON.stringify({ nodes }, null, 2));
   else print(nodes, own, flags.values['quiet'] === true);
-  return hasErrors(all) ? 1 : 0;
+  return hasDiagnosticErrors(all) ? 1 : 0;
 }
 
 /**
@@ -63,7 +63,7 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorRepor
     const asked = { method: 'GET', path: '/cluster/v1/examination?own', timeoutMs: OWN_TIMEOUT_MS };
     await Promise.all(
       silent.map(async (node) => {
-        const said = (await requestNode(readAdminCredentials(layout), node, asked)) as DoctorReport | undefined;
+        const said = (await sendRequestToNode(readAdminCredentials(layout), node, asked)) as DoctorReport | undefined;
         if (said !== undefined) nodes[node.name]?.push(...(said.nodes[node.name] ?? []));
       }),
     );
@@ -88,12 +88,13 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: DoctorRepor
  */
 async function examineSilentNode(layout: ClusterFileLayout): Promise<DiagnosticFinding[] | undefined> {
   const { directory } = layout;
-  if (pathExistsOrThrow(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
+  if (pathExistsOrThrow(layout.shapeFile) || !(hasSupervisor(directory) || hasNodeIdentity(directory)))
+    return undefined;
   const isRunning = (await dataDirectoryHolderPid(directory)) !== undefined;
   if (isRunning && (readAgentStatusFile(directory) !== undefined || (await ownNodeAnswers(layout)))) return undefined;
   const supervisor = await findSupervisor(directory);
-  const { changedAddressFindings } = await import('../machine/preflight.ts');
-  const moved = await changedAddressFindings(directory, supervisor?.settings).catch(
+  const { diagnoseChangedHostAddress } = await import('../machine/preflight.ts');
+  const moved = await diagnoseChangedHostAddress(directory, supervisor?.settings).catch(
     (error: unknown): DiagnosticFinding[] => [{ check: 'settings', level: 'error', measured: errorMessageOf(error) }],
   );
   const last = (await supervisor?.lastLogLines(1)) ?? '';
@@ -103,7 +104,7 @@ async function examineSilentNode(layout: ClusterFileLayout): Promise<DiagnosticF
     level: 'error',
     measured: isRunning ? "this machine's node runs, but does not answer" : "this machine's node is not running",
     ...(last === '' ? {} : { effect: `its last log line: ${last}` }),
-    remedy: isRunning ? `see ${log}` : `${startAdvice(directory)}; if it exits again, see ${log}`,
+    remedy: isRunning ? `see ${log}` : `${nodeStartAdvice(directory)}; if it exits again, see ${log}`,
   };
   return [...moved, node, ...(await examineAlone(layout))];
 }
@@ -118,18 +119,18 @@ async function bootFindings({ directory }: ClusterFileLayout): Promise<Diagnosti
     return (await readSystemdUnitState(unit)).isEnabled
       ? []
       : [{ ...warning, remedy: `systemctl enable ${unit.name}` }];
-  const { lastHostOf } = await import('../machine/preflight.ts');
-  const { whyNoUnit } = await import('../machine/install.ts');
-  const host = lastHostOf(directory);
-  if (host === undefined || whyNoUnit({ host, isBackground: false }) !== undefined) return [];
+  const { lastApiHostOf } = await import('../machine/preflight.ts');
+  const { noSystemdUnitReason } = await import('../machine/install.ts');
+  const host = lastApiHostOf(directory);
+  if (host === undefined || noSystemdUnitReason({ host, isBackground: false }) !== undefined) return [];
   return [{ ...warning, remedy: `'kontiki up --host ${host}${dataFlagSuffix(directory)}' gives it to systemd` }];
 }
 
 async function ownNodeAnswers(layout: ClusterFileLayout): Promise<boolean> {
-  if (!hasIdentity(layout.directory) || !pathExistsOrThrow(layout.kubeconfig)) return false;
+  if (!hasNodeIdentity(layout.directory) || !pathExistsOrThrow(layout.kubeconfig)) return false;
   const [own] = readClusterTopology(layout).nodes;
   const request = { method: 'GET', path: '/cluster/v1/status', timeoutMs: OWN_TIMEOUT_MS };
-  return own !== undefined && (await requestNode(readAdminCredentials(layout), own, request)) !== undefined;
+  return own !== undefined && (await sendRequestToNode(readAdminCredentials(layout), own, request)) !== undefined;
 }
 
 function withoutPathsTo(node: string, nodes: DoctorReport['nodes']): DoctorReport['nodes'] {
@@ -165,8 +166,8 @@ const clusterFinding = ({ code, message }: Fault): DiagnosticFinding =>
     : { check: 'cluster', level: 'error', measured: message };
 
 async function examineAlone({ directory }: ClusterFileLayout): Promise<DiagnosticFinding[]> {
-  const { examineThisMachine } = await import('../machine/preflight.ts');
-  return await examineThisMachine(nearestOf(directory));
+  const { diagnoseThisHost } = await import('../machine/preflight.ts');
+  return await diagnoseThisHost(nearestOf(directory));
 }
 
 /** Returns the directory if it exists, otherwise its nearest existing ancestor. */
@@ -179,7 +180,7 @@ function nearestOf(directory: string): string {
 function print(nodes: DoctorReport['nodes'], own: string, isQuiet: boolean): void {
   const all = Object.values(nodes).flat();
   const width = Math.max(...all.map(({ check }) => check.length));
-  const ownFirst = [...groupSharedFindings(nodes)].toSorted(([a], [b]) => Number(b === own) - Number(a === own));
+  const ownFirst = [...groupDiagnosticsByHosts(nodes)].toSorted(([a], [b]) => Number(b === own) - Number(a === own));
   for (const [name, findings] of ownFirst) {
     const shown = findings.filter(({ level }) => !isQuiet || level === 'error' || level === 'warning');
     if (shown.length === 0) continue;

@@ -8,9 +8,9 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readSystemdUnitState, type SystemdUnit } from '#src/host/supervisor.ts';
-import { writeDownNotice } from '../local/down-notice.ts';
+import { writeClusterStoppedMarker } from '../local/down-notice.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readLocalTopology } from '../local/layout.ts';
-import { processStartTimeOf, runningPid, stopNodeProcess } from '../local/processes.ts';
+import { processStartTimeOf, runningNodePid, stopNodeProcess } from '../local/processes.ts';
 import { removeNodeLeftovers } from '../local/leftovers.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
@@ -24,13 +24,13 @@ const INTERRUPTED = 130;
 const KILLED_MS = 5000;
 const POLL_MS = 30;
 
-export const DOWN_FLAGS = {
+export const DOWN_COMMAND_FLAGS = {
   data: DATA_FLAG,
   keep: { type: 'boolean', meaning: 'stop only the nodes; their containers keep running' },
 } as const;
 
 export async function downCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, DOWN_FLAGS);
+  const flags = readFlags(args, DOWN_COMMAND_FLAGS);
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const keep = flags.values['keep'] === true;
   const isNode =
@@ -38,7 +38,7 @@ export async function downCommand(args: string[]): Promise<number> {
     ['identity.json', 'lock'].some((name) => pathExistsOrThrow(join(layout.directory, name)));
   if (isNode && !pathExistsOrThrow(layout.shapeFile)) return await endServer(layout.directory, keep);
   const code = await stopAllNodes(layout, { keep });
-  await writeDownNotice(layout);
+  await writeClusterStoppedMarker(layout);
   return code;
 }
 
@@ -52,7 +52,7 @@ export async function stopAllNodes(
 ): Promise<number> {
   const { nodes, runtime } = readLocalTopology(layout);
   const names = nodes.map(({ name }) => name).filter((name) => options.except?.includes(name) !== true);
-  const running = names.filter((name) => runningPid(layout, name) !== undefined);
+  const running = names.filter((name) => runningNodePid(layout, name) !== undefined);
   const outcomes = await Promise.all(
     running.map(async (name) => [name, await stopNodeProcess(layout, name, NODE_STOP_GRACE_MS)] as const),
   );

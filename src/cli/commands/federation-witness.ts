@@ -15,7 +15,7 @@ import { type ParsedFlags } from '../usage.ts';
 import { makeClusterDirectory } from '#src/host/cluster-files.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 
-export async function runWitness(flags: ParsedFlags, given: { data: string; as: string }): Promise<number> {
+export async function runFederationWitness(flags: ParsedFlags, given: { data: string; as: string }): Promise<number> {
   const directory = resolve(given.data);
   await makeClusterDirectory(directory);
   const { region, zone } = flags.values;

@@ -60,14 +60,14 @@ const ACCEPT_FLAGS = {
   from: { type: 'string', value: 'CLUSTER', meaning: 'only from this cluster (default: all)' },
   name: { type: 'string', value: 'NAME', meaning: 'only the object, ServiceAccount or user of this name' },
 } as const;
-export const WITNESS_FLAGS = {
+export const FEDERATION_WITNESS_FLAGS = {
   data: { type: 'string', value: 'DIR', default: '.kontiki-witness', meaning: "the witness's data directory" },
   as: { ...AS, default: 'witness', meaning: 'name of the witness in the federation' },
   region: PLACE.region,
   zone: PLACE.zone,
 } as const;
 
-export const FEDERATION_FORMS = [
+export const FEDERATION_USAGE_FORMS = [
   { names: 'init NAME', flags: BEGIN_FLAGS },
   { names: 'invite', flags: INVITE_FLAGS },
   { names: 'join TOKEN@HOST:PORT', flags: BEGIN_FLAGS },
@@ -78,7 +78,7 @@ export const FEDERATION_FORMS = [
   { names: 'accepts', flags: COMMON },
   { names: 'leave', flags: LEAVE_FLAGS },
   { names: 'remove CLUSTER', flags: COMMON },
-  { names: 'witness [TOKEN@HOST:PORT]', flags: WITNESS_FLAGS },
+  { names: 'witness [TOKEN@HOST:PORT]', flags: FEDERATION_WITNESS_FLAGS },
 ];
 
 /** The notice that tells an operator what the cluster agrees to by joining a federation. */
@@ -99,10 +99,10 @@ export async function federationCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const task = requireSubcommand(given, TASKS);
   if (task === 'witness') {
-    const flags = readFlags(rest, WITNESS_FLAGS, 'optional');
-    const { data, as } = WITNESS_FLAGS;
+    const flags = readFlags(rest, FEDERATION_WITNESS_FLAGS, 'optional');
+    const { data, as } = FEDERATION_WITNESS_FLAGS;
     const given = { data: textFlag(flags, 'data', data.default), as: textFlag(flags, 'as', as.default) };
-    return await (await import('./federation-witness.ts')).runWitness(flags, given);
+    return await (await import('./federation-witness.ts')).runFederationWitness(flags, given);
   }
   const flags = flagsOf(task, rest);
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));

@@ -10,7 +10,11 @@ import type { ImageList } from '#src/node/routes/image-routes.ts';
 import { formatTextTable } from '../help.ts';
 import { nodesByReachability, readAdminCredentials, requestFailureReason } from '../local/admin.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
-import { type LongRequest, resolveUserAndNamespace, type UserApi } from '../local/user-kubeconfig.ts';
+import {
+  type KubeconfigApiClient,
+  type LongRunningApiRequest,
+  resolveUserAndNamespace,
+} from '../local/user-kubeconfig.ts';
 import {
   DATA_FLAG,
   type FlagTable,
@@ -151,7 +155,7 @@ interface Connection {
   /** The namespace that the request applies to, or undefined for the whole cluster. */
   namespace: string | undefined;
   /** Sends a request and returns the parsed response. Faults: CLI_REFUSED, CLI_NO_ANSWER. */
-  send: (request: LongRequest) => Promise<unknown>;
+  send: (request: LongRunningApiRequest) => Promise<unknown>;
 }
 
 /**
@@ -165,11 +169,11 @@ async function connect(flags: ParsedFlags, verb?: string): Promise<Connection> {
     const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
     const [node] = await nodesByReachability(layout, readClusterTopology(layout));
     const own = { ...readAdminCredentials(layout), isInCluster: true };
-    const open = ({ path, ...request }: LongRequest) =>
+    const open = ({ path, ...request }: LongRunningApiRequest) =>
       fetchHttpStreamed({ ...request, ...own, url: nodeApiUrl(node!) + path });
     return { namespace: named, send: (request) => answerOf(open(request), node!.name) };
   }
-  const send = (request: LongRequest) => answerOf(user.send(request), user.server);
+  const send = (request: LongRunningApiRequest) => answerOf(user.send(request), user.server);
   if (verb === undefined || (named === undefined && (await isAllowed(user, verb))))
     return { namespace: undefined, send };
   if (await isAllowed(user, verb, usual)) return { namespace: usual, send };
@@ -181,7 +185,7 @@ async function connect(flags: ParsedFlags, verb?: string): Promise<Connection> {
   );
 }
 
-async function isAllowed(user: UserApi, verb: string, namespace?: string): Promise<boolean> {
+async function isAllowed(user: KubeconfigApiClient, verb: string, namespace?: string): Promise<boolean> {
   const review = await user.post('/apis/authorization.k8s.io/v1/selfsubjectaccessreviews', {
     apiVersion: 'authorization.k8s.io/v1',
     kind: 'SelfSubjectAccessReview',

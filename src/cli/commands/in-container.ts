@@ -8,21 +8,21 @@ import { Writable } from 'node:stream';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { writeDownNotice } from '../local/down-notice.ts';
+import { writeClusterStoppedMarker } from '../local/down-notice.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
-import { type ClusterFileLayout, clusterFileLayoutOf, readContainerRecord } from '../local/layout.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readNodeContainerInfo } from '../local/layout.ts';
 import { withUserInvocation } from '../self.ts';
 import { type FlagTable, readFlags } from '../usage.ts';
-import { openEngine } from '../container/engine.ts';
+import { connectToContainerEngine } from '../container/engine.ts';
 import { execAndCaptureOutput, startProgramInContainer } from '../container/exec.ts';
-import { ensureForwarder, untilForwarderEnds } from '../container/forwarder.ts';
-import { nodesImage } from '../container/image.ts';
+import { ensurePortForwarder, waitForPortForwarderExit } from '../container/forwarder.ts';
+import { nodeContainerImage } from '../container/image.ts';
 import {
   findNodeContainer,
   hasPodContainers,
   killNodeContainer,
   type NodeContainer,
-  runningImage,
+  runningNodeContainerImage,
   startNodeContainer,
   stopNodesAndRemovePods,
 } from '../container/node-container.ts';
@@ -36,7 +36,7 @@ const NEED_NODES = ['status', 'check', 'kill-leader', 'start'];
  * Runs a command in the nodes' container and returns its exit code. `flags` contains the flags of all the command's
  * usage forms.
  */
-export async function runInContainer(
+export async function runCommandInNodeContainer(
   directory: string,
   { command, args, flags }: { command: string; args: string[]; flags: FlagTable },
 ): Promise<number> {
@@ -44,15 +44,15 @@ export async function runInContainer(
   const layout = clusterFileLayoutOf(directory);
   if (command === 'down') {
     const code = await down(layout, { keep: values['keep'] === true });
-    await writeDownNotice(layout);
+    await writeClusterStoppedMarker(layout);
     return code;
   }
-  const container = await findNodeContainer(await openEngine(), layout, readContainerRecord(layout));
+  const container = await findNodeContainer(await connectToContainerEngine(), layout, readNodeContainerInfo(layout));
   const inside = [
     command,
     ...rewriteArgsForContainer(command, args, { outside: directory, inside: container.directory }),
   ];
-  if (NEED_NODES.includes(command) && (await runningImage(container)) === undefined) {
+  if (NEED_NODES.includes(command) && (await runningNodeContainerImage(container)) === undefined) {
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
     // With `--json` or the `start` command, a stopped container causes only a warning. Scripts read the nodes' state
     // from the JSON, and after a recovery a single started node is a complete cluster.
@@ -63,7 +63,7 @@ export async function runInContainer(
   const staysRunning = wasRunning || command === 'start';
   try {
     if (!wasRunning && staysRunning && (await hasPodContainers(container))) await stopNodesAndRemovePods(container);
-    if (staysRunning) await ensureForwarder(layout);
+    if (staysRunning) await ensurePortForwarder(layout);
     if (command === 'check') return await runKontikiInContainer(container, inside, { signal: abortOnInterrupt() });
     if (command === 'report') return await runWithOutput(container, inside, positionals[0]);
     if (command !== 'snapshot') return await runKontikiInContainer(container, inside);
@@ -77,8 +77,8 @@ export async function runInContainer(
 }
 
 async function down(layout: ClusterFileLayout, options: { keep: boolean }): Promise<number> {
-  const engine = await openEngine();
-  const record = readContainerRecord(layout);
+  const engine = await connectToContainerEngine();
+  const record = readNodeContainerInfo(layout);
   try {
     return await stopContainerCluster(await findNodeContainer(engine, layout, record), options);
   } catch (error) {
@@ -92,8 +92,8 @@ async function down(layout: ClusterFileLayout, options: { keep: boolean }): Prom
 
 /** Starts the container, without its nodes, if it is not running. Returns true if it was already running. */
 async function ensureRunning(container: NodeContainer): Promise<boolean> {
-  if ((await runningImage(container)) !== undefined) return true;
-  const image = nodesImage(container.engine);
+  if ((await runningNodeContainerImage(container)) !== undefined) return true;
+  const image = nodeContainerImage(container.engine);
   await image.ensure((doing) => console.error(`  ${doing}`));
   await startNodeContainer(container, image.name);
   return false;
@@ -107,7 +107,7 @@ export async function stopContainerCluster(
   container: NodeContainer,
   { keep, isQuiet = false }: { keep: boolean; isQuiet?: boolean },
 ): Promise<number> {
-  const wasRunning = (await runningImage(container)) !== undefined;
+  const wasRunning = (await runningNodeContainerImage(container)) !== undefined;
   if (!wasRunning && (keep || !(await hasPodContainers(container)))) {
     if (!isQuiet) console.log('  no node was running');
     return 0;
@@ -123,7 +123,7 @@ export async function stopContainerCluster(
   );
   if (keep) return code;
   await killNodeContainer(container);
-  if (wasRunning) await untilForwarderEnds(container.layout);
+  if (wasRunning) await waitForPortForwarderExit(container.layout);
   return code;
 }
 

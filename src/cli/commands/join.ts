@@ -11,9 +11,9 @@ import { startNewNode } from '../machine/first-start.ts';
 import { buildFirstNodeSettings } from '../machine/machine.ts';
 import {
   chooseNodeDataDirectory,
-  nameFlag,
   NEW_NODE_FLAGS,
-  portsAndRuntime,
+  readNodeNameFlag,
+  readPortAndRuntimeFlags,
   supervisorPreferencesOf,
 } from '../machine/node-flags.ts';
 import type { NodeSettingsFile } from '../machine/preflight.ts';
@@ -61,9 +61,9 @@ export async function joinCommand(args: string[]): Promise<number> {
   const earlier = readNodeSettingsFile((await findSupervisor(directory))?.settings);
   const own = isGiven ? routed : ((await keptHost(earlier)) ?? routed);
   const settings = buildFirstNodeSettings({
-    name: nameFlag(flags, earlier),
+    name: readNodeNameFlag(flags, earlier),
     host: own,
-    ...portsAndRuntime(flags, earlier),
+    ...readPortAndRuntimeFlags(flags, earlier),
     join: { server: `https://${host}:${port}`, token },
     isAgent: flags.values['agent'] === true || earlier.role === 'agent',
   });

@@ -10,8 +10,8 @@ import {
   type ClusterTopology,
   type TopologyNode,
 } from '../local/layout.ts';
-import { stopNodeProcess, runningPid, spawnServer, waitFor, logTail } from '../local/processes.ts';
-import { moveMembershipAside, readNodeIdentityFile } from '../machine/anew.ts';
+import { stopNodeProcess, runningNodePid, spawnServer, waitFor, readNodeLogTail } from '../local/processes.ts';
+import { archiveMembershipFiles, readNodeIdentityFile } from '../machine/anew.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { clusterStatus, removedNodeMessage } from './status.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
@@ -22,7 +22,7 @@ import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 const START_DEADLINE_MS = 60_000;
 
 export const NODE_LIFECYCLE_FLAGS = { data: DATA_FLAG };
-export const START_FLAGS = {
+export const START_COMMAND_FLAGS = {
   data: DATA_FLAG,
   anew: { type: 'boolean', meaning: 'rejoin a removed node; its volumes are kept' },
 } as const;
@@ -43,12 +43,12 @@ export async function stopCommand(args: string[]): Promise<number> {
 }
 
 export async function startCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, START_FLAGS, 1);
+  const flags = readFlags(args, START_COMMAND_FLAGS, 1);
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
   const shape = readLocalTopology(layout);
   const node = requireTopologyNode(shape, flags.positionals[0] ?? '');
   const isAnew = flags.values['anew'] === true;
-  const running = runningPid(layout, node.name);
+  const running = runningNodePid(layout, node.name);
   if (running !== undefined && !isAnew) {
     console.log(`${node.name} is already running (pid ${running})`);
     return 0;
@@ -66,7 +66,7 @@ export async function startCommand(args: string[]): Promise<number> {
     );
   if (isAnew && isOutside) {
     await stopNodeProcess(layout, node.name, NODE_STOP_GRACE_MS);
-    console.log(`the old membership data of ${node.name} is in ${moveMembershipAside(layout.data(node.name))}`);
+    console.log(`the old membership data of ${node.name} is in ${archiveMembershipFiles(layout.data(node.name))}`);
   }
   await prepareToJoin(layout, shape, node);
   const started = performance.now();
@@ -74,10 +74,10 @@ export async function startCommand(args: string[]): Promise<number> {
   /** The latest reason why the node is not ready, updated while this command waits. */
   let unready = 'it does not answer';
   const caughtUp = async (): Promise<true | undefined> => {
-    if (runningPid(layout, node.name) === undefined) {
+    if (runningNodePid(layout, node.name) === undefined) {
       throw new Fault(
         'CLI_NODE_DIED',
-        `${node.name} exited while starting; last log lines (${layout.log(node.name)}):\n${logTail(layout, node.name)}`,
+        `${node.name} exited while starting; last log lines (${layout.log(node.name)}):\n${readNodeLogTail(layout, node.name)}`,
         'never',
       );
     }
@@ -101,7 +101,7 @@ function isOfAnother(layout: ClusterFileLayout, shape: ClusterTopology, node: To
   if (!nodeHasData(layout, node)) return false;
   const clusterOf = ({ name }: TopologyNode): string =>
     readNodeIdentityFile(clusterFileLayoutOf(layout.data(name))).clusterId;
-  const others = shape.nodes.filter((one) => one !== node && runningPid(layout, one.name) !== undefined);
+  const others = shape.nodes.filter((one) => one !== node && runningNodePid(layout, one.name) !== undefined);
   return others.some((one) => nodeHasData(layout, one) && clusterOf(one) !== clusterOf(node));
 }
 

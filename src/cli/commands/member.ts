@@ -10,8 +10,8 @@ import {
   nodesByReachability,
   noNodeRespondsFault,
   readAdminCredentials,
-  requestNode,
   requestWithFailover,
+  sendRequestToNode,
 } from '../local/admin.ts';
 import {
   clusterFileLayoutOf,
@@ -113,7 +113,7 @@ async function podsOn(layout: ClusterFileLayout, shape: ClusterTopology, node: s
   const ended = 'status.phase!=Succeeded,status.phase!=Failed';
   const path = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node},${ended}`)}`;
   const [first] = await nodesByReachability(layout, shape);
-  const list = first && (await requestNode(readAdminCredentials(layout), first, { method: 'GET', path }));
+  const list = first && (await sendRequestToNode(readAdminCredentials(layout), first, { method: 'GET', path }));
   return (list as { items?: unknown[] } | undefined)?.items?.length ?? 0;
 }
 

@@ -7,7 +7,7 @@ import type { PolicyRule } from '#src/api/objects/access.ts';
 import { nonResourceUrlMatches } from '#src/server/registry/path-rules.ts';
 import { policyRuleAllows } from '#src/server/registry/rbac.ts';
 
-export type CheckedAction =
+export type RbacCheckedAction =
   | { verb: string; path: string }
   | {
       verb: string;
@@ -28,7 +28,7 @@ const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 /** Returns the advice as lines of text. The commands in it can be run unchanged. */
 export function suggestRbacFix(
   { user }: { user: string; groups: readonly string[] },
-  asked: CheckedAction,
+  asked: RbacCheckedAction,
   roles: readonly NamedRole[],
 ): string[] {
   const what = 'path' in asked ? `${asked.verb} ${asked.path}` : `${asked.verb} ${fullNameOf(asked)}`;
@@ -59,7 +59,7 @@ export function suggestRbacFix(
 /**
  * Returns the role with the fewest permissions that allows the action. Roles that allow everything are never suggested.
  */
-function narrowest(asked: CheckedAction, roles: readonly NamedRole[]): NamedRole | undefined {
+function narrowest(asked: RbacCheckedAction, roles: readonly NamedRole[]): NamedRole | undefined {
   const holds = (rule: PolicyRule): boolean => {
     if ('path' in asked)
       return (
@@ -84,7 +84,7 @@ const rightsIn = ({ rules }: NamedRole): number =>
     0,
   );
 
-function ruleFlags(asked: CheckedAction): string {
+function ruleFlags(asked: RbacCheckedAction): string {
   const verb = `--verb=${quoted(asked.verb)}`;
   if ('path' in asked) return `${verb} --non-resource-url=${quoted(asked.path)}`;
   const only = asked.name === undefined ? '' : ` --resource-name=${quoted(asked.name)}`;
@@ -99,7 +99,7 @@ const UNKNOWN = ['uids', 'signers'];
 
 function clusterRoleOf(
   name: string,
-  { verb, group, resource, name: only }: Exclude<CheckedAction, { path: string }>,
+  { verb, group, resource, name: only }: Exclude<RbacCheckedAction, { path: string }>,
 ): string {
   const names = only === undefined ? {} : { resourceNames: [only] };
   const rules = [{ apiGroups: [group], resources: [resource], ...names, verbs: [verb] }];
@@ -107,7 +107,7 @@ function clusterRoleOf(
   return `echo ${quoted(JSON.stringify(role))} | kubectl apply -f -`;
 }
 
-function fullNameOf({ resource, group, subresource }: Exclude<CheckedAction, { path: string }>): string {
+function fullNameOf({ resource, group, subresource }: Exclude<RbacCheckedAction, { path: string }>): string {
   return `${resource}${group === '' ? '' : `.${group}`}${subresource === undefined ? '' : `/${subresource}`}`;
 }
 
@@ -117,7 +117,7 @@ function subjectFlag(user: string): string {
 }
 
 /** Returns a valid object name for the suggested role and binding, such as `jane-get-pods`. */
-function bindingName(user: string, asked: CheckedAction): string {
+function bindingName(user: string, asked: RbacCheckedAction): string {
   const what = 'path' in asked ? [asked.path] : [asked.resource, asked.subresource ?? ''];
   const words = [user.replace(/^system:serviceaccount:/, ''), asked.verb, ...what].join('-').toLowerCase();
   return words.replace(/[^a-z0-9]+/g, '-').replace(/^-|-$/g, '');

@@ -40,7 +40,11 @@ interface Way {
 
 const refused = (decides: string, steps: string[] = []): FlowVerdict => ({ passes: false, steps, decides });
 
-export async function explainClusterset(get: ApiGetter, facts: FlowInputs, flow: ClustersetFlow): Promise<FlowVerdict> {
+export async function explainClustersetFlow(
+  get: ApiGetter,
+  facts: FlowInputs,
+  flow: ClustersetFlow,
+): Promise<FlowVerdict> {
   const labels = flow.to.replace(/\.$/, '').slice(0, -END.length).split('.').toReversed();
   const [namespace = '', name = '', ...below] = labels;
   if (name === '' || below.length === 1 || below.length > 2)

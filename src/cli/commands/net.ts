@@ -15,7 +15,7 @@ import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 import { choiceFlag, DATA_FLAG, type FlagTable, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
-import { type ApiGetter, explainClusterset, isClustersetName } from './net-clusterset.ts';
+import { type ApiGetter, explainClustersetFlow, isClustersetName } from './net-clusterset.ts';
 import { fetchAndExplainUrl, isUrl } from './net-url.ts';
 
 const TIMEOUT_MS = 10_000;
@@ -69,7 +69,7 @@ async function explain(get: ApiGetter, flow: NetworkFlow): Promise<FlowVerdict> 
   const facts = await factsFrom(get);
   const { from, to, port } = flow;
   const verdict = isClustersetName(to.name)
-    ? await explainClusterset(get, facts, { from, to: to.name, port })
+    ? await explainClustersetFlow(get, facts, { from, to: to.name, port })
     : explainFlow(facts, flow);
   const sender = facts.pods.find(
     ({ metadata }) => metadata.namespace === from.namespace && metadata.name === from.name,

@@ -10,11 +10,11 @@ import type { CommandUsageForm } from '../help.ts';
 import {
   ADDRESS_FLAGS,
   choiceFlag,
+  CONTAINER_RUNTIME_CHOICES,
   type FlagTable,
   integerFlag,
   type ParsedFlags,
   RUNTIME_FLAG,
-  RUNTIMES,
   textFlag,
   UsageError,
 } from '../usage.ts';
@@ -83,7 +83,7 @@ const NOTES = [
   "'kontiki down --data DIR' stops both.",
 ];
 
-export const NODE_COMMAND_FORMS: readonly CommandUsageForm[] = [
+export const NODE_USAGE_FORMS: readonly CommandUsageForm[] = [
   { names: '--data DIR --config FILE', flags: NODE_CONFIG_FILE_FLAGS },
   { names: '--data DIR --name NAME', flags: NODE_INLINE_FLAGS, notes: [NOTES.join('\n')] },
 ];
@@ -116,7 +116,7 @@ function settingsOfFlags(flags: ParsedFlags, data: string): unknown {
     name: textFlag(flags, 'name', ''),
     api: { host, port, sharedPort: integerFlag(flags, 'shared-port', 0, { min: 0, max: 65_535 }) },
     peer: { host, port: peerPort, advertise: `${host}:${peerPort}` },
-    runtime: choiceFlag(flags, 'runtime', 'auto', RUNTIMES),
+    runtime: choiceFlag(flags, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
     ...(joining === undefined ? {} : { join: joining }),
     peers: parsePeersFlag(textFlag(flags, 'peers', '')),
   };

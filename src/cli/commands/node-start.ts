@@ -8,7 +8,7 @@ import { isInstalledNode } from '#src/host/supervisor.ts';
 import type { NodeProcessOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { requireBootstrapAllowed } from '#src/node/membership/founding.ts';
-import { removeUsedToken } from '../machine/used-token.ts';
+import { removeUsedJoinToken } from '../machine/used-token.ts';
 import { readFlags, textFlag, UsageError, type ParsedFlags } from '../usage.ts';
 import { NODE_CONFIG_FILE_FLAGS, NODE_INLINE_FLAGS, readNodeSettings } from './node-settings.ts';
 
@@ -48,7 +48,7 @@ export async function readNodeStartOptions(args: string[], role?: 'agent'): Prom
     config,
     ip,
     logFile: textFlag(flags, 'log-file', ''),
-    ...(config.join !== undefined && { joined: (log) => removeUsedToken(places, log) }),
+    ...(config.join !== undefined && { joined: (log) => removeUsedJoinToken(places, log) }),
   };
 }
 

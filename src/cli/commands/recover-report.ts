@@ -7,7 +7,7 @@ import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { DataDirectoryState } from '#src/node/recovery/recover.ts';
 import { formatTextTable } from '../help.ts';
-import { describeMissingEntries, type OpenedDataDirectory } from '../local/data-directory.ts';
+import { describeMissingRaftEntries, type OpenedDataDirectory } from '../local/data-directory.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { fetchClusterStatusView } from '../local/view.ts';
 
@@ -152,7 +152,7 @@ function remarkOn(one: DataDirectoryState, best: DataDirectoryState): string {
   return [
     ...(one === best ? ['<- this one'] : []),
     ...(fewer > 0 ? [`${fewer} ${fewer === 1 ? 'entry' : 'entries'} fewer`] : []),
-    ...(found.repairTo === undefined ? [] : [`damaged: ${describeMissingEntries(found)}`]),
+    ...(found.repairTo === undefined ? [] : [`damaged: ${describeMissingRaftEntries(found)}`]),
     ...(found.diverged === undefined ? [] : ['its state had diverged']),
     ...(damage === undefined ? [] : ['its snapshot is damaged']),
   ].join('; ');

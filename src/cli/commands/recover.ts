@@ -30,7 +30,7 @@ import {
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { readNodeIdentityFile } from '../machine/anew.ts';
 import { findNodeDataDirectory } from '../machine/default-data.ts';
-import { hasIdentity, startAdvice } from '../machine/machine.ts';
+import { hasNodeIdentity, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor, type Supervisor } from '../machine/supervisor.ts';
 import { withUserInvocation } from '../self.ts';
 import { JSON_FLAG, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
@@ -102,7 +102,7 @@ export async function recoverCommand(args: string[]): Promise<number> {
  * Faults: CLI_CLUSTER_LIVES, so that a node of a working cluster is not stopped needlessly.
  */
 async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[]> {
-  const supervisor = hasIdentity(directory) ? await findSupervisor(directory) : undefined;
+  const supervisor = hasNodeIdentity(directory) ? await findSupervisor(directory) : undefined;
   if (supervisor?.unit === undefined || !(await readSystemdUnitState(supervisor.unit)).isActive) return [];
   const leader = force
     ? undefined
@@ -213,7 +213,7 @@ async function beginFrom(
   const fresh = await recoverAsNewCluster(best, held, ports);
   await removeOldNetwork(identity);
   say(
-    `${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${withUserInvocation(startAdvice(path))}`,
+    `${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${withUserInvocation(nodeStartAdvice(path))}`,
   );
   say('agents reconnect within a minute if this node has the address of a former server');
   say('to rejoin the other servers with their volumes, run on each:');

@@ -8,7 +8,7 @@ import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
 
 const FOLDER = 'kontiki-report';
 
-export const REPORT_FLAGS = {
+export const BUG_REPORT_FLAGS = {
   data: DATA_FLAG,
   config: {
     type: 'string',
@@ -18,8 +18,8 @@ export const REPORT_FLAGS = {
   'log-file': { type: 'string', value: 'FILE', meaning: "that node's log file, if it is not in the journal" },
 } as const satisfies FlagTable;
 
-export async function reportCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, REPORT_FLAGS, 'optional');
+export async function bugReportCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, BUG_REPORT_FLAGS, 'optional');
   const time = new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '');
   const [path = `${FOLDER}-${time}Z.tar.gz`] = flags.positionals;
   const output = await prepareOutputFile(path, { isSecret: true });

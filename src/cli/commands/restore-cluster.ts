@@ -45,10 +45,10 @@ import { startNodeAtAddress } from '../machine/moved.ts';
 import {
   chooseNodeDataDirectory,
   NEW_NODE_FLAGS,
-  portsAndRuntime,
+  readPortAndRuntimeFlags,
   supervisorPreferencesOf,
 } from '../machine/node-flags.ts';
-import { preflightMachine } from '../machine/preflight.ts';
+import { runHostPreflightChecks } from '../machine/preflight.ts';
 import { buildRestoredNode, type RestoredNode } from '../machine/restored-node.ts';
 import { readNodeSettingsFile } from '../machine/settings-file.ts';
 import { startNode } from '../machine/start.ts';
@@ -116,7 +116,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     console.log(`${directory} has the objects of ${begun}; its restore continues with the volumes and the final check`);
     if (flags.values['dry-run'] === true) return 0;
   } else {
-    const address = { host: hostFlag(flags), ...portsAndRuntime(flags) };
+    const address = { host: hostFlag(flags), ...readPortAndRuntimeFlags(flags) };
     const loaded = await loadBackup(source, flags);
     const node = { name: loaded.node, ...address };
     for (const line of describePlan(loaded, { ...node, directory })) console.log(line);
@@ -245,7 +245,7 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
   await makeClusterDirectory(directory);
   await (await findSupervisor(directory))?.stop();
   // Detect a wrong address or a port in use before the address is written into certificates.
-  await preflightMachine(directory, undefined, buildFirstNodeSettings(node));
+  await runHostPreflightChecks(directory, undefined, buildFirstNodeSettings(node));
   if ((await dataDirectoryHolderPid(directory)) !== undefined || begunIn(directory) !== undefined)
     throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
   for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });

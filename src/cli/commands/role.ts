@@ -11,9 +11,9 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import { fetchAllNodeStatuses, requestWithFailover } from '../local/admin.ts';
 import { nodeApiUrl, clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import { type JoinTarget, MEMBERSHIP_FILES, prepareJoin, readNodeIdentityFile } from '../machine/anew.ts';
-import { forgetToken } from '../machine/settings-file.ts';
+import { removeJoinTokenFromSettings } from '../machine/settings-file.ts';
 import { startNode } from '../machine/start.ts';
-import { requireSupervisor, settingsFileOf, whileStopped } from '../machine/supervisor.ts';
+import { requireSupervisor, settingsFileOf, whileNodeStopped } from '../machine/supervisor.ts';
 import { NODE_DATA_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
 import { parseJoinTarget, readJoinTarget } from './join.ts';
 import { checkToken } from '#src/cluster/join.ts';
@@ -24,14 +24,14 @@ import { createHttp } from '#src/drivers/http/http.ts';
 const TIMEOUT_MS = 20_000;
 const TOKEN_SECONDS = 3600;
 
-export const ROLE_FLAGS = { data: NODE_DATA_FLAG } as const;
+export const NODE_ROLE_FLAGS = { data: NODE_DATA_FLAG } as const;
 
 type Role = 'server' | 'agent';
 
-export async function roleCommand(args: string[]): Promise<number> {
+export async function nodeRoleCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const role = requireSubcommand(given, ['server', 'agent']);
-  const flags = readFlags(rest, ROLE_FLAGS, 'optional');
+  const flags = readFlags(rest, NODE_ROLE_FLAGS, 'optional');
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const identity = readNodeIdentityFile(layout);
   if ((identity.role ?? 'server') === role) throw new UsageError(`${identity.nodeName} is ${named(role)} already`);
@@ -42,7 +42,7 @@ export async function roleCommand(args: string[]): Promise<number> {
     target === undefined ? await ownToken(layout, role) : joiningOf(await readJoinTarget(target, process.stdin));
   if (target !== undefined) await requireGoodToken(joining, role);
   if (role === 'agent') await endMembership(layout, identity.nodeName);
-  await whileStopped(supervisor, async () => {
+  await whileNodeStopped(supervisor, async () => {
     await prepareJoin({ directory: layout.directory, file }, role, joining);
     if (role === 'server')
       await writeClusterFile(join(layout.directory, FORMER_INCARNATION_FILE), `${identity.incarnation}\n`);
@@ -54,7 +54,7 @@ export async function roleCommand(args: string[]): Promise<number> {
     );
     throw error;
   });
-  await forgetToken(file);
+  await removeJoinTokenFromSettings(file);
   console.log(`  ${identity.nodeName} is ${named(role)} now; its containers kept running`);
   return 0;
 }

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { CommandUsageForm } from '../help.ts';
 import { launchCluster, type LaunchedCluster } from '../run/launch.cjs';
-import { sessionOf } from '../run/proc-files.ts';
+import { processSessionIdOf } from '../run/proc-files.ts';
 import { listFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
 
 const LAUNCHER = fileURLToPath(new URL('../../kontiki.js', import.meta.url));
@@ -42,7 +42,7 @@ const FLAGS = {
   log: { type: 'string', value: 'FILE', meaning: "append the cluster's log to this file" },
 } as const;
 
-export const RUN_COMMAND_FORM: CommandUsageForm = {
+export const RUN_USAGE_FORM: CommandUsageForm = {
   names: '',
   flags: FLAGS,
   notes: ['after the flags: -- COMMAND [ARGUMENT ...]; it gets KUBECONFIG, and its exit code is returned'],
@@ -54,7 +54,7 @@ export async function runWithClusterCommand(args: string[]): Promise<number> {
   if (program === '')
     throw new UsageError("the command is missing; write it after --, as in 'kontiki run -- go test ./...'");
   const options = optionsOf(readFlags(args.slice(0, split), FLAGS));
-  const cluster = await launchCluster(LAUNCHER, options, sessionOf(process.pid)).catch(
+  const cluster = await launchCluster(LAUNCHER, options, processSessionIdOf(process.pid)).catch(
     (error: NodeJS.ErrnoException) => {
       throw error.code === 'TEST_CLUSTER_OPTION' ? new UsageError(`--${error.message}`) : error;
     },

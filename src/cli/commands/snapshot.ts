@@ -27,7 +27,7 @@ import {
   readAdminCredentials,
   requestFailureReason,
 } from '../local/admin.ts';
-import { describeMissingEntries, LOST_NODES_ADVICE, openStoppedNodeDirectory } from '../local/data-directory.ts';
+import { describeMissingRaftEntries, LOST_NODES_ADVICE, openStoppedNodeDirectory } from '../local/data-directory.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { buildRestoredNode } from '../machine/restored-node.ts';
 import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
@@ -221,7 +221,7 @@ async function saveOffline(directory: string, write: OutputChunkWriter): Promise
  * restored.
  */
 function checkWhole(path: string, log: StoppedNodeLog): void {
-  if (log.repairTo !== undefined) throw notWhole(path, `${describeMissingEntries(log)} (${log.trouble})`);
+  if (log.repairTo !== undefined) throw notWhole(path, `${describeMissingRaftEntries(log)} (${log.trouble})`);
   if (log.diverged !== undefined) throw notWhole(path, `its state has ${log.diverged}`);
 }
 

@@ -2,7 +2,7 @@
 import { formatEvictedCount, groupEvictedPodsByCause, nodePressuresOf } from '#src/api/evictions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { readAdminCredentials, requestNode } from '../local/admin.ts';
+import { readAdminCredentials, sendRequestToNode } from '../local/admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 
 const ANSWER_MS_MAX = 3000;
@@ -14,7 +14,7 @@ const FAILED = 'status.phase=Failed';
  * Queries the cluster and returns the lines about resource pressure and evictions. `node` is the node to query: the
  * leader, or another node that responds.
  */
-export async function evictionLines(
+export async function fetchEvictionStatusLines(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: string,
@@ -22,9 +22,11 @@ export async function evictionLines(
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
   const list = async <T>(path: string) =>
-    (await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX })) as
-      | { items: T[]; metadata?: { continue?: string } }
-      | undefined;
+    (await sendRequestToNode(readAdminCredentials(layout), asked, {
+      method: 'GET',
+      path,
+      timeoutMs: ANSWER_MS_MAX,
+    })) as { items: T[]; metadata?: { continue?: string } } | undefined;
   const [nodes, pods] = await Promise.all([
     list<Node>('/api/v1/nodes'),
     list<Pod>(`/api/v1/pods?fieldSelector=${encodeURIComponent(FAILED)}&limit=${PODS_MAX}`),

@@ -12,7 +12,7 @@ import type { AgentView } from '#src/node/membership/agents.ts';
 import { isLeaderOrAlarmProblem } from '#src/node/health/health.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { formatTextTable } from '../help.ts';
-import { noNodeRespondsFault, readAdminCredentials, requestNode } from '../local/admin.ts';
+import { noNodeRespondsFault, readAdminCredentials, sendRequestToNode } from '../local/admin.ts';
 import { printAgentStatus, readAgentStatusFile } from '../local/agent-status.ts';
 import { describeBackups, duplicateSettingsLines, fetchBackupStatus } from '../local/backups.ts';
 import type { NamedHealthReport } from '../local/health-lines.ts';
@@ -23,13 +23,13 @@ import {
   nodeApiUrl,
   readClusterTopology,
 } from '../local/layout.ts';
-import { runningPid } from '../local/processes.ts';
+import { runningNodePid } from '../local/processes.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
-import { startAdvice } from '../machine/machine.ts';
+import { nodeStartAdvice } from '../machine/machine.ts';
 import { withUserInvocation } from '../self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
-import { evictionLines } from './status-evictions.ts';
-import { tunnelLines } from './status-tunnels.ts';
+import { fetchEvictionStatusLines } from './status-evictions.ts';
+import { fetchTunnelStatusLines } from './status-tunnels.ts';
 import { degradedVolumeLines } from './volume.ts';
 
 export const STATUS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
@@ -139,7 +139,7 @@ async function withStoppedNode(
   const line = lines.find(({ name }) => name === own);
   if (line?.role !== 'unreachable' || line.removed || (await dataDirectoryHolderPid(directory)) !== undefined)
     return lines;
-  return lines.with(lines.indexOf(line), { ...line, unready: `it is not running; ${startAdvice(directory)}` });
+  return lines.with(lines.indexOf(line), { ...line, unready: `it is not running; ${nodeStartAdvice(directory)}` });
 }
 
 /**
@@ -171,7 +171,7 @@ function outageOf(shape: ClusterTopology, { answers, troubles }: ClusterStatusVi
  */
 function healthIn(layout: ClusterFileLayout, shape: ClusterTopology, view: ClusterStatusView): NamedHealthReport[] {
   const silent = shape.nodes.filter(
-    ({ name }) => !shape.partial && !view.answers.has(name) && runningPid(layout, name) !== undefined,
+    ({ name }) => !shape.partial && !view.answers.has(name) && runningNodePid(layout, name) !== undefined,
   );
   return [
     ...[...view.answers.values()].map(({ name, problems = [], selfTests = [] }) => ({ name, problems, selfTests })),
@@ -248,7 +248,7 @@ function localLine(
 ): NodeStatusRow {
   const { answers, troubles, leader } = view;
   const answer = answers.get(node.name);
-  const pid = runningPid(layout, node.name) ?? answer?.pid ?? null;
+  const pid = runningNodePid(layout, node.name) ?? answer?.pid ?? null;
   const removed = leader !== undefined && isRemoved(leader.replica, node.name);
   const said = answer === undefined ? undefined : unreadyOf(answer);
   return {
@@ -313,8 +313,8 @@ export async function statusCommand(args: string[]): Promise<number> {
           fetchBackupStatus(layout, shape, asked),
           degradedVolumeLines(layout, shape, asked),
           duplicateSettingsLines(layout, shape, asked),
-          evictionLines(layout, shape, asked),
-          tunnelLines(layout, shape, asked),
+          fetchEvictionStatusLines(layout, shape, asked),
+          fetchTunnelStatusLines(layout, shape, asked),
         ]);
   if (flags.values['json']) {
     console.log(
@@ -414,7 +414,7 @@ async function firingAlerts(
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
   const request = { method: 'GET', path: '/prometheus/api/v1/alerts', timeoutMs: ANSWER_MS_MAX };
-  const answer = (await requestNode(readAdminCredentials(layout), asked, request)) as AlertsAnswer | undefined;
+  const answer = (await sendRequestToNode(readAdminCredentials(layout), asked, request)) as AlertsAnswer | undefined;
   const firing = answer?.data?.alerts?.filter(({ state }) => state === 'firing');
   return firing?.map(({ labels, annotations }) => {
     const { alertname = '', ...others } = labels;

@@ -14,7 +14,7 @@ import { CommandProcesses } from '../run/command-processes.ts';
 import { startInMemoryTestCluster } from '../run/in-memory.ts';
 import { DIRECTORY_PREFIX, type Reply, type Request } from '../run/launch.cjs';
 import { parseTestClusterOptions, type TestClusterOptions } from '../run/options.ts';
-import type { StartedCluster } from '../run/started-cluster.ts';
+import type { StartedTestCluster } from '../run/started-cluster.ts';
 import { readFlags, UsageError } from '../usage.ts';
 
 /** The subdirectory of the cluster's directory that holds the data of real (not in-memory) nodes. */
@@ -44,7 +44,7 @@ export async function testClusterCommand(args: string[], keepCode?: SaveCodeCach
   const options = await started;
   await processes.end();
   const nodes = join(directory, NODES);
-  if (existsSync(nodes)) await (await import('../run/real-nodes.ts')).removeRealNodes(nodes, options?.log);
+  if (existsSync(nodes)) await (await import('../run/real-nodes.ts')).removeRealTestClusterNodes(nodes, options?.log);
   rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
   if (options?.pods === 'pretended') await keepCode?.(writeClusterFile);
   if (endedBy !== undefined) console.error(`stopped by ${endedBy}`);
@@ -85,7 +85,7 @@ async function start(directory: string, options: TestClusterOptions, signal: Abo
   }
   const cluster =
     options.pods === 'real'
-      ? await (await import('../run/real-nodes.ts')).startRealNodes(join(directory, NODES), options, signal)
+      ? await (await import('../run/real-nodes.ts')).startRealTestClusterNodes(join(directory, NODES), options, signal)
       : await startInMemoryTestCluster(options);
   const server = `https://127.0.0.1:${cluster.port}`;
   const kubeconfig = join(directory, 'kubeconfig');
@@ -98,7 +98,7 @@ async function start(directory: string, options: TestClusterOptions, signal: Abo
 }
 
 /** Writes the kubeconfig as JSON, which is valid YAML and which a test can read without a Kubernetes library. */
-function kubeconfigOf(server: string, admin: StartedCluster['admin']): string {
+function kubeconfigOf(server: string, admin: StartedTestCluster['admin']): string {
   const name = 'kontiki';
   const user = { 'client-certificate-data': btoa(admin.certificatePem), 'client-key-data': btoa(admin.privateKeyPem) };
   const config = {

@@ -12,9 +12,9 @@ const PATH = '/cluster/v1/join-tokens';
 const SECONDS = { s: 1, m: 60, h: 3600, d: 86_400 };
 const ROLES = ['server', 'agent'] as const;
 
-export const TOKEN_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const TOKEN_COMMAND_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 export const TOKEN_CREATE_FLAGS = {
-  ...TOKEN_FLAGS,
+  ...TOKEN_COMMAND_FLAGS,
   for: {
     type: 'string',
     value: 'TIME',
@@ -34,7 +34,11 @@ export const TOKEN_CREATE_FLAGS = {
 export async function tokenCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
   const task = requireSubcommand(given, ['create', 'list', 'withdraw']);
-  const flags = readFlags(rest, task === 'create' ? TOKEN_CREATE_FLAGS : TOKEN_FLAGS, task === 'withdraw' ? 1 : 0);
+  const flags = readFlags(
+    rest,
+    task === 'create' ? TOKEN_CREATE_FLAGS : TOKEN_COMMAND_FLAGS,
+    task === 'withdraw' ? 1 : 0,
+  );
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const shape = readClusterTopology(layout);
   const requestCluster = (method: string, path: string, body: unknown = {}): Promise<unknown> =>

@@ -13,17 +13,23 @@ import { waitForClusterDown } from '../local/down-notice.ts';
 import { choiceFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
 import { hasSupervisor } from '../machine/machine.ts';
-import { directoryOfUp, upMachine } from '../machine/up-machine.ts';
+import { bringUpFirstHostNode, dataDirectoryForUpCommand } from '../machine/up-machine.ts';
 import { withUserInvocation } from '../self.ts';
 import { chooseNodeHostingMode, NODE_HOSTING_MODES, requireLinux } from '../container/placement.ts';
-import { LOCAL_DEFAULTS_FILE, readLocalDefaults, upFlagsOf } from '../local/up-flags.ts';
-import { clusterPortsFrom, choosePort, shapeFromFlags, flagConflict, placementOf } from '../local/cluster-shape.ts';
-import { type RunningCluster, upInContainer, upOnMachine } from '../local/start-nodes.ts';
-import { requireReplaceable, deleteLocalCluster } from '../local/replace-cluster.ts';
+import { LOCAL_DEFAULTS_FILE, readLocalClusterDefaults, upFlagsOf } from '../local/up-flags.ts';
+import {
+  clusterPortsFrom,
+  choosePort,
+  topologyFromFlags,
+  flagConflictError,
+  nodeHostingModeOf,
+} from '../local/cluster-shape.ts';
+import { bringUpClusterInContainer, bringUpClusterOnHost, type RunningCluster } from '../local/start-nodes.ts';
+import { requireClusterReplaceable, deleteLocalCluster } from '../local/replace-cluster.ts';
 
 /** Returns the usage form of `kontiki up` for the help text. */
-export function upForm(): CommandUsageForm {
-  const defaults = readLocalDefaults(LOCAL_DEFAULTS_FILE);
+export function upUsageForm(): CommandUsageForm {
+  const defaults = readLocalClusterDefaults(LOCAL_DEFAULTS_FILE);
   const ports = clusterPortsFrom(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
   const ingress = localIngressPorts(defaults.port);
   if (ingress !== undefined) ports.push(`  ${ingress.http}  Ingresses, HTTP`, `  ${ingress.https}  Ingresses, HTTPS`);
@@ -31,15 +37,15 @@ export function upForm(): CommandUsageForm {
 }
 
 export async function upCommand(args: string[]): Promise<number> {
-  const builtIn = upFlagsOf(readLocalDefaults(LOCAL_DEFAULTS_FILE));
+  const builtIn = upFlagsOf(readLocalClusterDefaults(LOCAL_DEFAULTS_FILE));
   const file = textFlag(readFlags(args, builtIn), 'config', '');
-  const defaults = readLocalDefaults(file === '' ? LOCAL_DEFAULTS_FILE : file);
+  const defaults = readLocalClusterDefaults(file === '' ? LOCAL_DEFAULTS_FILE : file);
   const flags = readFlags(args, upFlagsOf(defaults));
-  const layout = clusterFileLayoutOf(directoryOfUp(flags));
+  const layout = clusterFileLayoutOf(dataDirectoryForUpCommand(flags));
   if (pathExistsOrThrow(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
   await choosePort(layout, flags, defaults);
-  shapeFromFlags(flags, defaults);
+  topologyFromFlags(flags, defaults);
   const wanted = choiceFlag(flags, 'nodes-in', 'auto', NODE_HOSTING_MODES);
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory)) {
     if (wanted === 'container' || pathExistsOrThrow(layout.containerFile))
@@ -47,23 +53,27 @@ export async function upCommand(args: string[]): Promise<number> {
     if (flags.values['json'] === true)
       throw new UsageError("--json is for a local cluster; 'kontiki status --json' describes this machine's node");
     requireLinux('a node that other machines join');
-    return await upMachine(layout.directory, flags);
+    return await bringUpFirstHostNode(layout.directory, flags);
   }
   const lone = ['address-for-clients', 'name', 'peers', 'background'].find((name) => flags.values[name] !== undefined);
   if (lone !== undefined)
     throw new UsageError(`--${lone} is for a node that other machines join; add --host, the address of this machine`);
   const onReady = flags.values['json'] === true ? reserveOutputForJson(layout) : undefined;
   const isFresh = flags.values['fresh'] === true;
-  const existing = isFresh ? undefined : placementOf(layout);
+  const existing = isFresh ? undefined : nodeHostingModeOf(layout);
   if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
-    throw flagConflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
+    throw flagConflictError(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
   // Choose where the nodes run (on the host or in a container) before --fresh deletes anything, because this step may
   // find that no cluster can start.
-  const placement = existing ?? (await chooseNodeHostingMode(wanted, shapeFromFlags(flags, defaults).runtime));
-  if (isFresh && placementOf(layout) !== undefined)
-    await requireReplaceable(layout, flags, { shape: shapeFromFlags(flags, defaults), placement });
+  const placement = existing ?? (await chooseNodeHostingMode(wanted, topologyFromFlags(flags, defaults).runtime));
+  if (isFresh && nodeHostingModeOf(layout) !== undefined)
+    await requireClusterReplaceable(layout, flags, { shape: topologyFromFlags(flags, defaults), placement });
   if (isFresh) await deleteLocalCluster(layout);
-  const started = await (placement === 'container' ? upInContainer : upOnMachine)(layout, flags, defaults);
+  const started = await (placement === 'container' ? bringUpClusterInContainer : bringUpClusterOnHost)(
+    layout,
+    flags,
+    defaults,
+  );
   if ('exitCode' in started) return started.exitCode;
   onReady?.();
   return await stayUntilInterrupted(layout, flags, started);

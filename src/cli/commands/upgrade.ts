@@ -15,12 +15,12 @@ import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
 import { restartUnit } from '#src/host/supervisor.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
-import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
+import { readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { processStartTimeOf, waitFor } from '../local/processes.ts';
-import { unitsOfDirectory } from '../machine/installed-units.ts';
-import { hasBackgroundNode, hasIdentity, startAdvice } from '../machine/machine.ts';
+import { systemdUnitsOfDirectory } from '../machine/installed-units.ts';
+import { hasBackgroundNode, hasNodeIdentity, nodeStartAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { fetchRestartSafety } from '../upgrade/health.ts';
 import { installedProgram, installRelease } from '../upgrade/installed.ts';
@@ -56,7 +56,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const waitMs = integerFlag(flags, 'wait', 120, { min: 1, max: 3600 }) * 1000;
   const directory = textFlag(flags, 'data', DATA_FLAG.default);
   // The systemd unit may run a copy of the program rather than the executable that the user invoked.
-  const [program, ...others] = unitsOfDirectory(directory)[0]?.program ?? [];
+  const [program, ...others] = systemdUnitsOfDirectory(directory)[0]?.program ?? [];
   const installed = installedProgram(others.length === 0 ? program : undefined);
   const layout = clusterFileLayoutOf(directoryIn(directory));
   const release = await readRelease(resolve(flags.positionals[0] ?? ''));
@@ -64,7 +64,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
   const before = await runningNode(layout);
   const server = before?.role === 'server' ? before.status : undefined;
   // An agent has no Raft log, so its command version needs no check.
-  if (!isAgent) requireReleaseCanReadLog(release, server);
+  if (!isAgent) requireReleaseCanReadRaftLog(release, server);
   const restart = await restarterOf(layout, installed.file);
   const isForced = flags.values['force'] === true;
   const formerly = before?.status.version;
@@ -146,7 +146,7 @@ async function handOver(layout: ClusterFileLayout, { replica, name }: KontikiNod
 }
 
 function directoryIn(directory: string): string {
-  if (hasIdentity(directory)) return directory;
+  if (hasNodeIdentity(directory)) return directory;
   const what = pathExistsOrThrow(join(directory, 'cluster.json'))
     ? `${directory} is a local cluster: 'kontiki down', replace the program, 'kontiki up'`
     : `${directory} has no node; name its data directory with --data`;
@@ -157,7 +157,7 @@ function directoryIn(directory: string): string {
  * Checks that the release can read all commands in the node's Raft log. An unresponsive node is assumed to have used
  * the highest command version of the current program. Faults: CLI_DATA_FORMAT.
  */
-export function requireReleaseCanReadLog(
+export function requireReleaseCanReadRaftLog(
   release: ReleaseFile,
   node: Pick<KontikiNodeStatus, 'replica'> | undefined,
 ): void {
@@ -179,7 +179,7 @@ async function restarterOf({ directory }: ClusterFileLayout, program: string): P
     const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;
     throw new Fault(
       'CLI_NO_RESTART',
-      `${message}; stop it and replace the program; then ${startAdvice(directory)}`,
+      `${message}; stop it and replace the program; then ${nodeStartAdvice(directory)}`,
       'never',
     );
   }
@@ -233,6 +233,6 @@ async function runningNode(layout: ClusterFileLayout): Promise<Running | undefin
     return processStartTimeOf(agent.pid) === undefined ? undefined : { role: 'agent', status: agent };
   const [own] = readClusterTopology(layout).nodes;
   const answer =
-    own && (await requestNode(readAdminCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));
+    own && (await sendRequestToNode(readAdminCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));
   return answer === undefined ? undefined : { role: 'server', status: answer as KontikiNodeStatus };
 }

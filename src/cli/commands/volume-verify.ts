@@ -15,7 +15,7 @@ const STALL_MS = 2 * 60_000;
 const listOf = (nodes: readonly string[]): string => new Intl.ListFormat('en-GB').format(nodes);
 const regionsText = (count: number): string => `${count} ${count === 1 ? 'region' : 'regions'} of 1 MiB`;
 
-export function formatCopyMismatch(name: string, { nodes, regions, odd }: VolumeCopyMismatch): string {
+export function formatVolumeCopyMismatch(name: string, { nodes, regions, odd }: VolumeCopyMismatch): string {
   const agreement = odd === undefined ? '' : `; there ${listOf(nodes.filter((node) => node !== odd))} agree`;
   return (
     `${name}: the copies on ${listOf(nodes)} differ in at least ${regionsText(regions)}${agreement}. ` +
@@ -88,7 +88,7 @@ function comparingOf(volume: VolumeView): string | undefined {
 
 function failureOf(name: string, { verified, mismatch, copies }: VolumeView): string | undefined {
   const { nodes, unreadable } = verified!;
-  if (mismatch !== undefined) return formatCopyMismatch(name, mismatch);
+  if (mismatch !== undefined) return formatVolumeCopyMismatch(name, mismatch);
   if (unreadable > 0)
     return `${name}: ${unreadable} MiB could not be compared, because a copy cannot read them and could not be repaired: check the disks of ${listOf(nodes)}`;
   const omitted = copies.flatMap(({ node }) => (nodes.includes(node) ? [] : [node]));

@@ -4,7 +4,7 @@
  */
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { formatTextTable } from '../help.ts';
-import { requestNode, readAdminCredentials, requestIfSupported } from '../local/admin.ts';
+import { sendRequestToNode, readAdminCredentials, requestIfSupported } from '../local/admin.ts';
 import {
   clusterFileLayoutOf,
   readClusterTopology,
@@ -16,7 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
 import { findVolumeByName, uniqueVolumeName } from '#src/volumes/names.ts';
-import { formatCopyMismatch, verifyVolumeCopies } from './volume-verify.ts';
+import { formatVolumeCopyMismatch, verifyVolumeCopies } from './volume-verify.ts';
 import type { VolumeCopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;
@@ -185,7 +185,7 @@ function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const { id, claim, copies, setAside = [], lostSnapshots = [], isFound, mismatch } = volume;
   const name = uniqueVolumeName(volume, all);
   return [
-    ...(mismatch === undefined ? [] : [formatCopyMismatch(name, mismatch)]),
+    ...(mismatch === undefined ? [] : [formatVolumeCopyMismatch(name, mismatch)]),
     ...setAside.map(
       ({ node, writtenAt, usedBytes }) =>
         `${name}: a copy on ${node} is set aside (${Math.ceil(usedBytes / MEBIBYTE)} MiB, last written ${writtenAt.slice(0, 19)}Z); it may have ` +
@@ -215,7 +215,7 @@ export async function degradedVolumeLines(
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
   // A node of an earlier release has no replicated volumes.
-  const found = await requestNode(readAdminCredentials(layout), asked, {
+  const found = await sendRequestToNode(readAdminCredentials(layout), asked, {
     method: 'GET',
     path: PATH,
     timeoutMs: STATUS_MS,

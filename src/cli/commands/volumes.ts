@@ -14,7 +14,7 @@ import { startIdleGc } from '#src/host/idle-gc.ts';
 import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';
 
-export async function volumesCommand(args: string[]): Promise<number> {
+export async function volumeProcessCommand(args: string[]): Promise<number> {
   // The volume process runs this command with `--home` to start the file server of a shared volume.
   if (args[0] === '--home')
     return await (await import('#src/volumes/shared/linux/home-process.ts')).runHomeProcess(args.slice(1));

@@ -10,7 +10,11 @@ import { segmentName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { lastLogEntryIdOf, readStoppedNodeLog, type StoppedNodeLog } from '#src/node/recovery/stopped-node-data.ts';
 import { formatTextTable } from '../help.ts';
-import { describeMissingEntries, type OpenedDataDirectory, openStoppedNodeDirectory } from '../local/data-directory.ts';
+import {
+  describeMissingRaftEntries,
+  type OpenedDataDirectory,
+  openStoppedNodeDirectory,
+} from '../local/data-directory.ts';
 import { withUserInvocation } from '../self.ts';
 import { findNodeDataDirectory } from '../machine/default-data.ts';
 import {
@@ -177,7 +181,7 @@ function printDamage({ path }: OpenedDataDirectory, log: StoppedNodeLog): number
   if (log.repairTo === undefined) return 0;
   const { index } = lastLogEntryIdOf(log);
   console.error(
-    `damaged: ${log.trouble}\n${index === 0 ? 'none of it is readable' : `it can be read up to index ${index}`}; ${describeMissingEntries(log)}\n${remedyOf(path)}`,
+    `damaged: ${log.trouble}\n${index === 0 ? 'none of it is readable' : `it can be read up to index ${index}`}; ${describeMissingRaftEntries(log)}\n${remedyOf(path)}`,
   );
   return 1;
 }

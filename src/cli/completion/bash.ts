@@ -1,10 +1,10 @@
 /** Completion for bash. It works without the package bash-completion. */
 import {
   type CommandDescription,
-  type CompletionForm,
-  completionFormsOf,
-  type CompletionSource,
   flagValueCompletion,
+  type ShellCompletionForm,
+  shellCompletionFormsOf,
+  type ShellCompletionSource,
   shellSingleQuote,
   subcommandNamesOf,
 } from './grammar.ts';
@@ -57,7 +57,7 @@ export function bashCompletion(commands: readonly CommandDescription[]): string 
     `  if [ "$COMP_CWORD" = 1 ]; then _kontiki_offer words ${shellSingleQuote(names.join(' '))}; return; fi\n`,
     '  case "$command" in\n',
     ...commands.flatMap((one) => {
-      const tasks = subcommandNamesOf(completionFormsOf(one));
+      const tasks = subcommandNamesOf(shellCompletionFormsOf(one));
       return tasks.length === 0 ? [] : [`    ${one.name}) tasks=${shellSingleQuote(tasks.join(' '))} ;;\n`];
     }),
     '  esac\n',
@@ -66,13 +66,13 @@ export function bashCompletion(commands: readonly CommandDescription[]): string 
     '    task="${COMP_WORDS[2]}" from=3\n',
     '  fi\n',
     '  case "$command $task" in\n',
-    ...commands.flatMap((one) => completionFormsOf(one).map(branchOf)),
+    ...commands.flatMap((one) => shellCompletionFormsOf(one).map(branchOf)),
     '  esac\n',
     TAIL,
   ].join('');
 }
 
-function branchOf({ command, task = '', flags, names, isRepeated }: CompletionForm): string {
+function branchOf({ command, task = '', flags, names, isRepeated }: ShellCompletionForm): string {
   const all = Object.entries(flags);
   const valued = all.flatMap(([name, flag]) => {
     const offer = flagValueCompletion(name, flag);
@@ -90,5 +90,5 @@ function branchOf({ command, task = '', flags, names, isRepeated }: CompletionFo
   return `    ${shellSingleQuote(`${command} ${task}`)})\n${lines.map((line) => `      ${line}\n`).join('')}      ;;\n`;
 }
 
-const call = (offer: CompletionSource): string =>
+const call = (offer: ShellCompletionSource): string =>
   `_kontiki_offer ${offer.of}${offer.of === 'words' ? ` ${shellSingleQuote(offer.words.join(' '))}` : ''}`;

@@ -10,17 +10,17 @@ import type { FlagDefinition, FlagTable } from '../usage.ts';
  * The completions that a shell offers for one word. `node` means the node names in the cluster's kubeconfig, so no node
  * has to be running.
  */
-export type CompletionSource =
+export type ShellCompletionSource =
   | { of: 'directory' | 'file' | 'node' | 'nothing' }
   | { of: 'words'; words: readonly string[] };
 
 /** One usage form of a command, including its subcommand (`task`) if it has several, as in `token create`. */
-export interface CompletionForm {
+export interface ShellCompletionForm {
   command: string;
   task?: string;
   flags: FlagTable;
   /** The completions for each positional argument after the command and subcommand. */
-  names: readonly CompletionSource[];
+  names: readonly ShellCompletionSource[];
   /** Whether the last positional argument may be repeated. */
   isRepeated: boolean;
 }
@@ -32,16 +32,16 @@ export interface CommandDescription {
 }
 
 /** The completions for placeholders in a command's usage, such as `FILE` and `[NAME]`. */
-const OFFERS: Readonly<Record<string, CompletionSource>> = {
+const OFFERS: Readonly<Record<string, ShellCompletionSource>> = {
   DIR: { of: 'directory' },
   FILE: { of: 'file' },
   NAME: { of: 'node' },
 };
-const NOTHING: CompletionSource = { of: 'nothing' };
+const NOTHING: ShellCompletionSource = { of: 'nothing' };
 const TASKS = /^[a-z|]+$/;
 
-export function completionFormsOf({ name: command, forms }: CommandDescription): CompletionForm[] {
-  const ways = new Map<string, CompletionForm>();
+export function shellCompletionFormsOf({ name: command, forms }: CommandDescription): ShellCompletionForm[] {
+  const ways = new Map<string, ShellCompletionForm>();
   for (const { names, flags } of forms) {
     const [first = '', ...rest] = names.split(' ');
     const isTasks = TASKS.test(first);
@@ -63,13 +63,13 @@ export function completionFormsOf({ name: command, forms }: CommandDescription):
   return [...ways.values()];
 }
 
-const offerFor = (place: string): CompletionSource => OFFERS[place.replaceAll(/[[\]]/g, '')] ?? NOTHING;
+const offerFor = (place: string): ShellCompletionSource => OFFERS[place.replaceAll(/[[\]]/g, '')] ?? NOTHING;
 
 /** Returns the completions for a flag's value, or undefined if the flag takes no value. */
 export function flagValueCompletion(
   name: string,
   { type, value, choices }: FlagDefinition,
-): CompletionSource | undefined {
+): ShellCompletionSource | undefined {
   if (type === 'boolean') return undefined;
   if (choices !== undefined) return { of: 'words', words: choices };
   if (name === 'node') return { of: 'node' };
@@ -77,7 +77,8 @@ export function flagValueCompletion(
   return value === 'NAME' ? NOTHING : (OFFERS[value ?? ''] ?? NOTHING);
 }
 
-export const subcommandNamesOf = (ways: readonly CompletionForm[]): string[] => ways.flatMap(({ task }) => task ?? []);
+export const subcommandNamesOf = (ways: readonly ShellCompletionForm[]): string[] =>
+  ways.flatMap(({ task }) => task ?? []);
 
 /** Single-quotes a text for all three shells. The texts that are quoted contain no backslashes. */
 export const shellSingleQuote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;

@@ -3,10 +3,10 @@ import {
   shellSingleQuote,
   subcommandNamesOf,
   flagValueCompletion,
-  completionFormsOf,
+  shellCompletionFormsOf,
   type CommandDescription,
-  type CompletionSource,
-  type CompletionForm,
+  type ShellCompletionSource,
+  type ShellCompletionForm,
 } from './grammar.ts';
 
 const ZSH_HEAD = `#compdef kontiki
@@ -43,7 +43,7 @@ export function zshCompletion(commands: readonly CommandDescription[]): string {
 }
 
 function branchOf(command: CommandDescription): string {
-  const ways = completionFormsOf(command);
+  const ways = shellCompletionFormsOf(command);
   const tasks = subcommandNamesOf(ways);
   if (tasks.length === 0) return `    ${command.name}) ${ways.map(argumentsOf).join('')} ;;\n`;
   return [
@@ -56,7 +56,7 @@ function branchOf(command: CommandDescription): string {
   ].join('');
 }
 
-function argumentsOf({ flags, names, isRepeated }: CompletionForm): string {
+function argumentsOf({ flags, names, isRepeated }: ShellCompletionForm): string {
   const options = Object.entries(flags).map(([name, flag]) => {
     const offer = flagValueCompletion(name, flag);
     const value = offer === undefined ? '' : `:${escaped(flag.value ?? 'VALUE')}:${actionOf(offer)}`;
@@ -68,7 +68,7 @@ function argumentsOf({ flags, names, isRepeated }: CompletionForm): string {
   return ['_arguments', ...options, shellSingleQuote('--help[show the flags]'), ...places].join(' ');
 }
 
-const actionOf = (offer: CompletionSource): string =>
+const actionOf = (offer: ShellCompletionSource): string =>
   offer.of === 'words' ? `(${offer.words.join(' ')})` : ACTIONS[offer.of];
 
 /** Escapes brackets and colons, which would end a description in zsh's completion syntax. */

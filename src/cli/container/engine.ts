@@ -8,7 +8,7 @@ import { callEngine, connectEngine, type DockerEngine } from '#src/drivers/docke
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' };
 
-export interface EngineProperties {
+export interface ContainerEngineProperties {
   /** The engine runs on this machine's kernel, not in a virtual machine or on another host. */
   isLocal: boolean;
   isRootless: boolean;
@@ -18,9 +18,9 @@ export interface EngineProperties {
   socket: string;
 }
 
-export type InspectedEngine = DockerEngine & EngineProperties;
+export type InspectedContainerEngine = DockerEngine & ContainerEngineProperties;
 
-export interface EngineInfo {
+export interface ContainerEngineInfo {
   KernelVersion?: string;
   OperatingSystem?: string;
   Architecture?: string;
@@ -28,17 +28,17 @@ export interface EngineInfo {
 }
 
 /** Connects to the container engine and detects its properties. Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
-export async function openEngine(): Promise<InspectedEngine> {
+export async function connectToContainerEngine(): Promise<InspectedContainerEngine> {
   const address = resolveDockerEngineAddress();
   const engine = { ...connectEngine(address), isRequired: true };
-  const info = (await callEngine(engine, 'info', engine.calls.info())) as EngineInfo;
-  return { ...engine, ...detectEngineProperties(info, { kernel: release(), socketPath: address.socketPath }) };
+  const info = (await callEngine(engine, 'info', engine.calls.info())) as ContainerEngineInfo;
+  return { ...engine, ...detectContainerEngineProperties(info, { kernel: release(), socketPath: address.socketPath }) };
 }
 
-export function detectEngineProperties(
-  info: EngineInfo,
+export function detectContainerEngineProperties(
+  info: ContainerEngineInfo,
   here: { kernel: string; socketPath: string | undefined },
-): EngineProperties {
+): ContainerEngineProperties {
   // Under WSL 2, Docker Desktop has the same kernel as the user's distribution, and other files and processes.
   const isSameSystem = info.KernelVersion === here.kernel && info.OperatingSystem !== 'Docker Desktop';
   const socket = isSameSystem ? here.socketPath : undefined;

@@ -11,12 +11,12 @@ import { PassThrough, Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import { clusterFileLayoutOf, readContainerRecord } from '../local/layout.ts';
-import { openEngine } from './engine.ts';
+import { clusterFileLayoutOf, readNodeContainerInfo } from '../local/layout.ts';
+import { connectToContainerEngine } from './engine.ts';
 import { startProgramInContainer } from './exec.ts';
 import { updateKubeconfig } from './kubeconfig.ts';
-import { findNodeContainer, type NodeContainer, runningImage, TUNNEL_COMMAND } from './node-container.ts';
-import { openTunnel, type Tunnel } from './tunnel.ts';
+import { findNodeContainer, type NodeContainer, runningNodeContainerImage, TUNNEL_COMMAND } from './node-container.ts';
+import { type NodeContainerTunnel, openNodeContainerTunnel } from './tunnel.ts';
 
 const CONNECTIONS_MAX = 4096;
 const CHECK_MS = 1000;
@@ -24,7 +24,7 @@ const CHECK_MS = 1000;
 const ATTEMPTS_MAX = 5;
 
 const layout = clusterFileLayoutOf(process.argv[2] ?? '');
-let tunnel: Tunnel | undefined;
+let tunnel: NodeContainerTunnel | undefined;
 /** The latest kubeconfig write. Writes are chained on it so that they run in order. */
 let writing = Promise.resolve();
 
@@ -37,9 +37,9 @@ try {
 }
 
 async function forward(): Promise<void> {
-  const record = readContainerRecord(layout);
+  const record = readNodeContainerInfo(layout);
   const { sharedPort, nodes } = record.shape;
-  const container = await findNodeContainer(await openEngine(), layout, record);
+  const container = await findNodeContainer(await connectToContainerEngine(), layout, record);
   tunnel = await connect(container);
   for (const port of [...nodes.map(({ apiPort }) => apiPort), sharedPort]) await listen(serverFor(port), port);
   // Another program may be using these ports, so they are opened as soon as they are free. `kontiki up` warns if the
@@ -68,7 +68,7 @@ async function listen(server: Server, port: number): Promise<void> {
   await once(server.listen(port, '127.0.0.1'), 'listening');
 }
 
-async function connect({ engine, name, directory }: NodeContainer): Promise<Tunnel> {
+async function connect({ engine, name, directory }: NodeContainer): Promise<NodeContainerTunnel> {
   const command = [TUNNEL_COMMAND, posix.join(directory, 'kubeconfig')];
   const session = await startProgramInContainer(engine, name, { command, stdin: true });
   const readable = new PassThrough();
@@ -82,7 +82,7 @@ async function connect({ engine, name, directory }: NodeContainer): Promise<Tunn
     })
     .catch((error: unknown) => console.error(errorMessageOf(error)))
     .finally(() => readable.end());
-  const opened = await openTunnel({ readable, writable }, (text) => {
+  const opened = await openNodeContainerTunnel({ readable, writable }, (text) => {
     writing = writing
       .then(() => updateKubeconfig(layout.kubeconfig, text))
       .catch((error: unknown) => console.error(errorMessageOf(error)));
@@ -99,7 +99,7 @@ async function keepConnected(container: NodeContainer): Promise<void> {
   for (let failures = 0; ;) {
     await tunnel?.closed;
     try {
-      if ((await runningImage(container)) === undefined) return;
+      if ((await runningNodeContainerImage(container)) === undefined) return;
       tunnel = await connect(container);
       failures = 0;
     } catch (error) {

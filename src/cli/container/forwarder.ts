@@ -3,9 +3,9 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
-import { type ClusterFileLayout, readContainerRecord } from '../local/layout.ts';
+import { type ClusterFileLayout, readNodeContainerInfo } from '../local/layout.ts';
 import { isPortListening } from '../local/preflight.ts';
-import { AGENT_V8_FLAGS, COMPILE_CACHE, logTail, waitFor } from '../local/processes.ts';
+import { AGENT_V8_FLAGS, COMPILE_CACHE, readNodeLogTail, waitFor } from '../local/processes.ts';
 
 const PROGRAM = fileURLToPath(new URL('./forwarder-process.ts', import.meta.url));
 const NAME = 'forwarder';
@@ -13,10 +13,10 @@ const START_MS = 60_000;
 const END_MS = 10_000;
 
 const isForwarding = (layout: ClusterFileLayout): Promise<boolean> =>
-  isPortListening('127.0.0.1', readContainerRecord(layout).shape.sharedPort);
+  isPortListening('127.0.0.1', readNodeContainerInfo(layout).shape.sharedPort);
 
 /** Starts the forwarder unless it is running. The container must be running. Faults: CLI_FORWARDER. */
-export async function ensureForwarder(layout: ClusterFileLayout): Promise<void> {
+export async function ensurePortForwarder(layout: ClusterFileLayout): Promise<void> {
   if (await isForwarding(layout)) return;
   const log = openSync(layout.log(NAME), 'w', 0o600);
   const child = spawn(process.execPath, [...AGENT_V8_FLAGS, PROGRAM, layout.directory], {
@@ -34,11 +34,11 @@ export async function ensureForwarder(layout: ClusterFileLayout): Promise<void> 
   if (child.connected) child.disconnect();
   child.unref();
   if (isReady) return;
-  const why = logTail(layout, NAME, 1) || `it did not start within ${START_MS / 1000} s`;
+  const why = readNodeLogTail(layout, NAME, 1) || `it did not start within ${START_MS / 1000} s`;
   throw new Fault('CLI_FORWARDER', `the cluster's ports cannot be forwarded to this machine: ${why}`, 'later');
 }
 
 /** Waits for the forwarder to exit, which it does by itself after the container stops. */
-export async function untilForwarderEnds(layout: ClusterFileLayout): Promise<void> {
+export async function waitForPortForwarderExit(layout: ClusterFileLayout): Promise<void> {
   await waitFor('the end of the port forwarder', END_MS, async () => ((await isForwarding(layout)) ? undefined : true));
 }

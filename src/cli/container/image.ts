@@ -12,10 +12,10 @@ import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
 import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../joined.ts';
-import type { InspectedEngine } from './engine.ts';
+import type { InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput, proxyEnvironment } from './exec.ts';
-import { machinePrograms, missingPrograms, rootFilesystemEntries } from './machine-programs.ts';
-import { generatedFileEntries, programEntries } from './program-files.ts';
+import { hostProgramsForImage, missingHostPrograms, rootFilesystemEntries } from './machine-programs.ts';
+import { generatedFileTarEntries, programTarEntries } from './program-files.ts';
 
 const PUBLIC_BASE = `node:${process.versions.node}-slim`;
 const DEBIAN_PACKAGES = 'iproute2 nftables conntrack iputils-ping e2fsprogs xfsprogs busybox-static procps';
@@ -30,7 +30,7 @@ interface Base {
   make(): Promise<void>;
 }
 
-export interface NodesImage {
+export interface NodeContainerImage {
   name: string;
   /**
    * Builds the image unless the engine already has it. `say` receives a progress message before each slow step. Faults:
@@ -39,9 +39,9 @@ export interface NodesImage {
   ensure(say: (doing: string) => void): Promise<void>;
 }
 
-export function nodesImage(engine: InspectedEngine): NodesImage {
+export function nodeContainerImage(engine: InspectedContainerEngine): NodeContainerImage {
   const base = baseFor(engine);
-  const entries = programEntries();
+  const entries = programTarEntries();
   const sources = entries.map((entry) => (entry.type === 'copy' ? fileFingerprint(entry.source) : entry));
   const name = `kontiki/nodes:${tagOf([base.image, findProgramCommit(), currentBundleFolder(), sources])}`;
   const has = async (image: string): Promise<boolean> =>
@@ -52,7 +52,7 @@ export function nodesImage(engine: InspectedEngine): NodesImage {
       if (await has(name)) return;
       const hasBase = await has(base.image);
       say(`making ${name} from ${hasBase ? 'this program' : base.doing}`);
-      const [built] = await Promise.all([generatedFileEntries(), hasBase ? undefined : base.make()]);
+      const [built] = await Promise.all([generatedFileTarEntries(), hasBase ? undefined : base.make()]);
       await derive(engine, { from: base.image, image: name }, (id) =>
         copyFilesToContainer(engine, id, [...entries, ...built]),
       );
@@ -64,12 +64,12 @@ export function nodesImage(engine: InspectedEngine): NodesImage {
 const tagOf = (contents: unknown): string =>
   createHash('sha256').update(JSON.stringify(contents)).digest('hex').slice(0, 12);
 
-function baseFor(engine: InspectedEngine): Base {
-  const missing = missingPrograms();
+function baseFor(engine: InspectedContainerEngine): Base {
+  const missing = missingHostPrograms();
   if (missing.length > 0)
     return publicBase(engine, process.platform === 'linux' ? `lacks ${missing.join(', ')}` : 'is no Linux');
   if (engine.architecture !== process.arch) return publicBase(engine, 'has another processor than the engine');
-  const programs = machinePrograms();
+  const programs = hostProgramsForImage();
   const image = `kontiki/base:${tagOf([...programs].map(([path, source]) => [path, fileFingerprint(source)]))}`;
   return {
     image,
@@ -78,7 +78,7 @@ function baseFor(engine: InspectedEngine): Base {
   };
 }
 
-async function importImage(engine: InspectedEngine, image: string, entries: TarEntry[]): Promise<void> {
+async function importImage(engine: InspectedContainerEngine, image: string, entries: TarEntry[]): Promise<void> {
   const content = Readable.from(tarStream(entries), { objectMode: false });
   const changes = [`LABEL ${MADE_BY}=${tagOf(PROGRAM_ROOT)}`];
   const importing = engine.streams.importImage(content, { repo: image, changes });
@@ -89,7 +89,7 @@ async function importImage(engine: InspectedEngine, image: string, entries: TarE
  * Describes the base image built from the public Node.js image. `why` is the reason for using it, phrased to follow
  * "this machine".
  */
-function publicBase(engine: InspectedEngine, why: string): Base {
+function publicBase(engine: InspectedContainerEngine, why: string): Base {
   const image = `kontiki/base:${tagOf([PUBLIC_BASE, INSTALL])}`;
   async function install(id: string): Promise<void> {
     await callEngine(engine, 'start', engine.calls.getContainer(id).start());
@@ -122,7 +122,7 @@ function publicBase(engine: InspectedEngine, why: string): Base {
 
 /** Creates a container from the image `from`, applies `change` to it, and commits the result as `image`. */
 async function derive(
-  engine: InspectedEngine,
+  engine: InspectedContainerEngine,
   { from, image }: { from: string; image: string },
   change: (containerId: string) => Promise<void>,
 ): Promise<void> {
@@ -147,7 +147,7 @@ async function derive(
 }
 
 /** Removes the images that were built from earlier versions of this program's sources. */
-async function removeOutdated(engine: InspectedEngine, current: readonly string[]): Promise<void> {
+async function removeOutdated(engine: InspectedContainerEngine, current: readonly string[]): Promise<void> {
   const filters = { label: [`${MADE_BY}=${tagOf(PROGRAM_ROOT)}`] };
   const images = await callEngine(engine, 'images', engine.calls.listImages({ filters }));
   // Compare by suffix, because Podman prefixes each image name with a registry.

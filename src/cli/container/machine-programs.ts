@@ -28,10 +28,10 @@ const USEFUL = [
 const RESOLVER_LIBRARIES = ['libnss_dns.so.2', 'libnss_files.so.2', 'libresolv.so.2'];
 const TABLES = ['/etc/protocols', '/etc/services'];
 
-export const missingPrograms = (): string[] => NEEDED.filter((name) => findProgram(name) === undefined);
+export const missingHostPrograms = (): string[] => NEEDED.filter((name) => findProgram(name) === undefined);
 
 /** The files to copy, by their path in the image. */
-export function machinePrograms(): Map<string, string> {
+export function hostProgramsForImage(): Map<string, string> {
   const found = [...NEEDED, ...USEFUL].flatMap((name) => findProgram(name) ?? []);
   return new Map([
     [NODEJS_PATH_IN_IMAGE.slice(1), process.execPath],

@@ -14,8 +14,8 @@ import { ENGINE_LABEL, hasSysResource } from '#src/drivers/engines/security.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { ENGINE_ROOT, NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import type { ClusterFileLayout, ClusterTopology, ContainerRecord } from '../local/layout.ts';
-import type { InspectedEngine } from './engine.ts';
+import type { ClusterFileLayout, ClusterTopology, NodeContainerInfo } from '../local/layout.ts';
+import type { InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 
 /** The label on the container and the volume that records the user's data directory. */
@@ -44,7 +44,7 @@ const PORT_MAX = 65_535;
 const VOLUME_DEVICES = ['c 10:229 rwm', 'c 10:237 rwm', 'b 7:* rwm'];
 
 export interface NodeContainer {
-  engine: InspectedEngine;
+  engine: InspectedContainerEngine;
   name: string;
   /** The user's data directory. */
   layout: ClusterFileLayout;
@@ -68,7 +68,7 @@ interface Attempt {
 }
 
 export async function createClusterDataVolume(
-  engine: InspectedEngine,
+  engine: InspectedContainerEngine,
   name: string,
   layout: ClusterFileLayout,
 ): Promise<void> {
@@ -78,9 +78,9 @@ export async function createClusterDataVolume(
 
 /** Looks up the cluster's volume and returns the description of its container. Faults: CLI_NO_VOLUME. */
 export async function findNodeContainer(
-  engine: InspectedEngine,
+  engine: InspectedContainerEngine,
   layout: ClusterFileLayout,
-  { name, shape, engine: firstEngine }: ContainerRecord,
+  { name, shape, engine: firstEngine }: NodeContainerInfo,
 ): Promise<NodeContainer> {
   const found = await callEngineOrDefault(engine, `volume ${name}`, engine.calls.getVolume(name).inspect(), undefined);
   if (found !== undefined) {
@@ -102,7 +102,7 @@ function podPortsOf({ sharedPort }: ClusterTopology): number[] {
 }
 
 /** Returns the image of the running container, or undefined if the container is stopped or missing. */
-export async function runningImage({
+export async function runningNodeContainerImage({
   engine,
   name,
 }: Pick<NodeContainer, 'engine' | 'name'>): Promise<string | undefined> {
@@ -253,7 +253,7 @@ export async function killNodeContainer({ engine, name }: NodeContainer): Promis
   try {
     await callEngine(engine, `kill ${name}`, container.kill());
   } catch (error) {
-    if ((await runningImage({ engine, name })) !== undefined) throw error;
+    if ((await runningNodeContainerImage({ engine, name })) !== undefined) throw error;
   }
   await callEngineOrDefault(engine, `wait for ${name}`, container.wait(), undefined);
 }

@@ -1,7 +1,7 @@
 /** Decides whether the nodes of a new local cluster run on this machine or in a container. */
 import { Fault } from '#src/base/fault.ts';
 import type { ClusterTopology } from '../local/layout.ts';
-import { findEngine } from '../local/preflight.ts';
+import { detectContainerEngine } from '../local/preflight.ts';
 import { UsageError } from '../usage.ts';
 
 export const NODE_HOSTING_MODES = ['auto', 'machine', 'container'] as const;
@@ -23,12 +23,12 @@ export interface HostCapabilityChecks {
 
 const THIS_MACHINE: HostCapabilityChecks = {
   isLinux: process.platform === 'linux',
-  engineAnswers: async () => (await findEngine()).version !== undefined,
+  engineAnswers: async () => (await detectContainerEngine()).version !== undefined,
   async canConnectPods() {
     if (process.getuid?.() !== 0) return false;
     const { whyNotRouted } = await import('#src/drivers/dataplane/dataplane.ts');
-    const { openEngine } = await import('./engine.ts');
-    const [reason, engine] = await Promise.all([whyNotRouted(), openEngine()]);
+    const { connectToContainerEngine } = await import('./engine.ts');
+    const [reason, engine] = await Promise.all([whyNotRouted(), connectToContainerEngine()]);
     return reason === '' && engine.isLocal && !engine.isRootless;
   },
 };

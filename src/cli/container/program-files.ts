@@ -26,14 +26,14 @@ interface Manifest {
 }
 
 /** Returns the tar entries of the program files whose change makes the nodes' image outdated. */
-export function programEntries(): TarEntry[] {
+export function programTarEntries(): TarEntry[] {
   const own = isCheckout() ? OF_CHECKOUT.flatMap((name) => copies(join(PROGRAM_ROOT, name))) : copies(PROGRAM_ROOT);
   // A release has node_modules below its root folder. In an npm package the root is dist/, one level below
   // package.json.
   const isRelease = !isCheckout() && existsSync(join(PROGRAM_ROOT, 'node_modules'));
   return [
     ...own,
-    ...(isRelease ? [] : packageEntries(isCheckout() ? PROGRAM_ROOT : dirname(PROGRAM_ROOT))),
+    ...(isRelease ? [] : dependencyTarEntries(isCheckout() ? PROGRAM_ROOT : dirname(PROGRAM_ROOT))),
     command('kontiki', new URL('../../main.ts', import.meta.url)),
     command(TUNNEL_COMMAND, new URL('./tunnel-end.ts', import.meta.url)),
   ];
@@ -48,7 +48,7 @@ function command(name: string, module: URL): TarEntry {
  * Builds the generated files that a package ships with but a checkout must produce from its sources. Faults:
  * DASHBOARD_UNBUILT.
  */
-export async function generatedFileEntries(): Promise<TarEntry[]> {
+export async function generatedFileTarEntries(): Promise<TarEntry[]> {
   if (!isCheckout()) return [];
   const joined = currentBundleFolder();
   const commit = Buffer.from(`${findProgramCommit() ?? ''}\n`);
@@ -63,7 +63,7 @@ export async function generatedFileEntries(): Promise<TarEntry[]> {
  * Returns the direct and indirect dependencies of the package in `root`. Optional dependencies are skipped, because
  * they are native and may be built for another system.
  */
-export function packageEntries(root: string): TarEntry[] {
+export function dependencyTarEntries(root: string): TarEntry[] {
   const folders = new Set([realpathSync(root)]);
   const links = new Map<string, string>();
   for (const folder of folders)

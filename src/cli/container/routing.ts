@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { CONTAINER_FILE } from '../local/layout.ts';
+import { NODE_CONTAINER_INFO_FILE } from '../local/layout.ts';
 import { DATA_FLAG } from '../usage.ts';
 
 /** The commands that act on the cluster given by --data. */
@@ -24,7 +24,7 @@ export function containerClusterOf(command: string, args: readonly string[]): st
   return nodes.map((path) => dirname(resolve(path))).find(hasContainer);
 }
 
-const hasContainer = (directory: string): boolean => existsSync(join(directory, CONTAINER_FILE));
+const hasContainer = (directory: string): boolean => existsSync(join(directory, NODE_CONTAINER_INFO_FILE));
 
 /** Writes `--flag=value` as two words, except where the value would then look like a flag. */
 const splitFlags = (args: readonly string[]): string[] =>

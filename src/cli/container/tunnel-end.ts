@@ -1,5 +1,5 @@
 /** The program that the forwarder runs in the nodes' container: `node tunnel-end.ts KUBECONFIG`. */
-import { serveTunnel } from './tunnel.ts';
+import { serveNodeContainerTunnel } from './tunnel.ts';
 
-await serveTunnel({ readable: process.stdin, writable: process.stdout }, process.argv[2] ?? '');
+await serveNodeContainerTunnel({ readable: process.stdin, writable: process.stdout }, process.argv[2] ?? '');
 process.exit(0);

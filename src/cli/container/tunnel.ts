@@ -34,14 +34,17 @@ export interface TunnelStreams {
   writable: Writable;
 }
 
-export interface Tunnel {
+export interface NodeContainerTunnel {
   /** Connects the client to the given port on 127.0.0.1 inside the container. */
   forward(client: Socket, port: number): void;
   closed: Promise<void>;
 }
 
 /** Opens the host's end of the tunnel. Resolves when the container's end has responded. */
-export async function openTunnel(ends: TunnelStreams, onKubeconfig: (text: string) => void): Promise<Tunnel> {
+export async function openNodeContainerTunnel(
+  ends: TunnelStreams,
+  onKubeconfig: (text: string) => void,
+): Promise<NodeContainerTunnel> {
   const link = duplexOf(ends);
   const session: ClientHttp2Session = connectHttp2(`http://${HOST}`, { ...OPTIONS, createConnection: () => link });
   session.once('connect', () => session.setLocalWindowSize(SESSION_WINDOW_BYTES));
@@ -63,7 +66,7 @@ export async function openTunnel(ends: TunnelStreams, onKubeconfig: (text: strin
 }
 
 /** Serves the container's end of the tunnel. Resolves when the link has closed. */
-export async function serveTunnel(ends: TunnelStreams, kubeconfig: string): Promise<void> {
+export async function serveNodeContainerTunnel(ends: TunnelStreams, kubeconfig: string): Promise<void> {
   const link = duplexOf(ends);
   const session = performServerHandshake(link, { ...OPTIONS, ...RESETS });
   session.setLocalWindowSize(SESSION_WINDOW_BYTES);

@@ -13,18 +13,18 @@ import {
 import {
   type ClusterFileLayout,
   type ClusterTopology,
-  type ContainerRecord,
-  readContainerRecord,
+  type NodeContainerInfo,
+  readNodeContainerInfo,
 } from '../local/layout.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
 import { printStatusLine } from '../local/start-lines.ts';
 import { withUserInvocation } from '../self.ts';
 import type { ParsedFlags } from '../usage.ts';
 import { stopContainerCluster } from '../commands/in-container.ts';
-import { type InspectedEngine, openEngine } from './engine.ts';
+import { connectToContainerEngine, type InspectedContainerEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
-import { ensureForwarder } from './forwarder.ts';
-import { nodesImage } from './image.ts';
+import { ensurePortForwarder } from './forwarder.ts';
+import { nodeContainerImage } from './image.ts';
 import { updateKubeconfig } from './kubeconfig.ts';
 import {
   createClusterDataVolume,
@@ -33,7 +33,7 @@ import {
   killNodeContainer,
   type NodeContainer,
   removeContainerAndVolume,
-  runningImage,
+  runningNodeContainerImage,
   startNodeContainer,
   stopNodesAndRemovePods,
 } from './node-container.ts';
@@ -43,7 +43,7 @@ import { runKontikiInContainer } from './run-inside.ts';
 const OWN_FLAGS = ['data', 'config', 'fresh', 'detach', 'keep', 'nodes-in', 'json'];
 const CONFIG_INSIDE = '/tmp/up.yaml';
 
-export interface ContainerStart {
+export interface NodeContainerStartOptions {
   layout: ClusterFileLayout;
   shape: ClusterTopology;
   flags: ParsedFlags;
@@ -51,7 +51,7 @@ export interface ContainerStart {
   checkPorts(): Promise<void>;
 }
 
-export type ContainerStartResult =
+export type NodeContainerStartResult =
   /** The start failed, and `kontiki up` in the container has already printed the reason. */
   { exitCode: number } | { signal: AbortSignal; stop: (options: { keep: boolean }) => Promise<number> };
 
@@ -59,17 +59,17 @@ export type ContainerStartResult =
  * Starts the nodes' container and the cluster in it. Faults: CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER,
  * RUNTIME_*.
  */
-export async function startInContainer(start: ContainerStart): Promise<ContainerStartResult> {
+export async function startClusterInContainer(start: NodeContainerStartOptions): Promise<NodeContainerStartResult> {
   const { layout, flags } = start;
-  const engine = await openEngine();
+  const engine = await connectToContainerEngine();
   const isNew = !pathExistsOrThrow(layout.containerFile);
-  const record = isNew ? newRecord(engine, start.shape) : readContainerRecord(layout);
+  const record = isNew ? newRecord(engine, start.shape) : readNodeContainerInfo(layout);
   // A first start may have been killed before it made the volume.
   if (!isNew && !isNonEmptyFile(layout.kubeconfig) && record.engine === engine.where)
     await createClusterDataVolume(engine, record.name, layout);
   if (!isNew) await findNodeContainer(engine, layout, record);
-  const running = await runningImage({ engine, name: record.name });
-  const image = nodesImage(engine);
+  const running = await runningNodeContainerImage({ engine, name: record.name });
+  const image = nodeContainerImage(engine);
   if (running === undefined) {
     await start.checkPorts();
     await image.ensure((doing) => printStatusLine(' ', 'image', doing));
@@ -92,7 +92,7 @@ export async function startInContainer(start: ContainerStart): Promise<Container
       );
     const exitCode = await upInside(container, { shape: record.shape, flags, signal });
     if (exitCode !== 0) return { exitCode };
-    await ensureForwarder(layout);
+    await ensurePortForwarder(layout);
     isStarted = true;
     return { signal, stop: (options) => stopContainerCluster(container, options) };
   } finally {
@@ -104,18 +104,18 @@ export async function startInContainer(start: ContainerStart): Promise<Container
  * Builds the nodes' image in advance, so that `up --fresh` deletes nothing until the image exists. Faults:
  * CLI_NO_IMAGE, RUNTIME_*.
  */
-export async function prepareImage(): Promise<void> {
-  await nodesImage(await openEngine()).ensure((doing) => printStatusLine(' ', 'image', doing));
+export async function buildNodeContainerImage(): Promise<void> {
+  await nodeContainerImage(await connectToContainerEngine()).ensure((doing) => printStatusLine(' ', 'image', doing));
 }
 
-function newRecord({ where }: InspectedEngine, shape: ClusterTopology): ContainerRecord {
+function newRecord({ where }: InspectedContainerEngine, shape: ClusterTopology): NodeContainerInfo {
   return { version: 1, name: `kontiki-${randomBytes(4).toString('hex')}`, engine: where, shape };
 }
 
 async function createCluster(
-  engine: InspectedEngine,
+  engine: InspectedContainerEngine,
   layout: ClusterFileLayout,
-  record: ContainerRecord,
+  record: NodeContainerInfo,
 ): Promise<void> {
   await makeClusterDirectory(layout.directory);
   if (!(await writeNewClusterFile(layout.containerFile, `${JSON.stringify(record, null, 2)}\n`))) {
@@ -165,7 +165,7 @@ export function upFlagsForContainer(
  * flags.
  */
 async function undoStart(container: NodeContainer, isNew: boolean): Promise<void> {
-  if ((await runningImage(container)) !== undefined) {
+  if ((await runningNodeContainerImage(container)) !== undefined) {
     // Ignore cleanup errors: the start's own error matters more, and the next `up` or `down` removes any leftovers.
     await stopNodesAndRemovePods(container).catch(() => undefined);
     await killNodeContainer(container);
@@ -178,8 +178,8 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
 /**
  * Returns the IPv4 subnets of the engine's default network. The nodes' container gets an address near the start of one.
  */
-export async function subnetsOfEngine(): Promise<string[]> {
-  const engine = await openEngine();
+export async function containerEngineSubnets(): Promise<string[]> {
+  const engine = await connectToContainerEngine();
   const network = await callEngineOrDefault(
     engine,
     'network bridge',
@@ -190,13 +190,18 @@ export async function subnetsOfEngine(): Promise<string[]> {
 }
 
 export async function isContainerRunning(layout: ClusterFileLayout): Promise<boolean> {
-  return (await runningImage({ engine: await openEngine(), name: readContainerRecord(layout).name })) !== undefined;
+  return (
+    (await runningNodeContainerImage({
+      engine: await connectToContainerEngine(),
+      name: readNodeContainerInfo(layout).name,
+    })) !== undefined
+  );
 }
 
 /** For `up --fresh`: stops the cluster, and removes its container and its data from the engine. */
-export async function removeFromEngine(layout: ClusterFileLayout): Promise<void> {
-  const engine = await openEngine();
-  const record = readContainerRecord(layout);
+export async function removeContainerizedCluster(layout: ClusterFileLayout): Promise<void> {
+  const engine = await connectToContainerEngine();
+  const record = readNodeContainerInfo(layout);
   try {
     const container = await findNodeContainer(engine, layout, record);
     await stopContainerCluster(container, { keep: false, isQuiet: true });

@@ -47,7 +47,7 @@ async function filesOf(path: string): Promise<string[]> {
 
 const hashOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
-export async function recordExperimentOrigin(
+export async function recordExperimentProvenance(
   path: string,
   target: ExperimentProvenance['target'],
 ): Promise<ExperimentProvenance> {

@@ -39,7 +39,7 @@ import { KONTIKI_INVOCATION } from '../self.ts';
 import { runAsyncSimulation } from '../sim/event-loop.ts';
 import { integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
 import { readExperimentFileText, resolveExperimentFile } from './file.ts';
-import { readFindingFile, type FindingFile, writeFinding } from './finding-files.ts';
+import { readLabFindingFile, type LabFindingFile, writeLabFindingFile } from './finding-files.ts';
 import { createRealControllerTarget } from './real-controller/lanes.ts';
 
 /** Flags of `lab run` that do not apply to experiments on a controller. */
@@ -62,7 +62,7 @@ export async function controllerExperimentCommand(
 ): Promise<number> {
   for (const name of OTHER_FLAGS.filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is not for experiments on a controller; leave it out`);
-  const finding = readFindingFile(path);
+  const finding = readLabFindingFile(path);
   return EXIT_CODES[await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal))];
 }
 
@@ -156,10 +156,10 @@ function printLine(line: string): void {
  */
 function findingReporter({ folder, name, print }: { folder: string; name: string; print: (line: string) => void }) {
   const kinds: (string | undefined)[] = [];
-  return async (found: FindingFile): Promise<void> => {
+  return async (found: LabFindingFile): Promise<void> => {
     const kind = found.finding.fault?.kind;
     const isFirst = !kinds.includes(kind);
-    const file = await writeFinding(found, { folder, name, number: kinds.push(kind) });
+    const file = await writeLabFindingFile(found, { folder, name, number: kinds.push(kind) });
     const lines = formatControllerFinding(found.finding, found.steps);
     print(
       isFirst
@@ -200,7 +200,7 @@ function summaryOf(title: string, results: readonly Result[]): string {
 }
 
 async function replay(
-  { experiment: path, variant: name, seed, finding }: FindingFile,
+  { experiment: path, variant: name, seed, finding }: LabFindingFile,
   flags: ParsedFlags,
   signal: AbortSignal,
 ): Promise<ControllerOutcome> {

@@ -8,9 +8,9 @@ import { formatTextTable } from '../help.ts';
 import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
-import { EXERCISES, type Exercise, type ExerciseCheckResult } from './exercises.ts';
+import { COURSE_EXERCISES, type CourseExercise, type ExerciseCheckResult } from './exercises.ts';
 
-export const COURSE_FLAGS = {
+export const LAB_COURSE_FLAGS = {
   seed: {
     type: 'string',
     value: 'N',
@@ -26,16 +26,16 @@ export const COURSE_FLAGS = {
 } as const;
 
 /** Runs `kontiki lab course`. The exit code is 1 if the submission fails any check. */
-export async function courseCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, COURSE_FLAGS, 'any');
+export async function labCourseCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, LAB_COURSE_FLAGS, 'any');
   const [name, handIn, ...more] = flags.positionals;
   if (more.length > 0)
     throw new UsageError(`'${more[0]}' is not expected: lab course takes an exercise and a submission`);
   if (name === undefined) return listed();
-  const exercise = EXERCISES.find((one) => one.name === name);
+  const exercise = COURSE_EXERCISES.find((one) => one.name === name);
   if (exercise === undefined)
     throw new UsageError(
-      `'${name}' is not an exercise; the exercises are ${EXERCISES.map((one) => one.name).join(', ')}`,
+      `'${name}' is not an exercise; the exercises are ${COURSE_EXERCISES.map((one) => one.name).join(', ')}`,
     );
   const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const folder = textFlag(flags, 'grade', '');
@@ -53,13 +53,13 @@ export async function courseCommand(args: string[]): Promise<number> {
 const pointsOf = (findings: readonly ExerciseCheckResult[]): number => findings.filter(({ passed }) => passed).length;
 
 function listed(): number {
-  console.log(formatTextTable([['EXERCISE', 'WHAT'], ...EXERCISES.map(({ name, title }) => [name, title])]));
-  console.log(`\nbegin with: ${KONTIKI_INVOCATION} lab course ${EXERCISES[0]?.name}`);
+  console.log(formatTextTable([['EXERCISE', 'WHAT'], ...COURSE_EXERCISES.map(({ name, title }) => [name, title])]));
+  console.log(`\nbegin with: ${KONTIKI_INVOCATION} lab course ${COURSE_EXERCISES[0]?.name}`);
   return 0;
 }
 
 /** Prints the exercise and writes its starter files, unless they already exist. */
-async function begun({ name, title, file, task, starter }: Exercise, seed: number): Promise<number> {
+async function begun({ name, title, file, task, starter }: CourseExercise, seed: number): Promise<number> {
   console.log(`${title}\n\n${task}\n`);
   for (const [path, text] of Object.entries(starter(seed))) {
     if (existsSync(path)) console.log(`${path} is there already, and stays as it is`);
@@ -73,7 +73,7 @@ async function begun({ name, title, file, task, starter }: Exercise, seed: numbe
 }
 
 async function graded(
-  exercise: Exercise,
+  exercise: CourseExercise,
   folder: string,
   seed: number,
   outputs: Awaited<ReturnType<typeof outputFlags>>,

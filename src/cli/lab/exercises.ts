@@ -16,7 +16,7 @@ import {
 } from '#src/lab/results.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { parseExperimentText } from './file.ts';
-import { COURSE_PROGRAM_LETTERS, courseProgramName, COURSE_PROGRAMS, plantedBugIndexOf } from './programs.ts';
+import { COURSE_PROGRAM_LETTERS, courseProgramName, COURSE_PLANTED_BUGS, plantedBugIndexOf } from './programs.ts';
 import { runCampaignOnWorkers } from './workers.ts';
 
 export interface ExerciseCheckResult {
@@ -25,7 +25,7 @@ export interface ExerciseCheckResult {
   text: string;
 }
 
-export interface Exercise {
+export interface CourseExercise {
   name: string;
   title: string;
   /** The file name of the submission, also within a folder of submissions. */
@@ -38,7 +38,7 @@ export interface Exercise {
   judge: (path: string, seed: number) => Promise<ExerciseCheckResult[]>;
 }
 
-const elections: Exercise = {
+const elections: CourseExercise = {
   name: 'elections',
   title: 'a new leader sooner, and no needless elections',
   file: 'elections.ts',
@@ -114,7 +114,7 @@ async function played(text: string): Promise<Campaign> {
   return campaign;
 }
 
-const programs: Exercise = {
+const programs: CourseExercise = {
   name: 'programs',
   title: 'which program is wrong, and why',
   file: 'programs.yaml',
@@ -122,7 +122,7 @@ const programs: Exercise = {
 'kontiki lab run try-programs.yaml' plays them under the faults that you plan there, and
 'kontiki lab trace try-programs.yaml --variant B --seed 3' shows each message of a run. Write the number of the mistake beside each
 program in programs.yaml, 0 for none:
-${COURSE_PROGRAMS.map(({ text }, i) => `  ${i}  ${text}`).join('\n')}`,
+${COURSE_PLANTED_BUGS.map(({ text }, i) => `  ${i}  ${text}`).join('\n')}`,
   starter: (seed) => ({
     'programs.yaml': `# 0: it is correct; else the number of its mistake.\n${COURSE_PROGRAM_LETTERS.map((letter) => `${letter}: \n`).join('')}`,
     'try-programs.yaml': `# What happens to the programs is yours to plan: 'kontiki lab init' lists all faults.
@@ -151,8 +151,11 @@ safety: { profile: hostile, seeds: 20 }
     return COURSE_PROGRAM_LETTERS.map((letter): ExerciseCheckResult => {
       const answer = given[letter];
       const right = plantedBugIndexOf(seed, letter);
-      if (typeof answer !== 'number' || COURSE_PROGRAMS[answer] === undefined)
-        return { passed: false, text: `${letter}: no answer; write a number from 0 to ${COURSE_PROGRAMS.length - 1}.` };
+      if (typeof answer !== 'number' || COURSE_PLANTED_BUGS[answer] === undefined)
+        return {
+          passed: false,
+          text: `${letter}: no answer; write a number from 0 to ${COURSE_PLANTED_BUGS.length - 1}.`,
+        };
       if (answer === right) return { passed: true, text: `${letter}: right.` };
       if (answer === 0)
         return { passed: false, text: `${letter}: it has a mistake. More seeds, or other faults, show it.` };
@@ -186,7 +189,7 @@ const TRIALS: readonly { what: string; world: string; isUnder?: string }[] = [
   { what: 'everything happens at once', world: 'duration: 1s', isUnder: 'hostile' },
 ];
 
-const raft: Exercise = {
+const raft: CourseExercise = {
   name: 'raft',
   title: 'a Raft of your own',
   file: 'raft.ts',
@@ -255,4 +258,4 @@ measures: [unansweredMs, writes, writeMs]
   },
 };
 
-export const EXERCISES: readonly Exercise[] = [elections, programs, raft];
+export const COURSE_EXERCISES: readonly CourseExercise[] = [elections, programs, raft];

@@ -89,7 +89,8 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
  * Returns true if a file is a controller experiment, or a failure that such an experiment has saved. Faults:
  * UsageError.
  */
-export const isControllerFile = (path: string): boolean => isControllerExperiment(readExperimentFileText(path));
+export const isControllerExperimentFile = (path: string): boolean =>
+  isControllerExperiment(readExperimentFileText(path));
 
 /** The absolute path of a file that the experiment at `path` names; undefined if there is none. */
 export function resolveExperimentFile(path: string, name: string): string | undefined {

@@ -11,7 +11,7 @@ import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import { UsageError } from '../usage.ts';
 import { readExperimentFileText } from './file.ts';
 
-export interface FindingFile {
+export interface LabFindingFile {
   /** The path of the experiment. On disk it is stored relative to the file that records the failure. */
   experiment: string;
   variant: string;
@@ -25,8 +25,8 @@ export interface FindingFile {
  * Writes the file for a failure that a controller experiment found, and returns its path. `name` is the experiment's
  * name, and `number` counts the variant's failures.
  */
-export async function writeFinding(
-  found: FindingFile,
+export async function writeLabFindingFile(
+  found: LabFindingFile,
   { folder, name, number }: { folder: string; name: string; number: number },
 ): Promise<string> {
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
@@ -43,8 +43,8 @@ export async function writeFinding(
  * Reads the file of a failure that a controller experiment found, or returns undefined if the file has another format.
  * Faults: UsageError.
  */
-export function readFindingFile(path: string): FindingFile | undefined {
-  const file = jsonOf(readExperimentFileText(path)) as Partial<FindingFile> | null | undefined;
+export function readLabFindingFile(path: string): LabFindingFile | undefined {
+  const file = jsonOf(readExperimentFileText(path)) as Partial<LabFindingFile> | null | undefined;
   if (file?.finding === undefined) return undefined;
   const fault = file.finding?.fault;
   const checks = {
@@ -59,7 +59,7 @@ export function readFindingFile(path: string): FindingFile | undefined {
   };
   for (const [field, isRight] of Object.entries(checks))
     if (!isRight) throw new UsageError(`${path}: the field ${field} is missing or damaged; run the experiment again`);
-  return { ...(file as FindingFile), experiment: relative('.', resolve(dirname(path), file.experiment!)) };
+  return { ...(file as LabFindingFile), experiment: relative('.', resolve(dirname(path), file.experiment!)) };
 }
 
 function jsonOf(text: string): unknown {

@@ -40,14 +40,14 @@ import {
   LAB_VERIFY_FLAGS,
   labPackCommand,
   labVerifyCommand,
-  recordExperimentOrigin,
+  recordExperimentProvenance,
 } from './archive.ts';
-import { COURSE_FLAGS, courseCommand } from './course.ts';
-import { experimentPath, isControllerFile, loadExperimentFile } from './file.ts';
+import { LAB_COURSE_FLAGS, labCourseCommand } from './course.ts';
+import { experimentPath, isControllerExperimentFile, loadExperimentFile } from './file.ts';
 import { runExperimentLocally } from './local.ts';
-import { stopExperiment, stopLanes } from './local-cluster.ts';
-import { TRACE_FLAGS, traceCommand } from './trace.ts';
-import { runCampaignOnWorkers, shrinkInWorker } from './workers.ts';
+import { stopExperiment, stopParallelRunClusters } from './local-cluster.ts';
+import { LAB_TRACE_FLAGS, labTraceCommand } from './trace.ts';
+import { runCampaignOnWorkers, shrinkFailingRunInWorker } from './workers.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { LAB_INIT_FLAGS, labInitCommand } from './init.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
@@ -108,7 +108,7 @@ const CONTROLLER_FLAGS = {
   junit: { type: 'string', value: 'FILE', meaning: 'with a controller: write a JUnit report (- for stdout)' },
 } as const;
 
-export const LAB_COMMAND_FORMS: readonly CommandUsageForm[] = [
+export const LAB_USAGE_FORMS: readonly CommandUsageForm[] = [
   {
     names: 'run FILE',
     flags: { ...RUN_FLAGS, ...CONTROLLER_FLAGS },
@@ -123,7 +123,7 @@ export const LAB_COMMAND_FORMS: readonly CommandUsageForm[] = [
     notes: ['FILE: an experiment, or two results of run --json, from before and after a change'],
   },
   { names: 'stop', flags: { data: LAB_DATA }, notes: ['stops an experiment on real processes, and all its faults'] },
-  { names: 'trace FILE', flags: TRACE_FLAGS },
+  { names: 'trace FILE', flags: LAB_TRACE_FLAGS },
   { names: 'pack RESULTS', flags: LAB_PACK_FLAGS, notes: ['RESULTS: what run --json wrote'] },
   {
     names: 'verify ARCHIVE',
@@ -132,7 +132,7 @@ export const LAB_COMMAND_FORMS: readonly CommandUsageForm[] = [
   },
   {
     names: 'course [EXERCISE [HAND-IN]]',
-    flags: COURSE_FLAGS,
+    flags: LAB_COURSE_FLAGS,
     notes: ['Raft exercises: lists them without EXERCISE, and grades the file HAND-IN if it is given'],
   },
   { names: 'init [FILE]', flags: LAB_INIT_FLAGS },
@@ -142,10 +142,10 @@ const TASKS = {
   run: (args: string[]) => runCommand(args, { compares: false }),
   compare: compareCommand,
   stop: stopCommand,
-  trace: traceCommand,
+  trace: labTraceCommand,
   pack: labPackCommand,
   verify: labVerifyCommand,
-  course: courseCommand,
+  course: labCourseCommand,
   init: labInitCommand,
 };
 
@@ -160,7 +160,7 @@ export async function labCommand(args: string[]): Promise<number> {
 async function stopCommand(args: string[]): Promise<number> {
   const directory = textFlag(readFlags(args, { data: LAB_DATA }), 'data', '');
   const wasThere = await stopExperiment(resolve(directory));
-  const hadLanes = await stopLanes(resolve(directory));
+  const hadLanes = await stopParallelRunClusters(resolve(directory));
   console.log(
     wasThere || hadLanes
       ? `the experiment in ${directory} is over, and nothing is left of it`
@@ -197,7 +197,7 @@ async function resultsFrom(path: string): Promise<ExperimentResults> {
 async function runCommand(args: string[], { compares }: { compares: boolean }): Promise<number> {
   const flags = readFlags(args, compares ? RUN_FLAGS : { ...RUN_FLAGS, ...CONTROLLER_FLAGS }, 1);
   const path = experimentPath(flags.positionals[0] ?? '');
-  if (!compares && isControllerFile(path)) return runOnController(path, flags);
+  if (!compares && isControllerExperimentFile(path)) return runOnController(path, flags);
   for (const name of ['variant', 'minutes', 'junit'].filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is for experiments on a controller, and ${path} has no field 'controller'`);
   const experiment = withSeeds(await loadExperimentFile(path), flags);
@@ -205,7 +205,7 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   const outputs = await outputFlags(flags, OUTPUTS);
   const figures = await figureFolder(flags);
   const target = choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']);
-  const origin = await recordExperimentOrigin(path, target);
+  const origin = await recordExperimentProvenance(path, target);
   const end = new EarlyEnd();
   const results = { ...(await play(experiment, flags, end)), origin };
   const again = `${KONTIKI_INVOCATION} lab ${compares ? 'compare' : 'run'} ${quoteShellWord(path)}${seedsOf(results)}`;
@@ -365,7 +365,11 @@ async function casesOf({
     if (found?.ending !== 'unsafe' && found?.ending !== 'stuck') continue;
     const { tier, profile } = experiment.safety;
     const hunt = found.isHunt === true ? { hunt: { tier, profile } } : {};
-    const shrunk = await shrinkInWorker({ ...worldAndVariantOf(experiment, variant), seed: found.seed, ...hunt });
+    const shrunk = await shrinkFailingRunInWorker({
+      ...worldAndVariantOf(experiment, variant),
+      seed: found.seed,
+      ...hunt,
+    });
     if (shrunk !== undefined) cases[variant.name] = shrunk;
   }
   return cases;

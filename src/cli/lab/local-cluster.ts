@@ -27,7 +27,7 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
 } from '../local/layout.ts';
-import { runningPid, waitFor } from '../local/processes.ts';
+import { runningNodePid, waitFor } from '../local/processes.ts';
 import { clusterStatus } from '../commands/status.ts';
 
 const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
@@ -41,7 +41,7 @@ const ENDING = `${EXPERIMENT_OWNER_FILE}-ends`;
 const CONFIG = `${EXPERIMENT_OWNER_FILE}.yaml`;
 
 /** The faults that can be injected into real processes. */
-export const LOCAL_FAULTS: readonly InjectedFaultKind[] = [
+export const LOCALLY_INJECTABLE_FAULTS: readonly InjectedFaultKind[] = [
   'kill',
   'power',
   'pause',
@@ -59,7 +59,7 @@ export const LOCAL_FAULTS: readonly InjectedFaultKind[] = [
   'full-disk',
 ];
 
-export class LocalCluster {
+export class LocalLabCluster {
   readonly layout: ClusterFileLayout;
   readonly #tried: string;
   readonly #environment: NodeJS.ProcessEnv;
@@ -227,7 +227,7 @@ export class LocalCluster {
    * not running.
    */
   #kill(node: string, lastsMs: number): boolean {
-    const pid = runningPid(this.layout, node);
+    const pid = runningNodePid(this.layout, node);
     if (pid === undefined) return false;
     process.kill(pid, 'SIGKILL');
     spawn(process.execPath, [RESTART, this.layout.directory, node, `${lastsMs}`], {
@@ -276,11 +276,11 @@ const isOfExperiment = (directory: string): boolean =>
  * Returns the data directory of a parallel slot ("lane") of an experiment. Each slot has its own cluster: the first is
  * in `directory`, and the other clusters are next to it.
  */
-export const laneDirectory = (directory: string, index: number): string =>
+export const parallelRunDirectory = (directory: string, index: number): string =>
   index === 0 ? directory : `${directory}-lane-${index + 1}`;
 
 /** Like `stopExperiment`, but for the additional clusters of parallel runs. Returns true if there were any. */
-export async function stopLanes(directory: string): Promise<boolean> {
+export async function stopParallelRunClusters(directory: string): Promise<boolean> {
   const parent = dirname(directory);
   const lanes = (existsSync(parent) ? readdirSync(parent) : [])
     .filter((name) => name.startsWith(`${basename(directory)}-lane-`))

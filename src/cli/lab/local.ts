@@ -11,7 +11,7 @@ import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import { worldOfVariant, type Experiment, type Outcome, type Run, type LabVariant } from '#src/lab/experiment.ts';
 import { endingForViolations, formatViolationReasons } from '#src/lab/sim/lab/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { LOCAL_FAULTS, LocalCluster } from './local-cluster.ts';
+import { LocalLabCluster, LOCALLY_INJECTABLE_FAULTS } from './local-cluster.ts';
 import { failedRunOutcome } from './player.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import { readLocalTopology, nodeApiUrl, type ClusterFileLayout, type ClusterTopology } from '../local/layout.ts';
@@ -27,9 +27,11 @@ const DAY_MS = 24 * 3_600_000;
 export function requireLocalTargetSupport(experiment: Experiment): void {
   const { world, variants, seeds } = experiment;
   const faults = variants.flatMap((variant) => worldOfVariant(experiment, variant).faults);
-  const kind = faults.flatMap(({ kinds }) => kinds).find((one) => !LOCAL_FAULTS.includes(one));
+  const kind = faults.flatMap(({ kinds }) => kinds).find((one) => !LOCALLY_INJECTABLE_FAULTS.includes(one));
   if (kind !== undefined)
-    throw new UsageError(`--target local does not support the fault '${kind}'; it has ${LOCAL_FAULTS.join(', ')}`);
+    throw new UsageError(
+      `--target local does not support the fault '${kind}'; it has ${LOCALLY_INJECTABLE_FAULTS.join(', ')}`,
+    );
   if (seeds.count === 0)
     throw new UsageError("--target local plays no random faults, and 'seeds' is 0: there is nothing to play; set it");
   if (world.tier !== 'consensus') throw new UsageError("--target local plays experiments of 'tier: consensus'");
@@ -67,7 +69,7 @@ export async function runExperimentLocally(
   const { variants, seeds } = experiment;
   const outcomes: Outcome[] = [];
   const given = new Set<string>();
-  let cluster: LocalCluster | undefined;
+  let cluster: LocalLabCluster | undefined;
   const { promise: ended, resolve: end } = Promise.withResolvers<'ended'>();
   onEarlyEnd(() => {
     note('the nodes end; what was played is kept');
@@ -124,11 +126,11 @@ export async function runExperimentLocally(
 async function startFor(
   { world, variant, seed }: Run,
   { data, port, note }: { data: string; port: number; note: (text: string) => void },
-  use: (cluster: LocalCluster) => void,
-): Promise<LocalCluster | Outcome> {
+  use: (cluster: LocalLabCluster) => void,
+): Promise<LocalLabCluster | Outcome> {
   let why = '';
   for (const attempt of [1, 2]) {
-    const cluster = new LocalCluster(data, variant);
+    const cluster = new LocalLabCluster(data, variant);
     use(cluster);
     try {
       // Load the rule modules first; an error in one would otherwise appear only as a failed start.
@@ -148,7 +150,7 @@ async function startFor(
   return failedRunOutcome(variant.name, seed, 'not-started', why);
 }
 
-async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): Promise<Outcome> {
+async function playOnce(cluster: LocalLabCluster, { world, variant, seed }: Run): Promise<Outcome> {
   if (world.leader !== undefined) await cluster.handOverTo(world.leader);
   const clients = new LocalLoad(cluster.layout, cluster.shape, seed);
   const { load } = clients;
@@ -222,7 +224,7 @@ function processorTimes(): { idle: number; all: number } {
 const busyPart = (before: { idle: number; all: number }, after: { idle: number; all: number }): number =>
   Math.round(100 * (1 - (after.idle - before.idle) / Math.max(1, after.all - before.all)));
 
-function victimsOf({ victims }: TimedFault, { shape }: LocalCluster, leader: string | undefined): string[] {
+function victimsOf({ victims }: TimedFault, { shape }: LocalLabCluster, leader: string | undefined): string[] {
   const all = shape.nodes.map(({ name }) => name);
   const named = (victim: string): string[] => {
     if (victim === 'all') return all;
@@ -239,7 +241,7 @@ function victimsOf({ victims }: TimedFault, { shape }: LocalCluster, leader: str
  */
 const brokenRuleOf = (told: string): string | undefined => /\bn\d+: the rule \w+ (?:gave|threw)\b.*/.exec(told)?.[0];
 
-function brokenRuleIn({ layout }: LocalCluster): string | undefined {
+function brokenRuleIn({ layout }: LocalLabCluster): string | undefined {
   // A failed first start has removed its cluster.
   if (!existsSync(layout.shapeFile)) return undefined;
   const logs = readLocalTopology(layout).nodes.map(({ name }) => layout.log(name));
@@ -247,7 +249,7 @@ function brokenRuleIn({ layout }: LocalCluster): string | undefined {
 }
 
 /** Parses the Raft role changes from the nodes' logs. Log lines have only the time of day, in UTC. */
-function notesIn({ layout, shape }: LocalCluster, sinceMs: number): RoleLogRecord[] {
+function notesIn({ layout, shape }: LocalLabCluster, sinceMs: number): RoleLogRecord[] {
   const dayMs = Math.floor(sinceMs / DAY_MS) * DAY_MS;
   return shape.nodes.flatMap(({ name }) =>
     [

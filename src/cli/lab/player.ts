@@ -10,7 +10,7 @@ import { createDeterministicRunner } from '#src/lab/sim/lab/deterministic-code.t
 import { coreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { resolvePlantedBugs } from './programs.ts';
-import { runWithRandomFaults, shrinkRandomFaultRun, SHRINK_MS_MAX } from './safety.ts';
+import { runWithRandomFaults, shrinkRandomFaultRun, FAILURE_SHRINK_MS_MAX } from './safety.ts';
 import { loadFreshModuleExport, loadRaftRules } from '#src/host/rules-module.ts';
 import { loadConsensusCore } from '../sim/cores.ts';
 import { createSimHost, runAsyncSimulation } from '../sim/event-loop.ts';
@@ -22,7 +22,7 @@ export class ExperimentRunner {
     const run = resolvePlantedBugs(given);
     if (run.hunt?.tier === 'nodes' || run.world.tier !== 'consensus') return undefined;
     if (run.hunt !== undefined) return shrinkRandomFaultRun(run);
-    const untilMs = performance.now() + SHRINK_MS_MAX;
+    const untilMs = performance.now() + FAILURE_SHRINK_MS_MAX;
     return shrinkRun(
       run,
       (smaller) => this.play(smaller),

@@ -7,7 +7,7 @@ import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 /** The planted bugs, each of which a few dozen seeds are enough to find. The first entry is a correct program. */
-export const COURSE_PROGRAMS: readonly { text: string; mutation?: ReplicaMutation }[] = [
+export const COURSE_PLANTED_BUGS: readonly { text: string; mutation?: ReplicaMutation }[] = [
   { text: 'none: the program is correct' },
   { text: 'a vote is sent before it is on disk', mutation: 'vote-not-durable' },
   { text: 'a candidate gets votes although its log is shorter', mutation: 'vote-for-shorter-log' },
@@ -29,7 +29,7 @@ export const isCourseProgramName = (name: string): boolean => NAME.test(name);
  */
 export function plantedBugIndexOf(seed: number, letter: string): number {
   const prng = createPrng(seed, 'course/programs');
-  const wrong = COURSE_PROGRAMS.map((_, i) => i).slice(1);
+  const wrong = COURSE_PLANTED_BUGS.map((_, i) => i).slice(1);
   const chosen = Array.from(
     { length: COURSE_PROGRAM_LETTERS.length - 1 },
     () => wrong.splice(prng.below(wrong.length), 1)[0] ?? 0,
@@ -46,7 +46,7 @@ export function resolvePlantedBugs(run: Run): Run {
   const mutations = variant.mutations.flatMap((name) => {
     const [, seed, letter = ''] = NAME.exec(name) ?? [];
     if (seed === undefined) return [name];
-    return COURSE_PROGRAMS[plantedBugIndexOf(Number(seed), letter)]?.mutation ?? [];
+    return COURSE_PLANTED_BUGS[plantedBugIndexOf(Number(seed), letter)]?.mutation ?? [];
   });
   return { ...run, variant: { ...variant, mutations } };
 }

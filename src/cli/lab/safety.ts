@@ -8,11 +8,11 @@ import { type ConsensusCase, type ConsensusResult, drawConsensusCase } from '#sr
 import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
 import { endingForViolations, formatViolationReasons } from '#src/lab/sim/lab/load.ts';
 import { runConsensusCase } from '../sim/consensus.ts';
-import { runNodesSeed } from '../sim/event-loop.ts';
+import { runFullNodeSimulation } from '../sim/event-loop.ts';
 
 const SHRINK_RUNS_MAX = 120;
 /** The real-time limit for shrinking a failing simulator test case. */
-export const SHRINK_MS_MAX = 60_000;
+export const FAILURE_SHRINK_MS_MAX = 60_000;
 
 export async function runWithRandomFaults(run: Run): Promise<Outcome> {
   if (run.hunt?.tier === 'nodes') return huntNodes(run);
@@ -25,7 +25,7 @@ async function huntNodes(run: Run): Promise<Outcome> {
   const { profile = 'flaky' } = run.hunt ?? {};
   return outcomeOf(
     run,
-    await runNodesSeed(run.seed, { tier: 'nodes', profile, nodes: undefined, writes: 200, mutation }),
+    await runFullNodeSimulation(run.seed, { tier: 'nodes', profile, nodes: undefined, writes: 200, mutation }),
   );
 }
 
@@ -55,7 +55,7 @@ function outcomeOf(
  * recorded run does not fail again.
  */
 export async function shrinkRandomFaultRun(run: Run): Promise<ShrunkCase | undefined> {
-  const untilMs = performance.now() + SHRINK_MS_MAX;
+  const untilMs = performance.now() + FAILURE_SHRINK_MS_MAX;
   const failed = await runConsensusCase(caseOf(run));
   const found = await shrinkConsensusCase({
     failed,

@@ -19,7 +19,7 @@ import { canViewTraceInteractively, viewTraceInteractively } from './trace-viewe
 
 const DAY_MS = 24 * 3_600_000;
 
-export const TRACE_FLAGS = {
+export const LAB_TRACE_FLAGS = {
   seed: { type: 'string', value: 'N', meaning: 'which run (default: the file’s first seed)' },
   variant: { type: 'string', value: 'NAME', meaning: 'which variant (default: the first)' },
   from: {
@@ -38,8 +38,8 @@ export const TRACE_FLAGS = {
 
 const SHOWN_MS = 500;
 
-export async function traceCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, TRACE_FLAGS, 1);
+export async function labTraceCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, LAB_TRACE_FLAGS, 1);
   const path = experimentPath(flags.positionals[0] ?? '');
   const outputs = await outputFlags(flags, ['html', 'json']);
   const trace = path.endsWith('.json')

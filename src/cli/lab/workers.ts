@@ -40,7 +40,7 @@ function cpuMsOf(pid: number | undefined): number {
   }
 }
 
-export interface WorkersOptions {
+export interface LabWorkerPoolOptions {
   count?: number;
   silenceMs?: number;
   /** Called after each run. */
@@ -125,7 +125,7 @@ class Worker {
 }
 
 /** Executes all runs of a campaign on worker processes, and resolves when none is left. */
-export async function runCampaignOnWorkers(campaign: Campaign, options: WorkersOptions = {}): Promise<void> {
+export async function runCampaignOnWorkers(campaign: Campaign, options: LabWorkerPoolOptions = {}): Promise<void> {
   const { silenceMs = SILENCE_MS_MAX, progress = () => undefined } = options;
   const count = Math.min(options.count ?? availableParallelism(), Math.max(1, campaign.total));
   const work = async (): Promise<void> => {
@@ -159,7 +159,7 @@ const huntOf = ({ hunt }: Run): Pick<Outcome, 'isHunt'> => (hunt === undefined ?
  * Uses a worker process to shrink this run to the smallest test case with the same outcome. Returns undefined if there
  * is none.
  */
-export async function shrinkInWorker(run: Run): Promise<ShrunkCase | undefined> {
+export async function shrinkFailingRunInWorker(run: Run): Promise<ShrunkCase | undefined> {
   const worker = new Worker(SILENCE_MS_MAX);
   try {
     return (await worker.ask(run, true)).shrunk;

@@ -10,7 +10,7 @@ import {
   type ClusterFileLayout,
   type ClusterTopology,
   nodeApiUrl,
-  requireServer,
+  requireServerDataDirectory,
   type TopologyNode,
 } from './layout.ts';
 
@@ -30,7 +30,7 @@ const decode = (base64: string): string => Buffer.from(base64, 'base64').toStrin
 /** Reads the administrator's credentials from the cluster's kubeconfig. Faults: CLI_NO_KUBECONFIG. */
 export function readAdminCredentials(layout: ClusterFileLayout): Credentials {
   if (!existsSync(layout.kubeconfig)) {
-    requireServer(layout);
+    requireServerDataDirectory(layout);
     throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; 'kontiki up' writes it again`, 'never');
   }
   const { certificate, key, authority } = dataOf(layout.kubeconfig);
@@ -100,7 +100,7 @@ interface NodeRequest {
 }
 
 /** Sends one request to one node. Returns undefined if the node does not respond. */
-export async function requestNode(
+export async function sendRequestToNode(
   credentials: Credentials,
   node: TopologyNode,
   request: NodeRequest,
@@ -268,7 +268,9 @@ async function* oneByOne(layout: ClusterFileLayout, shape: ClusterTopology): Asy
   let asked: TopologyNode | undefined;
   if (first !== undefined && shape.nodes.length > 1) {
     const question = { method: 'GET', path: '/cluster/v1/status', timeoutMs: FIRST_NODE_PROBE_TIMEOUT_MS };
-    const said = (await requestNode(readAdminCredentials(layout), first, question)) as KontikiNodeStatus | undefined;
+    const said = (await sendRequestToNode(readAdminCredentials(layout), first, question)) as
+      | KontikiNodeStatus
+      | undefined;
     if (said?.replica.leader !== undefined) yield (asked = first);
   }
   for (const node of await nodesByReachability(layout, shape)) if (node !== asked) yield node;

@@ -8,7 +8,7 @@ import { formatNodeProblem } from '#src/base/problems.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
-import { startAdvice } from '../machine/machine.ts';
+import { nodeStartAdvice } from '../machine/machine.ts';
 import { withUserInvocation } from '../self.ts';
 import { processStartTimeOf } from './processes.ts';
 
@@ -30,7 +30,7 @@ export function printAgentStatus(agent: AgentStatusFile, directory: string, isJs
   const { name, server, apis } = agent;
   if (isJson) console.log(JSON.stringify({ ...agent, running: isRunning }, null, 2));
   else if (!isRunning)
-    console.log(withUserInvocation(`${name} is an agent, and is not running; ${startAdvice(directory)}`));
+    console.log(withUserInvocation(`${name} is an agent, and is not running; ${nodeStartAdvice(directory)}`));
   else {
     const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
     console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it is connected to ${server}`}`);

@@ -12,7 +12,7 @@ import {
 import { BACKUP_STATUS_CONFIG_MAP, type BackupStatusRecord } from '#src/backups/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { withUserInvocation } from '../self.ts';
-import { readAdminCredentials, requestNode } from './admin.ts';
+import { readAdminCredentials, sendRequestToNode } from './admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 
 const ANSWER_MS_MAX = 3000;
@@ -28,7 +28,7 @@ export async function fetchBackupStatus(
   shape: ClusterTopology,
   node: string,
 ): Promise<ScheduledBackupStatus | undefined> {
-  const data = await readBackupRecord(layout, shape, node);
+  const data = await fetchBackupStatusRecord(layout, shape, node);
   if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
   const { settings: _, bytes, ...fields } = data;
   return { ...fields, ...(bytes === undefined ? {} : { bytes: Number(bytes) }) };
@@ -38,7 +38,7 @@ export async function fetchBackupStatus(
  * Fetches the stored status of scheduled backups from `node`, which is the leader or another node that responds.
  * Returns undefined if there is no status or the node does not respond.
  */
-export async function readBackupRecord(
+export async function fetchBackupStatusRecord(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: string,
@@ -46,7 +46,7 @@ export async function readBackupRecord(
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
   const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
-  const found = await requestNode(readAdminCredentials(layout), asked, {
+  const found = await sendRequestToNode(readAdminCredentials(layout), asked, {
     method: 'GET',
     path,
     timeoutMs: ANSWER_MS_MAX,
@@ -66,7 +66,7 @@ export async function duplicateSettingsLines(
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
   const get = async (path: string): Promise<unknown> =>
-    await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
+    await sendRequestToNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   const { group, version, resource } = CLUSTER_SETTINGS_RESOURCE;
   const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
   // Check only the known settings sections. The Settings object also has other fields, and a later release may add

@@ -3,11 +3,18 @@ import { readdirSync } from 'node:fs';
 import { TEMP_FILE_SUFFIX } from '#src/base/ports/atomic-file.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isNonEmptyFile, pathExistsOrThrow, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
-import { rangeSettings } from './range-flags.ts';
-import { choiceFlag, integerFlag, type ParsedFlags, PEER_PORT_OFFSET, RUNTIMES, UsageError } from '../usage.ts';
+import { addressRangeSettings } from './range-flags.ts';
+import {
+  choiceFlag,
+  CONTAINER_RUNTIME_CHOICES,
+  integerFlag,
+  type ParsedFlags,
+  PEER_PORT_OFFSET,
+  UsageError,
+} from '../usage.ts';
 import {
   readClusterTopology,
-  readContainerRecord,
+  readNodeContainerInfo,
   readLocalTopology,
   type ClusterFileLayout,
   type ClusterTopology,
@@ -15,7 +22,7 @@ import {
 import { anyFreePort } from './preflight.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import type { NodeHostingMode } from '../container/placement.ts';
-import { type LocalDefaults, NODE_COUNT_RANGE, FIRST_PORT_RANGE } from './up-flags.ts';
+import { type LocalClusterDefaults, NODE_COUNT_RANGE, FIRST_PORT_RANGE } from './up-flags.ts';
 
 /** Lists the ports that a cluster of `count` nodes uses, starting at `port`. */
 export const clusterPortsFrom = (port: number, count: number): { port: number; use: string }[] => [
@@ -32,7 +39,7 @@ export const clusterPortsFrom = (port: number, count: number): { port: number; u
 export async function choosePort(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
-  defaults: LocalDefaults,
+  defaults: LocalClusterDefaults,
 ): Promise<void> {
   if (flags.values['port'] !== '0') return;
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
@@ -45,15 +52,15 @@ export async function choosePort(
   flags.values['port'] = String(port);
 }
 
-export function shapeFromFlags(flags: ParsedFlags, defaults: LocalDefaults): ClusterTopology {
+export function topologyFromFlags(flags: ParsedFlags, defaults: LocalClusterDefaults): ClusterTopology {
   const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
   const port = integerFlag(flags, 'port', defaults.port, FIRST_PORT_RANGE);
   // Validate the address ranges with the other flags, before --fresh deletes anything.
-  rangeSettings(flags, { nodes: flags.values['host'] === undefined ? count : 1 });
+  addressRangeSettings(flags, { nodes: flags.values['host'] === undefined ? count : 1 });
   return {
     version: 1,
     sharedPort: port,
-    runtime: choiceFlag(flags, 'runtime', defaults.runtime, RUNTIMES),
+    runtime: choiceFlag(flags, 'runtime', defaults.runtime, CONTAINER_RUNTIME_CHOICES),
     nodes: Array.from({ length: count }, (_, i) => ({
       name: `n${i + 1}`,
       apiPort: port + i + 1,
@@ -76,14 +83,14 @@ export function clusterFilesIn({ directory }: ClusterFileLayout): string[] {
  * Determines the cluster's topology. A topology stored on disk takes precedence, and a flag that contradicts it is
  * rejected rather than ignored.
  */
-export function settleShape(
+export function resolveClusterTopology(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
-  defaults: LocalDefaults,
+  defaults: LocalClusterDefaults,
 ): { shape: ClusterTopology; isNew: boolean } {
-  const wanted = shapeFromFlags(flags, defaults);
-  const isInContainer = placementOf(layout) === 'container';
-  if (placementOf(layout) === undefined) {
+  const wanted = topologyFromFlags(flags, defaults);
+  const isInContainer = nodeHostingModeOf(layout) === 'container';
+  if (nodeHostingModeOf(layout) === undefined) {
     const left = pathExistsOrThrow(layout.directory) ? clusterFilesIn(layout) : [];
     if (left.length > 0) {
       throw new UsageError(
@@ -97,7 +104,7 @@ export function settleShape(
     console.log(`  ! ${layout.shapeFile} was empty, probably after a power cut, and has been recreated; ${note}`);
     return { shape: wanted, isNew: false };
   }
-  const shape = isInContainer ? readContainerRecord(layout).shape : readLocalTopology(layout);
+  const shape = isInContainer ? readNodeContainerInfo(layout).shape : readLocalTopology(layout);
   const conflicts = [
     flags.values['nodes'] !== undefined &&
       wanted.nodes.length !== shape.nodes.length &&
@@ -109,11 +116,11 @@ export function settleShape(
       wanted.runtime !== shape.runtime &&
       `--runtime ${wanted.runtime} (it uses ${shape.runtime})`,
   ].filter((one) => one !== false);
-  if (conflicts.length > 0) throw flagConflict(layout, conflicts);
+  if (conflicts.length > 0) throw flagConflictError(layout, conflicts);
   return { shape, isNew: false };
 }
 
-export const flagConflict = ({ directory }: ClusterFileLayout, flags: readonly string[]): UsageError =>
+export const flagConflictError = ({ directory }: ClusterFileLayout, flags: readonly string[]): UsageError =>
   new UsageError(
     `the cluster in ${directory} was created with other flags: ${flags.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
   );
@@ -122,13 +129,13 @@ export const flagConflict = ({ directory }: ClusterFileLayout, flags: readonly s
  * Returns whether the directory's nodes run on the host or in a container, or undefined if the directory has no
  * cluster.
  */
-export function placementOf(layout: ClusterFileLayout): NodeHostingMode | undefined {
+export function nodeHostingModeOf(layout: ClusterFileLayout): NodeHostingMode | undefined {
   if (pathExistsOrThrow(layout.shapeFile)) return 'machine';
   return pathExistsOrThrow(layout.containerFile) ? 'container' : undefined;
 }
 
 /** Writes the cluster's topology file. Faults: CLI_STARTING if another command has written it in the meantime. */
-export async function writeShape(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
+export async function writeClusterTopology(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
   const text = `${JSON.stringify(shape, null, 2)}\n`;
   // An empty topology file is left over from a power failure; it does not mean that another command has just begun.
   if (pathExistsOrThrow(layout.shapeFile) && !isNonEmptyFile(layout.shapeFile))

@@ -101,7 +101,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
 }
 
 /** Describes which entries may be missing from a damaged log. */
-export function describeMissingEntries(log: StoppedNodeLog): string {
+export function describeMissingRaftEntries(log: StoppedNodeLog): string {
   const { index } = lastLogEntryIdOf(log);
   const { repairTo = 0 } = log;
   if (repairTo === Infinity) return `entries after ${index} may be missing`;

@@ -9,7 +9,7 @@ import type { ClusterFileLayout } from './layout.ts';
 const NOTE = '.down';
 const LOOK_MS = 500;
 
-export async function writeDownNotice({ directory }: ClusterFileLayout): Promise<void> {
+export async function writeClusterStoppedMarker({ directory }: ClusterFileLayout): Promise<void> {
   try {
     await writeClusterFile(join(directory, NOTE), `${new Date().toISOString()}\n`);
   } catch {

@@ -12,17 +12,17 @@ import { writeOutputFile } from '#src/host/output-file.ts';
 import type { NodeConfig, NodeTimes } from '#src/node/settings/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
-import { logTail, runningPid, spawnServer, waitFor } from './processes.ts';
+import { readNodeLogTail, runningNodePid, spawnServer, waitFor } from './processes.ts';
 import { nodeHasData } from './rejoin.ts';
 
 /**
  * How long to wait for nodes to become ready. It is long enough for a small, busy machine; a node that exits is noticed
  * immediately.
  */
-export const READY_DEADLINE_MS = 180_000;
+export const NODE_READY_DEADLINE_MS = 180_000;
 
 /** The settings that all nodes of a new local cluster share. */
-export interface CommonSettings {
+export interface CommonNodeSettings {
   times: NodeTimes;
   /** The telemetry settings. If absent, each node uses its defaults. */
   telemetry?: TelemetrySettings | false;
@@ -35,7 +35,7 @@ async function writeSettings(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   node: TopologyNode,
-  common: CommonSettings,
+  common: CommonNodeSettings,
   join?: { server: string; token: string },
 ): Promise<void> {
   const settings = {
@@ -59,22 +59,22 @@ interface AdminFile {
 }
 
 async function waitForFile(layout: ClusterFileLayout, node: string, file: string): Promise<string> {
-  return await waitFor(`the first start of ${node}`, READY_DEADLINE_MS, async () => {
+  return await waitFor(`the first start of ${node}`, NODE_READY_DEADLINE_MS, async () => {
     const path = `${layout.data(node)}/${file}`;
     if (existsSync(path)) {
       const text = readFileSync(path, 'utf8');
       if (text.endsWith('\n')) return text;
     }
-    requireAlive(layout, node);
+    requireNodeProcessRunning(layout, node);
     return undefined;
   });
 }
 
-export function requireAlive(layout: ClusterFileLayout, node: string): void {
-  if (runningPid(layout, node) === undefined) {
+export function requireNodeProcessRunning(layout: ClusterFileLayout, node: string): void {
+  if (runningNodePid(layout, node) === undefined) {
     throw new Fault(
       'CLI_NODE_DIED',
-      `node ${node} exited while starting; last log lines (${layout.log(node)}):\n${logTail(layout, node)}`,
+      `node ${node} exited while starting; last log lines (${layout.log(node)}):\n${readNodeLogTail(layout, node)}`,
       'never',
     );
   }
@@ -87,7 +87,7 @@ export function requireAlive(layout: ClusterFileLayout, node: string): void {
 export async function startFirstNode(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
-  common: CommonSettings,
+  common: CommonNodeSettings,
 ): Promise<void> {
   const first = shape.nodes[0] as TopologyNode;
   const has = (file: string): boolean => existsSync(join(layout.data(first.name), file));
@@ -113,7 +113,7 @@ export async function startFirstNode(
 export async function writeMissingSettings(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
-  common: CommonSettings,
+  common: CommonNodeSettings,
 ): Promise<void> {
   const [first, ...others] = shape.nodes as [TopologyNode, ...TopologyNode[]];
   if (!isNonEmptyFile(layout.settings(first.name))) await writeSettings(layout, shape, first, common);

@@ -48,10 +48,10 @@ export async function printHealth(
     await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
     nodes = await ask();
   }
-  for (const one of healthLines(nodes)) line(...one);
+  for (const one of formatNodeHealthLines(nodes)) line(...one);
 }
 
-export function healthLines(nodes: readonly NamedHealthReport[]): Line[] {
+export function formatNodeHealthLines(nodes: readonly NamedHealthReport[]): Line[] {
   const resultsOf = (test: string) => nodes.map(({ selfTests }) => selfTests?.find(({ name }) => name === test));
   const worstOf = (test: string): SelfTest | undefined =>
     ['failed', 'pending', 'not measured']

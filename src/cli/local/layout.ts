@@ -24,7 +24,7 @@ import { isNonEmptyFile, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { type KubeconfigServer, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
 import { AGENT_STATUS_FILE, API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { hasSystemd } from '#src/host/supervisor.ts';
-import { isSystemdOff, unitsOfDirectory } from '../machine/installed-units.ts';
+import { isSystemdOff, systemdUnitsOfDirectory } from '../machine/installed-units.ts';
 import { CLUSTER_START_INVOCATION } from '../self.ts';
 
 /** The file that exists in a node's data directory once the node belongs to a cluster. */
@@ -32,7 +32,7 @@ const IDENTITY = 'identity.json';
 /** The lock file, which exists in a node's data directory from its first start. */
 const LOCK = 'lock';
 
-export const CONTAINER_FILE = 'container.json';
+export const NODE_CONTAINER_INFO_FILE = 'container.json';
 
 export interface TopologyNode {
   name: string;
@@ -54,7 +54,7 @@ export interface ClusterTopology {
   partial?: true;
 }
 
-export interface ContainerRecord {
+export interface NodeContainerInfo {
   version: 1;
   /** The name of the container, and of the volume with the nodes' data. */
   name: string;
@@ -82,7 +82,7 @@ export function clusterFileLayoutOf(directory: string): ClusterFileLayout {
   return {
     directory: root,
     shapeFile: join(root, 'cluster.json'),
-    containerFile: join(root, CONTAINER_FILE),
+    containerFile: join(root, NODE_CONTAINER_INFO_FILE),
     kubeconfig: join(root, 'kubeconfig'),
     settings: (node) => join(root, `${node}.yaml`),
     data: (node) => join(root, node),
@@ -119,7 +119,7 @@ export function readLocalTopology(layout: ClusterFileLayout): ClusterTopology {
 }
 
 function insteadOfCluster({ directory }: ClusterFileLayout): string {
-  const isInstalled = unitsOfDirectory(directory).length > 0;
+  const isInstalled = systemdUnitsOfDirectory(directory).length > 0;
   if (pathExistsOrThrow(join(directory, IDENTITY)))
     return `, but the data of one node; 'kontiki ${isInstalled ? 'up' : 'server'}' starts it, 'kontiki down' stops it`;
   if (isInstalled) return ", though this machine's node should have its data there; run 'kontiki doctor'";
@@ -139,9 +139,9 @@ function checkedShape(shape: unknown): ClusterTopology {
 }
 
 /** Reads container.json. Faults: CLI_SHAPE_BROKEN. */
-export function readContainerRecord({ containerFile }: ClusterFileLayout): ContainerRecord {
+export function readNodeContainerInfo({ containerFile }: ClusterFileLayout): NodeContainerInfo {
   try {
-    const record = JSON.parse(readFileSync(containerFile, 'utf8')) as Partial<ContainerRecord> | null;
+    const record = JSON.parse(readFileSync(containerFile, 'utf8')) as Partial<NodeContainerInfo> | null;
     if (typeof record?.name !== 'string' || !/^kontiki-[0-9a-f]+$/.test(record.name))
       throw new Error("'name' must be kontiki- and hexadecimal digits");
     return { version: 1, name: record.name, engine: String(record.engine), shape: checkedShape(record.shape) };
@@ -158,11 +158,11 @@ export function readContainerRecord({ containerFile }: ClusterFileLayout): Conta
  * CLI_NO_KUBECONFIG, CLUSTER_IDENTITY_BROKEN, and those of `readLocalTopology`.
  */
 export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology {
-  if (pathExistsOrThrow(layout.containerFile)) return readContainerRecord(layout).shape;
+  if (pathExistsOrThrow(layout.containerFile)) return readNodeContainerInfo(layout).shape;
   const identity = join(layout.directory, IDENTITY);
   if (pathExistsOrThrow(layout.shapeFile) || !pathExistsOrThrow(identity)) return readLocalTopology(layout);
   if (!pathExistsOrThrow(layout.kubeconfig)) {
-    requireServer(layout);
+    requireServerDataDirectory(layout);
     const message = `${layout.directory} is the data directory of a node, and has no kubeconfig`;
     const remedy = 'the node writes one as soon as it is a member; or copy that of another node of the cluster there';
     throw new Fault('CLI_NO_KUBECONFIG', `${message}; ${remedy}`, 'never');
@@ -179,7 +179,7 @@ export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology 
 }
 
 /** Rejects an agent's data directory, which contains no administrator credentials. Faults: CLI_AGENT. */
-export function requireServer({ directory }: ClusterFileLayout): void {
+export function requireServerDataDirectory({ directory }: ClusterFileLayout): void {
   if (!pathExistsOrThrow(join(directory, AGENT_STATUS_FILE))) return;
   const remedy = "run this command on a server, whose address 'kontiki status' names here";
   throw new Fault(

@@ -9,7 +9,7 @@ import { createDockerClient, engineAddress } from '#src/drivers/docker/engine.ts
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { probeListenError } from '#src/host/own-addresses.ts';
 
-export interface EngineFinding {
+export interface DetectedContainerEngine {
   /** The engine and its version, such as `docker 20.10.24`, or the reason why no engine was found. */
   text: string;
   version: string | undefined;
@@ -20,7 +20,7 @@ export interface EngineFinding {
 const ENGINE_TIMEOUT_MS = 3000;
 
 /** Queries the version of the engine that the `docker` command would use. */
-export async function findEngine(): Promise<EngineFinding> {
+export async function detectContainerEngine(): Promise<DetectedContainerEngine> {
   let where: string | undefined;
   try {
     ({ where } = engineAddress());

@@ -87,7 +87,7 @@ export function processStartTimeOf(pid: number): string | undefined {
 }
 
 /** Returns the pid of a node's process, or undefined if it is not running. */
-export function runningPid(layout: ClusterFileLayout, node: string): number | undefined {
+export function runningNodePid(layout: ClusterFileLayout, node: string): number | undefined {
   const file = layout.pid(node);
   if (!existsSync(file)) return undefined;
   let record: PidRecord;
@@ -118,7 +118,7 @@ export const AGENT_V8_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size
  * alone, because another command may have just started it. Faults: CLI_SPAWN.
  */
 export async function spawnServer(layout: ClusterFileLayout, node: string): Promise<number> {
-  const running = runningPid(layout, node);
+  const running = runningNodePid(layout, node);
   if (running !== undefined) return running;
   releaseStartReserve(layout.data(node));
   const log = openSync(layout.log(node), 'a', 0o600);
@@ -182,7 +182,7 @@ export async function waitFor<T>(what: string, deadlineMs: number, check: () => 
 }
 
 /** Returns the last lines of a node's log, for the message that reports its exit. */
-export function logTail(layout: ClusterFileLayout, node: string, lines = 5): string {
+export function readNodeLogTail(layout: ClusterFileLayout, node: string, lines = 5): string {
   if (!existsSync(layout.log(node))) return '';
   const file = openSync(layout.log(node), 'r');
   try {
@@ -206,20 +206,20 @@ export async function stopNodeProcess(
   graceMs: number,
   signal: NodeJS.Signals = 'SIGTERM',
 ): Promise<'stopped' | 'killed' | 'absent'> {
-  const pid = runningPid(layout, node);
+  const pid = runningNodePid(layout, node);
   if (pid === undefined) {
     rmSync(layout.pid(node), { force: true });
     return 'absent';
   }
   signalUnlessGone(pid, signal);
   const end = performance.now() + graceMs;
-  while (runningPid(layout, node) !== undefined && performance.now() < end) await sleep(POLL_MS);
+  while (runningNodePid(layout, node) !== undefined && performance.now() < end) await sleep(POLL_MS);
   let outcome: 'stopped' | 'killed' = 'stopped';
-  if (runningPid(layout, node) === pid) {
+  if (runningNodePid(layout, node) === pid) {
     outcome = 'killed';
     signalUnlessGone(pid, 'SIGKILL');
     await waitFor(`the end of ${node} (pid ${pid})`, KILLED_MS, async () =>
-      runningPid(layout, node) === undefined ? true : undefined,
+      runningNodePid(layout, node) === undefined ? true : undefined,
     );
   }
   rmSync(layout.pid(node), { force: true });

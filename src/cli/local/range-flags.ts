@@ -5,7 +5,7 @@ import { addressRangesOverlap, formatRange, nodeRangeCount, parseRange } from '#
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { type FlagTable, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
 
-export const RANGE_FLAGS = {
+export const ADDRESS_RANGE_FLAGS = {
   'pod-range': {
     type: 'string',
     value: 'CIDR',
@@ -24,18 +24,18 @@ const RANGE = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!\/)|(?=\/))){4}\/(
 /** Reserved IPv4 ranges: "this network", link-local, and multicast with everything above it. */
 const RESERVED = ['0.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
 
-export type GivenRanges = Partial<StoredNodeIdentity['ranges']>;
+export type GivenAddressRanges = Partial<StoredNodeIdentity['ranges']>;
 
 /**
  * Converts the range flags into the `ranges` setting; the result is empty without them. `data` is the first node's
  * directory, whose existing cluster cannot change its ranges.
  * Faults: UsageError.
  */
-export function rangeSettings(
+export function addressRangeSettings(
   flags: ParsedFlags,
   { nodes, data }: { nodes: number; data?: string },
-): { ranges?: GivenRanges } {
-  const ranges: GivenRanges = {};
+): { ranges?: GivenAddressRanges } {
+  const ranges: GivenAddressRanges = {};
   for (const name of NAMES)
     if (flags.values[FLAG_OF[name]] !== undefined) ranges[name] = rangeFlag(flags, FLAG_OF[name]);
   const { pods, services } = ranges;
@@ -52,7 +52,7 @@ export function rangeSettings(
  * Checks that the ranges suit the network mode. Without a routed network, Pods and the Service proxy listen on the
  * machine's loopback addresses. Faults: UsageError.
  */
-export function requireUsableRanges(ranges: GivenRanges, { isRouted }: { isRouted: boolean }): void {
+export function requireUsableAddressRanges(ranges: GivenAddressRanges, { isRouted }: { isRouted: boolean }): void {
   for (const name of NAMES) {
     const range = ranges[name];
     if (range === undefined || range.startsWith('127.') !== isRouted) continue;
@@ -67,7 +67,7 @@ export function requireUsableRanges(ranges: GivenRanges, { isRouted }: { isRoute
  * Checks that the Pod and Service ranges do not overlap the nodes' subnets, because the first node rejects a range that
  * contains its own address. Each subnet is given as the node's address with a prefix length. Faults: UsageError.
  */
-export function requireNoSubnetOverlap(ranges: GivenRanges, subnets: readonly string[]): void {
+export function requireNoSubnetOverlap(ranges: GivenAddressRanges, subnets: readonly string[]): void {
   for (const name of NAMES) {
     const range = ranges[name];
     if (range === undefined) continue;
@@ -81,14 +81,14 @@ export function requireNoSubnetOverlap(ranges: GivenRanges, subnets: readonly st
   }
 }
 
-/** Like `rangeSettings`, with additional checks for nodes that run directly on this machine. */
-export async function rangeSettingsOnHost(
-  ...args: Parameters<typeof rangeSettings>
-): Promise<{ ranges?: GivenRanges }> {
-  const settings = rangeSettings(...args);
+/** Like `addressRangeSettings`, with additional checks for nodes that run directly on this machine. */
+export async function addressRangeSettingsOnHost(
+  ...args: Parameters<typeof addressRangeSettings>
+): Promise<{ ranges?: GivenAddressRanges }> {
+  const settings = addressRangeSettings(...args);
   if (settings.ranges === undefined) return settings;
   const { whyNotRouted } = await import('#src/drivers/dataplane/dataplane.ts');
-  requireUsableRanges(settings.ranges, { isRouted: (await whyNotRouted()) === '' });
+  requireUsableAddressRanges(settings.ranges, { isRouted: (await whyNotRouted()) === '' });
   return settings;
 }
 
@@ -107,7 +107,7 @@ function rangeFlag(flags: ParsedFlags, flag: string): string {
   return text;
 }
 
-function requireKept(ranges: GivenRanges, identityFile: string): void {
+function requireKept(ranges: GivenAddressRanges, identityFile: string): void {
   if (!existsSync(identityFile)) return;
   const { ranges: kept } = JSON.parse(readFileSync(identityFile, 'utf8')) as StoredNodeIdentity;
   for (const name of NAMES)

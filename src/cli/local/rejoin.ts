@@ -10,7 +10,7 @@ import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { type NodeTimes, parseNodeTimes } from '#src/node/settings/config.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
-import { runningPid } from './processes.ts';
+import { runningNodePid } from './processes.ts';
 
 interface Settings {
   join?: { server: string; token: string };
@@ -57,7 +57,7 @@ export async function prepareToJoin(
   }
   const token = others.map(({ name }) => settingsOf(layout, name).join?.token).find((one) => one !== undefined);
   const own = settingsOf(layout, node.name);
-  const through = others.find(({ name }) => runningPid(layout, name) !== undefined);
+  const through = others.find(({ name }) => runningNodePid(layout, name) !== undefined);
   const known = token ?? own.join?.token;
   if (through === undefined || known === undefined) {
     throw new Fault(

@@ -3,43 +3,48 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { isNonEmptyFile } from '#src/host/cluster-files.ts';
-import { rangeSettings, rangeSettingsOnHost, requireNoSubnetOverlap, requireUsableRanges } from './range-flags.ts';
+import {
+  addressRangeSettings,
+  addressRangeSettingsOnHost,
+  requireNoSubnetOverlap,
+  requireUsableAddressRanges,
+} from './range-flags.ts';
 import { stopAllNodes } from '../commands/down.ts';
-import { runningPid } from './processes.ts';
+import { runningNodePid } from './processes.ts';
 import { type ParsedFlags, UsageError } from '../usage.ts';
-import { readContainerRecord, readLocalTopology, type ClusterFileLayout, type ClusterTopology } from './layout.ts';
+import { readNodeContainerInfo, readLocalTopology, type ClusterFileLayout, type ClusterTopology } from './layout.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import type { NodeHostingMode } from '../container/placement.ts';
 import { subnetsOfHost } from '#src/drivers/dataplane/routed.ts';
-import { clusterPortsFrom, placementOf } from './cluster-shape.ts';
-import { engineFor, requirePorts } from './start-checks.ts';
+import { clusterPortsFrom, nodeHostingModeOf } from './cluster-shape.ts';
+import { requireClusterPortsFree, requireSuitableContainerEngine } from './start-checks.ts';
 
 /** Runs the checks of the new cluster's first start while the old cluster is still untouched. */
-export async function requireReplaceable(
+export async function requireClusterReplaceable(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
   { shape, placement }: { shape: ClusterTopology; placement: NodeHostingMode },
 ): Promise<void> {
   const nodes = shape.nodes.length;
   if (placement === 'container') {
-    const { ranges } = rangeSettings(flags, { nodes });
+    const { ranges } = addressRangeSettings(flags, { nodes });
     if (ranges !== undefined) {
-      requireUsableRanges(ranges, { isRouted: true });
-      requireNoSubnetOverlap(ranges, await (await import('../container/up.ts')).subnetsOfEngine());
+      requireUsableAddressRanges(ranges, { isRouted: true });
+      requireNoSubnetOverlap(ranges, await (await import('../container/up.ts')).containerEngineSubnets());
     }
     const { config } = flags.values;
     if (typeof config === 'string' && resolve(config).startsWith(layout.directory + sep))
       throw new UsageError(`--config is ${config}, which --fresh would delete; move it out of ${layout.directory}`);
   } else {
-    const { ranges = {} } = await rangeSettingsOnHost(flags, { nodes });
+    const { ranges = {} } = await addressRangeSettingsOnHost(flags, { nodes });
     requireNoSubnetOverlap(ranges, subnetsOfHost(undefined));
     if (shape.runtime === 'containerd') await requireContainerd();
-    await engineFor(shape, true);
+    await requireSuitableContainerEngine(shape, true);
   }
   const held = await heldPorts(layout);
   const needed = clusterPortsFrom(shape.sharedPort, nodes).filter(({ port }) => !held.includes(port));
-  await requirePorts(needed, { shape, isNew: true });
-  if (placement === 'container') await (await import('../container/up.ts')).prepareImage();
+  await requireClusterPortsFree(needed, { shape, isNew: true });
+  if (placement === 'container') await (await import('../container/up.ts')).buildNodeContainerImage();
 }
 
 /** Checks that containerd can be used. Faults: RUNTIME_*. */
@@ -58,8 +63,8 @@ async function requireContainerd(): Promise<void> {
 async function heldPorts(layout: ClusterFileLayout): Promise<number[]> {
   const portsOf = ({ sharedPort }: ClusterTopology, nodes: ClusterTopology['nodes']): number[] =>
     nodes.length === 0 ? [] : [sharedPort, ...nodes.flatMap(({ apiPort, peerPort }) => [apiPort, peerPort])];
-  if (placementOf(layout) === 'container') {
-    const { shape } = readContainerRecord(layout);
+  if (nodeHostingModeOf(layout) === 'container') {
+    const { shape } = readNodeContainerInfo(layout);
     const { isContainerRunning } = await import('../container/up.ts');
     return portsOf(shape, (await isContainerRunning(layout)) ? shape.nodes : []);
   }
@@ -67,20 +72,20 @@ async function heldPorts(layout: ClusterFileLayout): Promise<number[]> {
   const shape = readLocalTopology(layout);
   return portsOf(
     shape,
-    shape.nodes.filter(({ name }) => runningPid(layout, name) !== undefined),
+    shape.nodes.filter(({ name }) => runningNodePid(layout, name) !== undefined),
   );
 }
 
 export async function deleteLocalCluster(layout: ClusterFileLayout): Promise<void> {
   if (!existsSync(layout.directory)) return;
-  const placement = placementOf(layout);
+  const placement = nodeHostingModeOf(layout);
   if (placement === undefined && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {
     throw new UsageError(
       `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if you are sure`,
     );
   }
   if (isNonEmptyFile(layout.shapeFile)) await stopAllNodes(layout, { keep: false, isQuiet: true });
-  if (placement === 'container') await (await import('../container/up.ts')).removeFromEngine(layout);
+  if (placement === 'container') await (await import('../container/up.ts')).removeContainerizedCluster(layout);
   // Removes the content and keeps the directory, which may be a link or a mount point.
   for (const name of readdirSync(layout.directory))
     rmSync(join(layout.directory, name), { recursive: true, force: true });

@@ -1,15 +1,24 @@
 /** Checks what a local cluster needs before its nodes start: a container engine that responds, and free ports. */
 import { Fault } from '#src/base/fault.ts';
-import { runningPid } from './processes.ts';
+import { runningNodePid } from './processes.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
-import { diskSyncP99, type EngineFinding, findEngine, freePortFrom, requireFreePorts } from './preflight.ts';
+import {
+  detectContainerEngine,
+  type DetectedContainerEngine,
+  diskSyncP99,
+  freePortFrom,
+  requireFreePorts,
+} from './preflight.ts';
 import { printStatusLine } from './start-lines.ts';
 import { FIRST_PORT_RANGE } from './up-flags.ts';
 import { clusterPortsFrom } from './cluster-shape.ts';
 
 /** Finds the container engine and checks that it suits the cluster's runtime. Faults: CLI_NO_ENGINE. */
-export async function engineFor(shape: ClusterTopology, isNew: boolean): Promise<EngineFinding> {
-  const engine = await findEngine();
+export async function requireSuitableContainerEngine(
+  shape: ClusterTopology,
+  isNew: boolean,
+): Promise<DetectedContainerEngine> {
+  const engine = await detectContainerEngine();
   if (shape.runtime === 'docker' && engine.version === undefined) {
     const why = engine.forbidden
       ? 'this user cannot open its socket; add the user to the group docker'
@@ -20,12 +29,12 @@ export async function engineFor(shape: ClusterTopology, isNew: boolean): Promise
   return engine;
 }
 
-export async function checkEngineAndDisk(
+export async function checkContainerEngineAndDisk(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
   isNew: boolean,
 ): Promise<void> {
-  const engine = await engineFor(shape, isNew);
+  const engine = await requireSuitableContainerEngine(shape, isNew);
   const runtime =
     shape.runtime === 'containerd'
       ? 'containerd'
@@ -38,8 +47,11 @@ export async function checkEngineAndDisk(
   printStatusLine('✔', 'preflight', `node ${process.versions.node} · ${runtime} · disk sync p99 ${sync.toFixed(1)} ms`);
 }
 
-export function portsOfIdleNodes(layout: ClusterFileLayout, shape: ClusterTopology): { port: number; use: string }[] {
-  const idle = shape.nodes.filter((node) => runningPid(layout, node.name) === undefined);
+export function portsOfStoppedNodes(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+): { port: number; use: string }[] {
+  const idle = shape.nodes.filter((node) => runningNodePid(layout, node.name) === undefined);
   const own = idle.flatMap((node) => [
     { port: node.apiPort, use: `API of ${node.name}` },
     { port: node.peerPort, use: `peer link of ${node.name}` },
@@ -49,7 +61,7 @@ export function portsOfIdleNodes(layout: ClusterFileLayout, shape: ClusterTopolo
     : own;
 }
 
-export async function requirePorts(
+export async function requireClusterPortsFree(
   ports: { port: number; use: string }[],
   { shape, isNew }: { shape: ClusterTopology; isNew: boolean },
 ): Promise<void> {

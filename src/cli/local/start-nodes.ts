@@ -3,14 +3,14 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeTimes } from '#src/node/settings/config.ts';
 import { isNonEmptyFile, makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
-import { rangeSettingsOnHost } from './range-flags.ts';
+import { addressRangeSettingsOnHost } from './range-flags.ts';
 import { nodeHasData, prepareToJoin, readLeaderTimings } from './rejoin.ts';
 import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/down.ts';
-import { logTail, runningPid, spawnServer, stopNodeProcess, waitFor } from './processes.ts';
+import { readNodeLogTail, runningNodePid, spawnServer, stopNodeProcess, waitFor } from './processes.ts';
 import {
-  type CommonSettings,
-  READY_DEADLINE_MS,
-  requireAlive,
+  type CommonNodeSettings,
+  NODE_READY_DEADLINE_MS,
+  requireNodeProcessRunning,
   startFirstNode,
   writeMissingSettings,
 } from './first-start.ts';
@@ -23,9 +23,9 @@ import { abortOnInterrupt, unlessInterrupted } from './interruption.ts';
 import { printIngressPorts, printNextSteps, printStatusLine, takenIngressPorts } from './start-lines.ts';
 import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
-import type { LocalDefaults } from './up-flags.ts';
-import { clusterFilesIn, settleShape, writeShape } from './cluster-shape.ts';
-import { checkEngineAndDisk, portsOfIdleNodes, requirePorts } from './start-checks.ts';
+import type { LocalClusterDefaults } from './up-flags.ts';
+import { clusterFilesIn, resolveClusterTopology, writeClusterTopology } from './cluster-shape.ts';
+import { checkContainerEngineAndDisk, portsOfStoppedNodes, requireClusterPortsFree } from './start-checks.ts';
 
 export interface RunningCluster {
   signal: AbortSignal;
@@ -38,21 +38,21 @@ interface Started {
   missing: Map<string, string>;
 }
 
-export async function upInContainer(
+export async function bringUpClusterInContainer(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
-  defaults: LocalDefaults,
+  defaults: LocalClusterDefaults,
 ): Promise<RunningCluster | { exitCode: number }> {
-  const settled = settleShape(layout, flags, defaults);
+  const settled = resolveClusterTopology(layout, flags, defaults);
   const { shape } = settled;
   let taken: number[] = [];
-  const { startInContainer } = await import('../container/up.ts');
-  const started = await startInContainer({
+  const { startClusterInContainer } = await import('../container/up.ts');
+  const started = await startClusterInContainer({
     layout,
     shape,
     flags,
     async checkPorts() {
-      await requirePorts(portsOfIdleNodes(layout, shape), settled);
+      await requireClusterPortsFree(portsOfStoppedNodes(layout, shape), settled);
       taken = await takenIngressPorts(shape);
     },
   });
@@ -62,21 +62,21 @@ export async function upInContainer(
   return started;
 }
 
-export async function upOnMachine(
+export async function bringUpClusterOnHost(
   layout: ClusterFileLayout,
   flags: ParsedFlags,
-  defaults: LocalDefaults,
+  defaults: LocalClusterDefaults,
 ): Promise<RunningCluster> {
-  const { shape, isNew } = settleShape(layout, flags, defaults);
+  const { shape, isNew } = resolveClusterTopology(layout, flags, defaults);
   const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
-  const common = { ...defaults.common, ...(await rangeSettingsOnHost(flags, first)) };
-  await checkEngineAndDisk(layout, shape, isNew);
-  await requirePorts(portsOfIdleNodes(layout, shape), { shape, isNew });
+  const common = { ...defaults.common, ...(await addressRangeSettingsOnHost(flags, first)) };
+  await checkContainerEngineAndDisk(layout, shape, isNew);
+  await requireClusterPortsFree(portsOfStoppedNodes(layout, shape), { shape, isNew });
   await makeClusterDirectory(layout.directory);
   const started = performance.now();
-  if (isNew || !isNonEmptyFile(layout.shapeFile)) await writeShape(layout, shape);
+  if (isNew || !isNonEmptyFile(layout.shapeFile)) await writeClusterTopology(layout, shape);
   const signal = abortOnInterrupt();
-  const before = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) !== undefined);
+  const before = shape.nodes.map(({ name }) => name).filter((name) => runningNodePid(layout, name) !== undefined);
   const taken = before.length === 0 ? await takenIngressPorts(shape) : [];
   let outcome: Started;
   try {
@@ -108,14 +108,14 @@ export async function upOnMachine(
 async function startAll(
   layout: ClusterFileLayout,
   shape: ClusterTopology,
-  { isNew, common, signal }: { isNew: boolean; common: CommonSettings; signal: AbortSignal },
+  { isNew, common, signal }: { isNew: boolean; common: CommonNodeSettings; signal: AbortSignal },
 ): Promise<Started> {
   // The kubeconfig is the last file that a first start writes.
   if (!isNonEmptyFile(layout.kubeconfig)) await startFirstNode(layout, shape, common);
   signal.throwIfAborted();
   await writeMissingSettings(layout, shape, common);
   // Nodes with data start first, because a node without data joins through them.
-  const idle = shape.nodes.filter(({ name }) => runningPid(layout, name) === undefined);
+  const idle = shape.nodes.filter(({ name }) => runningNodePid(layout, name) === undefined);
   const known = shape.nodes.filter((node) => nodeHasData(layout, node)).map(({ name }) => name);
   for (const node of idle.toSorted((a, b) => Number(known.includes(b.name)) - Number(known.includes(a.name)))) {
     await prepareToJoin(layout, shape, node);
@@ -123,17 +123,18 @@ async function startAll(
     signal.throwIfAborted();
     await spawnServer(layout, node.name);
   }
-  return await waitFor('a leader with every node ready', READY_DEADLINE_MS, async () => {
-    const ended = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) === undefined);
+  return await waitFor('a leader with every node ready', NODE_READY_DEADLINE_MS, async () => {
+    const ended = shape.nodes.map(({ name }) => name).filter((name) => runningNodePid(layout, name) === undefined);
     const [first] = ended;
     // Continue despite a failed node if a majority remains: two of three nodes must be able to form the cluster when
     // the third node's disk is damaged.
-    if (first !== undefined && (isNew || 2 * ended.length >= shape.nodes.length)) requireAlive(layout, first);
+    if (first !== undefined && (isNew || 2 * ended.length >= shape.nodes.length))
+      requireNodeProcessRunning(layout, first);
     const status = await clusterStatus(layout, shape);
     const missing = new Map(
       ended.map((name) => [
         name,
-        `exited while starting; last log line (${layout.log(name)}): ${logTail(layout, name, 1)}`,
+        `exited while starting; last log line (${layout.log(name)}): ${readNodeLogTail(layout, name, 1)}`,
       ]),
     );
     for (const { name, removed } of status.nodes)

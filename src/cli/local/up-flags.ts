@@ -3,16 +3,16 @@ import { fileURLToPath } from 'node:url';
 import { isRecord } from '#src/base/is-record.ts';
 import { parseControllerSettings, parseNodeTimes, parseTelemetrySettings } from '#src/node/settings/config.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { RANGE_FLAGS } from './range-flags.ts';
-import type { CommonSettings } from './first-start.ts';
+import { ADDRESS_RANGE_FLAGS } from './range-flags.ts';
+import type { CommonNodeSettings } from './first-start.ts';
 import {
   choiceFlag,
+  CONTAINER_RUNTIME_CHOICES,
   DATA_FLAG,
   type FlagTable,
   integerFlag,
   type ParsedFlags,
   PEER_PORT_OFFSET,
-  RUNTIMES,
   UsageError,
 } from '../usage.ts';
 import { NEW_NODE_FLAGS } from '../machine/node-flags.ts';
@@ -21,11 +21,11 @@ import { NODE_INLINE_FLAGS } from '../commands/node-settings.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { NODE_HOSTING_MODES } from '../container/placement.ts';
 
-export interface LocalDefaults {
+export interface LocalClusterDefaults {
   nodes: number;
   port: number;
   runtime: 'auto' | 'docker' | 'containerd' | 'process';
-  common: CommonSettings;
+  common: CommonNodeSettings;
 }
 
 export const LOCAL_DEFAULTS_FILE = fileURLToPath(new URL('../../../cluster-config/local.yaml', import.meta.url));
@@ -40,7 +40,7 @@ function mappingIn(path: string): Record<string, unknown> {
 }
 
 /** Reads the defaults in `path`; settings that it omits come from cluster-config/local.yaml. Faults: CONFIG_INVALID. */
-export function readLocalDefaults(path: string): LocalDefaults {
+export function readLocalClusterDefaults(path: string): LocalClusterDefaults {
   const local = mappingIn(LOCAL_DEFAULTS_FILE);
   const own = mappingIn(path);
   try {
@@ -58,7 +58,7 @@ export function readLocalDefaults(path: string): LocalDefaults {
     return {
       nodes: integerFlag(given, 'nodes', 0, NODE_COUNT_RANGE),
       port: integerFlag(given, 'port', 0, FIRST_PORT_RANGE),
-      runtime: choiceFlag(given, 'runtime', 'auto', RUNTIMES),
+      runtime: choiceFlag(given, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
       common: {
         times: parseNodeTimes(isPart ? { ...(local['times'] as object), ...times } : times),
         ...(telemetry === undefined ? {} : { telemetry: parseTelemetrySettings(telemetry) }),
@@ -70,7 +70,7 @@ export function readLocalDefaults(path: string): LocalDefaults {
   }
 }
 
-export const upFlagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable => ({
+export const upFlagsOf = ({ nodes, port, runtime }: LocalClusterDefaults): FlagTable => ({
   nodes: { type: 'string', value: 'COUNT', default: String(nodes), meaning: 'how many nodes, from 1 to 9' },
   data: {
     ...DATA_FLAG,
@@ -86,7 +86,7 @@ export const upFlagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable =>
     type: 'string',
     value: 'RUNTIME',
     default: runtime,
-    choices: RUNTIMES,
+    choices: CONTAINER_RUNTIME_CHOICES,
     meaning: 'what runs containers: docker, containerd, process, or auto (Docker if an engine answers)',
   },
   'nodes-in': {
@@ -102,7 +102,7 @@ export const upFlagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable =>
     meaning:
       'for the first start: nodes, port, runtime, times, telemetry and controllers, in place of cluster-config/local.yaml',
   },
-  ...RANGE_FLAGS,
+  ...ADDRESS_RANGE_FLAGS,
   fresh: { type: 'boolean', meaning: 'delete the existing cluster and create a new one' },
   detach: { type: 'boolean', meaning: "return when the cluster is ready; 'kontiki down' stops the cluster" },
   json: { type: 'boolean', meaning: 'when ready, print the kubeconfig and addresses as JSON, and all else to stderr' },

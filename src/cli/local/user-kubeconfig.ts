@@ -16,9 +16,9 @@ type Fields = Record<string, string | undefined>;
 type Entry = { name?: string } & Record<string, unknown>;
 
 /** A request that may take long, or has a large body. */
-export type LongRequest = Pick<HttpOpenOptions, 'method' | 'body' | 'timeoutMs'> & { path: string };
+export type LongRunningApiRequest = Pick<HttpOpenOptions, 'method' | 'body' | 'timeoutMs'> & { path: string };
 
-export interface UserApi {
+export interface KubeconfigApiClient {
   /** The namespace of the current context. */
   namespace: string | undefined;
   /** The server URL, as https://HOST:PORT. */
@@ -30,7 +30,7 @@ export interface UserApi {
   /** Opens a streaming response. Faults: HTTP_*, CLI_REFUSED. */
   open(path: string): Promise<HttpStreamingResponse>;
   /** Sends a request and returns the response, whatever its status. Faults: HTTP_*. */
-  send(request: LongRequest): Promise<HttpStreamingResponse>;
+  send(request: LongRunningApiRequest): Promise<HttpStreamingResponse>;
   /** Sends a POST request, with a body only if one is given. Faults: HTTP_*, CLI_REFUSED. */
   post(path: string, body?: object, headers?: Record<string, string | string[]>): Promise<unknown>;
 }
@@ -62,7 +62,10 @@ export function kubeconfigPathsOf({ values }: Pick<ParsedFlags, 'values'>): stri
  * Returns the user and namespace for a command's requests. An undefined `user` means the administrator of a cluster on
  * this machine, who can contact each of its nodes.
  */
-export function resolveUserAndNamespace(flags: ParsedFlags): { user: UserApi | undefined; namespace: string } {
+export function resolveUserAndNamespace(flags: ParsedFlags): {
+  user: KubeconfigApiClient | undefined;
+  namespace: string;
+} {
   const paths = kubeconfigPathsOf(flags);
   const user = paths && openKubeconfig(...paths);
   const isOwn = paths?.length === 1 && resolve(paths[0]!) === clusterFileLayoutOf(DATA_FLAG.find()).kubeconfig;
@@ -97,7 +100,7 @@ export function readKubeconfigCredentials(...paths: string[]): KubeconfigCredent
 }
 
 /** Opens the API with the cluster and user of the current context. Faults: CLI_NO_KUBECONFIG. */
-export function openKubeconfig(...paths: string[]): UserApi {
+export function openKubeconfig(...paths: string[]): KubeconfigApiClient {
   const { server, namespace, token, ...credentials } = readKubeconfigCredentials(...paths);
   if (token === undefined && credentials.certificatePem === undefined)
     throw broken(paths.join(delimiter), 'its user has neither a token nor a client certificate');

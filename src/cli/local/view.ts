@@ -5,7 +5,7 @@
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import type { ClusterOverview } from '#src/node/health/overview.ts';
-import { fetchAllNodeStatuses, readAdminCredentials, requestNode } from './admin.ts';
+import { fetchAllNodeStatuses, readAdminCredentials, sendRequestToNode } from './admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 
 export interface ClusterStatusView {
@@ -41,7 +41,7 @@ export async function fetchClusterStatusView(
   // rest.
   for (const [name] of [...asked.answers].toSorted(([, a], [, b]) => byKnowledge(a, b))) {
     const node = shape.nodes.find((one) => one.name === name);
-    const said = node && (await requestNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
+    const said = node && (await sendRequestToNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
     // Older releases do not have this endpoint.
     if (said === undefined) continue;
     overview = said as ClusterOverview;

@@ -13,9 +13,9 @@ import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE } from '#src/node/membership/found
 import type { ClusterFileLayout } from '../local/layout.ts';
 import { quoteShellWord } from '../usage.ts';
 import { NODE_IDENTITY_FILE } from './machine.ts';
-import { editSettings, forgetToken } from './settings-file.ts';
+import { editSettings, removeJoinTokenFromSettings } from './settings-file.ts';
 import { startNode } from './start.ts';
-import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
+import { findSupervisor, settingsFileOf, whileNodeStopped } from './supervisor.ts';
 
 /**
  * The entries of a data directory that belong to the node's cluster membership. The identity file is moved last, so
@@ -70,7 +70,7 @@ export async function prepareJoin(
 }
 
 /** Moves the membership files into a new subdirectory, and returns its path. */
-export function moveMembershipAside(directory: string, now = new Date()): string {
+export function archiveMembershipFiles(directory: string, now = new Date()): string {
   const aside = join(directory, `before-join-${now.toISOString().slice(0, 19).replaceAll(':', '')}`);
   mkdirSync(aside, { mode: 0o700 });
   for (const name of MEMBERSHIP_FILES)
@@ -90,14 +90,14 @@ export async function rejoinCluster(layout: ClusterFileLayout, joining: JoinTarg
   const supervisor = await findSupervisor(directory);
   if (supervisor === undefined) throw startedByHand(directory);
   const file = settingsFileOf(supervisor);
-  const { undo, aside } = await whileStopped(supervisor, async () => ({
+  const { undo, aside } = await whileNodeStopped(supervisor, async () => ({
     undo: await prepareJoin({ directory, file }, asAgent ? 'agent' : (role ?? 'server'), joining),
-    aside: moveMembershipAside(directory),
+    aside: archiveMembershipFiles(directory),
   }));
   try {
     await startNode(supervisor);
   } catch (error) {
-    await whileStopped(supervisor, async () => {
+    await whileNodeStopped(supervisor, async () => {
       putBack(directory, aside);
       await undo();
     });
@@ -106,7 +106,7 @@ export async function rejoinCluster(layout: ClusterFileLayout, joining: JoinTarg
     );
     throw error;
   }
-  await forgetToken(file);
+  await removeJoinTokenFromSettings(file);
   console.log(`  ${nodeName} has rejoined with its volumes; its old membership data is in`);
   console.log(`  ${quoteShellWord(aside)}: delete it once you have checked that nothing is missing`);
   return 0;

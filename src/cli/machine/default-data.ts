@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { installedUnits, isSystemdOff, unitHasConfiguredNode } from './installed-units.ts';
+import { installedSystemdUnits, isSystemdOff, unitHasConfiguredNode } from './installed-units.ts';
 import { INSTALLED_DATA_DIRECTORY } from './unit.ts';
 
 export const LOCAL_CLUSTER_DIRECTORY = '.kontiki';
@@ -26,5 +26,5 @@ export function defaultDataDirectory(): string {
 export function findNodeDataDirectory(): string | undefined {
   if (holdsNode(LOCAL_CLUSTER_DIRECTORY)) return LOCAL_CLUSTER_DIRECTORY;
   if (isSystemdOff()) return undefined;
-  return installedUnits().find(unitHasConfiguredNode)?.data ?? [INSTALLED_DATA_DIRECTORY].find(holdsNode);
+  return installedSystemdUnits().find(unitHasConfiguredNode)?.data ?? [INSTALLED_DATA_DIRECTORY].find(holdsNode);
 }

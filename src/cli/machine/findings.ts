@@ -21,14 +21,14 @@ export function formatDiagnosticLines(
   ];
 }
 
-export const hasErrors = (findings: readonly DiagnosticFinding[]): boolean =>
+export const hasDiagnosticErrors = (findings: readonly DiagnosticFinding[]): boolean =>
   findings.some(({ level }) => level === 'error');
 
 /**
  * Groups diagnostic results by machine name. A problem that several machines share is listed once, after each machine's
  * own results; passed checks stay with each machine.
  */
-export function groupSharedFindings(
+export function groupDiagnosticsByHosts(
   nodes: Readonly<Record<string, readonly DiagnosticFinding[]>>,
 ): Map<string, DiagnosticFinding[]> {
   const names = Object.keys(nodes).toSorted();

@@ -11,11 +11,11 @@ import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
 import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
-import { hasIdentity } from './machine.ts';
+import { hasNodeIdentity } from './machine.ts';
 import type { NodeSettingsFile } from './preflight.ts';
-import { applyFirstSettings, editSettings, forgetToken } from './settings-file.ts';
-import { checkMachine, createStartLines, startNodeAndWait } from './start.ts';
-import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
+import { applyFirstStartSettings, editSettings, removeJoinTokenFromSettings } from './settings-file.ts';
+import { checkHostBeforeStart, createStartupStatusPrinter, startNodeAndWait } from './start.ts';
+import { findSupervisor, settingsFileOf, whileNodeStopped } from './supervisor.ts';
 
 const TOKEN_SECONDS = 3600;
 const TIMEOUT_MS = 15_000;
@@ -30,34 +30,34 @@ export async function startNewNode(
   wish: SupervisorPreferences,
 ): Promise<number> {
   await requireEmpty(directory);
-  const line = createStartLines();
+  const line = createStartupStatusPrinter();
   const choice = await chooseSupervisor(directory, wish);
   const { supervisor } = choice;
   const file = settingsFileOf(supervisor);
   await makeClusterDirectory(directory);
   // Stop any existing node first: a node without data may be in a restart loop and holding the ports.
   await (await findSupervisor(directory))?.stop();
-  await checkMachine(directory, { first: settings }, line);
+  await checkHostBeforeStart(directory, { first: settings }, line);
 
   const permit = join(directory, MAY_BOOTSTRAP_FILE);
   const undoSteps: (() => Promise<void>)[] = [];
   let address: string | undefined;
   try {
     undoSteps.push(await choice.install());
-    await whileStopped(supervisor, async () => {
-      undoSteps.push(await editSettings(file, (document) => applyFirstSettings(document, settings)));
+    await whileNodeStopped(supervisor, async () => {
+      undoSteps.push(await editSettings(file, (document) => applyFirstStartSettings(document, settings)));
       if (settings.join === undefined) await writeClusterFile(permit, '');
       else rmSync(permit, { force: true });
     });
     address = await startNodeAndWait(supervisor, { line, why: choice.why, joinedThrough: settings.join?.server });
   } catch (error) {
-    if (hasIdentity(directory)) throw error;
+    if (hasNodeIdentity(directory)) throw error;
     await supervisor.stop().catch(() => undefined); // The unit may not exist yet.
     rmSync(permit, { force: true });
     for (const undo of undoSteps.toReversed()) await undo();
     throw error;
   }
-  await forgetToken(file);
+  await removeJoinTokenFromSettings(file);
   if (address === undefined) return 0;
   const layout = clusterFileLayoutOf(directory);
   const { token } = (await requestWithFailover(layout, readClusterTopology(layout), {
@@ -76,7 +76,7 @@ async function requireEmpty(directory: string): Promise<void> {
   const there = (what: string): Fault => new Fault('CLI_NODE_THERE', `${directory} has ${what}`, 'never');
   if (pathExistsOrThrow(clusterFileLayoutOf(directory).shapeFile))
     throw there('a local cluster; name another directory with --data');
-  if (!hasIdentity(directory)) return;
+  if (!hasNodeIdentity(directory)) return;
   if ((await findSupervisor(directory)) === undefined)
     throw there(`the data of a node; 'kontiki server --data ${quoteShellWord(directory)} --name NAME' starts it again`);
   throw there(

@@ -11,33 +11,33 @@ import { controlSystemdUnit, hasSystemd, readSystemdUnitState, reloadUnits } fro
 import { PROGRAM_ROOT } from '../joined.ts';
 import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '../local/processes.ts';
 import {
-  installedUnits,
+  installedSystemdUnits,
   isSamePath,
   isSystemdOff,
   SYSTEMD_ADMIN_UNIT_FOLDER,
-  unitsOfDirectory,
+  systemdUnitsOfDirectory,
 } from './installed-units.ts';
-import { hasIdentity } from './machine.ts';
-import { backgroundSupervisor, findSupervisor, type Supervisor, unitSupervisor } from './supervisor.ts';
+import { hasNodeIdentity } from './machine.ts';
+import { backgroundSupervisor, findSupervisor, type Supervisor, systemdSupervisor } from './supervisor.ts';
 import {
-  dataDropIn,
+  DEBIAN_COMMAND_PATH,
   DEBIAN_PROGRAM_DIRECTORY,
+  formatSystemdUnit,
   INSTALLED_DATA_DIRECTORY,
-  INSTALLED_ENVIRONMENT,
-  INSTALLED_SETTINGS,
-  PACKAGE_COMMAND,
-  UNIT_HEADER,
-  UNIT_NAME,
-  type UnitOptions,
-  unitText,
+  INSTALLED_ENVIRONMENT_PATH,
+  INSTALLED_SETTINGS_PATH,
+  SYSTEMD_UNIT_HEADER,
+  SYSTEMD_UNIT_NAME,
+  systemdDataDirectoryDropIn,
+  type SystemdUnitOptions,
 } from './unit.ts';
 
-export const INSTALLED_COMMAND = '/usr/local/bin/kontiki';
-const UNIT_FILE = join(SYSTEMD_ADMIN_UNIT_FOLDER, UNIT_NAME);
-const DATA_DROP_IN = join(SYSTEMD_ADMIN_UNIT_FOLDER, `${UNIT_NAME}.d/data.conf`);
+export const INSTALLED_COMMAND_PATH = '/usr/local/bin/kontiki';
+const UNIT_FILE = join(SYSTEMD_ADMIN_UNIT_FOLDER, SYSTEMD_UNIT_NAME);
+const DATA_DROP_IN = join(SYSTEMD_ADMIN_UNIT_FOLDER, `${SYSTEMD_UNIT_NAME}.d/data.conf`);
 /**
  * Matches permanent program locations. An executable anywhere else, such as in a home directory or /tmp, is copied to
- * INSTALLED_COMMAND.
+ * INSTALLED_COMMAND_PATH.
  */
 const LASTING_PLACE = /^\/(usr|opt|bin|sbin)\//;
 /** The symbolic link to a checkout that the manual suggests, so that an upgrade only has to change the link. */
@@ -68,7 +68,7 @@ export interface SupervisorChoice {
 }
 
 /** Returns the reason why this command cannot install a systemd unit, or undefined if it can. */
-export function whyNoUnit({ host, isBackground }: SupervisorPreferences): string | undefined {
+export function noSystemdUnitReason({ host, isBackground }: SupervisorPreferences): string | undefined {
   if (isBackground) return '--background was given';
   if (isSystemdOff()) return 'KONTIKI_SYSTEMD is off';
   if (!hasSystemd()) return 'systemd does not run this machine';
@@ -92,33 +92,39 @@ function sharesWithInit(entry: string): boolean {
 /** Chooses between a systemd unit and a background process for a node. A node that already has a unit keeps it. */
 export async function chooseSupervisor(directory: string, wish: SupervisorPreferences): Promise<SupervisorChoice> {
   const present = await findSupervisor(directory);
-  const why = whyNoUnit(wish) ?? (await whyTaken(directory));
+  const why = noSystemdUnitReason(wish) ?? (await whyTaken(directory));
   // Keep the working systemd unit of a cluster member unchanged. Only `kontiki upgrade` may change its program,
   // whichever executable the user invoked.
   const isWorking =
-    hasIdentity(directory) && unitsOfDirectory(directory).some(({ program }) => existsSync(program[0] ?? ''));
+    hasNodeIdentity(directory) &&
+    systemdUnitsOfDirectory(directory).some(({ program }) => existsSync(program[0] ?? ''));
   if (
     present?.unit !== undefined &&
-    (isWorking || why !== undefined || present.unit.name !== UNIT_NAME || !isOwnUnit())
+    (isWorking || why !== undefined || present.unit.name !== SYSTEMD_UNIT_NAME || !isOwnUnit())
   )
     return { supervisor: present, install: async () => await enable(present) };
   if (why !== undefined)
     return { supervisor: backgroundSupervisor(directory), why, install: () => Promise.resolve(nothingToUndo) };
-  const supervisor = unitSupervisor(directory, { name: UNIT_NAME, isOfUser: false }, INSTALLED_SETTINGS);
+  const supervisor = systemdSupervisor(
+    directory,
+    { name: SYSTEMD_UNIT_NAME, isOfUser: false },
+    INSTALLED_SETTINGS_PATH,
+  );
   return { supervisor, install: async () => await installUnit(supervisor) };
 }
 
 const nothingToUndo = (): Promise<void> => Promise.resolve();
 
 /** Whether Kontiki may overwrite the unit file. False if someone else wrote or masked it. */
-const isOwnUnit = (): boolean => !existsSync(UNIT_FILE) || readFileSync(UNIT_FILE, 'utf8').startsWith(UNIT_HEADER);
+const isOwnUnit = (): boolean =>
+  !existsSync(UNIT_FILE) || readFileSync(UNIT_FILE, 'utf8').startsWith(SYSTEMD_UNIT_HEADER);
 
 /**
  * Returns why no systemd unit can be installed if another node on this machine already has a unit; a machine has only
  * one installed node.
  */
 async function whyTaken(directory: string): Promise<string | undefined> {
-  for (const { name, data } of installedUnits()) {
+  for (const { name, data } of installedSystemdUnits()) {
     if (isSamePath(data, directory)) continue;
     const isInUse = existsSync(join(data, 'identity.json')) || (await dataDirectoryHolderPid(data)) !== undefined;
     if (isInUse) return `${name} already runs the node in ${data}`;
@@ -136,11 +142,14 @@ async function installUnit(supervisor: Supervisor): Promise<() => Promise<void>>
   const data = supervisor.directory;
   const program = placeProgram();
   const wanted = new Map<string, string | undefined>();
-  const isPackage = program.program[0] === PACKAGE_COMMAND && existsSync(DEBIAN_PROGRAM_DIRECTORY);
-  wanted.set(UNIT_FILE, isPackage ? undefined : unitText({ ...program, data }));
-  wanted.set(DATA_DROP_IN, isPackage && data !== INSTALLED_DATA_DIRECTORY ? dataDropIn(data) : undefined);
-  const environment = updateEnvironmentFile(textOf(INSTALLED_ENVIRONMENT) ?? '', process.env);
-  wanted.set(INSTALLED_ENVIRONMENT, environment === '' ? undefined : environment);
+  const isPackage = program.program[0] === DEBIAN_COMMAND_PATH && existsSync(DEBIAN_PROGRAM_DIRECTORY);
+  wanted.set(UNIT_FILE, isPackage ? undefined : formatSystemdUnit({ ...program, data }));
+  wanted.set(
+    DATA_DROP_IN,
+    isPackage && data !== INSTALLED_DATA_DIRECTORY ? systemdDataDirectoryDropIn(data) : undefined,
+  );
+  const environment = updateEnvironmentFile(textOf(INSTALLED_ENVIRONMENT_PATH) ?? '', process.env);
+  wanted.set(INSTALLED_ENVIRONMENT_PATH, environment === '' ? undefined : environment);
   const before = new Map([...wanted.keys()].map((path) => [path, textOf(path)]));
   await putFiles(wanted);
   const disable = await enable(supervisor);
@@ -162,7 +171,7 @@ async function putFiles(files: ReadonlyMap<string, string | undefined>): Promise
     mkdirSync(dirname(path), { recursive: true });
     await writeClusterFile(path, text);
     // Make the unit world-readable, because commands run by other users read it too.
-    if (path !== INSTALLED_ENVIRONMENT) chmodSync(path, 0o644);
+    if (path !== INSTALLED_ENVIRONMENT_PATH) chmodSync(path, 0o644);
   }
   await reloadUnits();
 }
@@ -178,25 +187,25 @@ export function updateEnvironmentFile(text: string, environment: NodeJS.ProcessE
 /**
  * Returns the command with which the unit starts this program, copying the executable to a permanent path if needed.
  */
-function placeProgram(): Omit<UnitOptions, 'data'> {
+function placeProgram(): Omit<SystemdUnitOptions, 'data'> {
   const file = process.env['KONTIKI_FILE'];
   if (file === undefined) return programOfCheckout();
   const path = resolve(file);
-  if (isSamePath(path, PACKAGE_COMMAND)) return { program: [PACKAGE_COMMAND] };
+  if (isSamePath(path, DEBIAN_COMMAND_PATH)) return { program: [DEBIAN_COMMAND_PATH] };
   if (LASTING_PLACE.test(path)) return { program: [path] };
-  const draft = `${INSTALLED_COMMAND}.part`;
+  const draft = `${INSTALLED_COMMAND_PATH}.part`;
   mkdirSync(dirname(draft), { recursive: true });
   copyFileSync(path, draft);
   chmodSync(draft, 0o755);
-  renameSync(draft, INSTALLED_COMMAND);
-  return { program: [INSTALLED_COMMAND] };
+  renameSync(draft, INSTALLED_COMMAND_PATH);
+  return { program: [INSTALLED_COMMAND_PATH] };
 }
 
 /**
  * Returns the unit's command for a checkout. Node.js is called directly, because systemd cannot track a child of
  * `kontiki.js`.
  */
-function programOfCheckout(): Omit<UnitOptions, 'data'> {
+function programOfCheckout(): Omit<SystemdUnitOptions, 'data'> {
   const root =
     [CHECKOUT_LINK, process.env['PWD'] ?? PROGRAM_ROOT].find((path) => isSamePath(path, PROGRAM_ROOT)) ?? PROGRAM_ROOT;
   const throughLink = (path: string): string =>

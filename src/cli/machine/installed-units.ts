@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { hasSystemd } from '#src/host/supervisor.ts';
-import { UNIT_NAME } from './unit.ts';
+import { SYSTEMD_UNIT_NAME } from './unit.ts';
 
 /** The folder for the administrator's units. */
 export const SYSTEMD_ADMIN_UNIT_FOLDER = '/etc/systemd/system';
@@ -17,7 +17,7 @@ const UNIT_FOLDERS = [
   '/lib/systemd/system',
 ];
 
-export interface InstalledUnit {
+export interface InstalledSystemdUnit {
   name: string;
   /** The unit file, then its drop-ins. */
   files: string[];
@@ -35,21 +35,21 @@ export interface InstalledUnit {
 export const isSystemdOff = (): boolean => process.env['KONTIKI_SYSTEMD'] === 'off';
 
 /** The units that start a node, `kontiki.service` first. */
-export function installedUnits(): InstalledUnit[] {
-  return isSystemdOff() || !hasSystemd() ? [] : findNodeUnits(UNIT_FOLDERS);
+export function installedSystemdUnits(): InstalledSystemdUnit[] {
+  return isSystemdOff() || !hasSystemd() ? [] : findNodeSystemdUnits(UNIT_FOLDERS);
 }
 
 /** The units that run a node in this data directory. */
-export const unitsOfDirectory = (directory: string): InstalledUnit[] =>
-  installedUnits().filter((unit) => isSamePath(unit.data, directory) && unitHasConfiguredNode(unit));
+export const systemdUnitsOfDirectory = (directory: string): InstalledSystemdUnit[] =>
+  installedSystemdUnits().filter((unit) => isSamePath(unit.data, directory) && unitHasConfiguredNode(unit));
 
 /**
  * Finds the systemd units in these directories that start a node. Units with names other than `kontiki.service` are
  * searched for only in the first directory.
  */
-export function findNodeUnits(folders: readonly string[]): InstalledUnit[] {
+export function findNodeSystemdUnits(folders: readonly string[]): InstalledSystemdUnit[] {
   const others = namesIn(folders[0] ?? '').filter((name) => name.endsWith('.service'));
-  return [...new Set([UNIT_NAME, ...others])].flatMap((name) => {
+  return [...new Set([SYSTEMD_UNIT_NAME, ...others])].flatMap((name) => {
     const file = folders.map((folder) => join(folder, name)).find((path) => existsSync(path));
     if (file === undefined) return [];
     const dropIns = folders.flatMap((folder) =>
@@ -67,7 +67,7 @@ export function findNodeUnits(folders: readonly string[]): InstalledUnit[] {
  * Whether a unit has a configured node. False for the Debian package's unit before the first `up` or `join`, when its
  * settings file has only comments.
  */
-export function unitHasConfiguredNode({ settings }: InstalledUnit): boolean {
+export function unitHasConfiguredNode({ settings }: InstalledSystemdUnit): boolean {
   if (settings === undefined) return true;
   // An unreadable settings file is assumed to be configured, because other users cannot read a node's settings.
   return existsSync(settings) && /^\s*[^#\s]/m.test(textOf(settings) ?? 'unreadable');
@@ -85,7 +85,7 @@ export function findFlagValue(words: readonly string[], flag: string): string | 
  * Parses the node's program and paths from a unit's text. Returns undefined if the unit starts something else or takes
  * its paths from variables.
  */
-function nodeIn(name: string, unit: string): Omit<InstalledUnit, 'name' | 'files'> | undefined {
+function nodeIn(name: string, unit: string): Omit<InstalledSystemdUnit, 'name' | 'files'> | undefined {
   const lines = unit
     .replaceAll(/^\s*[#;].*\n/gm, '')
     .replaceAll('\\\n', ' ')

@@ -11,7 +11,7 @@ import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
-import { unitsOfDirectory } from './installed-units.ts';
+import { systemdUnitsOfDirectory } from './installed-units.ts';
 import type { NodeSettingsFile } from './preflight.ts';
 
 export const SUPERVISOR_STOP_GRACE_MS = 20_000;
@@ -35,17 +35,17 @@ export const hasBackgroundNode = (directory: string): boolean =>
 
 /** Whether the directory belongs to a background node or to a systemd unit, running or not. */
 export const hasSupervisor = (directory: string): boolean =>
-  unitsOfDirectory(directory).length > 0 || hasBackgroundNode(directory);
+  systemdUnitsOfDirectory(directory).length > 0 || hasBackgroundNode(directory);
 
 /** Names the command that starts the stopped node of this directory. */
-export function startAdvice(directory: string): string {
+export function nodeStartAdvice(directory: string): string {
   if (hasSupervisor(directory)) return `'kontiki up${dataFlagSuffix(directory)}' starts it`;
   const command = pathExistsOrThrow(join(directory, AGENT_STATUS_FILE)) ? 'agent' : 'server';
   return `'kontiki ${command} --data ${quoteShellWord(directory)}' starts it, with the other flags of its last start`;
 }
 
 /** Whether the node of the directory belongs to a cluster. */
-export const hasIdentity = (directory: string): boolean => pathExistsOrThrow(join(directory, NODE_IDENTITY_FILE));
+export const hasNodeIdentity = (directory: string): boolean => pathExistsOrThrow(join(directory, NODE_IDENTITY_FILE));
 
 export function buildFirstNodeSettings(options: {
   name: string;

@@ -11,7 +11,7 @@ import { UsageError } from '../usage.ts';
 import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
 import { editSettings, readNodeSettingsFile, writeSettings } from './settings-file.ts';
 import { startNode } from './start.ts';
-import { settingsFileOf, type Supervisor, whileStopped } from './supervisor.ts';
+import { settingsFileOf, type Supervisor, whileNodeStopped } from './supervisor.ts';
 
 /**
  * Starts an existing node at the given address. `peers` gives the other nodes' new addresses if all of them have moved.
@@ -34,7 +34,7 @@ export async function startNodeAtAddress(
   const { supervisor } = choice;
   const file = settingsFileOf(supervisor);
   if (isMoved || hasPeers || file !== presentFile)
-    await whileStopped(present, async () => {
+    await whileNodeStopped(present, async () => {
       if (file !== presentFile) await writeSettings(file, readTextFile(presentFile));
       await editSettings(file, (settings) => {
         if (isMoved) setNodeAddress(settings, host);

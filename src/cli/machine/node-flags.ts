@@ -5,17 +5,17 @@ import { defaultNodeName } from '../commands/own-address.ts';
 import {
   ADDRESS_FLAGS,
   choiceFlag,
+  CONTAINER_RUNTIME_CHOICES,
   type FlagTable,
   NODE_DATA_FLAG,
   type ParsedFlags,
   portFlags,
   RUNTIME_FLAG,
-  RUNTIMES,
   textFlag,
   UsageError,
 } from '../usage.ts';
 import { findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
-import { type SupervisorPreferences, whyNoUnit } from './install.ts';
+import { noSystemdUnitReason, type SupervisorPreferences } from './install.ts';
 import type { NodeSettingsFile } from './preflight.ts';
 import { INSTALLED_DATA_DIRECTORY } from './unit.ts';
 
@@ -43,7 +43,8 @@ export function chooseNodeDataDirectory({ values }: ParsedFlags, wish: Superviso
   const given = values['data'];
   if (typeof given === 'string') return resolve(given);
   return resolve(
-    findNodeDataDirectory() ?? (whyNoUnit(wish) === undefined ? INSTALLED_DATA_DIRECTORY : LOCAL_CLUSTER_DIRECTORY),
+    findNodeDataDirectory() ??
+      (noSystemdUnitReason(wish) === undefined ? INSTALLED_DATA_DIRECTORY : LOCAL_CLUSTER_DIRECTORY),
   );
 }
 
@@ -51,7 +52,7 @@ export function chooseNodeDataDirectory({ values }: ParsedFlags, wish: Superviso
  * Reads the port and runtime flags. Omitted flags default to `earlier`, the settings that this machine's node had
  * before it lost its data.
  */
-export function portsAndRuntime(
+export function readPortAndRuntimeFlags(
   flags: ParsedFlags,
   earlier: Partial<NodeSettingsFile> = {},
 ): { port: number; peerPort: number; runtime: NodeConfig['runtime'] } {
@@ -59,11 +60,14 @@ export function portsAndRuntime(
   if (flags.values['port'] !== undefined) kept['peer-port'] = undefined;
   const values = { ...flags.values };
   for (const [name, value] of Object.entries(kept)) if (value !== undefined) values[name] ??= String(value);
-  return { ...portFlags({ ...flags, values }), runtime: choiceFlag({ ...flags, values }, 'runtime', 'auto', RUNTIMES) };
+  return {
+    ...portFlags({ ...flags, values }),
+    runtime: choiceFlag({ ...flags, values }, 'runtime', 'auto', CONTAINER_RUNTIME_CHOICES),
+  };
 }
 
 /** Returns the node's name from --name, the earlier settings, or the host name. Faults: UsageError. */
-export function nameFlag(flags: ParsedFlags, earlier: Partial<NodeSettingsFile>): string {
+export function readNodeNameFlag(flags: ParsedFlags, earlier: Partial<NodeSettingsFile>): string {
   const name = textFlag(flags, 'name', earlier.name ?? defaultNodeName());
   if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");
   return name;

@@ -19,7 +19,7 @@ import { probeListenError } from '#src/host/own-addresses.ts';
 import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
 import { KUBERNETES_TIMES, type NodeConfig } from '#src/node/settings/config.ts';
 import { dataFlagSuffix } from '../usage.ts';
-import { formatDiagnosticLines, hasErrors } from './findings.ts';
+import { formatDiagnosticLines, hasDiagnosticErrors } from './findings.ts';
 
 const NAME_WIDTH = 11;
 
@@ -36,7 +36,7 @@ export interface NodeSettingsFile {
 }
 
 /** Examines a machine that has no running node. */
-export async function examineThisMachine(
+export async function diagnoseThisHost(
   data: string,
   runtime: NodeConfig['runtime'] = 'auto',
 ): Promise<DiagnosticFinding[]> {
@@ -48,29 +48,29 @@ export async function examineThisMachine(
  * Runs the preflight checks and prints warnings. `file` is the settings file of an existing node; `settings` are those
  * of a first start. Faults: CLI_PREFLIGHT, and the faults of a join that would be rejected.
  */
-export async function preflightMachine(
+export async function runHostPreflightChecks(
   data: string,
   file: string | undefined,
   settings?: NodeSettingsFile,
 ): Promise<void> {
   const findings = [
-    ...(await examineThisMachine(data, settings?.runtime)),
-    ...(settings === undefined ? await changedAddressFindings(data, file) : await portFindings(settings)),
+    ...(await diagnoseThisHost(data, settings?.runtime)),
+    ...(settings === undefined ? await diagnoseChangedHostAddress(data, file) : await portFindings(settings)),
   ];
   for (const finding of findings)
     if (finding.level === 'warning') for (const line of formatDiagnosticLines(finding, NAME_WIDTH)) console.log(line);
-  if (!hasErrors(findings)) return;
+  if (!hasDiagnosticErrors(findings)) return;
   const errors = findings.filter(({ level }) => level === 'error');
   const lines = errors.map(({ measured, effect, remedy }) => [measured, effect, remedy].filter(Boolean).join('; '));
   throw new Fault('CLI_PREFLIGHT', `this machine cannot run a node yet:\n  ${lines.join('\n  ')}`, 'later');
 }
 
 /** Returns a diagnostic result if the machine no longer has the address that its node used at the last start. */
-export async function changedAddressFindings(data: string, file: string | undefined): Promise<DiagnosticFinding[]> {
+export async function diagnoseChangedHostAddress(data: string, file: string | undefined): Promise<DiagnosticFinding[]> {
   // A hand-written unit may have no settings file, and its flags are not known here.
   const given =
     file === undefined ? undefined : (readSettingsFile(file) as Partial<NodeSettingsFile> | null)?.api?.host;
-  const host = given ?? lastHostOf(data);
+  const host = given ?? lastApiHostOf(data);
   if (host === undefined || (await probeListenError(host, 0)) !== 'EADDRNOTAVAIL') return [];
   return [
     {
@@ -83,7 +83,7 @@ export async function changedAddressFindings(data: string, file: string | undefi
 }
 
 /** Returns the host at which the node served its API at its last start. */
-export function lastHostOf(data: string): string | undefined {
+export function lastApiHostOf(data: string): string | undefined {
   const file = join(data, API_ADDRESS_FILE);
   return pathExistsOrThrow(file) ? readTextFile(file).trim().replace(/:\d+$/, '') : undefined;
 }
@@ -94,7 +94,7 @@ async function portFindings({ api, peer, join: joining }: NodeSettingsFile): Pro
     { ...peer, use: 'links between nodes', flag: '--peer-port' },
   ];
   const taken = await Promise.all(places.map(ownPortFinding));
-  if (joining === undefined || hasErrors(taken)) return taken;
+  if (joining === undefined || hasDiagnosticErrors(taken)) return taken;
   return [...taken, ...(await reachedFinding(joining, peer))];
 }
 

@@ -12,7 +12,7 @@ import type { NodeConfig } from '#src/node/settings/config.ts';
 import { rebuildDataDirectory } from '#src/node/recovery/rebuild.ts';
 import { quietLog } from '../local/data-directory.ts';
 import { backgroundNodeLayout, buildFirstNodeSettings } from './machine.ts';
-import { applyFirstSettings, editSettings } from './settings-file.ts';
+import { applyFirstStartSettings, editSettings } from './settings-file.ts';
 import { findSupervisor } from './supervisor.ts';
 
 export interface RestoredNode {
@@ -53,7 +53,7 @@ export async function buildRestoredNode(
     });
     // Write the settings as `up --host` does, so that `kontiki up` can start this node too.
     const file = supervisor?.settings ?? backgroundNodeLayout(directory).settings('');
-    await editSettings(file, (settings) => applyFirstSettings(settings, buildFirstNodeSettings(node)));
+    await editSettings(file, (settings) => applyFirstStartSettings(settings, buildFirstNodeSettings(node)));
     return identity;
   } finally {
     await disk.unlock();

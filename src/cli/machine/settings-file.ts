@@ -29,7 +29,7 @@ export async function writeSettings(file: string, text: string): Promise<void> {
 }
 
 /** Applies the settings of a first start to a settings file that an earlier node on this machine may have left. */
-export function applyFirstSettings(file: Document, settings: NodeSettingsFile): void {
+export function applyFirstStartSettings(file: Document, settings: NodeSettingsFile): void {
   for (const key of ['role', 'join', 'peers']) file.delete(key);
   for (const [key, value] of Object.entries(settings) as [string, unknown][])
     if (typeof value === 'object' && value !== null && file.has(key))
@@ -42,7 +42,7 @@ export function applyFirstSettings(file: Document, settings: NodeSettingsFile): 
  * token by itself only from a file in its data directory, since any other file may belong to the operator and hold a
  * permanent token.
  */
-export async function forgetToken(file: string): Promise<void> {
+export async function removeJoinTokenFromSettings(file: string): Promise<void> {
   const token = readNodeSettingsFile(file).join?.token;
   if (token !== undefined && token !== USED_TOKEN)
     await editSettings(file, (settings) => settings.setIn(['join', 'token'], USED_TOKEN));

@@ -9,15 +9,15 @@ import { MAY_BOOTSTRAP_FILE } from '#src/node/membership/founding.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { fetchAllNodeStatuses } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
-import { READY_DEADLINE_MS } from '../local/first-start.ts';
+import { NODE_READY_DEADLINE_MS } from '../local/first-start.ts';
 import { printHealth } from '../local/health-lines.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
-import { diskSyncP99, findEngine } from '../local/preflight.ts';
+import { detectContainerEngine, diskSyncP99 } from '../local/preflight.ts';
 import { waitFor } from '../local/processes.ts';
 import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
-import { whyNoUnit } from './install.ts';
-import { hasIdentity } from './machine.ts';
+import { noSystemdUnitReason } from './install.ts';
+import { hasNodeIdentity } from './machine.ts';
 import type { NodeSettingsFile } from './preflight.ts';
 import { readNodeSettingsFile } from './settings-file.ts';
 import type { Supervisor } from './supervisor.ts';
@@ -25,7 +25,7 @@ import type { Supervisor } from './supervisor.ts';
 type Line = (mark: string, name: string, text: string) => void;
 
 /** Returns a function that prints status lines. Each ✔ line shows the time elapsed since this call. */
-export function createStartLines(): Line {
+export function createStartupStatusPrinter(): Line {
   const begunMs = performance.now();
   return (mark, name, text) => {
     const seconds = mark === '✔' ? `   ${((performance.now() - begunMs) / 1000).toFixed(1)} s` : '';
@@ -40,14 +40,14 @@ export function createStartLines(): Line {
  */
 export async function startNode(supervisor: Supervisor, why?: string): Promise<void> {
   requireDataOrJoinToken(supervisor);
-  const line = createStartLines();
-  await checkMachine(supervisor.directory, { file: supervisor.settings }, line);
+  const line = createStartupStatusPrinter();
+  await checkHostBeforeStart(supervisor.directory, { file: supervisor.settings }, line);
   await startNodeAndWait(supervisor, { line, why });
 }
 
 /** Checks that the node can start. Faults: CLI_EMPTY_NODE if it has lost its data and has no way to join. */
 export function requireDataOrJoinToken({ directory, settings }: Supervisor): void {
-  if (hasIdentity(directory) || pathExistsOrThrow(join(directory, MAY_BOOTSTRAP_FILE))) return;
+  if (hasNodeIdentity(directory) || pathExistsOrThrow(join(directory, MAY_BOOTSTRAP_FILE))) return;
   const joining = readNodeSettingsFile(settings).join;
   if (joining !== undefined && joining.token !== USED_TOKEN) return;
   const data = dataFlagSuffix(directory);
@@ -64,16 +64,16 @@ export function requireDataOrJoinToken({ directory, settings }: Supervisor): voi
  * Runs the preflight checks with `first`, the settings of a first start, or `file`, the settings file of a node that
  * has run before. Faults: CLI_PREFLIGHT.
  */
-export async function checkMachine(
+export async function checkHostBeforeStart(
   directory: string,
   { first, file }: { first?: NodeSettingsFile; file?: string | undefined },
   line: Line,
 ): Promise<void> {
-  const { text: engine } = await findEngine();
+  const { text: engine } = await detectContainerEngine();
   const sync = diskSyncP99(directory).toFixed(1);
   line('✔', 'preflight', `node ${process.versions.node} · ${engine} · disk sync p99 ${sync} ms`);
-  const { preflightMachine } = await import('./preflight.ts');
-  await preflightMachine(directory, file, first);
+  const { runHostPreflightChecks } = await import('./preflight.ts');
+  await runHostPreflightChecks(directory, file, first);
 }
 
 /** Starts the node and waits until it is ready. Returns the address of its API, or undefined for an agent. */
@@ -82,7 +82,7 @@ export async function startNodeAndWait(
   { line, why, joinedThrough }: { line: Line; why?: string | undefined; joinedThrough?: string | undefined },
 ): Promise<string | undefined> {
   const { directory, settings } = supervisor;
-  const isFirst = !hasIdentity(directory);
+  const isFirst = !hasNodeIdentity(directory);
   const isAgent = readNodeSettingsFile(settings).role === 'agent' || readAgentStatusFile(directory) !== undefined;
   const pid = await supervisor.start();
   let address: string | undefined;
@@ -116,7 +116,7 @@ async function printSupervisor(supervisor: Supervisor, why: string | undefined, 
     return;
   }
   const host = readNodeSettingsFile(settings).api?.host ?? '127.0.0.1';
-  const reason = why ?? whyNoUnit({ host, isBackground: false });
+  const reason = why ?? noSystemdUnitReason({ host, isBackground: false });
   const data = ` --data ${quoteShellWord(directory)}`;
   const text =
     reason === undefined
@@ -130,7 +130,7 @@ async function untilAgentRuns(
   supervisor: Supervisor,
   { pid, isFirst }: { pid: number; isFirst: boolean },
 ): Promise<void> {
-  await waitFor('the start of this agent', READY_DEADLINE_MS, async () => {
+  await waitFor('the start of this agent', NODE_READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();
     const status = readAgentStatusFile(supervisor.directory);
     // If the unit starts `kontiki.js`, its main process is not the node process, so the lock holder's pid is accepted
@@ -160,9 +160,9 @@ function sharesOf({ replica }: KontikiNodeStatus): string {
 
 async function untilReady(supervisor: Supervisor): Promise<KontikiNodeStatus> {
   const layout = clusterFileLayoutOf(supervisor.directory);
-  return await waitFor('the start of this node', READY_DEADLINE_MS, async () => {
+  return await waitFor('the start of this node', NODE_READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();
-    if (!pathExistsOrThrow(layout.kubeconfig) || !hasIdentity(layout.directory)) return undefined;
+    if (!pathExistsOrThrow(layout.kubeconfig) || !hasNodeIdentity(layout.directory)) return undefined;
     const shape = readClusterTopology(layout);
     const [own] = shape.nodes;
     const { answers } = await fetchAllNodeStatuses(layout, { ...shape, nodes: own === undefined ? [] : [own] });

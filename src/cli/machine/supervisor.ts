@@ -15,9 +15,9 @@ import {
   type SystemdUnit,
 } from '#src/host/supervisor.ts';
 import { acquireDirectoryLock } from '../local/directory-lock.ts';
-import { requireAlive } from '../local/first-start.ts';
-import { logTail, processStartTimeOf, spawnServer, stopNodeProcess } from '../local/processes.ts';
-import { findFlagValue, unitsOfDirectory } from './installed-units.ts';
+import { requireNodeProcessRunning } from '../local/first-start.ts';
+import { processStartTimeOf, readNodeLogTail, spawnServer, stopNodeProcess } from '../local/processes.ts';
+import { findFlagValue, systemdUnitsOfDirectory } from './installed-units.ts';
 import { backgroundNodeLayout, hasBackgroundNode, SUPERVISOR_STOP_GRACE_MS } from './machine.ts';
 
 const LOG_LINES = 5;
@@ -45,16 +45,16 @@ export async function findSupervisor(given: string): Promise<Supervisor | undefi
   const directory = resolve(given);
   const pid = await dataDirectoryHolderPid(directory);
   const running = pid === undefined ? undefined : await findSystemdUnit(pid);
-  const units = unitsOfDirectory(directory);
+  const units = systemdUnitsOfDirectory(directory);
   if (running !== undefined) {
     const known = running.isOfUser ? undefined : units.find(({ name }) => name === running.name);
-    return unitSupervisor(directory, running, known === undefined ? settingsOfProcess(pid!) : known.settings);
+    return systemdSupervisor(directory, running, known === undefined ? settingsOfProcess(pid!) : known.settings);
   }
   for (const { name, settings } of units) {
     const unit = { name, isOfUser: false };
     // If the operator has disabled the unit, the node is supervised as a background process again.
     const { isActive, isEnabled } = await readSystemdUnitState(unit);
-    if (isActive || isEnabled || !hasBackgroundNode(directory)) return unitSupervisor(directory, unit, settings);
+    if (isActive || isEnabled || !hasBackgroundNode(directory)) return systemdSupervisor(directory, unit, settings);
   }
   return hasBackgroundNode(directory) ? backgroundSupervisor(directory) : undefined;
 }
@@ -79,7 +79,7 @@ export function settingsFileOf({ settings, unit }: Supervisor): string {
 }
 
 /** Stops the node, and holds the lock of its directory during `change`. Faults: DISK_LOCKED if another process keeps it. */
-export async function whileStopped<T>(supervisor: Supervisor, change: () => Promise<T> | T): Promise<T> {
+export async function whileNodeStopped<T>(supervisor: Supervisor, change: () => Promise<T> | T): Promise<T> {
   await supervisor.stop();
   const release = await acquireDirectoryLock(supervisor.directory);
   try {
@@ -98,12 +98,12 @@ export function backgroundSupervisor(directory: string): Supervisor {
     settings: layout.settings(node),
     start: async () => await spawnServer(layout, node),
     stop: async () => void (await stopNodeProcess(layout, node, SUPERVISOR_STOP_GRACE_MS)),
-    requireAlive: async () => await Promise.resolve(requireAlive(layout, node)),
-    lastLogLines: async (count) => await Promise.resolve(logTail(layout, node, count)),
+    requireAlive: async () => await Promise.resolve(requireNodeProcessRunning(layout, node)),
+    lastLogLines: async (count) => await Promise.resolve(readNodeLogTail(layout, node, count)),
   };
 }
 
-export function unitSupervisor(directory: string, unit: SystemdUnit, settings: string | undefined): Supervisor {
+export function systemdSupervisor(directory: string, unit: SystemdUnit, settings: string | undefined): Supervisor {
   // An earlier release may have started a background process in the unit's directory.
   const stray = backgroundSupervisor(directory);
   let pid = 0;

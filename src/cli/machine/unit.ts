@@ -1,28 +1,28 @@
 /** The systemd unit of an installed node, and the paths of its files. The Debian package ships the same unit text. */
 import { INSTALLED_VARIABLE } from '#src/host/supervisor.ts';
 
-export const UNIT_NAME = 'kontiki.service';
+export const SYSTEMD_UNIT_NAME = 'kontiki.service';
 export const INSTALLED_DATA_DIRECTORY = '/var/lib/kontiki';
-export const INSTALLED_SETTINGS = '/etc/kontiki/node.yaml';
+export const INSTALLED_SETTINGS_PATH = '/etc/kontiki/node.yaml';
 /** The unit's environment file. Only root can read it, because a proxy address may contain a password. */
-export const INSTALLED_ENVIRONMENT = '/etc/kontiki/environment';
-export const PACKAGE_COMMAND = '/usr/bin/kontiki';
+export const INSTALLED_ENVIRONMENT_PATH = '/etc/kontiki/environment';
+export const DEBIAN_COMMAND_PATH = '/usr/bin/kontiki';
 /** The directory in which the Debian package installs the program. */
 export const DEBIAN_PROGRAM_DIRECTORY = '/usr/lib/kontiki';
 
 /** The first line of each unit file that Kontiki may overwrite. */
-export const UNIT_HEADER = "# Written by Kontiki. To change it, use 'systemctl edit kontiki'.";
+export const SYSTEMD_UNIT_HEADER = "# Written by Kontiki. To change it, use 'systemctl edit kontiki'.";
 
-export interface UnitOptions {
+export interface SystemdUnitOptions {
   /** The command line that starts Kontiki, as a list of words. */
   program: readonly string[];
   data: string;
   environment?: Readonly<Record<string, string>>;
 }
 
-export function unitText({ program, data, environment = {} }: UnitOptions): string {
+export function formatSystemdUnit({ program, data, environment = {} }: SystemdUnitOptions): string {
   const variables = Object.entries(environment).map(([name, value]) => quoted(`${name}=${value}`));
-  return `${UNIT_HEADER}
+  return `${SYSTEMD_UNIT_HEADER}
 [Unit]
 Description=Kontiki
 Wants=network-online.target
@@ -35,7 +35,7 @@ StartLimitIntervalSec=0
 ExecStart=${commandLine(program, data)}
 # An empty data directory then means a lost disk, not a new cluster.
 Environment=${[`${INSTALLED_VARIABLE}=1`, ...variables].join(' ')}
-EnvironmentFile=-${INSTALLED_ENVIRONMENT}
+EnvironmentFile=-${INSTALLED_ENVIRONMENT_PATH}
 Restart=always
 RestartSec=2
 # Containers of the process runtime are processes of this unit: they outlive the node, and one that runs out of memory does not end it.
@@ -48,20 +48,23 @@ WantedBy=multi-user.target
 `;
 }
 
-export const PACKAGE_UNIT = unitText({ program: [PACKAGE_COMMAND], data: INSTALLED_DATA_DIRECTORY });
+export const DEBIAN_SYSTEMD_UNIT = formatSystemdUnit({
+  program: [DEBIAN_COMMAND_PATH],
+  data: INSTALLED_DATA_DIRECTORY,
+});
 
 /** A drop-in that gives the package's unit another data directory, so that the package can still update the rest. */
-export const dataDropIn = (data: string): string => `${UNIT_HEADER}
+export const systemdDataDirectoryDropIn = (data: string): string => `${SYSTEMD_UNIT_HEADER}
 [Unit]
 RequiresMountsFor=${quoted(data)}
 
 [Service]
 ExecStart=
-ExecStart=${commandLine([PACKAGE_COMMAND], data)}
+ExecStart=${commandLine([DEBIAN_COMMAND_PATH], data)}
 `;
 
 function commandLine(program: readonly string[], data: string): string {
-  const words = [...program, 'server', '--data', data, '--config', INSTALLED_SETTINGS];
+  const words = [...program, 'server', '--data', data, '--config', INSTALLED_SETTINGS_PATH];
   return words.map((word) => quoted(word).replaceAll('$', '$$$$')).join(' ');
 }
 

@@ -3,13 +3,18 @@
  * at a new address.
  */
 import { parsePeersFlag } from '../commands/node-settings.ts';
-import { rangeSettingsOnHost } from '../local/range-flags.ts';
+import { addressRangeSettingsOnHost } from '../local/range-flags.ts';
 import { hostFlag, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
 import { LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
 import { startNewNode } from './first-start.ts';
-import { buildFirstNodeSettings, hasIdentity, hasSupervisor } from './machine.ts';
+import { buildFirstNodeSettings, hasNodeIdentity, hasSupervisor } from './machine.ts';
 import { startNodeAtAddress } from './moved.ts';
-import { chooseNodeDataDirectory, nameFlag, portsAndRuntime, supervisorPreferencesOf } from './node-flags.ts';
+import {
+  chooseNodeDataDirectory,
+  readNodeNameFlag,
+  readPortAndRuntimeFlags,
+  supervisorPreferencesOf,
+} from './node-flags.ts';
 import { readNodeSettingsFile } from './settings-file.ts';
 import { requireDataOrJoinToken, startNode } from './start.ts';
 import { findSupervisor, settingsFileOf } from './supervisor.ts';
@@ -20,7 +25,7 @@ const LOCAL_FLAGS = ['nodes', 'config', 'keep'];
  * Chooses the data directory for `kontiki up`. Without `--data` it is this machine's node, unless the user asks for a
  * local cluster or cannot start that node.
  */
-export function directoryOfUp(flags: ParsedFlags): string {
+export function dataDirectoryForUpCommand(flags: ParsedFlags): string {
   const { values } = flags;
   if (values['host'] !== undefined)
     return chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, hostFlag(flags)));
@@ -34,17 +39,17 @@ export function directoryOfUp(flags: ParsedFlags): string {
 }
 
 /** Starts this machine as the first node of a multi-machine cluster, or restarts its existing node. */
-export async function upMachine(directory: string, flags: ParsedFlags): Promise<number> {
+export async function bringUpFirstHostNode(directory: string, flags: ParsedFlags): Promise<number> {
   const hasHost = flags.values['host'] !== undefined;
   // Here --fresh deletes nothing: it only allows a new cluster where a node has lost its data.
   const isFresh = flags.values['fresh'] === true;
   const local =
     LOCAL_FLAGS.find((name) => flags.values[name] !== undefined) ??
-    (isFresh && (!hasHost || hasIdentity(directory)) ? 'fresh' : undefined);
+    (isFresh && (!hasHost || hasNodeIdentity(directory)) ? 'fresh' : undefined);
   if (local !== undefined)
     throw new UsageError(`--${local} is for a local cluster; leave it out for a node that others join`);
   const peers = parsePeersFlag(textFlag(flags, 'peers', ''));
-  const ranges = await rangeSettingsOnHost(flags, { nodes: 1, data: directory });
+  const ranges = await addressRangeSettingsOnHost(flags, { nodes: 1, data: directory });
   const wish = supervisorPreferencesOf(flags, hostFlag(flags));
   const supervisor = await findSupervisor(directory);
   if (supervisor !== undefined && !isFresh) {
@@ -59,9 +64,9 @@ export async function upMachine(directory: string, flags: ParsedFlags): Promise<
     throw new UsageError(`--peers is for a node that has moved, and ${directory} has none; leave it out`);
   const earlier = readNodeSettingsFile(supervisor?.settings);
   const settings = buildFirstNodeSettings({
-    name: nameFlag(flags, earlier),
+    name: readNodeNameFlag(flags, earlier),
     host: wish.host,
-    ...portsAndRuntime(flags, earlier),
+    ...readPortAndRuntimeFlags(flags, earlier),
     clientAddress: textFlag(flags, 'address-for-clients', ''),
   });
   return await startNewNode(directory, { ...settings, ...ranges }, wish);

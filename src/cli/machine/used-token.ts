@@ -23,7 +23,7 @@ export interface JoinTokenLocations {
  * Removes the used token from the node's files. On a server, which has all keys anyway, only files in its data
  * directory are changed: a token file elsewhere belongs to the operator, and other nodes may need it. Never rejects.
  */
-export async function removeUsedToken(
+export async function removeUsedJoinToken(
   { data, isAgent, settingsFile, tokenFile }: JoinTokenLocations,
   log: Log,
 ): Promise<void> {

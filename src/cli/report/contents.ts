@@ -18,7 +18,7 @@ import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { readSettingsFile } from '#src/host/user-files.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
-import { findEngine } from '../local/preflight.ts';
+import { detectContainerEngine } from '../local/preflight.ts';
 import { findFlagValue } from '../machine/installed-units.ts';
 import { backgroundNodeLayout } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
@@ -164,7 +164,7 @@ async function versions(): Promise<string> {
     outputOf(process.execPath, [MAIN, 'version'], COMMAND_TIMEOUT_MS).then((said) => said.trim(), errorMessageOf),
     Promise.resolve(`kernel: ${type()} ${release()} ${arch()}`),
     Promise.resolve(`system: ${/^PRETTY_NAME="?([^"\n]*)/m.exec(system)?.[1] ?? 'unknown'}`),
-    findEngine().then(({ text }) => `engine: ${text}`),
+    detectContainerEngine().then(({ text }) => `engine: ${text}`),
     ...tools,
   ]);
   return `${lines.join('\n')}\n`;

@@ -3,7 +3,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { ResourceDiscovery } from '#src/lab/controllers/discovery.ts';
 import { serverSideApplyRequest } from '#src/lab/controllers/manifests.ts';
 import type { TestClusterManifest } from './options.ts';
-import type { StartedCluster } from './started-cluster.ts';
+import type { StartedTestCluster } from './started-cluster.ts';
 
 /**
  * The order in which kinds are applied. Namespaces and CRDs come first because other objects need them. Webhooks come
@@ -20,7 +20,7 @@ const rankOf = ({ object }: TestClusterManifest): number => RANKS[object.kind ??
 
 /** Applies the manifests in dependency order. Faults: TEST_CLUSTER_MANIFEST, which names the file and the object. */
 export async function applyInitialManifests(
-  api: StartedCluster['api'],
+  api: StartedTestCluster['api'],
   manifests: readonly TestClusterManifest[],
 ): Promise<void> {
   const discovery = new ResourceDiscovery({ remedy: 'check the name, or apply its definition too' });

@@ -8,7 +8,7 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { processStartTimeOf } from '../local/processes.ts';
 import { MARK } from './launch.cjs';
-import { procFile, sessionOf } from './proc-files.ts';
+import { processSessionIdOf, readProcFile } from './proc-files.ts';
 
 /** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 2000;
@@ -55,7 +55,10 @@ export class CommandProcesses {
     const marked = readdirSync('/proc')
       .filter((name) => /^\d+$/.test(name))
       .map(Number)
-      .filter((one) => sessionOf(one) === this.#session && procFile(one, 'environ').split('\0').includes(this.#mark));
+      .filter(
+        (one) =>
+          processSessionIdOf(one) === this.#session && readProcFile(one, 'environ').split('\0').includes(this.#mark),
+      );
     return [...new Set([...own, ...marked])];
   }
 }

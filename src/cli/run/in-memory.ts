@@ -16,13 +16,13 @@ import { readManifests } from '#src/host/manifests.ts';
 import { FakeNodes, type ObservedObject, type ObservedObjectListener } from '#src/lab/controllers/pretended-nodes.ts';
 import { startMemoryCluster } from '#src/node/memory-cluster/memory-cluster.ts';
 import type { TestClusterOptions } from './options.ts';
-import { connectToTestCluster, type StartedCluster } from './started-cluster.ts';
+import { connectToTestCluster, type StartedTestCluster } from './started-cluster.ts';
 
 export async function startInMemoryTestCluster({
   controllers,
   nodes,
   log: file,
-}: TestClusterOptions): Promise<StartedCluster> {
+}: TestClusterOptions): Promise<StartedTestCluster> {
   const clock = createClock();
   // Without a log file, only warnings are logged to stderr, whose last lines are used in the message about a crash.
   const log = createLog(file === undefined ? { level: 'warn' } : { write: (line) => appendFileSync(file, line) });
@@ -39,7 +39,7 @@ export async function startInMemoryTestCluster({
 }
 
 async function pretendNodes(
-  api: StartedCluster['api'],
+  api: StartedTestCluster['api'],
   { count, cache, log }: { count: number; cache: ServerCache; log: Log },
 ): Promise<void> {
   const objects = new Map<string, ObservedObject>();

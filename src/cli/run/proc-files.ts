@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
  * Reads a process's /proc file. Returns '' if the process has exited or belongs to another user, or if the system has
  * no /proc.
  */
-export function procFile(pid: number, name: 'environ' | 'stat'): string {
+export function readProcFile(pid: number, name: 'environ' | 'stat'): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');
   } catch {
@@ -13,8 +13,8 @@ export function procFile(pid: number, name: 'environ' | 'stat'): string {
   }
 }
 
-export function sessionOf(pid: number): string | undefined {
-  const stat = procFile(pid, 'stat');
+export function processSessionIdOf(pid: number): string | undefined {
+  const stat = readProcFile(pid, 'stat');
   // Split after the last parenthesis, because the process name before it may contain any character.
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[3];
 }

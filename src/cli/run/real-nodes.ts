@@ -10,7 +10,7 @@ import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { readAdminCredentials } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '../local/layout.ts';
 import type { TestClusterOptions } from './options.ts';
-import { connectToTestCluster, type StartedCluster } from './started-cluster.ts';
+import { connectToTestCluster, type StartedTestCluster } from './started-cluster.ts';
 
 const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
 /** The number of start attempts. Another process may take a port between its selection and the node's start. */
@@ -25,11 +25,11 @@ const CONFIG = { telemetry: false, times: { nodeGraceMs: 40_000, podEvictionMs: 
  * Starts the cluster. If the start is interrupted, its nodes have been stopped by the time this rejects. Faults:
  * TEST_CLUSTER_NODES.
  */
-export async function startRealNodes(
+export async function startRealTestClusterNodes(
   data: string,
   { nodes }: TestClusterOptions,
   signal: AbortSignal,
-): Promise<StartedCluster> {
+): Promise<StartedTestCluster> {
   const config = `${data}.json`;
   await writeClusterFile(config, JSON.stringify({ ...CONFIG, nodes }));
   for (let attempt = 1; ; attempt += 1) {
@@ -47,9 +47,10 @@ export async function startRealNodes(
 /**
  * Stops the nodes and their containers, and appends the nodes' logs to `log`. Faults: TEST_CLUSTER_NODES, RUNTIME_*.
  */
-export async function removeRealNodes(data: string, log: string | undefined): Promise<void> {
+export async function removeRealTestClusterNodes(data: string, log: string | undefined): Promise<void> {
   const layout = clusterFileLayoutOf(data);
-  if (existsSync(layout.containerFile)) return await (await import('../container/up.ts')).removeFromEngine(layout);
+  if (existsSync(layout.containerFile))
+    return await (await import('../container/up.ts')).removeContainerizedCluster(layout);
   if (!existsSync(layout.shapeFile)) return;
   await kontiki(['down', '--data', data]);
   if (log === undefined) return;

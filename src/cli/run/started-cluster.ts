@@ -2,18 +2,22 @@
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StageApiClient, StageClock } from '#src/lab/controllers/stage.ts';
-import { ApiConnection } from '../lab/real-controller/api-connection.ts';
+import { LabApiConnection } from '../lab/real-controller/api-connection.ts';
 
-export interface StartedCluster {
+export interface StartedTestCluster {
   /** The port of the API server on 127.0.0.1. */
   port: number;
   admin: { authorityPem: string; certificatePem: string; privateKeyPem: string };
   api: StageApiClient & { time: StageClock };
 }
 
-export function connectToTestCluster(port: number, admin: StartedCluster['admin'], clock: Clock): StartedCluster {
-  const connection = new ApiConnection(port, admin);
-  const api: StartedCluster['api'] = {
+export function connectToTestCluster(
+  port: number,
+  admin: StartedTestCluster['admin'],
+  clock: Clock,
+): StartedTestCluster {
+  const connection = new LabApiConnection(port, admin);
+  const api: StartedTestCluster['api'] = {
     send: (...request) => connection.send(...request),
     time: { nowMs: () => clock.wallMs(), sleep: (ms) => pause(clock, ms) },
   };

@@ -17,11 +17,11 @@ import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
 import { UsageError } from '../usage.ts';
 import type { SimOptions } from './options.ts';
-import type { SeedOutcome } from './totals.ts';
+import type { SimSeedOutcome } from './totals.ts';
 
 const shrinkRunsMax = 400;
 
-export async function runConsensusSeed(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
+export async function runConsensusSimulation(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
   const startedMs = performance.now();
   const result = await runConsensusCase(caseOf(seed, wanted));
   const tookMs = performance.now() - startedMs;
@@ -55,7 +55,7 @@ export async function replayConsensusCaseFile(path: string, write: (value: unkno
  * Finds the first of these seeds that fails, and shrinks it to the smallest failing test case. The exit code is 1 if a
  * seed fails.
  */
-export async function shrinkSeed(
+export async function shrinkFirstFailingSeed(
   { first, count }: { first: number; count: number },
   wanted: SimOptions,
   write: (value: unknown) => Promise<void>,

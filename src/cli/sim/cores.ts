@@ -17,7 +17,7 @@ import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
 import { type CoreTiming, createKontikiCoreMaker } from '#src/lab/sim/cores/kontiki.ts';
 import { UsageError } from '../usage.ts';
 
-export const BUILT_IN_CORE_NAME = 'kontiki';
+export const BUILT_IN_CONSENSUS_CORE_NAME = 'kontiki';
 const PACE: CoreTiming = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
 
 /** Loads the chosen consensus implementation. Faults: LAB_RULES if the module cannot be loaded. */
@@ -26,7 +26,7 @@ export async function loadConsensusCore(
   { pace = PACE, rules }: { pace?: CoreTiming; rules?: Partial<RaftRules> | undefined } = {},
 ): Promise<CoreMaker | undefined> {
   if (choice === undefined) return undefined;
-  if (choice === BUILT_IN_CORE_NAME) return createKontikiCoreMaker(pace, rules);
+  if (choice === BUILT_IN_CONSENSUS_CORE_NAME) return createKontikiCoreMaker(pace, rules);
   if (typeof choice !== 'string') return { make: (start) => new ProgramCore(choice.run, start) };
   const make = await loadFreshModuleExport(choice);
   if (typeof make === 'function') return { make: make as CoreMaker['make'] };
@@ -37,8 +37,8 @@ export async function loadConsensusCore(
  * Parses the argument that selects a consensus implementation, such as `kontiki`, `./core.ts` or `python3 raft.py`.
  * Faults: UsageError if the module does not exist.
  */
-export function parseCoreChoice(given: string): ConsensusCoreChoice {
-  if (given === BUILT_IN_CORE_NAME) return BUILT_IN_CORE_NAME;
+export function parseConsensusCoreChoice(given: string): ConsensusCoreChoice {
+  if (given === BUILT_IN_CONSENSUS_CORE_NAME) return BUILT_IN_CONSENSUS_CORE_NAME;
   const run = given.split(' ').filter((word) => word !== '');
   const [path = ''] = run;
   if (run.length > 1 || !/\.[mc]?[jt]s$/.test(path)) return { run };

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { SimHost } from '#src/lab/sim/engine.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import type { SimOptions } from './options.ts';
-import type { SeedOutcome } from './totals.ts';
+import type { SimSeedOutcome } from './totals.ts';
 
 /** The number of simulated events between two turns of the real event loop, which handles signals and output. */
 const stepsPerTurn = 20_000;
@@ -106,7 +106,7 @@ export async function runAsyncSimulation<T>(play: (settle: () => Promise<void>) 
 }
 
 /** `kontiki sim --tier nodes`: runs a seed with full nodes, including the API server. */
-export async function runNodesSeed(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
+export async function runFullNodeSimulation(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
   // Imported on demand, because this is most of the program and processes that run only the consensus tier do not need
   // it.
   const { runSimulation } = await import('#src/lab/sim/run.ts');

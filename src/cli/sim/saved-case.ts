@@ -12,7 +12,7 @@ import {
 } from '#src/lab/sim/search/case-fields.ts';
 import type { SearchCase } from '#src/lab/sim/search/world.ts';
 import { UsageError } from '../usage.ts';
-import { SEARCH_WORLDS, type CodeUnderTest } from './worlds.ts';
+import { SIM_SEARCH_WORLDS, type CodeUnderTest } from './worlds.ts';
 
 const core: CaseValidator = (value, place) =>
   (typeof value === 'object' ? objectRule({ run: listRule(stringRule, 1) }) : stringRule)(value, place);
@@ -21,7 +21,7 @@ const core: CaseValidator = (value, place) =>
  * Reads and validates a test case that the simulator's search has saved. Faults: UsageError that names the invalid
  * field.
  */
-export async function readSavedSearchCase(path: string): Promise<SearchCase & { code: CodeUnderTest }> {
+export async function readSavedSimulationCase(path: string): Promise<SearchCase & { code: CodeUnderTest }> {
   let read: Partial<SearchCase & { code: CodeUnderTest }> | null;
   try {
     read = JSON.parse(await readFile(path, 'utf8')) as typeof read;
@@ -30,8 +30,8 @@ export async function readSavedSearchCase(path: string): Promise<SearchCase & { 
   }
   const { world, setup, steps, code = {} } = read ?? {};
   try {
-    enumRule(Object.keys(SEARCH_WORLDS))(world, 'world');
-    const { cases, mutations, takes } = SEARCH_WORLDS[world!]!;
+    enumRule(Object.keys(SIM_SEARCH_WORLDS))(world, 'world');
+    const { cases, mutations, takes } = SIM_SEARCH_WORLDS[world!]!;
     const parts = takes.map((part) => [part, optionalRule(part === 'core' ? core : stringRule)] as const);
     objectRule({ mutation: optionalRule(enumRule(mutations)), ...Object.fromEntries(parts) })(code, 'code');
     validateSavedCase(cases, { setup, steps });

@@ -18,17 +18,17 @@ import type { SearchFinding, SearchWorld } from '#src/lab/sim/search/world.ts';
 import { outputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { choiceFlag, integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
-import { BUILT_IN_CORE_NAME, parseCoreChoice } from './cores.ts';
-import { readSavedSearchCase } from './saved-case.ts';
+import { BUILT_IN_CONSENSUS_CORE_NAME, parseConsensusCoreChoice } from './cores.ts';
+import { readSavedSimulationCase } from './saved-case.ts';
 import { runWithWatchdog, sendWatchdogHeartbeat } from './watchdog.ts';
-import { loadWorld, WORLD_NAMES, SEARCH_WORLDS, worldsFor, type CodeUnderTest } from './worlds.ts';
+import { loadSimWorld, SIM_WORLD_NAMES, SIM_SEARCH_WORLDS, simWorldsSupporting, type CodeUnderTest } from './worlds.ts';
 
-export const SEARCH_FLAGS = {
+export const SIM_SEARCH_FLAGS = {
   search: { type: 'boolean', meaning: 'search for a run that breaks a guarantee, preferring rare situations' },
   world: {
     type: 'string',
     value: 'WORLD',
-    meaning: `search only this one of ${WORLD_NAMES.join(', ')} (default: all in turn)`,
+    meaning: `search only this one of ${SIM_WORLD_NAMES.join(', ')} (default: all in turn)`,
   },
   seconds: {
     type: 'string',
@@ -68,14 +68,14 @@ export function usedCpuSeconds(): number {
   return (user + system) / 1e6;
 }
 
-export const hasSearchFlags = ({ values }: ParsedFlags): boolean =>
-  Object.keys(SEARCH_FLAGS).some((name) => values[name] !== undefined);
+export const hasSimSearchFlags = ({ values }: ParsedFlags): boolean =>
+  Object.keys(SIM_SEARCH_FLAGS).some((name) => values[name] !== undefined);
 
 /**
  * Runs `kontiki sim --search`. The exit code is 1 if a guarantee is violated or, with `--mutants`, if a planted bug is
  * not found.
  */
-export async function searchCommand(flags: ParsedFlags): Promise<number> {
+export async function simSearchCommand(flags: ParsedFlags): Promise<number> {
   refuseMixtures(flags);
   const code = codeOf(flags);
   const path = flags.values['replay'];
@@ -85,7 +85,7 @@ export async function searchCommand(flags: ParsedFlags): Promise<number> {
 }
 
 const modulesOf = ({ rules, core }: CodeUnderTest): string[] =>
-  [rules, core].filter((path): path is string => typeof path === 'string' && path !== BUILT_IN_CORE_NAME);
+  [rules, core].filter((path): path is string => typeof path === 'string' && path !== BUILT_IN_CONSENSUS_CORE_NAME);
 
 async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<number> {
   const { values } = flags;
@@ -158,7 +158,7 @@ function refuseMixtures({ values }: ParsedFlags): void {
       `--replay plays the saved steps, and takes only --${REPLACEABLE.join(', --')}; leave out --${beside}`,
     );
   if (values['replay'] === undefined && values['search'] !== true)
-    throw new UsageError(`--${given(Object.keys(SEARCH_FLAGS))} belongs to --search; add it`);
+    throw new UsageError(`--${given(Object.keys(SIM_SEARCH_FLAGS))} belongs to --search; add it`);
   const random = given(OF_RANDOM_RUNS);
   if (random !== undefined)
     throw new UsageError(`--${random} belongs to random runs; the search draws its own conditions`);
@@ -174,27 +174,27 @@ function refuseMixtures({ values }: ParsedFlags): void {
 }
 
 const mutationsOf = (names: readonly string[]): string[] => [
-  ...new Set(names.flatMap((name) => SEARCH_WORLDS[name]!.mutations)),
+  ...new Set(names.flatMap((name) => SIM_SEARCH_WORLDS[name]!.mutations)),
 ];
 
 function codeOf(flags: ParsedFlags): CodeUnderTest {
-  const mutation = choiceFlag(flags, 'mutation', 'none', ['none', ...mutationsOf(Object.keys(SEARCH_WORLDS))]);
+  const mutation = choiceFlag(flags, 'mutation', 'none', ['none', ...mutationsOf(Object.keys(SIM_SEARCH_WORLDS))]);
   const given = <T>(name: string, read: (text: string) => T): T | undefined =>
     flags.values[name] === undefined ? undefined : read(textFlag(flags, name, ''));
   return {
     mutation: mutation === 'none' ? undefined : mutation,
     rules: given('rules', resolve),
-    core: given('core', parseCoreChoice),
+    core: given('core', parseConsensusCoreChoice),
     older: given('older', resolve),
   };
 }
 
 function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
-  const able = worldsFor(code);
+  const able = simWorldsSupporting(code);
   const parts = Object.entries(code).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`]));
   if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
   if (flags.values['world'] === undefined) return able;
-  const name = choiceFlag(flags, 'world', '', WORLD_NAMES);
+  const name = choiceFlag(flags, 'world', '', SIM_WORLD_NAMES);
   // Without options that select the code under test, every simulated world qualifies. A `WORLD/KIND` name accepts no
   // such options.
   if (able.includes(name) || parts.length === 0) return [name];
@@ -209,7 +209,7 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
  */
 async function loaded(names: readonly string[], code: CodeUnderTest): Promise<SearchWorld[]> {
   try {
-    return await Promise.all(names.map((name) => loadWorld(name, code)));
+    return await Promise.all(names.map((name) => loadSimWorld(name, code)));
   } catch (error) {
     throw isFault(error, 'LAB_RULES') ? new UsageError(errorMessageOf(error)) : error;
   }
@@ -270,11 +270,11 @@ async function shrinkAndPrint(
  * against the test case.
  */
 async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
-  const saved = await readSavedSearchCase(path);
+  const saved = await readSavedSimulationCase(path);
   const code = { ...saved.code };
   for (const part of REPLACEABLE) {
     if (given[part] === undefined) continue;
-    if (!SEARCH_WORLDS[saved.world]!.takes.includes(part))
+    if (!SIM_SEARCH_WORLDS[saved.world]!.takes.includes(part))
       throw new UsageError(`${path} is a case of the world '${saved.world}', which takes no --${part}; leave it out`);
     Object.assign(code, { [part]: given[part] });
   }
@@ -298,7 +298,7 @@ async function huntMutants(
   const table = [];
   for (const mutation of mutationsOf(names)) {
     const worlds = await loaded(
-      worldsFor({ mutation }).filter((name) => names.includes(name)),
+      simWorldsSupporting({ mutation }).filter((name) => names.includes(name)),
       { mutation },
     );
     const beganSeconds = usedCpuSeconds();
@@ -310,7 +310,8 @@ async function huntMutants(
     });
     const took = usedCpuSeconds() - beganSeconds;
     // A test case that also fails without the planted bug has not detected that bug.
-    const plain = finding && (await describeSearchCase(await SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
+    const plain =
+      finding && (await describeSearchCase(await SIM_SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
     table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });

@@ -14,13 +14,13 @@ import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
 import { outputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { choiceFlag, integerFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
-import { replayConsensusCaseFile, runConsensusSeed, shrinkSeed } from './consensus.ts';
-import { parseCoreChoice } from './cores.ts';
-import { runAsyncSimulation, runNodesSeed } from './event-loop.ts';
+import { replayConsensusCaseFile, runConsensusSimulation, shrinkFirstFailingSeed } from './consensus.ts';
+import { parseConsensusCoreChoice } from './cores.ts';
+import { runAsyncSimulation, runFullNodeSimulation } from './event-loop.ts';
 import { findPlantedBugs } from './mutants.ts';
 import { SIM_TIERS, type SimOptions } from './options.ts';
-import { hasSearchFlags, SEARCH_FLAGS, searchCommand } from './search.ts';
-import { addSeedToTotals, emptyTotals, type SeedOutcome, printTotals, type SeedTotals } from './totals.ts';
+import { hasSimSearchFlags, SIM_SEARCH_FLAGS, simSearchCommand } from './search.ts';
+import { addSeedToSimTotals, emptySimTotals, type SimSeedOutcome, printSimTotals, type SimTotals } from './totals.ts';
 
 const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(PLANTED_SITE_BUGS)];
 
@@ -84,13 +84,13 @@ export const SIM_FLAGS = {
   },
   faults: { type: 'string', value: 'FILE', meaning: 'replay a case that --shrink wrote' },
   mutants: { type: 'boolean', meaning: 'plant every known bug in turn, and report which are found' },
-  ...SEARCH_FLAGS,
+  ...SIM_SEARCH_FLAGS,
 } as const;
 
 /** Runs `kontiki sim`. The exit code is 1 if a run shows behaviour that a correct cluster never would. */
 export async function simCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, SIM_FLAGS);
-  if (hasSearchFlags(flags)) return searchCommand(flags);
+  if (hasSimSearchFlags(flags)) return simSearchCommand(flags);
   const wanted = wantedOf(flags);
   const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const minutes = integerFlag(flags, 'minutes', 0, { min: 0, max: 24 * 60 });
@@ -105,7 +105,7 @@ export async function simCommand(args: string[]): Promise<number> {
   if (typeof flags.values['faults'] === 'string') return replayConsensusCaseFile(flags.values['faults'], write);
   if (flags.values['shrink'] === true) {
     const count = integerFlag(flags, 'seeds', 1, { min: 1, max: 2 ** 31 });
-    return shrinkSeed({ first: seed, count }, wanted, write);
+    return shrinkFirstFailingSeed({ first: seed, count }, wanted, write);
   }
   const totals = await runSeeds(flags, { wanted, seed, minutes, silent: isStdout });
   if (isStdout) await write(totals);
@@ -123,27 +123,27 @@ export async function simCommand(args: string[]): Promise<number> {
 async function runSeeds(
   flags: ParsedFlags,
   { wanted, seed, minutes, silent }: { wanted: SimOptions; seed: number; minutes: number; silent: boolean },
-): Promise<SeedTotals> {
+): Promise<SimTotals> {
   // If a time limit is given but no seed count, run as many seeds as the time allows.
   const most = minutes > 0 ? 2 ** 31 : 1;
   const count = integerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
   const startedMs = performance.now();
-  const totals = emptyTotals(wanted);
+  const totals = emptySimTotals(wanted);
   for (let at = seed; at < seed + count; at += 1) {
     if (minutes > 0 && performance.now() - startedMs > minutes * 60_000) break;
     const outcome = await runOne(at, wanted);
-    addSeedToTotals(totals, at, outcome);
+    addSeedToSimTotals(totals, at, outcome);
     if (silent) continue;
     if (outcome.failed || flags.values['quiet'] !== true) console.log(outcome.lines.join('\n'));
   }
   totals.tookMs = Math.round(performance.now() - startedMs);
-  if (!silent && totals.seeds > 1) printTotals(totals);
+  if (!silent && totals.seeds > 1) printSimTotals(totals);
   return totals;
 }
 
-function runOne(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
+function runOne(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
   if (wanted.tier === 'federation') return runFederationSeed(seed, wanted);
-  return wanted.tier === 'nodes' ? runNodesSeed(seed, wanted) : runConsensusSeed(seed, wanted);
+  return wanted.tier === 'nodes' ? runFullNodeSimulation(seed, wanted) : runConsensusSimulation(seed, wanted);
 }
 
 function wantedOf(flags: ParsedFlags): SimOptions {
@@ -153,7 +153,7 @@ function wantedOf(flags: ParsedFlags): SimOptions {
     tier: choiceFlag(flags, 'tier', 'nodes', SIM_TIERS),
     profile: choiceFlag(flags, 'profile', 'flaky', faultProfiles),
     nodes: nodes === 0 ? undefined : nodes,
-    ...(flags.values['core'] === undefined ? {} : { core: parseCoreChoice(textFlag(flags, 'core', '')) }),
+    ...(flags.values['core'] === undefined ? {} : { core: parseConsensusCoreChoice(textFlag(flags, 'core', '')) }),
     writes: integerFlag(flags, 'writes', 200, { min: 1, max: 1_000_000 }),
     ...(isPlantedSiteBug(planted)
       ? { mutation: 'none', mistake: planted }
@@ -187,7 +187,7 @@ function refuseMixtures({ values }: ParsedFlags, { tier, nodes, mistake, story, 
 }
 
 /** `kontiki sim --tier federation`: runs a seed with several clusters of full nodes that run workloads together. */
-async function runFederationSeed(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
+async function runFederationSeed(seed: number, wanted: SimOptions): Promise<SimSeedOutcome> {
   const startedMs = performance.now();
   const { profile, nodes, mutation, mistake } = wanted;
   const federationKinds = await readFederationKinds();

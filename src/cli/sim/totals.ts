@@ -2,7 +2,7 @@
 import { fnvStep } from '#src/base/fnv1a.ts';
 import type { SimOptions } from './options.ts';
 
-export interface SeedOutcome {
+export interface SimSeedOutcome {
   failed: boolean;
   virtualMs: number;
   /** Counters by name. */
@@ -15,7 +15,7 @@ export interface SeedOutcome {
   lines: string[];
 }
 
-export interface SeedTotals {
+export interface SimTotals {
   wanted: SimOptions;
   seeds: number;
   failed: number;
@@ -32,7 +32,7 @@ export interface SeedTotals {
 
 const failedSeedsMax = 100;
 
-export function emptyTotals(wanted: SimOptions): SeedTotals {
+export function emptySimTotals(wanted: SimOptions): SimTotals {
   return {
     wanted,
     seeds: 0,
@@ -48,7 +48,7 @@ export function emptyTotals(wanted: SimOptions): SeedTotals {
   };
 }
 
-export function addSeedToTotals(totals: SeedTotals, seed: number, outcome: SeedOutcome): void {
+export function addSeedToSimTotals(totals: SimTotals, seed: number, outcome: SimSeedOutcome): void {
   totals.seeds += 1;
   if (outcome.failed) totals.failed += 1;
   if (outcome.failed && totals.failedSeeds.length < failedSeedsMax) totals.failedSeeds.push(seed);
@@ -64,7 +64,7 @@ export function addSeedToTotals(totals: SeedTotals, seed: number, outcome: SeedO
   totals.traceHash = (mixed >>> 0).toString(16).padStart(8, '0');
 }
 
-export function printTotals(totals: SeedTotals): void {
+export function printSimTotals(totals: SimTotals): void {
   const { seeds, failed, failedSeeds, virtualMs, tookMs, counts, faults, violations } = totals;
   const seconds = tookMs / 1000;
   const many = (record: Record<string, number>): string =>

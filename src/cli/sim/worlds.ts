@@ -1,4 +1,4 @@
-/** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `SEARCH_WORLDS`. */
+/** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `SIM_SEARCH_WORLDS`. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -57,7 +57,7 @@ interface Known {
 const planted = <Name extends string>(all: readonly Name[], { mutation }: CodeUnderTest): Name[] =>
   all.filter((name) => name === mutation);
 
-export const SEARCH_WORLDS: Readonly<Record<string, Known>> = {
+export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
   core: {
     mutations: RAFT_MUTATIONS,
     takes: ['rules', 'older'],
@@ -131,24 +131,24 @@ export const SEARCH_WORLDS: Readonly<Record<string, Known>> = {
 };
 
 /** The valid world names: each world, and `WORLD/KIND` for each of its setup kinds. */
-export const WORLD_NAMES = Object.entries(SEARCH_WORLDS).flatMap(([name, { kinds = [] }]) => [
+export const SIM_WORLD_NAMES = Object.entries(SIM_SEARCH_WORLDS).flatMap(([name, { kinds = [] }]) => [
   name,
   ...kinds.map((kind) => `${name}/${kind}`),
 ]);
 
-/** Loads a simulated world with the given code under test. `name` must be one of WORLD_NAMES. */
-export async function loadWorld(name: string, code: CodeUnderTest): Promise<SearchWorld> {
+/** Loads a simulated world with the given code under test. `name` must be one of SIM_WORLD_NAMES. */
+export async function loadSimWorld(name: string, code: CodeUnderTest): Promise<SearchWorld> {
   const [whole = '', kind] = name.split('/');
-  const world = await SEARCH_WORLDS[whole]!.load(code);
+  const world = await SIM_SEARCH_WORLDS[whole]!.load(code);
   return kind === undefined ? world : world.kinds![kind]!;
 }
 
 /** Returns the names of the simulated worlds that can run this code under test. */
-export function worldsFor(code: CodeUnderTest): string[] {
+export function simWorldsSupporting(code: CodeUnderTest): string[] {
   const given = (['rules', 'core', 'older'] as const).filter((part) => code[part] !== undefined);
   const fits = ({ mutations, takes }: Known): boolean =>
     (code.mutation === undefined || mutations.includes(code.mutation)) && given.every((part) => takes.includes(part));
-  return Object.keys(SEARCH_WORLDS).filter((name) => fits(SEARCH_WORLDS[name]!));
+  return Object.keys(SIM_SEARCH_WORLDS).filter((name) => fits(SIM_SEARCH_WORLDS[name]!));
 }
 
 async function olderRaft(folder: string | undefined): Promise<RaftCodeUnderTest['OlderRaft']> {

@@ -11,23 +11,23 @@ import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { controlSystemdUnit, reloadUnits } from '#src/host/supervisor.ts';
 import { listMountPoints } from '#src/volumes/process/device.ts';
 import { PROGRAM_ROOT } from '../joined.ts';
-import { findEngine } from '../local/preflight.ts';
+import { detectContainerEngine } from '../local/preflight.ts';
 import { MEMBERSHIP_FILES } from '../machine/anew.ts';
 import { findNodeDataDirectory } from '../machine/default-data.ts';
-import { INSTALLED_COMMAND } from '../machine/install.ts';
+import { INSTALLED_COMMAND_PATH } from '../machine/install.ts';
 import {
-  installedUnits,
+  installedSystemdUnits,
   isSamePath,
   isSystemdOff,
   SYSTEMD_ADMIN_UNIT_FOLDER,
   unitHasConfiguredNode,
 } from '../machine/installed-units.ts';
 import {
+  DEBIAN_COMMAND_PATH,
   DEBIAN_PROGRAM_DIRECTORY,
   INSTALLED_DATA_DIRECTORY,
-  INSTALLED_SETTINGS,
-  PACKAGE_COMMAND,
-  UNIT_NAME,
+  INSTALLED_SETTINGS_PATH,
+  SYSTEMD_UNIT_NAME,
 } from '../machine/unit.ts';
 
 export interface UninstallItem {
@@ -59,9 +59,9 @@ const isOfNode = (name: string): boolean =>
 
 /** Lists what to remove. `kept` lists things that a user might expect to be removed but that remain. */
 export async function findUninstallItems(directory: string): Promise<{ parts: UninstallItem[]; kept: string[] }> {
-  const all = installedUnits();
+  const all = installedSystemdUnits();
   const units = all.filter(
-    (unit) => isSamePath(unit.data, directory) || (unit.name === UNIT_NAME && !unitHasConfiguredNode(unit)),
+    (unit) => isSamePath(unit.data, directory) || (unit.name === SYSTEMD_UNIT_NAME && !unitHasConfiguredNode(unit)),
   );
   const entries = namesIn(directory);
   const foreign = entries.filter(
@@ -84,8 +84,8 @@ export async function findUninstallItems(directory: string): Promise<{ parts: Un
     what: name,
     remove: () => removeUnit(name),
   }));
-  const settings = new Set([dirname(INSTALLED_SETTINGS), ...units.flatMap((unit) => unit.settings ?? [])]);
-  settings.delete(INSTALLED_SETTINGS);
+  const settings = new Set([dirname(INSTALLED_SETTINGS_PATH), ...units.flatMap((unit) => unit.settings ?? [])]);
+  settings.delete(INSTALLED_SETTINGS_PATH);
   const executables = units.flatMap(({ program }) => (program.length === 1 ? program : []));
   if (process.env['KONTIKI_FILE'] === undefined) kept.push(`the sources in ${PROGRAM_ROOT}`);
   const parts = [
@@ -152,7 +152,7 @@ async function removeUnit(name: string): Promise<void> {
 
 /** Finds the images that nodes built themselves. Workload images belong to the engine and are left alone. */
 async function imagePart(): Promise<UninstallItem[]> {
-  if ((await findEngine()).version === undefined) return [];
+  if ((await detectContainerEngine()).version === undefined) return [];
   const { calls } = connectEngine();
   const images = await calls.listImages({ filters: { reference: ['kontiki/*'] } });
   const names = images
@@ -171,9 +171,9 @@ async function imagePart(): Promise<UninstallItem[]> {
 function programParts(ofUnits: readonly string[]): UninstallItem[] {
   // Also check the invoked executable, because the unit may already be gone after an interruption. A copy that the user
   // keeps elsewhere is not removed.
-  const typed = [INSTALLED_COMMAND].filter((path) => isSamePath(path, process.env['KONTIKI_FILE'] ?? '/'));
+  const typed = [INSTALLED_COMMAND_PATH].filter((path) => isSamePath(path, process.env['KONTIKI_FILE'] ?? '/'));
   const isPackage = existsSync(DEBIAN_PROGRAM_DIRECTORY);
-  const files = [...new Set([...ofUnits, ...typed])].filter((path) => !isPackage || path !== PACKAGE_COMMAND);
+  const files = [...new Set([...ofUnits, ...typed])].filter((path) => !isPackage || path !== DEBIAN_COMMAND_PATH);
   const paths = [
     ...files.flatMap((path) => [path, join(dirname(path), '.kontiki-before')]),
     `${DEBIAN_PROGRAM_DIRECTORY}.before`,

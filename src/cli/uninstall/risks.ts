@@ -14,11 +14,11 @@ import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/storage/volumes.ts';
 import { describeLossWithNode } from '#src/volumes/records/reports.ts';
 import { requestWithFailover } from '../local/admin.ts';
-import { readBackupRecord } from '../local/backups.ts';
+import { fetchBackupStatusRecord } from '../local/backups.ts';
 import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
 import { fetchClusterStatusView } from '../local/view.ts';
 import { readNodeIdentityFile } from '../machine/anew.ts';
-import { hasIdentity } from '../machine/machine.ts';
+import { hasNodeIdentity } from '../machine/machine.ts';
 
 const TIMEOUT_MS = 20_000;
 
@@ -47,7 +47,7 @@ export async function assessUninstallRisks(
   const unchecked = replicatedCopiesIn(directory).map(
     (name) => `the copy of the replicated volume ${name} may be the last one; 'kontiki volume' on a server shows that`,
   );
-  if (!hasIdentity(directory)) return { risks: [...local, ...unchecked] };
+  if (!hasNodeIdentity(directory)) return { risks: [...local, ...unchecked] };
   const identity = readNodeIdentityFile(layout);
   const name = identity.nodeName;
   const unknown = { name, canLeave: false, isMember: true, hasOthers: true };
@@ -74,12 +74,12 @@ export async function assessUninstallRisks(
   const copies = volumes
     .flatMap((volume) => describeLossWithNode(name, volume))
     .map((lost) => `${name} has ${lost}; move it first with 'kontiki volume move'`);
-  const quorum = quorumRisk(leader.replica, member);
+  const quorum = uninstallQuorumRisk(leader.replica, member);
   const membership = { name, canLeave: quorum === undefined, isMember, hasOthers: members.length > 1 };
   const record = membership.hasOthers
-    ? await readBackupRecord(layout, readClusterTopology(layout), leader.name)
+    ? await fetchBackupStatusRecord(layout, readClusterTopology(layout), leader.name)
     : undefined;
-  const backups = backupRisk(record?.settings ?? '', name);
+  const backups = uninstallBackupRisk(record?.settings ?? '', name);
   return { membership, risks: [quorum, ...local, ...copies, backups].filter((risk) => risk !== undefined) };
 }
 
@@ -87,7 +87,7 @@ export async function assessUninstallRisks(
  * Describes the risk to backups if the backup schedule names this node as its writer; otherwise returns undefined.
  * `settings` is YAML, from the Settings object or a ConfigMap.
  */
-export function backupRisk(settings: string, name: string): string | undefined {
+export function uninstallBackupRisk(settings: string, name: string): string | undefined {
   const { document, errors } = parseSingleYamlDocument(settings);
   const values: unknown = errors.length === 0 ? document.toJS() : undefined;
   if (!isRecord(values) || values['node'] !== name) return undefined;
@@ -99,7 +99,7 @@ export function backupRisk(settings: string, name: string): string | undefined {
  * Describes the risk to quorum from removing `member`, or returns undefined if the leader sees a quorum among the other
  * voters.
  */
-export function quorumRisk(
+export function uninstallQuorumRisk(
   { self, voters, progress }: Pick<ReplicaStatus, 'self' | 'voters' | 'progress'>,
   member: string,
 ): string | undefined {

@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { DEBIAN_PROGRAM_DIRECTORY, PACKAGE_COMMAND } from '../machine/unit.ts';
+import { DEBIAN_COMMAND_PATH, DEBIAN_PROGRAM_DIRECTORY } from '../machine/unit.ts';
 import type { ReleaseFile } from './release-file.ts';
 
 const INSTALL_MS = 300_000;
@@ -41,7 +41,7 @@ export function installedProgram(file = process.env['KONTIKI_FILE']): Installed 
   const whole = resolve(file);
   return {
     file: whole,
-    form: whole === PACKAGE_COMMAND && existsSync(DEBIAN_PROGRAM_DIRECTORY) ? 'package' : 'executable',
+    form: whole === DEBIAN_COMMAND_PATH && existsSync(DEBIAN_PROGRAM_DIRECTORY) ? 'package' : 'executable',
   };
 }
 

@@ -6,10 +6,10 @@ import { findProgramCommit } from '#src/host/commit.ts';
 import type { DoctorReport } from '#src/node/health/examination.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
 import { formatTextTable } from '../help.ts';
-import { noNodeRespondsFault, readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
+import { noNodeRespondsFault, readAdminCredentials, requestWithFailover, sendRequestToNode } from '../local/admin.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
-import { formatDiagnosticLines, groupSharedFindings } from '../machine/findings.ts';
+import { formatDiagnosticLines, groupDiagnosticsByHosts } from '../machine/findings.ts';
 import { assessRestartSafety } from './health.ts';
 import type { ReleaseFile } from './release-file.ts';
 
@@ -17,7 +17,7 @@ const EXAMINE_MS = 60_000;
 /** From this command version on, Secrets are stored encrypted. */
 const SEALED_VERSION = 3;
 
-export interface PlannedNode {
+export interface UpgradePlanNode {
   name: string;
   role: 'agent' | 'standby' | 'voter' | 'leader';
   /** The node's release, or null if the node does not respond. */
@@ -28,7 +28,7 @@ export interface UpgradePlan {
   /** The target release, or null if no release other than the nodes' own is known. */
   to: string | null;
   /** The nodes, in the order in which they should be upgraded. */
-  nodes: PlannedNode[];
+  nodes: UpgradePlanNode[];
   formats: string[];
   unavailable: string[];
   /** Problems that should be fixed before the first node is upgraded. */
@@ -67,7 +67,7 @@ async function machinesOf(
 ): Promise<{ name: string; release: string }[]> {
   const [asked] = shape.nodes;
   const list =
-    asked && (await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path: '/api/v1/nodes' }));
+    asked && (await sendRequestToNode(readAdminCredentials(layout), asked, { method: 'GET', path: '/api/v1/nodes' }));
   const { items = [] } = (list ?? {}) as {
     items?: { metadata: { name: string }; status?: { nodeInfo?: { kubeletVersion?: string } } }[];
   };
@@ -83,7 +83,7 @@ function releaseIn(kubeletVersion: string): string {
   return commit === undefined ? version : `${version}+${commit}`;
 }
 
-const RANKS: readonly PlannedNode['role'][] = ['agent', 'standby', 'voter', 'leader'];
+const RANKS: readonly UpgradePlanNode['role'][] = ['agent', 'standby', 'voter', 'leader'];
 
 export function buildUpgradePlan(
   view: Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>,
@@ -92,20 +92,20 @@ export function buildUpgradePlan(
   const { target, findings, machines } = of;
   const { voters = [], learners = [], leader, commandVersion = 0 } = view.voice?.replica ?? {};
   const releaseOf = (name: string): string | null => view.answers.get(name)?.version ?? null;
-  const members = [...voters, ...learners].map((id): PlannedNode => {
+  const members = [...voters, ...learners].map((id): UpgradePlanNode => {
     const role = id === leader ? 'leader' : voters.includes(id) ? 'voter' : 'standby';
     return { name: nodeNameOfMember(id), role, release: releaseOf(nodeNameOfMember(id)) };
   });
   const isMember = (name: string): boolean => members.some((member) => member.name === name);
   const agents = machines
     .filter(({ name }) => !isMember(name))
-    .map(({ name, release }): PlannedNode => ({ name, role: 'agent', release: release === '' ? null : release }));
+    .map(({ name, release }): UpgradePlanNode => ({ name, role: 'agent', release: release === '' ? null : release }));
   const nodes = [...agents, ...members].toSorted(
     (a, b) => RANKS.indexOf(a.role) - RANKS.indexOf(b.role) || (a.name < b.name ? -1 : 1),
   );
   const isNew = members.some(({ release }) => release !== target.version);
   const { trouble } = assessRestartSafety(view);
-  const errors = [...groupSharedFindings(findings)].flatMap(([name, found]) =>
+  const errors = [...groupDiagnosticsByHosts(findings)].flatMap(([name, found]) =>
     found.filter(({ level }) => level === 'error').map(({ check, measured }) => `${name}: ${check}: ${measured}`),
   );
   return {
@@ -145,7 +145,7 @@ function formatsOf(
   ];
 }
 
-function unavailableIn(voters: number, nodes: readonly PlannedNode[]): string[] {
+function unavailableIn(voters: number, nodes: readonly UpgradePlanNode[]): string[] {
   const each =
     "each node's own API address and its ports for Ingresses for some seconds, while it restarts; containers keep running";
   if (voters === 1) return ['the whole API for some seconds: there is one voter only; containers keep running'];
@@ -156,7 +156,7 @@ function unavailableIn(voters: number, nodes: readonly PlannedNode[]): string[] 
 
 function textOf({ to, nodes, formats, unavailable, before, findings }: UpgradePlan): string {
   const rows = nodes.map(({ name, role, release }, i) => [String(i + 1), name, role, release ?? 'does not answer']);
-  const entries = [...groupSharedFindings(findings)];
+  const entries = [...groupDiagnosticsByHosts(findings)];
   const width = Math.max(0, ...entries.flatMap(([, found]) => found.map(({ check }) => check.length)));
   const warnings = entries.flatMap(([name, found]) => [
     name,

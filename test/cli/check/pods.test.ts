@@ -1,7 +1,7 @@
 /** Tests how `kontiki check` waits for a Pod whose program starts later than its container. */
 import test from 'ava';
 import type { AdminApiClient } from '#src/cli/check/api.ts';
-import { runCheckPod } from '#src/cli/check/pods.ts';
+import { runClusterCheckPod } from '#src/cli/check/pods.ts';
 import type { ClusterCheckRun } from '#src/cli/check/run.ts';
 
 /**
@@ -29,13 +29,13 @@ for (const [sign, ending, text] of [
   test(`\`kontiki check\` treats a running Pod as started only when ${sign} shows that it listens`, async (t) => {
     let asked = 0;
     const run = runWith(60_000, (path) => (path.endsWith(ending) && ++asked === 2 ? text : undefined));
-    await runCheckPod(run, { name: 'slow', task: 'serve' });
+    await runClusterCheckPod(run, { name: 'slow', task: 'serve' });
     t.is(asked, 2);
   });
 
 test('`kontiki check` reports a running Pod that does not write in time, with the time limit and the remedy', async (t) => {
   const run = runWith(1000, () => undefined);
-  await t.throwsAsync(runCheckPod(run, { name: 'slow', task: 'write' }), {
+  await t.throwsAsync(runClusterCheckPod(run, { name: 'slow', task: 'write' }), {
     message:
       /^a Pod did not write within 1 s: its container has started, but its program has not finished; .*--timeout$/,
   });

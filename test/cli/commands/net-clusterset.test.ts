@@ -5,7 +5,7 @@
 import test from 'ava';
 import { importedServiceName, relayEndpointSliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
+import { explainClustersetFlow } from '#src/cli/commands/net-clusterset.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import {
   serveFederationTraces,
@@ -123,7 +123,7 @@ function reachOf({
 }
 
 const ask = async (to: string, world: World = {}, facts = here): Promise<FlowVerdict> =>
-  await explainClusterset(reachOf(world), facts, { from: { namespace, name: 'client' }, to });
+  await explainClustersetFlow(reachOf(world), facts, { from: { namespace, name: 'client' }, to });
 
 const NAME = 'web.shop.svc.clusterset.local';
 

@@ -8,7 +8,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { requireReleaseCanReadLog } from '#src/cli/commands/upgrade.ts';
+import { requireReleaseCanReadRaftLog } from '#src/cli/commands/upgrade.ts';
 import { installedProgram, installRelease } from '#src/cli/upgrade/installed.ts';
 import { readRelease, type ReleaseFile } from '#src/cli/upgrade/release-file.ts';
 import { PROJECT } from '#test/support/lab.ts';
@@ -81,18 +81,18 @@ for (const [title, content, message] of refused)
 test("requireReleaseCanReadLog rejects a release that cannot read the node's command version", (t) => {
   const release: ReleaseFile = { path: 'x', form: 'executable', version: '0.1.0', commandVersionMax: 1 };
   const node = (commandVersion: number) =>
-    ({ replica: { commandVersion } }) as Parameters<typeof requireReleaseCanReadLog>[1];
-  t.notThrows(() => requireReleaseCanReadLog(release, node(1)));
+    ({ replica: { commandVersion } }) as Parameters<typeof requireReleaseCanReadRaftLog>[1];
+  t.notThrows(() => requireReleaseCanReadRaftLog(release, node(1)));
   const want = {
     code: 'CLI_DATA_FORMAT',
     message: /reads command versions up to 1, .* has version 2; 'kontiki cluster-version 1'/,
   };
-  t.throws(() => requireReleaseCanReadLog(release, node(2)), want);
-  t.throws(() => requireReleaseCanReadLog(release, node(3)), {
+  t.throws(() => requireReleaseCanReadRaftLog(release, node(2)), want);
+  t.throws(() => requireReleaseCanReadRaftLog(release, node(3)), {
     message: /'kontiki secrets off', and then 'kontiki cluster-version 1'/,
   });
   t.throws(
-    () => requireReleaseCanReadLog(release, undefined),
+    () => requireReleaseCanReadRaftLog(release, undefined),
     { code: 'CLI_DATA_FORMAT' },
     'a node that does not answer',
   );

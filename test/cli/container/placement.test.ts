@@ -1,6 +1,6 @@
 /** Tests whether the nodes of a new local cluster run on the machine or in a container. */
 import test from 'ava';
-import { detectEngineProperties } from '#src/cli/container/engine.ts';
+import { detectContainerEngineProperties } from '#src/cli/container/engine.ts';
 import { chooseNodeHostingMode, type HostCapabilityChecks } from '#src/cli/container/placement.ts';
 
 const machine = (isLinux: boolean, hasEngine: boolean, canConnectPods: boolean): HostCapabilityChecks => ({
@@ -45,14 +45,14 @@ for (const [name, wanted, runtime, message] of [
 test("the user's engine socket is mounted into the nodes' container only if the engine runs on this system", (t) => {
   const here = { kernel: '6.8.0', socketPath: '/run/user/1000/docker.sock' };
   const info = { KernelVersion: '6.8.0', Architecture: 'aarch64', SecurityOptions: ['name=rootless'] };
-  t.deepEqual(detectEngineProperties(info, here), {
+  t.deepEqual(detectContainerEngineProperties(info, here), {
     isLocal: true,
     isRootless: true,
     architecture: 'arm64',
     socket: here.socketPath,
   });
   const elsewhere = { isLocal: false, socket: '/var/run/docker.sock' };
-  t.like(detectEngineProperties({ KernelVersion: '6.10.14-linuxkit' }, here), elsewhere);
-  t.like(detectEngineProperties({ ...info, OperatingSystem: 'Docker Desktop' }, here), elsewhere);
-  t.like(detectEngineProperties(info, { ...here, socketPath: undefined }), elsewhere);
+  t.like(detectContainerEngineProperties({ KernelVersion: '6.10.14-linuxkit' }, here), elsewhere);
+  t.like(detectContainerEngineProperties({ ...info, OperatingSystem: 'Docker Desktop' }, here), elsewhere);
+  t.like(detectContainerEngineProperties(info, { ...here, socketPath: undefined }), elsewhere);
 });

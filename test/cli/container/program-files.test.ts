@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import test from 'ava';
-import { packageEntries } from '#src/cli/container/program-files.ts';
+import { dependencyTarEntries } from '#src/cli/container/program-files.ts';
 
 test("the nodes' image includes an installed package's hoisted, nested and linked dependencies, and nothing else of its project", (t) => {
   const project = realpathSync(mkdtempSync(join(tmpdir(), 'kt-packages-')));
@@ -22,7 +22,7 @@ test("the nodes' image includes an installed package's hoisted, nested and linke
     writeFileSync(join(project, folder, 'package.json'), JSON.stringify(manifest));
   }
   symlinkSync(join(project, 'store/linked'), join(project, 'node_modules/linked'));
-  const entries = packageEntries(join(project, 'node_modules/kontiki'));
+  const entries = dependencyTarEntries(join(project, 'node_modules/kontiki'));
   t.deepEqual(
     entries.map((entry) => relative(project, `/${entry.path}`) + (entry.type === 'link' ? ` -> ${entry.target}` : '')),
     [

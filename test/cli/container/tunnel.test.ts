@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { openTunnel } from '#src/cli/container/tunnel.ts';
+import { openNodeContainerTunnel } from '#src/cli/container/tunnel.ts';
 
 const FAR_END = fileURLToPath(import.meta.resolve('#src/cli/container/tunnel-end.ts'));
 
@@ -30,7 +30,7 @@ async function fixture(t: ExecutionContext) {
     rmSync(folder, { recursive: true });
   });
   const kubeconfigs = new EventTarget();
-  const tunnel = await openTunnel({ readable: child.stdout, writable: child.stdin }, (text) =>
+  const tunnel = await openNodeContainerTunnel({ readable: child.stdout, writable: child.stdin }, (text) =>
     kubeconfigs.dispatchEvent(new Event(text)),
   );
   /** Connects to `port` through the tunnel. */

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { waitForClusterDown, writeDownNotice } from '#src/cli/local/down-notice.ts';
+import { waitForClusterDown, writeClusterStoppedMarker } from '#src/cli/local/down-notice.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '#src/cli/local/layout.ts';
 
 function clusterIn(t: ExecutionContext): ClusterFileLayout {
@@ -19,7 +19,7 @@ test('waitForClusterDown resolves each time `kontiki down` is run from another t
   const layout = clusterIn(t);
   for (let times = 0; times < 2; times += 1) {
     const ended = waitForClusterDown(layout, never);
-    await writeDownNotice(layout);
+    await writeClusterStoppedMarker(layout);
     t.true(await ended);
   }
 });

@@ -1,14 +1,14 @@
 /** Tests what `kontiki up` and `kontiki join` print about network self-tests. */
 import test from 'ava';
 import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
-import { healthLines } from '#src/cli/local/health-lines.ts';
+import { formatNodeHealthLines } from '#src/cli/local/health-lines.ts';
 import { resultsValidForPods } from '#src/node/health/probes.ts';
 
 const PASSED: NetworkCheckResult = { result: 'passed', detail: 'answered' };
 const FAILED: NetworkCheckResult = { result: 'failed', detail: 'refused' };
 
 const linesOf = (...nodes: object[]): string[] =>
-  healthLines(
+  formatNodeHealthLines(
     nodes.map((tests, at) => ({
       name: `n${at + 1}`,
       selfTests: Object.entries(tests).map(([name, result]) => ({ name, ...(result as NetworkCheckResult) })),

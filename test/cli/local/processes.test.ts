@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
-import { logTail, runningPid } from '#src/cli/local/processes.ts';
+import { readNodeLogTail, runningNodePid } from '#src/cli/local/processes.ts';
 import { journalLine, parseUnitFromCgroups } from '#src/host/supervisor.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-processes-'));
@@ -12,19 +12,19 @@ const layout = clusterFileLayoutOf(directory);
 test.after.always(() => rmSync(directory, { recursive: true }));
 
 test("logTail returns the last lines of a node's log, however long it is", (t) => {
-  t.is(logTail(layout, 'n1'), '');
+  t.is(readNodeLogTail(layout, 'n1'), '');
   writeFileSync(layout.log('n1'), `${'a line\n'.repeat(20_000)}last but one\nlast\n`);
-  t.is(logTail(layout, 'n1', 2), 'last but one\nlast');
-  t.is(logTail(layout, 'n1').split('\n').length, 5);
+  t.is(readNodeLogTail(layout, 'n1', 2), 'last but one\nlast');
+  t.is(readNodeLogTail(layout, 'n1').split('\n').length, 5);
 });
 
 test('runningPid treats an empty or stale pid file as no process, and rejects a malformed one', (t) => {
   writeFileSync(layout.pid('n2'), '');
-  t.is(runningPid(layout, 'n2'), undefined);
+  t.is(runningNodePid(layout, 'n2'), undefined);
   writeFileSync(layout.pid('n2'), '{"pid": 1, "started": "of another process"}');
-  t.is(runningPid(layout, 'n2'), undefined);
+  t.is(runningNodePid(layout, 'n2'), undefined);
   writeFileSync(layout.pid('n2'), 'n2');
-  t.throws(() => runningPid(layout, 'n2'), { code: 'CLI_PID_FILE', message: /n2\.pid cannot be read/ });
+  t.throws(() => runningNodePid(layout, 'n2'), { code: 'CLI_PID_FILE', message: /n2\.pid cannot be read/ });
 });
 
 test("parseUnitFromCgroups finds a process's systemd unit from its cgroup", (t) => {

@@ -6,9 +6,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { updateEnvironmentFile, whyNoUnit } from '#src/cli/machine/install.ts';
-import { findNodeUnits, type InstalledUnit, unitHasConfiguredNode } from '#src/cli/machine/installed-units.ts';
-import { dataDropIn, PACKAGE_UNIT, unitText } from '#src/cli/machine/unit.ts';
+import { noSystemdUnitReason, updateEnvironmentFile } from '#src/cli/machine/install.ts';
+import {
+  findNodeSystemdUnits,
+  type InstalledSystemdUnit,
+  unitHasConfiguredNode,
+} from '#src/cli/machine/installed-units.ts';
+import { DEBIAN_SYSTEMD_UNIT, formatSystemdUnit, systemdDataDirectoryDropIn } from '#src/cli/machine/unit.ts';
 
 function folderWith(t: ExecutionContext, files: Record<string, string>): string {
   const root = mkdtempSync(join(tmpdir(), 'kt-units-'));
@@ -20,33 +24,36 @@ function folderWith(t: ExecutionContext, files: Record<string, string>): string 
   return root;
 }
 
-function unitsOf(t: ExecutionContext, files: Record<string, string>): InstalledUnit[] {
+function unitsOf(t: ExecutionContext, files: Record<string, string>): InstalledSystemdUnit[] {
   const root = folderWith(t, files);
-  return findNodeUnits([join(root, 'etc'), join(root, 'lib')]);
+  return findNodeSystemdUnits([join(root, 'etc'), join(root, 'lib')]);
 }
 
 for (const data of ['/var/lib/kontiki', '/srv/my node', '/srv/100%$HOME', String.raw`/srv/a"b\c'd`])
   test(`a systemd unit written for ${data} is parsed back with that data directory`, (t) => {
     const program = ['/opt/my kontiki/node', '--flag=1', '/opt/my kontiki/src/main.ts'];
-    t.like(unitsOf(t, { 'etc/kontiki.service': unitText({ program, data }) }), [
+    t.like(unitsOf(t, { 'etc/kontiki.service': formatSystemdUnit({ program, data }) }), [
       { name: 'kontiki.service', program, data, settings: '/etc/kontiki/node.yaml' },
     ]);
   });
 
 test('the systemd unit of a checkout is found even if none of its paths contains "kontiki"', (t) => {
   const program = ['/srv/checkout/node_modules/.bin/node', '/srv/checkout/src/main.ts'];
-  t.like(unitsOf(t, { 'etc/kontiki.service': unitText({ program, data: '/srv/data' }) }), [
+  t.like(unitsOf(t, { 'etc/kontiki.service': formatSystemdUnit({ program, data: '/srv/data' }) }), [
     { program, data: '/srv/data' },
   ]);
 });
 
 test("a drop-in changes the data directory of the package's unit", (t) => {
-  const files = { 'lib/kontiki.service': PACKAGE_UNIT, 'etc/kontiki.service.d/data.conf': dataDropIn('/srv/k') };
+  const files = {
+    'lib/kontiki.service': DEBIAN_SYSTEMD_UNIT,
+    'etc/kontiki.service.d/data.conf': systemdDataDirectoryDropIn('/srv/k'),
+  };
   t.like(unitsOf(t, files), [{ program: ['/usr/bin/kontiki'], data: '/srv/k' }]);
 });
 
 test("a masked systemd unit hides the package's unit", (t) => {
-  t.deepEqual(unitsOf(t, { 'lib/kontiki.service': PACKAGE_UNIT, 'etc/kontiki.service': '' }), []);
+  t.deepEqual(unitsOf(t, { 'lib/kontiki.service': DEBIAN_SYSTEMD_UNIT, 'etc/kontiki.service': '' }), []);
 });
 
 test('a hand-written unit is found under another name, with continued lines and relative paths', (t) => {
@@ -88,5 +95,5 @@ HTTPS_PROXY="http://u:p\$\"@proxy:3128"
 });
 
 test('KONTIKI_SYSTEMD is off in tests, so that no test installs a unit on the machine that runs it', (t) => {
-  t.is(whyNoUnit({ host: '192.0.2.1', isBackground: false }), 'KONTIKI_SYSTEMD is off');
+  t.is(noSystemdUnitReason({ host: '192.0.2.1', isBackground: false }), 'KONTIKI_SYSTEMD is off');
 });

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { removeUsedToken } from '#src/cli/machine/used-token.ts';
+import { removeUsedJoinToken } from '#src/cli/machine/used-token.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 const SETTINGS = '# my node\nname: a\njoin:\n  server: https://192.0.2.1:6443\n  token: kontiki1.a.b\n';
@@ -28,7 +28,7 @@ for (const [path, isAgent, isRemoved] of [
   test(`${isAgent ? 'an agent' : 'a server'} that has joined ${isRemoved ? 'removes' : 'leaves'} the token in ${path}`, async (t) => {
     const { data, write } = machine(t);
     const settingsFile = write(path, SETTINGS);
-    await removeUsedToken({ data, isAgent, settingsFile, tokenFile: '' }, memoryLog());
+    await removeUsedJoinToken({ data, isAgent, settingsFile, tokenFile: '' }, memoryLog());
     t.is(readFileSync(settingsFile, 'utf8'), isRemoved ? SETTINGS.replace('kontiki1.a.b', 'used') : SETTINGS);
   });
 
@@ -36,6 +36,6 @@ test('an agent removes a token file in its data directory, and leaves one that o
   const { data, write } = machine(t);
   const files = [write('data/token', 'kontiki1.a.b'), write('data-token', 'kontiki1.a.b')];
   for (const tokenFile of files)
-    await removeUsedToken({ data, isAgent: true, settingsFile: '', tokenFile }, memoryLog());
+    await removeUsedJoinToken({ data, isAgent: true, settingsFile: '', tokenFile }, memoryLog());
   t.deepEqual(files.map(existsSync), [false, true]);
 });

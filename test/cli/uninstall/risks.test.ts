@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
-import { assessUninstallRisks, backupRisk, quorumRisk } from '#src/cli/uninstall/risks.ts';
+import { assessUninstallRisks, uninstallBackupRisk, uninstallQuorumRisk } from '#src/cli/uninstall/risks.ts';
 
 /** In each row `a` is the leader, and `b` is being uninstalled. */
 const cases: [voters: string, silent: string, risk: RegExp | undefined][] = [
@@ -26,15 +26,22 @@ for (const [voters, silent, risk] of cases)
     const progress = Object.fromEntries(
       names.map((name) => [name, { lastContactMs: silent.includes(name) ? 60_000 : 0 }]),
     );
-    const found = quorumRisk({ self: 'a', voters: names, progress } as Parameters<typeof quorumRisk>[0], 'b');
+    const found = uninstallQuorumRisk(
+      { self: 'a', voters: names, progress } as Parameters<typeof uninstallQuorumRisk>[0],
+      'b',
+    );
     if (risk === undefined) t.is(found, undefined);
     else t.regex(found ?? '', risk);
   });
 
 test('uninstalling a node is reported as a risk to backups only if the backup schedule names that node', (t) => {
-  t.regex(backupRisk('{"node":"b","directory":"/mnt/b"}', 'b') ?? '', /^b writes the scheduled backups to \/mnt\/b, /);
-  t.regex(backupRisk('node: b\ns3: { bucket: one }\n', 'b') ?? '', /^b writes the scheduled backups, /);
-  for (const settings of ['', 'node: a', 'directory: /mnt/b', '{ node: b']) t.is(backupRisk(settings, 'b'), undefined);
+  t.regex(
+    uninstallBackupRisk('{"node":"b","directory":"/mnt/b"}', 'b') ?? '',
+    /^b writes the scheduled backups to \/mnt\/b, /,
+  );
+  t.regex(uninstallBackupRisk('node: b\ns3: { bucket: one }\n', 'b') ?? '', /^b writes the scheduled backups, /);
+  for (const settings of ['', 'node: a', 'directory: /mnt/b', '{ node: b'])
+    t.is(uninstallBackupRisk(settings, 'b'), undefined);
 });
 
 test('uninstalling a server whose cluster is unreachable reports its vote and every non-empty volume as at risk', async (t) => {

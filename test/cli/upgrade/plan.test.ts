@@ -1,7 +1,7 @@
 /** Tests the output of `kontiki upgrade --plan`, and when a node may be restarted. */
 import test from 'ava';
 import type { ClusterStatusView } from '#src/cli/local/view.ts';
-import { groupSharedFindings } from '#src/cli/machine/findings.ts';
+import { groupDiagnosticsByHosts } from '#src/cli/machine/findings.ts';
 import { assessRestartSafety } from '#src/cli/upgrade/health.ts';
 import { buildUpgradePlan } from '#src/cli/upgrade/plan.ts';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
@@ -103,7 +103,7 @@ test('the upgrade plan merges identical findings from several machines', (t) => 
   const ready: DiagnosticFinding = { check: 'node', level: 'ok', measured: 'ready' };
   const full: DiagnosticFinding = { check: 'disk-space', level: 'warning', measured: '2 GB' };
   const found = { b: [ready, closed], a: [ready, full, closed], c: [ready] };
-  t.deepEqual(Object.fromEntries(groupSharedFindings(found)), {
+  t.deepEqual(Object.fromEntries(groupDiagnosticsByHosts(found)), {
     a: [ready, full],
     b: [ready],
     c: [ready],

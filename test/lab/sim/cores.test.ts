@@ -10,9 +10,9 @@ import paxos from '../../../cluster-config/experiments/cores/paxos.ts';
 import raft from '../../../cluster-config/experiments/cores/raft.ts';
 import { loadConsensusCore } from '#src/cli/sim/cores.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { readSavedSearchCase } from '#src/cli/sim/saved-case.ts';
+import { readSavedSimulationCase } from '#src/cli/sim/saved-case.ts';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
-import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
+import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import {
   drawConsensusCase,
@@ -87,8 +87,8 @@ for (const [name, core, seeds] of [
   ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1],
 ] as [string, ConsensusCoreChoice, number][])
   test.serial(`in ${name}, the other members replace a leader that can send but not receive`, async (t) => {
-    const saved = (await readSavedSearchCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
-    const world = await SEARCH_WORLDS['replicas']!.load({ core });
+    const saved = (await readSavedSimulationCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
+    const world = await SIM_SEARCH_WORLDS['replicas']!.load({ core });
     for (let seed = saved.seed; seed < saved.seed + seeds; seed += 1) {
       const run = await world.begin({ ...saved, seed }, () => undefined);
       const [, leader] = /(n\d) leads/.exec(run.tell({ do: 'pass', ms: 0 }))!;
@@ -100,8 +100,8 @@ for (const [name, core, seeds] of [
   });
 
 test.serial('in Multi-Paxos a member that restarts under the same leader catches up', async (t) => {
-  const { setup } = await readSavedSearchCase('test/lab/sim/search/paused-leader.json');
-  const world = await SEARCH_WORLDS['replicas']!.load({ core: resolve(FOLDER, 'paxos.ts') });
+  const { setup } = await readSavedSimulationCase('test/lab/sim/search/paused-leader.json');
+  const world = await SIM_SEARCH_WORLDS['replicas']!.load({ core: resolve(FOLDER, 'paxos.ts') });
   for (const id of ['n1', 'n2']) {
     const kill = { do: 'fault', kind: 'kill', nodes: [id], lastsMs: 50, amount: 0 };
     const steps = [{ do: 'pass', ms: 300 }, kill, { do: 'pass', ms: 100 }, { do: 'heal' }];

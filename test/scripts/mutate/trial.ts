@@ -42,7 +42,7 @@ const urlOf = (file: string): string => pathToFileURL(join(ROOT, file)).href;
 enableCompileCache();
 if (job.mistake !== undefined) plantMistake(job.mistake);
 const profiler = job.covers && (await startCoverage());
-const { loadWorld } = await import('#src/cli/sim/worlds.ts');
+const { loadSimWorld } = await import('#src/cli/sim/worlds.ts');
 const { sendWatchdogHeartbeat, runWithWatchdog } = await import('#src/cli/sim/watchdog.ts');
 const { searchWorldsGuided } = await import('#src/lab/sim/search/search.ts');
 const { replaySearchCase } = await import('#src/lab/sim/search/finding.ts');
@@ -61,7 +61,7 @@ function usedSeconds(): number {
 }
 
 async function searchWorlds(): Promise<TrialResult> {
-  const worlds = await Promise.all(job.worlds.map((name) => loadWorld(name, {})));
+  const worlds = await Promise.all(job.worlds.map((name) => loadSimWorld(name, {})));
   const beganSeconds = usedSeconds();
   const { seed, seconds } = job;
   const { finding } = await searchWorldsGuided(worlds, { seed, seconds, usedSeconds, between: () => setImmediate() });
@@ -71,7 +71,7 @@ async function searchWorlds(): Promise<TrialResult> {
 
 async function replayCase(): Promise<TrialResult> {
   const saved = JSON.parse(readFileSync(job.casePath, 'utf8')) as SearchFinding;
-  const { broken } = await replaySearchCase(await loadWorld(saved.world, {}), saved);
+  const { broken } = await replaySearchCase(await loadSimWorld(saved.world, {}), saved);
   return { seconds: usedSeconds(), broken };
 }
 

@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { StageClock, StageWatchEvent } from '#src/lab/controllers/stage.ts';
 import {
-  type ApiConnection,
+  type LabApiConnection,
   type LabObjectList,
   type LabWatchEvent,
   listItemsWithKind,
@@ -37,7 +37,7 @@ export class ClusterObjectCache {
   readonly listeners = new Set<(change: StageWatchEvent) => void>();
   /** The revision of the last change that was reported. */
   revision = 0;
-  readonly #api: ApiConnection;
+  readonly #api: LabApiConnection;
   readonly #time: StageClock;
   readonly #failed: (error: unknown) => void;
   /** The abort controller for each custom resource's watch, keyed by the name of its CustomResourceDefinition. */
@@ -46,7 +46,7 @@ export class ClusterObjectCache {
   /** Changes that have not been reported yet, sorted by revision. */
   readonly #waiting: { revision: number; path: string; change: StageWatchEvent }[] = [];
 
-  constructor(api: ApiConnection, time: StageClock, failed: (error: unknown) => void) {
+  constructor(api: LabApiConnection, time: StageClock, failed: (error: unknown) => void) {
     this.#api = api;
     this.#time = time;
     this.#failed = failed;

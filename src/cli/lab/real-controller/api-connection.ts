@@ -30,7 +30,7 @@ export interface LabObjectList {
   items: KubeObject[];
 }
 
-export class ApiConnection implements StageApiClient {
+export class LabApiConnection implements StageApiClient {
   readonly #port: number;
   readonly #agent: Agent;
 

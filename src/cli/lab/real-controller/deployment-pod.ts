@@ -7,12 +7,12 @@ import { appendFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
-import type { ApiConnection } from './api-connection.ts';
+import type { LabApiConnection } from './api-connection.ts';
 import type { ControllerProgram } from './program.ts';
 import { LAB_NODE_NAME } from './reusable-cluster.ts';
 
 /** The label on the Pods of controller instances, which the verdict ignores. */
-export const INSTANCE_LABEL = 'kontiki.io/lab-instance';
+export const CONTROLLER_INSTANCE_LABEL = 'kontiki.io/lab-instance';
 const AUTHORITY = 'kontiki.io/lab-authority';
 const VOLUME = 'lab-api-access';
 const ACCESS_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
@@ -34,25 +34,25 @@ interface PodStatus {
   containerStatuses?: { restartCount: number; state?: { waiting?: { reason?: string; message?: string } } }[];
 }
 
-export interface DeploymentPodSetup {
+export interface ControllerPodSetup {
   controller: Extract<ControllerSpec, { type: 'deployment' }>;
   deployment: KubeObject;
   access: { host: string; port: number; authorityPem: string };
   /** A number that is unique among the instances. */
   number: number;
-  admin: ApiConnection;
+  admin: LabApiConnection;
   objects: ReadonlyMap<string, KubeObject>;
   /** The file to which the Pod's output is appended when the Pod exits. */
   log: string;
 }
 
-export class DeploymentPod implements ControllerProgram {
-  readonly #setup: DeploymentPodSetup;
+export class ControllerUnderTestPod implements ControllerProgram {
+  readonly #setup: ControllerPodSetup;
   readonly #pods: string;
   readonly #name: string;
   readonly #template: Template;
 
-  constructor(setup: DeploymentPodSetup) {
+  constructor(setup: ControllerPodSetup) {
     this.#setup = setup;
     this.#pods = `/api/v1/namespaces/${setup.controller.namespace}/pods`;
     this.#name = `${setup.controller.name}-${setup.number}`;
@@ -91,7 +91,7 @@ export class DeploymentPod implements ControllerProgram {
     await admin.require('POST', this.#pods, {
       metadata: {
         name: this.#name,
-        labels: { ...metadata?.labels, [INSTANCE_LABEL]: `${number}` },
+        labels: { ...metadata?.labels, [CONTROLLER_INSTANCE_LABEL]: `${number}` },
         annotations: { ...metadata?.annotations, [AUTHORITY]: access.authorityPem },
       },
       spec: {

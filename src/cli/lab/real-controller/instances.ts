@@ -7,9 +7,9 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { ControllerInstance, ControllerRequestGate, StageClock } from '#src/lab/controllers/stage.ts';
 import { ControllerCommandProcess } from './command.ts';
-import { DeploymentPod, INSTANCE_LABEL } from './deployment-pod.ts';
+import { CONTROLLER_INSTANCE_LABEL, ControllerUnderTestPod } from './deployment-pod.ts';
 import type { ControllerProgram } from './program.ts';
-import { ApiProxy } from './proxy.ts';
+import { LabApiProxy } from './proxy.ts';
 import type { LabClusterConnection } from './reusable-cluster.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -18,13 +18,13 @@ const POLL_MS = 20;
 const START_MS_MAX = 180_000;
 const EXITS_MAX = 2;
 
-export interface ProxyCertificate {
+export interface LabProxyCertificate {
   authorityPem: string;
   cert: string;
   key: string;
 }
 
-export async function proxyCertificate(nodeAddress: string): Promise<ProxyCertificate> {
+export async function createLabProxyCertificate(nodeAddress: string): Promise<LabProxyCertificate> {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'kontiki-lab', validityDays: 30 });
   const { publicKeyPem, privateKeyPem: key } = await crypto.generateKeyPair();
@@ -43,7 +43,7 @@ export interface ControllerInstancesSetup {
   /** The manifests of the experiment's `setup`. */
   manifests: readonly KubeObject[];
   cluster: LabClusterConnection;
-  certificate: ProxyCertificate;
+  certificate: LabProxyCertificate;
   time: StageClock;
   pids: Set<number>;
   /** The cluster's directory, where the kubeconfigs are written. */
@@ -70,7 +70,7 @@ export class ControllerInstances {
   async start(gate: ControllerRequestGate): Promise<ControllerInstance> {
     const { controller, cluster, certificate, time } = this.#setup;
     const token = randomUUID();
-    const proxy = new ApiProxy({
+    const proxy = new LabApiProxy({
       gate: withoutOwnPods(gate),
       tls: certificate,
       ...(controller.type === 'run'
@@ -137,7 +137,7 @@ export class ControllerInstances {
         kind === 'Deployment' && name === controller.name && namespace === controller.namespace,
     )!;
     const access = { host: cluster.nodeAddress, port, authorityPem };
-    return new DeploymentPod({
+    return new ControllerUnderTestPod({
       controller,
       deployment,
       access,
@@ -150,7 +150,7 @@ export class ControllerInstances {
 }
 
 export const isControllerInstancePod = ({ metadata }: KubeObject): boolean =>
-  metadata?.labels?.[INSTANCE_LABEL] !== undefined;
+  metadata?.labels?.[CONTROLLER_INSTANCE_LABEL] !== undefined;
 
 /**
  * Wraps the request gate, which injects faults, so that it injects none at watch events of the controller instances'

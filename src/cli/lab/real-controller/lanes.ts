@@ -6,9 +6,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
-import { laneDirectory } from '../local-cluster.ts';
+import { parallelRunDirectory } from '../local-cluster.ts';
 import type { InitialClusterState } from './first-states.ts';
-import { createLane, type LaneOptions, type ParallelRunLane } from './real-controller.ts';
+import { createParallelRunLane, type ParallelRunLane, type ParallelRunLaneOptions } from './real-controller.ts';
 
 /**
  * Matches the error that Go, Python, Java, Node.js and Rust programs print when their metrics or health port is in use.
@@ -21,12 +21,12 @@ const PORT_TAKEN = /address already in use|addrinuse/i;
  */
 export function createRealControllerTarget(
   experiment: ControllerExperiment,
-  { lanes: count = 1, ...options }: LaneOptions & { lanes?: number },
+  { lanes: count = 1, ...options }: ParallelRunLaneOptions & { lanes?: number },
 ): ControllerLabTarget & { close(): Promise<void> } {
   let standard: InitialClusterState | undefined;
   const all = Array.from({ length: count }, (_, index) => {
-    const own = { data: laneDirectory(options.data, index), port: index === 0 ? options.port : 0 };
-    return createLane(experiment, { ...options, ...own }, (first) => (standard ??= first));
+    const own = { data: parallelRunDirectory(options.data, index), port: index === 0 ? options.port : 0 };
+    return createParallelRunLane(experiment, { ...options, ...own }, (first) => (standard ??= first));
   });
   const busy = new Set<ParallelRunLane>();
   const waiting: (() => void)[] = [];

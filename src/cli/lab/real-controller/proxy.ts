@@ -18,7 +18,7 @@ import { API_BODY_BYTES_MAX, parseYamlBody } from '#src/server/apiserver/body.ts
 import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';
 import { parseRequestTarget } from '#src/server/apiserver/request-path.ts';
 import {
-  type ApiConnection,
+  type LabApiConnection,
   type LabApiRequest,
   type LabObjectList,
   type LabWatchEvent,
@@ -30,9 +30,9 @@ const WRITES = new Set(['create', 'update', 'patch', 'delete', 'deletecollection
 /** API groups whose requests are read-only queries, although they are sent as writes. */
 const REVIEW_GROUPS = new Set(['authentication.k8s.io', 'authorization.k8s.io']);
 
-export interface ProxySetup {
+export interface LabApiProxySetup {
   gate: ControllerRequestGate;
-  upstream: ApiConnection;
+  upstream: LabApiConnection;
   host: string;
   tls: { cert: string; key: string };
   /**
@@ -52,16 +52,16 @@ interface Passing {
   response: ServerResponse;
 }
 
-export class ApiProxy {
+export class LabApiProxy {
   /** True once the instance has requested an object, as opposed to API discovery only. */
   hasBegun = false;
   /** The paths of the Leases that the instance has written. */
   readonly leases = new Set<string>();
-  readonly #setup: ProxySetup;
+  readonly #setup: LabApiProxySetup;
   readonly #server;
   readonly #sockets = new Set<Duplex>();
 
-  constructor(setup: ProxySetup) {
+  constructor(setup: LabApiProxySetup) {
     this.#setup = setup;
     // Disable the request timeout, because fault injection may delay a request for as long as a run lasts.
     this.#server = createServer({ ...setup.tls, requestTimeout: 0, keepAliveTimeout: 0, noDelay: true });

@@ -12,8 +12,13 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { ControllerLabTarget, ControllerStage, StageWatchEvent } from '#src/lab/controllers/stage.ts';
 import { createObjectNormalizer, type InitialClusterState } from './first-states.ts';
-import { ControllerInstances, isControllerInstancePod, type ProxyCertificate, proxyCertificate } from './instances.ts';
-import { comparableObjectContent, LAB_NODE_NAME, ReusableCluster } from './reusable-cluster.ts';
+import {
+  ControllerInstances,
+  createLabProxyCertificate,
+  isControllerInstancePod,
+  type LabProxyCertificate,
+} from './instances.ts';
+import { comparableObjectContent, LAB_NODE_NAME, ReusableLabCluster } from './reusable-cluster.ts';
 import { LoadCompensatedClock } from './stage-time.ts';
 
 /** One of the parallel slots of an experiment. It has its own cluster and executes one run at a time. */
@@ -23,7 +28,7 @@ export interface ParallelRunLane extends Pick<ControllerLabTarget, 'withStage'> 
   close(): Promise<void>;
 }
 
-export interface LaneOptions {
+export interface ParallelRunLaneOptions {
   /** The cluster's directory, as an absolute path. */
   data: string;
   /** The cluster's port; 0 selects a free one. */
@@ -36,16 +41,16 @@ export interface LaneOptions {
  * Creates a parallel slot ("lane") of an experiment, whose cluster starts with the first run. `close` stops all
  * processes, whenever it is called. `standardOf` returns the initial state of the experiment's first cluster.
  */
-export function createLane(
+export function createParallelRunLane(
   experiment: ControllerExperiment,
-  options: LaneOptions,
+  options: ParallelRunLaneOptions,
   standardOf: (own: InitialClusterState) => InitialClusterState,
 ): ParallelRunLane {
   const { data, port, note } = options;
   const over = new AbortController();
   const signal = anyOf(options.signal, over.signal);
   const time = new LoadCompensatedClock();
-  const cluster = new ReusableCluster({
+  const cluster = new ReusableLabCluster({
     experiment,
     data,
     port,
@@ -55,14 +60,14 @@ export function createLane(
     failed: (error) => over.abort(error),
   });
   const log = `${data}.log`;
-  let certificate: ProxyCertificate | undefined;
+  let certificate: LabProxyCertificate | undefined;
   return {
     log,
     async withStage({ variant: { controller } }, play) {
       if (certificate === undefined)
         note(`a cluster starts; the controller's output of the last run is in ${relative('.', log)}`);
       const connected = await unlessAborted(cluster.clean(), signal);
-      certificate ??= await proxyCertificate(connected.nodeAddress);
+      certificate ??= await createLabProxyCertificate(connected.nodeAddress);
       rmSync(log, { force: true });
       const ended = new AbortController();
       const running = anyOf(signal, ended.signal);

@@ -7,10 +7,10 @@ import { Fault } from '#src/base/fault.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { StageClock } from '#src/lab/controllers/stage.ts';
 import { readAdminCredentials } from '../../local/admin.ts';
-import { runningPid } from '../../local/processes.ts';
-import { LocalCluster } from '../local-cluster.ts';
+import { runningNodePid } from '../../local/processes.ts';
+import { LocalLabCluster } from '../local-cluster.ts';
 import { ClusterObjectCache, CRD_KIND } from './all-objects.ts';
-import { ApiConnection } from './api-connection.ts';
+import { LabApiConnection } from './api-connection.ts';
 import type { InitialClusterState } from './first-states.ts';
 import type { LoadCompensatedClock } from './stage-time.ts';
 
@@ -35,7 +35,7 @@ const TIMES = {
   nodeGraceMs: 3_600_000,
 };
 
-export interface ClusterSetup {
+export interface LabClusterSetup {
   experiment: ControllerExperiment;
   data: string;
   port: number;
@@ -47,25 +47,25 @@ export interface ClusterSetup {
 }
 
 export interface LabClusterConnection {
-  admin: ApiConnection;
+  admin: LabApiConnection;
   /** A connection without a client certificate, for requests that carry a token. */
-  anonymous: ApiConnection;
+  anonymous: LabApiConnection;
   all: ClusterObjectCache;
   /** The address at which a Pod reaches this machine. */
   nodeAddress: string;
   first: InitialClusterState;
 }
 
-export class ReusableCluster {
-  readonly #setup: ClusterSetup;
+export class ReusableLabCluster {
+  readonly #setup: LabClusterSetup;
   readonly #time: StageClock;
-  #local: LocalCluster | undefined;
+  #local: LocalLabCluster | undefined;
   #pid: number | undefined;
   #connected: LabClusterConnection | undefined;
   /** The objects of the new cluster, by path. */
   #first = new Map<string, string>();
 
-  constructor(setup: ClusterSetup) {
+  constructor(setup: LabClusterSetup) {
     this.#setup = setup;
     this.#time = setup.time.until(setup.signal);
   }
@@ -99,19 +99,19 @@ export class ReusableCluster {
     const { experiment, data, time, failed } = this.#setup;
     const isPretended = experiment.pods === 'pretended';
     const needsImages = !isPretended || experiment.variants.some(({ controller }) => controller.type === 'deployment');
-    const local = (this.#local = new LocalCluster(data, { settings: {}, rules: undefined }));
+    const local = (this.#local = new LocalLabCluster(data, { settings: {}, rules: undefined }));
     await local.up({
       nodes: 1,
       port: this.#setup.port,
       config: { runtime: needsImages ? 'auto' : 'process', telemetry: false, times: TIMES },
     });
-    this.#pid = runningPid(local.layout, LAB_NODE_NAME);
+    this.#pid = runningNodePid(local.layout, LAB_NODE_NAME);
     if (this.#pid === undefined) throw new Fault('LAB_CLUSTER', "the experiment's node ended after its start", 'later');
     time.pids.add(this.#pid);
     const port = local.shape.sharedPort;
     const credentials = readAdminCredentials(local.layout);
-    const admin = new ApiConnection(port, credentials);
-    const anonymous = new ApiConnection(port, { authorityPem: credentials.authorityPem });
+    const admin = new LabApiConnection(port, credentials);
+    const anonymous = new LabApiConnection(port, { authorityPem: credentials.authorityPem });
     const all = new ClusterObjectCache(admin, this.#time, failed);
     const first: InitialClusterState = { objects: [], authorityPem: credentials.authorityPem };
     const connected = (this.#connected = { admin, anonymous, all, first, nodeAddress: '' });
@@ -159,7 +159,7 @@ export class ReusableCluster {
 }
 
 /** Force-deletes an object. The responses are ignored, because the next cleanup pass retries whatever remains. */
-async function remove(admin: ApiConnection, path: string, { kind, metadata }: KubeObject): Promise<void> {
+async function remove(admin: LabApiConnection, path: string, { kind, metadata }: KubeObject): Promise<void> {
   await admin.send('DELETE', path, { gracePeriodSeconds: 0, propagationPolicy: 'Background' });
   // Keep the finalizer of a CustomResourceDefinition. It deletes the custom resources, which would otherwise reappear
   // when the definition is recreated.

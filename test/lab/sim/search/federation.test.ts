@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
-import { loadWorld, SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
+import { loadSimWorld, SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { FederatedFieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/planted-bugs.ts';
 import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
@@ -21,14 +21,14 @@ const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.me
   string,
   SearchCase
 >;
-const plain = await SEARCH_WORLDS['federation']!.load({});
+const plain = await SIM_SEARCH_WORLDS['federation']!.load({});
 
 for (const [name, stepsPerSetup] of [
   ['federation', 60],
   ['volume/replication', 150],
 ] as const) {
   test.serial(`a short search of the simulated world ${name} finds no violated guarantee`, async (t) => {
-    const world = { ...(name === 'federation' ? plain : await loadWorld(name, {})), stepsPerSetup };
+    const world = { ...(name === 'federation' ? plain : await loadSimWorld(name, {})), stepsPerSetup };
     const { finding, searched } = await searchWorldsGuided([world], { ...options, setups: 2 });
     t.is(finding?.broken, undefined);
     t.true(searched[0]!.coverage.marksReached.length >= 3, 'it gets somewhere');
@@ -36,10 +36,10 @@ for (const [name, stepsPerSetup] of [
 }
 
 test.serial("the simulator's search finds a planted bug in the volume protocol, and its steps replay", async (t) => {
-  const world = await SEARCH_WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
+  const world = await SIM_SEARCH_WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
   const { finding } = await searchWorldsGuided([world], { ...options, setups: 5 });
   t.is((await replaySearchCase(world, finding!)).broken?.rule, finding!.broken.rule);
-  t.is((await replaySearchCase(await SEARCH_WORLDS['volume']!.load({}), finding!)).broken, undefined);
+  t.is((await replaySearchCase(await SIM_SEARCH_WORLDS['volume']!.load({}), finding!)).broken, undefined);
 });
 
 for (const mutation of FEDERATION_MUTATIONS) {
@@ -47,7 +47,7 @@ for (const mutation of FEDERATION_MUTATIONS) {
     `the saved federation simulation loses or reverts a change with the planted bug ${mutation}`,
     async (t) => {
       const { broken } = await replaySearchCase(
-        await SEARCH_WORLDS['federation']!.load({ mutation }),
+        await SIM_SEARCH_WORLDS['federation']!.load({ mutation }),
         cases[mutation]!,
       );
       t.regex(broken?.rule ?? '', /^no change is (lost|taken back)$/);

@@ -4,8 +4,8 @@
  */
 import { readdirSync } from 'node:fs';
 import test from 'ava';
-import { readSavedSearchCase } from '#src/cli/sim/saved-case.ts';
-import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
+import { readSavedSimulationCase } from '#src/cli/sim/saved-case.ts';
+import { SIM_SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { validateSavedCase } from '#src/lab/sim/search/case-fields.ts';
 
@@ -20,7 +20,7 @@ function* damaged(value: unknown, place: string): Generator<[place: string, copy
       yield [at, Array.isArray(value) ? value.with(Number(key), copy) : { ...value, [key]: copy }];
 }
 
-for (const [name, known] of Object.entries(SEARCH_WORLDS))
+for (const [name, known] of Object.entries(SIM_SEARCH_WORLDS))
   test.serial(
     `cases generated for the simulated world ${name} pass validation, and a wrong value in any field is named`,
     async (t) => {
@@ -51,5 +51,5 @@ for (const [name, known] of Object.entries(SEARCH_WORLDS))
 
 test('the simulation cases saved by earlier simulator searches pass validation', async (t) => {
   for (const folder of ['cases', 'fixed'].map((name) => `${import.meta.dirname}/${name}`))
-    for (const file of readdirSync(folder)) await t.notThrowsAsync(readSavedSearchCase(`${folder}/${file}`), file);
+    for (const file of readdirSync(folder)) await t.notThrowsAsync(readSavedSimulationCase(`${folder}/${file}`), file);
 });

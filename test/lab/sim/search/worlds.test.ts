@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { simCommand } from '#src/cli/sim/sim.ts';
-import { SEARCH_WORLDS, type CodeUnderTest } from '#src/cli/sim/worlds.ts';
+import { SIM_SEARCH_WORLDS, type CodeUnderTest } from '#src/cli/sim/worlds.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import type { CoreSearchRun } from '#src/lab/sim/search/core/run.ts';
@@ -23,7 +23,7 @@ for (const [name, setups, stepsPerSetup] of [
   ['replicas', 4, 150],
 ] as const) {
   test.serial(`a short search of the simulated world ${name} finds no violated guarantee`, async (t) => {
-    const world = { ...(await SEARCH_WORLDS[name]!.load({})), stepsPerSetup };
+    const world = { ...(await SIM_SEARCH_WORLDS[name]!.load({})), stepsPerSetup };
     const { finding, searched } = await searchWorldsGuided([world], {
       seed: 1,
       seconds: Infinity,
@@ -37,7 +37,7 @@ for (const [name, setups, stepsPerSetup] of [
 
 for (const name of ['store', 'log', 'wire'])
   test.serial(`a short search of the simulated world ${name} violates no guarantee`, async (t) => {
-    const { finding, searched } = await searchWorldsGuided([await SEARCH_WORLDS[name]!.load({})], {
+    const { finding, searched } = await searchWorldsGuided([await SIM_SEARCH_WORLDS[name]!.load({})], {
       seed: 1,
       seconds: Infinity,
       usedSeconds: usedCpuSeconds,
@@ -166,7 +166,7 @@ for (const file of readdirSync(cases)) {
   test.serial(`the saved simulation ${file} fails with its planted bug and passes without it`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as SearchFinding & { code: CodeUnderTest };
     const play = async (code: CodeUnderTest): Promise<string | undefined> =>
-      (await replaySearchCase(await SEARCH_WORLDS[saved.world]!.load(code), saved)).broken?.rule;
+      (await replaySearchCase(await SIM_SEARCH_WORLDS[saved.world]!.load(code), saved)).broken?.rule;
     t.is(await play(saved.code), saved.broken.rule);
     t.is(await play({}), undefined);
   });
@@ -178,7 +178,7 @@ for (const file of readdirSync(fixed)) {
   test.serial(`the saved simulation ${file} of a fixed bug replays completely and violates no guarantee`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as SearchFinding;
     // A saved simulation whose steps are no longer possible would pass without testing anything.
-    t.like(await replaySearchCase(await SEARCH_WORLDS[saved.world]!.load({}), saved), {
+    t.like(await replaySearchCase(await SIM_SEARCH_WORLDS[saved.world]!.load({}), saved), {
       broken: undefined,
       skipped: 0,
     });
