@@ -6,7 +6,7 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
-import { byService } from '#src/client/indices.ts';
+import { indexByService } from '#src/client/indices.ts';
 import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
@@ -143,7 +143,7 @@ export function createApiServiceController(context: ControllerContext): ControlL
   services.onChange((_type, service) => loop.look(nameOf(service)));
   informers.whole(CUSTOM_RESOURCE_DEFINITIONS).onChange(() => loop.refresh());
   informers.services.onChange((_type, service) => behind(objectCacheKey(service)));
-  informers.endpointSlices.onChange((_type, slice) => behind(byService(slice)[0]));
+  informers.endpointSlices.onChange((_type, slice) => behind(indexByService(slice)[0]));
   return loop;
 }
 

@@ -15,15 +15,15 @@ import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { SERVICE_ACCOUNT_NAME_ANNOTATION, SERVICE_ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
 import { assert } from '#src/base/fault.ts';
-import { type CacheSetup, createCache, type MetadataOnly, type ServerCache } from '#src/client/cache.ts';
+import { type CacheSetup, createServerCache, type MetadataOnly, type ServerCache } from '#src/client/cache.ts';
 import {
-  byController,
-  byNamespace,
-  byNode,
-  byOwner,
-  bySelector,
-  byService,
-  byVolumeSource,
+  indexByController,
+  indexByNamespace,
+  indexByNodeName,
+  indexByOwner,
+  indexBySelector,
+  indexByService,
+  indexByVolumeSource,
 } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { IndexFunction } from '#src/client/object-copy.ts';
@@ -89,9 +89,9 @@ const READ_WHOLE = [
   resources.CSI_DRIVERS,
 ];
 const EVERY_INDEX = {
-  [BY_OWNER_INDEX]: byOwner,
-  [BY_CONTROLLER_INDEX]: byController,
-  [BY_NAMESPACE_INDEX]: byNamespace,
+  [BY_OWNER_INDEX]: indexByOwner,
+  [BY_CONTROLLER_INDEX]: indexByController,
+  [BY_NAMESPACE_INDEX]: indexByNamespace,
 };
 
 /**
@@ -121,7 +121,7 @@ export function createInformers(
   setup: CacheSetup & { cache?: ServerCache | undefined },
   reads: readonly ResourceRef[] = [],
 ): Informers {
-  const cache = setup.cache ?? createCache(setup);
+  const cache = setup.cache ?? createServerCache(setup);
   const whole = new Map<string, Informer<KubeObject>>();
   const hold = <T extends KubeObject>(resource: ResourceRef, indices: Record<string, IndexFunction<T>> = {}) => {
     const informer = cache.whole<T>(resource, { indices });
@@ -130,28 +130,36 @@ export function createInformers(
   };
   const main = {
     pods: hold<Pod>(resources.PODS, {
-      [BY_OWNER_INDEX]: byOwner,
-      [BY_CONTROLLER_INDEX]: byController,
-      [BY_NAMESPACE_INDEX]: byNamespace,
-      [BY_NODE_NAME_INDEX]: byNode,
+      [BY_OWNER_INDEX]: indexByOwner,
+      [BY_CONTROLLER_INDEX]: indexByController,
+      [BY_NAMESPACE_INDEX]: indexByNamespace,
+      [BY_NODE_NAME_INDEX]: indexByNodeName,
     }),
     nodes: hold<Node>(resources.NODES),
     namespaces: hold<Namespace>(resources.NAMESPACES),
-    services: hold<Service>(resources.SERVICES, { [BY_NAMESPACE_INDEX]: byNamespace, [BY_SELECTOR_INDEX]: bySelector }),
+    services: hold<Service>(resources.SERVICES, {
+      [BY_NAMESPACE_INDEX]: indexByNamespace,
+      [BY_SELECTOR_INDEX]: indexBySelector,
+    }),
     endpointSlices: hold<EndpointSlice>(resources.ENDPOINT_SLICES, {
-      [BY_OWNER_INDEX]: byOwner,
-      [BY_SERVICE_INDEX]: byService,
+      [BY_OWNER_INDEX]: indexByOwner,
+      [BY_SERVICE_INDEX]: indexByService,
     }),
     endpoints: hold<Endpoints>(resources.ENDPOINTS),
     replicaSets: hold<ReplicaSet>(resources.REPLICA_SETS, EVERY_INDEX),
     replicationControllers: hold<ReplicationController>(resources.REPLICATION_CONTROLLERS, EVERY_INDEX),
-    deployments: hold<Deployment>(resources.DEPLOYMENTS, { [BY_NAMESPACE_INDEX]: byNamespace }),
+    deployments: hold<Deployment>(resources.DEPLOYMENTS, { [BY_NAMESPACE_INDEX]: indexByNamespace }),
     leases: hold<Lease>(resources.LEASES),
     configMaps: hold<ConfigMap>(resources.CONFIG_MAPS),
-    serviceAccounts: hold<ServiceAccount>(resources.SERVICE_ACCOUNTS, { [BY_NAMESPACE_INDEX]: byNamespace }),
-    disruptionBudgets: hold<PodDisruptionBudget>(resources.DISRUPTION_BUDGETS, { [BY_NAMESPACE_INDEX]: byNamespace }),
+    serviceAccounts: hold<ServiceAccount>(resources.SERVICE_ACCOUNTS, { [BY_NAMESPACE_INDEX]: indexByNamespace }),
+    disruptionBudgets: hold<PodDisruptionBudget>(resources.DISRUPTION_BUDGETS, {
+      [BY_NAMESPACE_INDEX]: indexByNamespace,
+    }),
   };
-  hold<PersistentVolumeClaim>(resources.VOLUME_CLAIMS, { ...EVERY_INDEX, [BY_VOLUME_SOURCE_INDEX]: byVolumeSource });
+  hold<PersistentVolumeClaim>(resources.VOLUME_CLAIMS, {
+    ...EVERY_INDEX,
+    [BY_VOLUME_SOURCE_INDEX]: indexByVolumeSource,
+  });
   const tokenSecrets = cache.whole<Secret>(resources.SECRETS, {
     indices: { [BY_SERVICE_ACCOUNT_INDEX]: byAccount },
     only: { index: byType, key: SERVICE_ACCOUNT_TOKEN_TYPE },

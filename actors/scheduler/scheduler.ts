@@ -12,7 +12,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { UserPolicyRunner } from '#src/base/ports/policies.ts';
-import { createCache, type ServerCache } from '#src/client/cache.ts';
+import { createServerCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
@@ -164,7 +164,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
   const queue = new SchedulingQueue(clock, wake);
   const going = new Map<string, PreemptionVictim>();
   const watch: SchedulerClusterWatch = createSchedulerClusterWatch(
-    setup.cache ?? createCache(setup),
+    setup.cache ?? createServerCache(setup),
     queueFeed({ queue, snapshot: () => watch.snapshot, going, isWanted: (pod) => term !== 0 && isPending(pod) }),
     setup.wholeCopies,
   );

@@ -14,7 +14,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { Write } from '#src/client/client.ts';
-import { selectorKey } from '#src/client/indices.ts';
+import { selectorIndexKey } from '#src/client/indices.ts';
 import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import { defineStateMachineController } from '#actors/controllers/define-controller.ts';
 import {
@@ -115,7 +115,7 @@ const hasAddress = (pod: Pod | undefined): boolean =>
 
 function servicesOf({ metadata: { namespace = '', labels = {} } }: Pod, { services: all }: Informers): Service[] {
   return Object.entries(labels)
-    .flatMap(([key, value]) => all.byIndex(BY_SELECTOR_INDEX, selectorKey(namespace, key, value)))
+    .flatMap(([key, value]) => all.byIndex(BY_SELECTOR_INDEX, selectorIndexKey(namespace, key, value)))
     .filter((service) => hasManagedEndpoints(service) && labelMapMatcher(service.spec?.selector ?? {}).matches(labels));
 }
 

@@ -21,7 +21,7 @@ import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import { FIRST_KEY_RANGE_READ, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectRange, objectStoreKey } from '#src/server/registry/keys.ts';
@@ -90,7 +90,7 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
   const record = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
-    metadata: { ...newMetadata(CLUSTER_RESTORE_CONFIG_MAP, facts), namespace: SETTINGS_NAMESPACE },
+    metadata: { ...newMetadata(CLUSTER_RESTORE_CONFIG_MAP, facts), namespace: CLUSTER_SETTINGS_NAMESPACE },
     data: clusterRestoreRecordData({ version: 1, backup, node, fills: volumes.fills, lost }),
   };
   return {
@@ -106,7 +106,7 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
       ...pods.operations,
       // Remove the backup status of the lost cluster, so that the first backup is due as soon as the restore has
       // finished.
-      remove('ConfigMap', { metadata: { name: BACKUP_STATUS_CONFIG_MAP, namespace: SETTINGS_NAMESPACE } }),
+      remove('ConfigMap', { metadata: { name: BACKUP_STATUS_CONFIG_MAP, namespace: CLUSTER_SETTINGS_NAMESPACE } }),
       put('ConfigMap', record),
       // Deleting an absent key would fail the whole transaction.
     ].filter((one) => one.type !== 'delete' || store.get(one.key) !== undefined),

@@ -7,7 +7,7 @@ import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { RestoreVolumeDataStep } from './restore-steps.ts';
 
 export const CLUSTER_RESTORE_CONFIG_MAP = 'cluster-restore';
@@ -16,7 +16,7 @@ export const CLUSTER_RESTORE_CONFIG_MAP = 'cluster-restore';
  * without their databases.
  */
 export const CLUSTER_RESTORE_TAINT = 'kontiki/restoring';
-const HERE = { namespace: SETTINGS_NAMESPACE };
+const HERE = { namespace: CLUSTER_SETTINGS_NAMESPACE };
 
 export interface VolumeDataRestore {
   /** The name of the PersistentVolume, and NAMESPACE/NAME of its claim. */
@@ -61,7 +61,7 @@ export async function readClusterRestore(client: Client): Promise<ClusterRestore
   const text = (await readMap(client))?.data?.['plan.json'];
   const restore = text === undefined ? undefined : (JSON.parse(text) as ClusterRestoreRecord);
   if (restore?.version === 1) return restore;
-  const message = `this cluster has no restore to continue: the ConfigMap ${SETTINGS_NAMESPACE}/${CLUSTER_RESTORE_CONFIG_MAP} is missing or changed`;
+  const message = `this cluster has no restore to continue: the ConfigMap ${CLUSTER_SETTINGS_NAMESPACE}/${CLUSTER_RESTORE_CONFIG_MAP} is missing or changed`;
   throw new Fault('RESTORE_UNKNOWN', `${message}; restore into an empty directory`, 'never');
 }
 

@@ -3,7 +3,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 export const BACKUP_STATUS_CONFIG_MAP = 'backups-status';
 
@@ -58,7 +58,9 @@ export interface BackupStatusRecord {
 
 export async function readBackupStatusRecord(client: Client): Promise<BackupStatusRecord> {
   try {
-    const found = await client.get<ConfigMap>(CONFIG_MAPS, BACKUP_STATUS_CONFIG_MAP, { namespace: SETTINGS_NAMESPACE });
+    const found = await client.get<ConfigMap>(CONFIG_MAPS, BACKUP_STATUS_CONFIG_MAP, {
+      namespace: CLUSTER_SETTINGS_NAMESPACE,
+    });
     return found.data ?? {};
   } catch (error) {
     if (isApiError(error, 'NotFound')) return {};
@@ -72,7 +74,7 @@ export async function writeBackupStatusRecord(client: Client, record: BackupStat
   const object: ConfigMap = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
-    metadata: { name: BACKUP_STATUS_CONFIG_MAP, namespace: SETTINGS_NAMESPACE },
+    metadata: { name: BACKUP_STATUS_CONFIG_MAP, namespace: CLUSTER_SETTINGS_NAMESPACE },
     data: Object.fromEntries(given) as Record<string, string>,
   };
   try {

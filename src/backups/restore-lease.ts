@@ -12,7 +12,7 @@ import { Fault } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 const LEASE_MS = 30_000;
 const RENEW_MS = 2000;
@@ -21,7 +21,7 @@ const LOOK_MS = 500;
 const QUIET_MS = 2 * RENEW_MS;
 /** The Lease annotation that means that the holder has done all its writes and waits for the Pods. */
 const WAITING = 'kontiki/restore-waits-for-pods';
-const HERE = { namespace: SETTINGS_NAMESPACE };
+const HERE = { namespace: CLUSTER_SETTINGS_NAMESPACE };
 
 interface Request {
   client: Client;
@@ -57,7 +57,7 @@ export async function withRestoreLease<T>(request: Request, work: (client: Clien
     const body = { metadata: { ...metadata, uid }, spec: { renewTime: formatMicroTime(clock.wallMs()) } };
     await client.patch(LEASES, name, { type: 'merge', body }, HERE).catch((error: unknown) => {
       if (!isLost(error)) throw error;
-      const message = `this restore of ${namespace} has lost its Lease ${SETTINGS_NAMESPACE}/${name}, and another may be running`;
+      const message = `this restore of ${namespace} has lost its Lease ${CLUSTER_SETTINGS_NAMESPACE}/${name}, and another may be running`;
       throw new Fault('RESTORE_REPLACED', message, 'later');
     });
   }

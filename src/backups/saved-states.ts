@@ -15,7 +15,7 @@ import { SECRETS } from '#src/api/resources.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import { isVolumeSnapshotItem, type ObjectWithKind, restorableObjectsOf } from './namespace.ts';
 
@@ -26,7 +26,7 @@ const PART_BYTES = 768 * 1024;
 const PARTS_MAX = 256;
 const NAMESPACE_LABEL = 'kontiki/saved-namespace';
 const PART_LABEL = 'kontiki/saved-part';
-const HERE = { namespace: SETTINGS_NAMESPACE };
+const HERE = { namespace: CLUSTER_SETTINGS_NAMESPACE };
 
 export interface PreRestoreState {
   version: 1;
@@ -70,7 +70,7 @@ export async function listPreRestoreStates(client: Client, namespace: string): P
   const states = items.map((secret) => {
     const state = JSON.parse(new TextDecoder().decode(bytesIn(secret))) as PreRestoreState;
     if (state.version === 1) return state;
-    const message = `the Secret ${SETTINGS_NAMESPACE}/${secret.metadata.name} has version ${String(state.version)}`;
+    const message = `the Secret ${CLUSTER_SETTINGS_NAMESPACE}/${secret.metadata.name} has version ${String(state.version)}`;
     throw new Fault('RESTORE_SAVED', `${message}; use a newer release`, 'never');
   });
   return states.toSorted((a, b) => a.number - b.number);
@@ -159,7 +159,7 @@ export async function readPreRestoreState(
   for (let part = 0; part < parts; part += 1) {
     const secret = await found(client.get<Secret>(SECRETS, nameOf(name, number, part), HERE));
     if (secret === undefined) {
-      const message = `the saved state ${number} lacks its Secret ${SETTINGS_NAMESPACE}/${nameOf(name, number, part)}`;
+      const message = `the saved state ${number} lacks its Secret ${CLUSTER_SETTINGS_NAMESPACE}/${nameOf(name, number, part)}`;
       throw new Fault('RESTORE_SAVED', `${message}; 'kontiki restore ${name} --forget' removes the rest`, 'never');
     }
     chunks.push(bytesIn(secret));

@@ -3,7 +3,7 @@
  * reserved for a name in kube-system, so that nothing deletes or binds it until `--undo` or `--forget`. Pure.
  */
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 /** The annotation of a volume that a restore has set aside. Its value is a `ReplacedVolumeInfo` as JSON. */
 export const REPLACED_BY_RESTORE_ANNOTATION = 'kontiki/set-aside-by-restore';
@@ -46,15 +46,15 @@ export const buildClaimRef = (namespace: string, name: string): ClaimRef => ({
  * unambiguous because namespace names have no dots.
  */
 export const restorePlaceholderClaimRef = (why: 'saved' | 'filling', namespace: string, claim: string): ClaimRef =>
-  buildClaimRef(SETTINGS_NAMESPACE, `restore-${why}.${namespace}.${claim}`);
+  buildClaimRef(CLUSTER_SETTINGS_NAMESPACE, `restore-${why}.${namespace}.${claim}`);
 
 export const isReservedByRestore = ({ spec }: PersistentVolume, why: 'saved' | 'filling', namespace: string): boolean =>
-  spec?.claimRef?.namespace === SETTINGS_NAMESPACE &&
+  spec?.claimRef?.namespace === CLUSTER_SETTINGS_NAMESPACE &&
   spec.claimRef.name?.startsWith(`restore-${why}.${namespace}.`) === true;
 
 /** Returns true if `claim` (NAMESPACE/NAME) is the placeholder under which a restore reserves a volume. */
 export const isRestorePlaceholderClaim = (claim: string): boolean =>
-  ['saved', 'filling'].some((why) => claim.startsWith(`${SETTINGS_NAMESPACE}/restore-${why}.`));
+  ['saved', 'filling'].some((why) => claim.startsWith(`${CLUSTER_SETTINGS_NAMESPACE}/restore-${why}.`));
 
 /** Returns true if an interrupted restore has written data into the volume, and no claim was ever bound to it. */
 export function isUnusedRestoredVolume(volume: PersistentVolume, namespace: string): boolean {

@@ -15,7 +15,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { S3Credentials } from './s3-signature.ts';
 
 /** The number of backups that are retained when the settings give neither a number nor an age. */
@@ -142,10 +142,12 @@ function wrongSchedule(value: unknown): string | undefined {
 }
 
 async function valueOf(client: Client, { secret, key }: SecretValueRef): Promise<string> {
-  const missing = `there is no Secret '${secret}' with the key '${key}' in ${SETTINGS_NAMESPACE}`;
-  const found = await client.get<Secret>(SECRETS, secret, { namespace: SETTINGS_NAMESPACE }).catch((error: unknown) => {
-    throw isApiError(error, 'NotFound') ? new Error(missing) : error;
-  });
+  const missing = `there is no Secret '${secret}' with the key '${key}' in ${CLUSTER_SETTINGS_NAMESPACE}`;
+  const found = await client
+    .get<Secret>(SECRETS, secret, { namespace: CLUSTER_SETTINGS_NAMESPACE })
+    .catch((error: unknown) => {
+      throw isApiError(error, 'NotFound') ? new Error(missing) : error;
+    });
   const value = found.data?.[key];
   if (value === undefined) throw new Error(missing);
   return new TextDecoder().decode(Uint8Array.fromBase64(value)).trim();

@@ -26,7 +26,7 @@ import {
   type ResourceRef,
 } from '#src/api/resources.ts';
 import type { Client } from './client.ts';
-import { byNode } from './indices.ts';
+import { indexByNodeName } from './indices.ts';
 import { createHandlerErrorLogger, createInformer, type Informer } from './informer.ts';
 import { type ChangeHandler, IndexedObjectCache, type IndexFunction, namespacedCacheKey } from './object-copy.ts';
 
@@ -42,7 +42,7 @@ export interface MetadataOnly extends KubeObject {
   readonly data: NotHeld;
 }
 
-export interface ViewOptions<T extends KubeObject> {
+export interface CacheViewOptions<T extends KubeObject> {
   indices?: Record<string, IndexFunction<T>>;
   /** Limits the view to the objects that `index` lists under `key`. */
   only?: Only<T>;
@@ -69,11 +69,11 @@ const SHARED = {
  * (registry/node-view.ts).
  */
 export interface NodeCache {
-  shared<T extends KubeObject>(name: keyof typeof SHARED, options?: ViewOptions<T>): Informer<T>;
+  shared<T extends KubeObject>(name: keyof typeof SHARED, options?: CacheViewOptions<T>): Informer<T>;
   /** The Pods that are bound to this node, with all their fields. */
   podsOf(nodeName: string): Informer<Pod>;
   /** The Pods of the whole cluster, with only the fields that packet rules and DNS names need. */
-  networkPods(options?: ViewOptions<PodNetworkView>): Informer<PodNetworkView>;
+  networkPods(options?: CacheViewOptions<PodNetworkView>): Informer<PodNetworkView>;
   /** The PersistentVolumes that are directories on this node; on servers, all PersistentVolumes. */
   volumesOf(nodeName: string): Informer<PersistentVolume>;
 }
@@ -84,7 +84,7 @@ export interface ServerCache extends NodeCache {
    * Returns a view of objects with all their fields. Call this before any informer starts, because it decides what is
    * kept in memory.
    */
-  whole<T extends KubeObject>(resource: ResourceRef, options?: ViewOptions<T>): Informer<T>;
+  whole<T extends KubeObject>(resource: ResourceRef, options?: CacheViewOptions<T>): Informer<T>;
   /**
    * Returns a view with only names, owners and finalizers, for readers that watch every kind. Secrets, for example,
    * then need no second copy on each node.
@@ -100,7 +100,7 @@ export interface CacheSetup {
   random: Random;
 }
 
-export function createCache(setup: CacheSetup): ServerCache {
+export function createServerCache(setup: CacheSetup): ServerCache {
   const sources = new Map<string, Source>();
   const sourceOf = (resource: ResourceRef): Source => {
     const name = `${resource.group}/${resource.version}/${resource.resource}`;
@@ -112,7 +112,7 @@ export function createCache(setup: CacheSetup): ServerCache {
     sources.set(name, source);
     return source;
   };
-  const whole = <T extends KubeObject>(resource: ResourceRef, options: ViewOptions<T> = {}): View<T> => {
+  const whole = <T extends KubeObject>(resource: ResourceRef, options: CacheViewOptions<T> = {}): View<T> => {
     const source = sourceOf(resource);
     source.hold((options.only as Only<KubeObject> | undefined) ?? 'all');
     return new View<T>(source, options);
@@ -120,7 +120,7 @@ export function createCache(setup: CacheSetup): ServerCache {
   return {
     whole,
     shared: (name, options) => whole(SHARED[name], options),
-    podsOf: (nodeName) => whole<Pod>(PODS, { only: { index: byNode, key: nodeName } }),
+    podsOf: (nodeName) => whole<Pod>(PODS, { only: { index: indexByNodeName, key: nodeName } }),
     networkPods: (options) => whole<PodNetworkView>(PODS, options),
     volumesOf: () => whole<PersistentVolume>(PERSISTENT_VOLUMES),
     metadata: (resource) => new View<MetadataOnly>(sourceOf(resource), {}),
@@ -180,7 +180,7 @@ class View<T extends KubeObject> implements Informer<T> {
   readonly #removals = new Set<() => void>();
   #state: 'new' | 'running' | 'stopped' = 'new';
 
-  constructor(source: Source, { indices = {}, only }: ViewOptions<T>) {
+  constructor(source: Source, { indices = {}, only }: CacheViewOptions<T>) {
     this.#source = source;
     this.resource = source.resource;
     // The cast is safe: this view either reads complete objects or has the metadata-only type.

@@ -9,14 +9,14 @@ import { CONFIG_MAPS, type ResourceRef } from '#src/api/resources.ts';
 import { found, type Client } from './client.ts';
 
 export const CLUSTER_SETTINGS_RESOURCE: ResourceRef = { group: 'kontiki.io', version: 'v1', resource: 'settings' };
-export const SETTINGS_NAME = 'cluster';
-export const SETTINGS_NAMESPACE = 'kube-system';
+export const CLUSTER_SETTINGS_NAME = 'cluster';
+export const CLUSTER_SETTINGS_NAMESPACE = 'kube-system';
 
 /**
  * Each section's ConfigMap, and the key that holds the whole section as YAML. If there is no such key, each field has
  * its own key.
  */
-export const SETTINGS_SECTIONS = {
+export const CLUSTER_SETTINGS_SECTIONS = {
   backups: { name: 'backups', key: 'backups.yaml' },
   telemetry: { name: 'telemetry', key: 'telemetry.yaml' },
   logs: { name: 'telemetry', key: 'logs.yaml' },
@@ -24,7 +24,7 @@ export const SETTINGS_SECTIONS = {
   helmRepositories: { name: 'helm-repositories', key: undefined },
 } as const;
 
-export type SettingsSection = keyof typeof SETTINGS_SECTIONS;
+export type SettingsSection = keyof typeof CLUSTER_SETTINGS_SECTIONS;
 
 export interface ClusterSettings extends KubeObject {
   spec?: Partial<Record<SettingsSection, object>> & {
@@ -33,7 +33,7 @@ export interface ClusterSettings extends KubeObject {
   };
 }
 
-export interface SectionSettings {
+export interface LoadedSettingsSection {
   /** The object that the settings were read from, for Events. */
   object: KubeObject & { apiVersion: string; kind: string };
   /** A description of where the settings are stored, for messages. */
@@ -44,11 +44,11 @@ export interface SectionSettings {
   text: string;
 }
 
-const ownPlace = (section: SettingsSection): string => `spec.${section} of the Settings ${SETTINGS_NAME}`;
+const ownPlace = (section: SettingsSection): string => `spec.${section} of the Settings ${CLUSTER_SETTINGS_NAME}`;
 
 function mapPlace(section: SettingsSection): string {
-  const { name, key } = SETTINGS_SECTIONS[section];
-  return `${key === undefined ? '' : `${key} of `}the ConfigMap ${name} in ${SETTINGS_NAMESPACE}`;
+  const { name, key } = CLUSTER_SETTINGS_SECTIONS[section];
+  return `${key === undefined ? '' : `${key} of `}the ConfigMap ${name} in ${CLUSTER_SETTINGS_NAMESPACE}`;
 }
 
 /**
@@ -59,7 +59,7 @@ export function describeSettingsPrecedence(
   section: SettingsSection,
   { own, map }: { own: ClusterSettings | undefined; map: Pick<ConfigMap, 'data'> | undefined },
 ): string[] {
-  const { key } = SETTINGS_SECTIONS[section];
+  const { key } = CLUSTER_SETTINGS_SECTIONS[section];
   const isInMap = key === undefined ? map !== undefined : map?.data?.[key] !== undefined;
   return isInMap && own?.spec?.[section] !== undefined
     ? [`${ownPlace(section)} counts, and ${mapPlace(section)} does not`]
@@ -68,7 +68,7 @@ export function describeSettingsPrecedence(
 
 /** Converts a section of the Settings object to the form of its ConfigMap's data. JSON is valid YAML. */
 export function sectionAsConfigMapData(section: SettingsSection, value: object): Record<string, string> {
-  const { key } = SETTINGS_SECTIONS[section];
+  const { key } = CLUSTER_SETTINGS_SECTIONS[section];
   if (key !== undefined) return { [key]: JSON.stringify(value) };
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, String(one)]));
 }
@@ -79,7 +79,7 @@ export async function readSettingsObject(
   options: { resourceVersion?: string } = {},
 ): Promise<ClusterSettings | undefined> {
   return hasSettingsKind(client)
-    ? await found(client.get<ClusterSettings>(CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, options))
+    ? await found(client.get<ClusterSettings>(CLUSTER_SETTINGS_RESOURCE, CLUSTER_SETTINGS_NAME, options))
     : undefined;
 }
 
@@ -101,17 +101,19 @@ export async function readClusterSettingsSection(
   client: Client,
   section: SettingsSection,
   options: { resourceVersion?: string } = {},
-): Promise<SectionSettings | undefined> {
+): Promise<LoadedSettingsSection | undefined> {
   const { group, version } = CLUSTER_SETTINGS_RESOURCE;
   const own = await readSettingsObject(client, options);
   const value = own?.spec?.[section];
-  const { name, key = '' } = SETTINGS_SECTIONS[section];
+  const { name, key = '' } = CLUSTER_SETTINGS_SECTIONS[section];
   if (value !== undefined) {
     const data = sectionAsConfigMapData(section, value);
     const object = { ...own, apiVersion: `${group}/${version}`, kind: 'Settings' };
     return { object, place: ownPlace(section), data, text: data[key] ?? '' };
   }
-  const map = await found(client.get<ConfigMap>(CONFIG_MAPS, name, { ...options, namespace: SETTINGS_NAMESPACE }));
+  const map = await found(
+    client.get<ConfigMap>(CONFIG_MAPS, name, { ...options, namespace: CLUSTER_SETTINGS_NAMESPACE }),
+  );
   if (map === undefined) return undefined;
   const object = { ...map, apiVersion: 'v1', kind: 'ConfigMap' };
   return { object, place: mapPlace(section), data: map.data ?? {}, text: map.data?.[key] ?? '' };

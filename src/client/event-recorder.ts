@@ -35,8 +35,8 @@ const STAMP_STEP_NS = 1_000;
  * Each object may have a burst of Events of each type, then one every five minutes (the spam filter of Kubernetes). So the starts
  * of many containers do not crowd out a Pod's warnings.
  */
-export const EVENT_BURST = 25;
-export const EVENT_REFILL_MS = 300_000;
+export const EVENT_RATE_LIMIT_BURST = 25;
+export const EVENT_RATE_LIMIT_REFILL_MS = 300_000;
 /** The API's limit on Event.message. */
 export const EVENT_MESSAGE_CHARS_MAX = 1_024;
 
@@ -89,14 +89,14 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
   // full.
   const limiter = new RateLimiter(() => clock.monotonicMs(), {
     bytesMax: 2 * MIB,
-    idle: { clock, ms: EVENT_BURST * EVENT_REFILL_MS },
+    idle: { clock, ms: EVENT_RATE_LIMIT_BURST * EVENT_RATE_LIMIT_REFILL_MS },
   });
   const queue = new Map<string, Remembered>();
   let timer: Timer | undefined;
   let dropped = 0;
 
   const allowed = (key: string): boolean =>
-    limiter.take(key, { count: 1, periodMs: EVENT_REFILL_MS, burst: EVENT_BURST });
+    limiter.take(key, { count: 1, periodMs: EVENT_RATE_LIMIT_REFILL_MS, burst: EVENT_RATE_LIMIT_BURST });
 
   /**
    * Kubernetes puts a nanosecond timestamp into Event names, and Events of the same second are shown in name order. The

@@ -10,30 +10,30 @@ import { claimDataSourceOf } from '#src/api/snapshots.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 
 /** Indexes an object by the uids of all its owners. */
-export const byOwner = (object: KubeObject): string[] =>
+export const indexByOwner = (object: KubeObject): string[] =>
   (object.metadata?.ownerReferences ?? []).map((owner) => owner.uid);
 
 /**
  * Indexes an object by the uid of its controller. An object without a controller is indexed under `orphan/NAMESPACE`,
  * where it can be found for adoption.
  */
-export const byController = (object: KubeObject): string[] => [
+export const indexByController = (object: KubeObject): string[] => [
   controllerOf(object)?.uid ?? `orphan/${object.metadata?.namespace ?? ''}`,
 ];
 
-export const byNamespace = ({ metadata }: KubeObject): string[] => [metadata?.namespace ?? ''];
+export const indexByNamespace = ({ metadata }: KubeObject): string[] => [metadata?.namespace ?? ''];
 
 /** Indexes an unbound claim by its data source, as `snapshot/NAMESPACE/NAME` or `claim/NAMESPACE/NAME`. */
-export const byVolumeSource = (claim: PersistentVolumeClaim): string[] => {
+export const indexByVolumeSource = (claim: PersistentVolumeClaim): string[] => {
   const source = ['Bound', 'Lost'].includes(claim.status?.phase ?? '') ? undefined : claimDataSourceOf(claim);
   return source === undefined ? [] : [`${source.kind}/${claim.metadata.namespace}/${source.name}`];
 };
 
 /** Indexes a Pod by its node name, or under '' if it has no node. */
-export const byNode = ({ spec }: Pod): string[] => [spec?.nodeName ?? ''];
+export const indexByNodeName = ({ spec }: Pod): string[] => [spec?.nodeName ?? ''];
 
 /** Indexes an EndpointSlice by the `NAMESPACE/NAME` of its Service. */
-export const byService = ({ metadata: { namespace, labels } }: EndpointSlice): string[] => [
+export const indexByService = ({ metadata: { namespace, labels } }: EndpointSlice): string[] => [
   `${namespace}/${labels?.[SERVICE_NAME_LABEL] ?? ''}`,
 ];
 
@@ -41,9 +41,10 @@ export const byService = ({ metadata: { namespace, labels } }: EndpointSlice): s
  * Indexes a Service by the first label of its selector. Looking up each of a Pod's labels then finds every Service that
  * may select it.
  */
-export const bySelector = ({ metadata: { namespace = '' }, spec }: Service): string[] =>
+export const indexBySelector = ({ metadata: { namespace = '' }, spec }: Service): string[] =>
   Object.entries(spec?.selector ?? {})
     .slice(0, 1)
-    .map(([key, value]) => selectorKey(namespace, key, value));
+    .map(([key, value]) => selectorIndexKey(namespace, key, value));
 
-export const selectorKey = (namespace: string, key: string, value: string): string => `${namespace}/${key}=${value}`;
+export const selectorIndexKey = (namespace: string, key: string, value: string): string =>
+  `${namespace}/${key}=${value}`;

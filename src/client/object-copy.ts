@@ -3,7 +3,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
-import { byNamespace } from './indices.ts';
+import { indexByNamespace } from './indices.ts';
 
 export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
 
@@ -87,8 +87,8 @@ export class IndexedObjectCache<T extends KubeObject> {
   }
 
   #ofNamespace(namespace: string): T[] {
-    this.addIndex(byNamespace);
-    return this.byIndex(byNamespace, namespace);
+    this.addIndex(indexByNamespace);
+    return this.byIndex(indexByNamespace, namespace);
   }
 
   /**

@@ -21,7 +21,7 @@ import type { Prober } from '#src/base/ports/prober.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerLogs, Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { createCache, type NodeCache } from '#src/client/cache.ts';
+import { createServerCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
@@ -162,7 +162,7 @@ class NodeKubelet implements Kubelet {
   readonly figures: KubeletFigures;
 
   constructor(given: KubeletOptions) {
-    const { cache = createCache(given), clock, config, peers, plugins } = given;
+    const { cache = createServerCache(given), clock, config, peers, plugins } = given;
     const options = { ...given, cache, log: given.log.scope('kubelet') };
     const { client, log } = options;
     const { nodeName } = config;

@@ -21,9 +21,9 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Dataplane, RemotePodDialer } from '#src/base/ports/dataplane.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
-import { createCache, type NodeCache } from '#src/client/cache.ts';
+import { createServerCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { byService } from '#src/client/indices.ts';
+import { indexByService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { addressesAnnouncedBy } from './announcements.ts';
 import { createDebouncedApplier, type DebouncedApplier } from './applier.ts';
@@ -110,11 +110,11 @@ const slicesOf = ({ slices }: Copies, { metadata }: Service): EndpointSlice[] =>
   slices.byIndex('service', `${metadata.namespace}/${metadata.name}`);
 
 export function createServiceProxy(options: ProxyOptions): ServiceProxy {
-  const { clock, dataplane, nodeName, cache = createCache(options) } = options;
+  const { clock, dataplane, nodeName, cache = createServerCache(options) } = options;
   const log = options.log.scope('proxy');
   const copies: Copies = {
     services: cache.shared<Service>('services'),
-    slices: cache.shared<EndpointSlice>('endpointSlices', { indices: { service: byService } }),
+    slices: cache.shared<EndpointSlice>('endpointSlices', { indices: { service: indexByService } }),
     nodes: cache.shared<Node>('nodes'),
     policies: cache.shared<NetworkPolicy>('networkPolicies'),
   };

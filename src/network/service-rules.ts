@@ -4,7 +4,7 @@ import { isDnsServedByNodes } from '#src/api/well-known.ts';
 import { isIpv4, isIpv6, portNumberErrors } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { formatIpv6, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
-import { byService } from '#src/client/indices.ts';
+import { indexByService } from '#src/client/indices.ts';
 import { runToCompletion } from '#src/base/slices.ts';
 import type { DataplaneServicePort, LoadBalancerHealthCheck, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 
@@ -336,7 +336,7 @@ export function createServiceRulesBuilder(): ServiceRulesBuilder {
     const slicePlaces = placesOfChange(before.slices, slices);
     if (places === undefined || slicePlaces === undefined) return false;
     const isSame = places.every((i) => nameOf(services[i]!) === nameOf(before.services[i]!));
-    const isOfSame = slicePlaces.every((i) => byService(slices[i]!)[0] === byService(before.slices[i]!)[0]);
+    const isOfSame = slicePlaces.every((i) => indexByService(slices[i]!)[0] === indexByService(before.slices[i]!)[0]);
     if (!isSame || !isOfSame) return false;
     const changed = new Set<Known>();
     for (const i of places) {
@@ -346,7 +346,7 @@ export function createServiceRulesBuilder(): ServiceRulesBuilder {
     // All slices are replaced in one step, because a slice that has moved in the list is both the new slice at one
     // index and the old slice at another.
     const successors = new Map(slicePlaces.map((i) => [before.slices[i], slices[i]!]));
-    for (const name of new Set(slicePlaces.map((i) => byService(slices[i]!)[0]))) {
+    for (const name of new Set(slicePlaces.map((i) => indexByService(slices[i]!)[0]))) {
       const one = known.get(name ?? '');
       if (!one) continue;
       one.slices = one.slices.map((slice) => successors.get(slice) ?? slice);
@@ -360,7 +360,7 @@ export function createServiceRulesBuilder(): ServiceRulesBuilder {
     last: ReadonlyMap<string, Known>,
     [services, slices, host = []]: Facts,
   ): Generator<undefined, Map<string, Known>> {
-    const slicesOf = Map.groupBy(slices, (slice) => byService(slice)[0]);
+    const slicesOf = Map.groupBy(slices, (slice) => indexByService(slice)[0]);
     const next = new Map<string, Known>();
     for (const service of services) {
       const name = nameOf(service);

@@ -13,9 +13,9 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { createCache, type ServerCache } from '#src/client/cache.ts';
+import { createServerCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { SETTINGS_SECTIONS } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_SECTIONS } from '#src/client/cluster-settings.ts';
 import { createServiceAccountKeys } from '#src/cluster/account-keys.ts';
 import { podCidrOf } from '#src/cluster/cluster.ts';
 import type { NodeKeys, NodeStartHistory, StoredNodeIdentity } from '#src/cluster/identity.ts';
@@ -147,7 +147,7 @@ export function createServerContext<B extends NodeBootContext>(beginning: B): B 
   // The node client is in system:masters, because node restrictions would protect nothing inside a server, which holds
   // the complete state.
   const nodeClient = clientOf(`system:node:${config.name}`, 'system:nodes', 'system:masters');
-  const cache = createCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log });
+  const cache = createServerCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log });
   const made = {
     records,
     registry,
@@ -219,11 +219,11 @@ const readYaml = (text: string): unknown => parseYamlBody(new TextEncoder().enco
 export const SETTINGS_CHECKS: SettingsChecks = {
   telemetry: { 'telemetry.yaml': (text) => validateMetricsSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
   backups: { 'backups.yaml': (text) => checkBackupSettings(readYaml(text)) },
-  [SETTINGS_SECTIONS.certificates.name](data) {
+  [CLUSTER_SETTINGS_SECTIONS.certificates.name](data) {
     const settings = parseAcmeSettings(data);
     if ('problem' in settings) throw new Error(settings.problem);
   },
-  [SETTINGS_SECTIONS.helmRepositories.name]: (data) => parseChartRepositories(data),
+  [CLUSTER_SETTINGS_SECTIONS.helmRepositories.name]: (data) => parseChartRepositories(data),
 };
 
 /** Returns the peer name of the agent that runs the given node; undefined if the node is a server. */

@@ -2,7 +2,7 @@
  * The metrics and alert settings that users edit with kubectl (docs/metrics.md). Without them nothing leaves the
  * cluster.
  */
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import {
   isFlag,
   isListOf,
@@ -178,7 +178,7 @@ export function resolveSecretRefs<T>(value: T, secrets: (name: string, key: stri
     const { secret, key } = value as unknown as { secret: string; key: string };
     const found = secrets(secret, key);
     if (found === undefined)
-      throw new Error(`there is no Secret '${secret}' with the key '${key}' in ${SETTINGS_NAMESPACE}`);
+      throw new Error(`there is no Secret '${secret}' with the key '${key}' in ${CLUSTER_SETTINGS_NAMESPACE}`);
     return found as T;
   }
   if (Array.isArray(value)) return value.map((one) => resolveSecretRefs(one as unknown, secrets)) as T;

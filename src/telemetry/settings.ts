@@ -2,7 +2,7 @@
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { type Client, found } from '#src/client/client.ts';
-import { readClusterSettingsSection, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE, readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 
 /** The settings of telemetry (`telemetry` in docs/settings.md). */
 export interface TelemetrySettings {
@@ -32,7 +32,8 @@ export async function readLogSettingsWithSecrets(
   const text = (await readClusterSettingsSection(client, 'logs'))?.text ?? '';
   const secrets = await Promise.all(
     secretsIn(text).map(async (name) => {
-      const data = (await found(client.get<Secret>(SECRETS, name, { namespace: SETTINGS_NAMESPACE })))?.data ?? {};
+      const data =
+        (await found(client.get<Secret>(SECRETS, name, { namespace: CLUSTER_SETTINGS_NAMESPACE })))?.data ?? {};
       const texts = Object.entries(data).map(([key, value]) => [key, new TextDecoder().decode(bytesOf(value))]);
       return [name, Object.fromEntries(texts) as Record<string, string>] as const;
     }),

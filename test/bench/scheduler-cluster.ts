@@ -16,7 +16,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
@@ -122,7 +122,7 @@ export async function clusterRun(
       Array.from({ length: shape.nodes }, (_, i) => benchNode(i)),
     );
     // One cache serves all readers, as on a real node.
-    const cache = createCache({ client: admin, clock, log, random });
+    const cache = createServerCache({ client: admin, clock, log, random });
     const scheduler = createScheduler({ client, clock, log, random, cache });
     closers.unshift(async () => await Promise.resolve(scheduler.close()));
     const made = new Map<string, number>();

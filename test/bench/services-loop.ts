@@ -11,7 +11,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCidrMatcher } from '#src/drivers/dataplane/family.ts';
 import { ServiceTable } from '#src/drivers/dataplane/service-table.ts';
 import { createRemotePodPortsBuilder, remotePodPorts, serviceRules } from '#src/network/service-rules.ts';
-import { byNamespace } from '#src/client/indices.ts';
+import { indexByNamespace } from '#src/client/indices.ts';
 import { runInTimeSlices, runToCompletion, TimeSlicer } from '#src/base/slices.ts';
 import { median, row, titles } from './load.ts';
 
@@ -99,7 +99,7 @@ function selected(count: number): [number, number] {
   const pods = new IndexedObjectCache<Pod>((error) => {
     throw error;
   });
-  pods.addIndex(byNamespace);
+  pods.addIndex(indexByNamespace);
   for (let i = 0; i < 10 * count; i += 1)
     pods.put({
       metadata: { name: `p${i}`, namespace: 'default', uid: `p${i}`, labels: { app: `s${i % count}`, tier: 'web' } },
@@ -111,7 +111,7 @@ function selected(count: number): [number, number] {
     for (const one of all) planService({ service: one, pods: podsOf(one), slices: [] });
   };
   return [
-    medianOf(() => planAll(() => pods.byIndex(byNamespace, 'default'))),
+    medianOf(() => planAll(() => pods.byIndex(indexByNamespace, 'default'))),
     medianOf(() => planAll(({ spec }) => pods.withLabels('default', spec?.selector ?? {}))),
   ];
 }

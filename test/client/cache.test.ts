@@ -6,10 +6,10 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import { byNode } from '#src/client/indices.ts';
+import { indexByNodeName } from '#src/client/indices.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
@@ -38,7 +38,7 @@ async function fixture() {
       return f.admin.watch(resource, options);
     },
   };
-  const cache = createCache({ client, clock: f.clock, log: f.log, random: createSimRandom(createPrng(1)) });
+  const cache = createServerCache({ client, clock: f.clock, log: f.log, random: createSimRandom(createPrng(1)) });
   return { ...f, cache, asked, pass: (ms: number) => runFor(f.world, ms) };
 }
 
@@ -88,8 +88,8 @@ test('updating an object from the cache leaves its managedFields intact', async 
 
 test('a cache reader with a selection gets events for objects that enter and leave it', async (t) => {
   const f = await fixture();
-  const mine = f.cache.whole<Pod>(PODS, { only: { index: byNode, key: 'n1' } });
-  const all = f.cache.whole<Pod>(PODS, { indices: { node: byNode } });
+  const mine = f.cache.whole<Pod>(PODS, { only: { index: indexByNodeName, key: 'n1' } });
+  const all = f.cache.whole<Pod>(PODS, { indices: { node: indexByNodeName } });
   const heard: string[] = [];
   mine.onChange((type, { metadata: { name } }) => heard.push(`${type} ${name}`));
   mine.start();

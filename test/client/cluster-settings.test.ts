@@ -11,7 +11,7 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import {
   sectionAsConfigMapData,
   readClusterSettingsSection,
-  SETTINGS_SECTIONS,
+  CLUSTER_SETTINGS_SECTIONS,
   CLUSTER_SETTINGS_RESOURCE,
   type SettingsSection,
 } from '#src/client/cluster-settings.ts';
@@ -102,7 +102,7 @@ test('the Settings examples in the docs are valid and cover every section', asyn
   for (const page of readdirSync(pages, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md')))
     for (const [, yaml = ''] of readFileSync(new URL(page, pages), 'utf8').matchAll(/^```yaml\n(.*?)^```$/gms)) {
       const { spec = {} } = (parseAllDocuments(yaml)[0]?.toJS() ?? {}) as { spec?: object };
-      const sections = Object.keys(spec ?? {}).filter((name) => Object.hasOwn(SETTINGS_SECTIONS, name));
+      const sections = Object.keys(spec ?? {}).filter((name) => Object.hasOwn(CLUSTER_SETTINGS_SECTIONS, name));
       if (sections.length === 0) continue;
       shown.push(...sections);
       const body = { spec };
@@ -110,7 +110,7 @@ test('the Settings examples in the docs are valid and cover every section', asyn
         f.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', { type: 'merge', body, fieldValidation: 'Strict' }),
       );
     }
-  t.deepEqual([...new Set(shown)].toSorted(), Object.keys(SETTINGS_SECTIONS).toSorted());
+  t.deepEqual([...new Set(shown)].toSorted(), Object.keys(CLUSTER_SETTINGS_SECTIONS).toSorted());
 });
 
 test('creating a Settings object with a name other than `cluster` is rejected', async (t) => {
@@ -148,7 +148,7 @@ test('the Settings CRD manifest matches its generator; if not, run test/scripts/
 
 /** Returns the fields that a section's validation accepts, taken from its error message for an unknown field. */
 function knownTo(section: SettingsSection, value: object): string[] {
-  const { name, key } = SETTINGS_SECTIONS[section];
+  const { name, key } = CLUSTER_SETTINGS_SECTIONS[section];
   const checks = SETTINGS_CHECKS[name];
   const data = sectionAsConfigMapData(section, value);
   try {

@@ -1,6 +1,6 @@
 /** Tests of how the dashboard's overview reads from the node's cache. */
 import test from 'ava';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createOverviewSource } from '#src/dashboard/overview.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -16,7 +16,7 @@ test('an overview request made while the cluster has no leader is answered once 
     list: (resource, options) =>
       isLost ? Promise.reject(new Error('there is no leader')) : f.admin.list(resource, options),
   };
-  const cache = createCache({ client, clock: f.clock, log: f.log, random: createSimRandom(createPrng(1)) });
+  const cache = createServerCache({ client, clock: f.clock, log: f.log, random: createSimRandom(createPrng(1)) });
   const objects = createOverviewSource({ cache, clock: f.clock, crypto: createCrypto(), registry: f.registry });
   let hidden: string[] | undefined;
   void objects.overview({ user: 'ann', groups: ['system:masters'] }).then((now) => (hidden = now.hidden));

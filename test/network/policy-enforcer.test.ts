@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createNetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import type { Dataplane, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
 
@@ -28,7 +28,12 @@ test("NetworkPolicy rules are applied before a Pod is connected, even before the
       return Promise.resolve();
     },
   };
-  const cache = createCache({ client: f.admin, clock: f.clock, log: f.log, random: createSimRandom(createPrng(1)) });
+  const cache = createServerCache({
+    client: f.admin,
+    clock: f.clock,
+    log: f.log,
+    random: createSimRandom(createPrng(1)),
+  });
   const network = createNetworkPolicyEnforcer({ cache, clock: f.clock, log: f.log, dataplane, nodeName: 'n1' });
   const guarded = network.guarded(dataplane);
   network.start();

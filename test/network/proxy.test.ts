@@ -5,7 +5,7 @@ import { NODES } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createServiceProxy } from '#src/network/proxy.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -44,7 +44,7 @@ test('building the rules for many Services yields to the event loop periodically
       clock.soon(fire);
     },
   };
-  const cache = createCache({ client: admin, clock, log, random });
+  const cache = createServerCache({ client: admin, clock, log, random });
   const proxy = createServiceProxy({ client: admin, clock: own, log, random, dataplane, nodeName: 'n1', cache });
   proxy.start();
   await runFor(world, 1000);
@@ -62,7 +62,7 @@ test('the Service proxy lists Nodes only a few times however many are added, and
   await run(admin.batch(Array.from({ length: 100 }, (_, at) => create(`n${at}`))));
   const dataplane = createSimDataplane(createSimDataplaneHost());
   await dataplane.prepareNode(NETWORK);
-  const whole = createCache({ client: admin, clock, log, random });
+  const whole = createServerCache({ client: admin, clock, log, random });
   let lists = 0;
   const shared = <T extends KubeObject>(...[name, options]: Parameters<typeof whole.shared<T>>) => {
     const view = whole.shared<T>(name, options);

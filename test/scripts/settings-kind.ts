@@ -8,7 +8,11 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, type SettingsSection } from '#src/client/cluster-settings.ts';
+import {
+  CLUSTER_SETTINGS_NAME,
+  CLUSTER_SETTINGS_RESOURCE,
+  type SettingsSection,
+} from '#src/client/cluster-settings.ts';
 
 export const FILE = fileURLToPath(new URL('../../cluster-config/manifests/settings.jsonl', import.meta.url));
 
@@ -155,7 +159,7 @@ const OMIT_DEFINITIONS = list(
   { type: 'string', enum: ['gateway.networking.k8s.io', 'snapshot.storage.k8s.io'] },
 );
 
-const WHOLE = `The settings of the whole cluster, in one object: kubectl edit settings ${SETTINGS_NAME}. Secrets that they name are in kube-system.`;
+const WHOLE = `The settings of the whole cluster, in one object: kubectl edit settings ${CLUSTER_SETTINGS_NAME}. Secrets that they name are in kube-system.`;
 const SPEC =
   'A section that is set here counts; one that is absent is read from its ConfigMap in kube-system, where earlier releases have it.';
 
@@ -200,12 +204,12 @@ const empty = {
 const object: KubeObject & { spec: object } = {
   ...empty,
   metadata: {
-    name: SETTINGS_NAME,
+    name: CLUSTER_SETTINGS_NAME,
     // Without this annotation, the first `kubectl apply` prints a warning.
     annotations: {
       'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify({
         ...empty,
-        metadata: { name: SETTINGS_NAME },
+        metadata: { name: CLUSTER_SETTINGS_NAME },
         spec: {},
       }),
     },

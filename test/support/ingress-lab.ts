@@ -6,7 +6,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Acme, AcmeProgress, AcmeRenewal, AcmeSettings } from '#src/base/ports/acme.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createIngressController } from '#src/network/ingress/ingress.ts';
 import type { MessageToProxy } from '#src/network/ingress/messages.ts';
@@ -198,7 +198,7 @@ export async function ingressLab(pool: string[] = []) {
       nodeName: name,
       host: address,
       client: as('system:ingress'),
-      cache: createCache({ client: term === undefined ? admin : late, clock, log, random }),
+      cache: createServerCache({ client: term === undefined ? admin : late, clock, log, random }),
       acme: { port: authority.port, http, client: as('system:ingress-certificates') },
       onLeadership(handle) {
         const before = lead;

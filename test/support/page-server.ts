@@ -1,5 +1,5 @@
 /** Serves the dashboard on a real port, over a store without consensus and without kubelets, for browser tests. */
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import { createClusterProxy } from '#src/dashboard/clusters.ts';
 import { createDashboard, type DashboardOptions } from '#src/dashboard/dashboard.ts';
 import { createObjectSearch, listReadableNamespaces } from '#src/dashboard/find.ts';
@@ -33,7 +33,7 @@ export async function pageServer(
   const server = await realServer(
     ({ registry, clock, random, log, reader }) => {
       const client = registry.clientFor({ user: 'system:apiserver', groups: ['system:masters'] });
-      const cache = createCache({ client, clock, log, random });
+      const cache = createServerCache({ client, clock, log, random });
       const objects = createOverviewSource({ cache, clock, crypto: createCrypto(), registry });
       const view = () => reader.local();
       const own = createDashboardSessions({ keys, clock, random, registry });

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import { LEASES, NODES, PODS } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createMissingObjects, defaultNamespaceObjects } from '#src/server/registry/first-objects.ts';
@@ -64,7 +64,7 @@ export async function scalePlane({ nodes }: { nodes: number }): Promise<ScalePla
   const registry = createRegistry({ clock, random, log, proposer, reader: replica.reader, config });
   const clientOf = (user: string) => registry.clientFor({ user, groups: ['system:authenticated'] });
   const admin = registry.clientFor(ADMIN);
-  const cache = createCache({ client: admin, clock, log, random });
+  const cache = createServerCache({ client: admin, clock, log, random });
   const controllers = createControllers({
     client: clientOf('system:kube-controller-manager'),
     clock,

@@ -5,7 +5,11 @@ import { readBackupKey } from '#src/backups/backup-key.ts';
 import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import {
+  CLUSTER_SETTINGS_NAME,
+  CLUSTER_SETTINGS_NAMESPACE,
+  CLUSTER_SETTINGS_RESOURCE,
+} from '#src/client/cluster-settings.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
@@ -62,7 +66,7 @@ export async function scheduleBackups(
   const shape = readClusterTopology(layout);
   const key = await fetchBackupKey(layout);
   const api = await openAdminApiClient(layout, shape);
-  const path = `/apis/${CLUSTER_SETTINGS_RESOURCE.group}/${CLUSTER_SETTINGS_RESOURCE.version}/${CLUSTER_SETTINGS_RESOURCE.resource}/${SETTINGS_NAME}`;
+  const path = `/apis/${CLUSTER_SETTINGS_RESOURCE.group}/${CLUSTER_SETTINGS_RESOURCE.version}/${CLUSTER_SETTINGS_RESOURCE.resource}/${CLUSTER_SETTINGS_NAME}`;
   const present = (await api.get<{ spec?: { backups?: Partial<BackupSettings> } }>(path)).spec?.backups;
   const node = textFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
   const secretKey = (name: string): { secret: string; key: string } => ({ secret: SECRET, key: name });
@@ -158,7 +162,7 @@ function holdsKey(file: string, key: string): boolean {
 }
 
 async function storeCredentials(api: AdminApiClient, { id, secret }: { id: string; secret: string }): Promise<Undo> {
-  const secrets = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/secrets`;
+  const secrets = `/api/v1/namespaces/${CLUSTER_SETTINGS_NAMESPACE}/secrets`;
   const path = `${secrets}/${SECRET}`;
   const data = { id: Buffer.from(id).toString('base64'), key: Buffer.from(secret).toString('base64') };
   const before = await api.get(path).catch((error: unknown) => {

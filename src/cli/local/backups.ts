@@ -1,12 +1,12 @@
 /** The status of scheduled backups, as the cluster records it (docs/operations.md). */
 import { formatHumanDuration } from '#src/api/human-duration.ts';
 import {
+  CLUSTER_SETTINGS_NAME,
+  CLUSTER_SETTINGS_NAMESPACE,
   CLUSTER_SETTINGS_RESOURCE,
+  CLUSTER_SETTINGS_SECTIONS,
   type ClusterSettings,
   describeSettingsPrecedence,
-  SETTINGS_NAME,
-  SETTINGS_NAMESPACE,
-  SETTINGS_SECTIONS,
   type SettingsSection,
 } from '#src/client/cluster-settings.ts';
 import { BACKUP_STATUS_CONFIG_MAP, type BackupStatusRecord } from '#src/backups/record.ts';
@@ -45,7 +45,7 @@ export async function fetchBackupStatusRecord(
 ): Promise<BackupStatusRecord | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
-  const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
+  const path = `/api/v1/namespaces/${CLUSTER_SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
   const found = await sendRequestToNode(readAdminCredentials(layout), asked, {
     method: 'GET',
     path,
@@ -68,14 +68,18 @@ export async function duplicateSettingsLines(
   const get = async (path: string): Promise<unknown> =>
     await sendRequestToNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   const { group, version, resource } = CLUSTER_SETTINGS_RESOURCE;
-  const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
+  const own = (await get(`/apis/${group}/${version}/${resource}/${CLUSTER_SETTINGS_NAME}`)) as
+    | ClusterSettings
+    | undefined;
   // Check only the known settings sections. The Settings object also has other fields, and a later release may add
   // more.
-  const sections = (Object.keys(SETTINGS_SECTIONS) as SettingsSection[]).filter(
+  const sections = (Object.keys(CLUSTER_SETTINGS_SECTIONS) as SettingsSection[]).filter(
     (section) => own?.spec?.[section] !== undefined,
   );
   const lines = sections.map(async (section) => {
-    const map = await get(`/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${SETTINGS_SECTIONS[section].name}`);
+    const map = await get(
+      `/api/v1/namespaces/${CLUSTER_SETTINGS_NAMESPACE}/configmaps/${CLUSTER_SETTINGS_SECTIONS[section].name}`,
+    );
     return describeSettingsPrecedence(section, { own, map: map as { data?: Record<string, string> } | undefined });
   });
   return (await Promise.all(lines)).flat();

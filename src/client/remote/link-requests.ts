@@ -9,21 +9,21 @@ import type { HttpHeaders } from '#src/base/ports/http.ts';
 export const AGENT_API_STREAM_METHOD = 'agent.api';
 
 /** The head of an API request, sent as the stream's header. */
-export interface LinkRequestHead {
+export interface AgentApiRequestHead {
   method: string;
   /** The request path with its query string. */
   url: string;
   headers: HttpHeaders;
 }
 
-export interface LinkResponseHead {
+export interface AgentApiResponseHead {
   status: number;
   headers: HttpHeaders;
 }
 
 const LENGTH_BYTES = 4;
 
-export function encodeLinkResponseHead(head: LinkResponseHead): Uint8Array {
+export function encodeAgentApiResponseHead(head: AgentApiResponseHead): Uint8Array {
   const text = new TextEncoder().encode(JSON.stringify(head));
   const bytes = new Uint8Array(LENGTH_BYTES + text.length);
   new DataView(bytes.buffer).setUint32(0, text.length);
@@ -35,10 +35,12 @@ export function encodeLinkResponseHead(head: LinkResponseHead): Uint8Array {
  * Decodes the response head at the start of these bytes, and returns it with the remaining bytes. Returns undefined if
  * more bytes are needed.
  */
-export function decodeLinkResponseHead(bytes: Uint8Array): { head: LinkResponseHead; rest: Uint8Array } | undefined {
+export function decodeAgentApiResponseHead(
+  bytes: Uint8Array,
+): { head: AgentApiResponseHead; rest: Uint8Array } | undefined {
   if (bytes.length < LENGTH_BYTES) return undefined;
   const end = LENGTH_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
   if (bytes.length < end) return undefined;
-  const head = JSON.parse(new TextDecoder().decode(bytes.subarray(LENGTH_BYTES, end))) as LinkResponseHead;
+  const head = JSON.parse(new TextDecoder().decode(bytes.subarray(LENGTH_BYTES, end))) as AgentApiResponseHead;
   return { head, rest: bytes.subarray(end) };
 }

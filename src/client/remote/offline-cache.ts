@@ -19,7 +19,7 @@ const OBJECTS_BYTES_MAX = 64 * MIB;
 const OBJECTS_MAX = 4000;
 
 /** The storage that keeps lists across process restarts. */
-export interface ListStore {
+export interface OfflineListStorage {
   load(name: string): Promise<ObjectList | undefined>;
   save(name: string, list: ObjectList): Promise<void>;
 }
@@ -47,7 +47,7 @@ export interface OfflineCachingClient {
 
 export function createOfflineCachingClient(
   client: Client,
-  { store, clock }: { store: ListStore; clock: Clock },
+  { store, clock }: { store: OfflineListStorage; clock: Clock },
 ): OfflineCachingClient {
   const lists = new Map<string, Remembered>();
   const single = new BoundedCache<string, KubeObject>({ bytesMax: OBJECTS_BYTES_MAX, entriesMax: OBJECTS_MAX });

@@ -1,7 +1,7 @@
 /** Caches of the local objects that policies and placements refer to, for the kinds in use only. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { type CacheSetup, createCache, type ServerCache } from '#src/client/cache.ts';
+import { type CacheSetup, createServerCache, type ServerCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationPolicy } from '../placement/policy.ts';
@@ -40,7 +40,7 @@ export class LocalObjectCache {
   /** `changed` is called after each change of an object that is watched. */
   constructor(setup: CacheSetup, changed: () => void) {
     this.#setup = setup;
-    this.#cache = createCache(setup);
+    this.#cache = createServerCache(setup);
     this.#changed = changed;
   }
 

@@ -17,7 +17,7 @@ import { reportOrClearProblem } from '#src/base/problems.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
 import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { byService } from '#src/client/indices.ts';
+import { indexByService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { acmeChallengeRoutes, isAcmeOrderSecret } from './acme/orders.ts';
 import { secretKeysOfIngress } from './annotations.ts';
@@ -84,7 +84,7 @@ export function createIngressObjectCache(options: {
   const services = cache.whole<Service>({ group: '', version: 'v1', resource: 'services' });
   const slices = cache.whole<EndpointSlice>(
     { group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' },
-    { indices: { service: byService } },
+    { indices: { service: indexByService } },
   );
   const nodes = cache.whole<Node>(NODES);
   const secrets = cache.metadata(SECRETS);

@@ -17,11 +17,11 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RelayListener } from '#src/base/ports/relay.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import {
   createOfflineCachingClient,
-  type ListStore,
   type OfflineCachingClient,
+  type OfflineListStorage,
 } from '#src/client/remote/offline-cache.ts';
 import { createRemoteClient } from '#src/client/remote/remote-client.ts';
 import { describeAgentKeys } from '#src/cluster/agent-keys.ts';
@@ -290,7 +290,7 @@ function partsOf(
     identity: { user, groups: ['system:nodes', 'system:authenticated'], userAgent: 'kontiki' },
   });
   const memory = createOfflineCachingClient(remote, { store: createListFiles(options.ports.disk), clock });
-  const cache = createCache({ client: memory.client, clock, random, log });
+  const cache = createServerCache({ client: memory.client, clock, random, log });
   // The kubelet treats its list results as authoritative, so lists always come from a server and never from the local
   // cache.
   const nodeClient = { ...memory.client, list: remote.list.bind(remote) };
@@ -341,7 +341,7 @@ function partsOf(
 const FOLDER = 'lists';
 
 /** The lists that an agent keeps on disk, one file for each resource; readable for the owner of the data directory only. */
-function createListFiles(disk: Disk): ListStore {
+function createListFiles(disk: Disk): OfflineListStorage {
   const pathOf = (name: string): string => `${FOLDER}/${name}.json`;
   return {
     async load(name) {

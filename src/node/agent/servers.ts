@@ -7,9 +7,9 @@ import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import {
   AGENT_API_STREAM_METHOD,
-  decodeLinkResponseHead,
-  type LinkRequestHead,
-  type LinkResponseHead,
+  type AgentApiRequestHead,
+  type AgentApiResponseHead,
+  decodeAgentApiResponseHead,
 } from '#src/client/remote/link-requests.ts';
 import type { SendRemoteApiRequest } from '#src/client/remote/remote-client.ts';
 import type { AgentKeys } from '#src/cluster/agent-keys.ts';
@@ -114,7 +114,7 @@ export function createAgentServerSelector(options: {
     return new Fault('AGENT_NO_SERVER', `no server answers this agent (${names.join(', ')})`, 'later');
   };
 
-  async function openAny(request: LinkRequestHead): Promise<ByteStream> {
+  async function openAny(request: AgentApiRequestHead): Promise<ByteStream> {
     const untilMs = clock.monotonicMs() + SERVER_WAIT_MS;
     for (;;) {
       let refusal: unknown = noServer();
@@ -256,12 +256,12 @@ export function createAgentServerSelector(options: {
 
 async function answerOf(stream: ByteStream): Promise<HttpStreamingResponse> {
   let bytes: Uint8Array = new Uint8Array();
-  let read: { head: LinkResponseHead; rest: Uint8Array } | undefined;
+  let read: { head: AgentApiResponseHead; rest: Uint8Array } | undefined;
   while (read === undefined) {
     const part = await stream.read();
     if (part === undefined) throw new Fault('WIRE_LOST', 'the server closed the request without a response', 'later');
     bytes = bytes.length === 0 ? part : Buffer.concat([bytes, part]);
-    read = decodeLinkResponseHead(bytes);
+    read = decodeAgentApiResponseHead(bytes);
   }
   const { head } = read;
   let rest: Uint8Array | undefined = read.rest.length === 0 ? undefined : read.rest;

@@ -9,7 +9,7 @@ import { createLoop } from '#src/base/loop.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import { WorkerStoreReader } from '../api-workers/feed.ts';
@@ -134,7 +134,7 @@ function managerOf(
     log,
     metrics,
     policies,
-    cache: createCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log }),
+    cache: createServerCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log }),
     services: {
       checkApiService: server.method('checkApiService'),
       signRequest: server.method('signRequest'),

@@ -9,7 +9,7 @@ import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { createCache, type ServerCache } from '#src/client/cache.ts';
+import { createServerCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import {
   createTrust,
@@ -75,7 +75,7 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
   const port = server.ports[0]!;
   const known = [...defaultNamespaceObjects(), kubernetesService({ serviceCidr: SERVICE_CIDR, apiServerPort: port })];
   await createMissingObjects(client, known, { isChecked: true });
-  const cache = createCache({ ...ports, client });
+  const cache = createServerCache({ ...ports, client });
   startControllers(options, { registry, cache, trust });
   await createMissingObjects(client, (await options.manifests()).filter(isForTests), { isChecked: true });
   await publishAuthentication(client, { ...publicTrust(trust), frontProxyNames: [FRONT_PROXY_NAME] });

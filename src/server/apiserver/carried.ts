@@ -5,8 +5,8 @@
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import {
   AGENT_API_STREAM_METHOD,
-  encodeLinkResponseHead,
-  type LinkRequestHead,
+  type AgentApiRequestHead,
+  encodeAgentApiResponseHead,
 } from '#src/client/remote/link-requests.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
@@ -40,8 +40,8 @@ export function serveAgentApiRequests(options: {
   });
 }
 
-function checked(header: unknown): LinkRequestHead {
-  const { method, url, headers } = (header ?? {}) as Partial<LinkRequestHead>;
+function checked(header: unknown): AgentApiRequestHead {
+  const { method, url, headers } = (header ?? {}) as Partial<AgentApiRequestHead>;
   const isHeaders = typeof headers === 'object' && Object.values(headers).every((value) => typeof value === 'string');
   if (typeof method === 'string' && typeof url === 'string' && url.startsWith('/') && isHeaders)
     return { method, url, headers };
@@ -111,7 +111,7 @@ function responseTo(stream: ByteStream): HttpResponse {
       if (hasHead) return;
       hasHead = true;
       const plain = Object.entries(headers).map(([name, value]) => [name.toLowerCase(), String(value)]);
-      send(encodeLinkResponseHead({ status, headers: Object.fromEntries(plain) as Record<string, string> }));
+      send(encodeAgentApiResponseHead({ status, headers: Object.fromEntries(plain) as Record<string, string> }));
     },
     write(chunk) {
       // The chunk is copied, because the caller may reuse its buffer.

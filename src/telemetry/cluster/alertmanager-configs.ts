@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
 import type { AlertInhibitRule, AlertLabelMatcher, AlertRoute, AlertRouting } from '#src/telemetry/notify/routing.ts';
 import { type AlertTimeIntervalSpec, parseAlertTimeInterval } from '#src/telemetry/notify/times.ts';
@@ -91,7 +91,7 @@ export async function readAlertRoutings(
       const inhibitions = (spec.inhibitRules ?? []).map((one, i) => inhibitionOf(one, `inhibitRules[${i}]`));
       // Only administrators write to the settings namespace, so its AlertmanagerConfigs may receive the alerts of all
       // namespaces.
-      const scope = namespace === SETTINGS_NAMESPACE ? {} : { namespace };
+      const scope = namespace === CLUSTER_SETTINGS_NAMESPACE ? {} : { namespace };
       found.routings.push({ name: `${namespace}/${name}`, ...scope, route, receivers, inhibitions, times });
     } catch (error) {
       // A missing Secret is a configuration error. A Secret that is temporarily unreadable is read again later.

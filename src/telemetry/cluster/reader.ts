@@ -14,7 +14,7 @@ import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
-import { byNode, byService } from '#src/client/indices.ts';
+import { indexByNodeName, indexByService } from '#src/client/indices.ts';
 import type { TargetDiscoveryConfig } from '#src/telemetry/scrape/resolve-names.ts';
 import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
 import type { MetricsAndAlertSettings } from '../settings-object.ts';
@@ -68,9 +68,9 @@ export function createTelemetryClusterReader(options: {
   unanswered: () => Promise<DroppedTarget[]>;
 }): TelemetryClusterReader {
   const { cache, client, parse, readSettings, wrong } = options;
-  const pods = cache.whole<Pod>(resources.PODS, { indices: { node: byNode } });
+  const pods = cache.whole<Pod>(resources.PODS, { indices: { node: indexByNodeName } });
   const services = cache.whole<Service>(resources.SERVICES);
-  const slices = cache.whole<EndpointSlice>(resources.ENDPOINT_SLICES, { indices: { service: byService } });
+  const slices = cache.whole<EndpointSlice>(resources.ENDPOINT_SLICES, { indices: { service: indexByService } });
   const nodes = cache.whole<Node>(resources.NODES);
   const ingresses = cache.whole<Ingress>(resources.INGRESSES);
   const views = [pods, services, slices, nodes, ingresses];

@@ -1,6 +1,6 @@
 /** Reads the settings of metrics and alerts, with the values of Secrets and the addresses of Services filled in. */
 import type { Client } from '#src/client/client.ts';
-import { readClusterSettingsSection, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE, readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import type { EventSubject } from '#src/client/event-recorder.ts';
 import {
   resolveSecretRefs,
@@ -37,7 +37,7 @@ export function createSettingsReader(
   async function filledIn(settings: MetricsAndAlertSettings): Promise<() => MetricsAndAlertSettings> {
     const secrets = new Map<string, ReadonlyMap<string, string> | undefined>();
     for (const name of metricsSettingsSecretNames(settings))
-      secrets.set(name, await readObject({ kind: 'Secret', namespace: SETTINGS_NAMESPACE, name }));
+      secrets.set(name, await readObject({ kind: 'Secret', namespace: CLUSTER_SETTINGS_NAMESPACE, name }));
     return () =>
       withAddresses(
         resolveSecretRefs(settings, (name, key) => secrets.get(name)?.get(key)),

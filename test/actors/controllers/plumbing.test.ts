@@ -11,7 +11,7 @@ import {
   QUEUE_RETRY_MIN_MS,
 } from '#actors/controllers/work-queue.ts';
 import type { Client } from '#src/client/client.ts';
-import { createEventRecorder, EVENT_BURST, EVENT_FLUSH_MS } from '#src/client/event-recorder.ts';
+import { createEventRecorder, EVENT_FLUSH_MS, EVENT_RATE_LIMIT_BURST } from '#src/client/event-recorder.ts';
 import { createInformer, INFORMER_RETRY_MIN_MS } from '#src/client/informer.ts';
 import { IndexedObjectCache, LABEL_INDICES_MAX } from '#src/client/object-copy.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -221,11 +221,11 @@ test('the Event recorder merges equal Events into one with a count, and rate-lim
   for (let i = 0; i < 100; i += 1) recorder.record(subject, { type: 'Normal', reason: 'Chat', message: `number ${i}` });
   await f.pass(2_000);
   const all = await events();
-  t.is(all.length, 1 + EVENT_BURST, 'the warnings have a burst of their own');
+  t.is(all.length, 1 + EVENT_RATE_LIMIT_BURST, 'the warnings have a burst of their own');
   // kubectl shows Events of the same second in list order, so their names must sort by creation.
   t.deepEqual(
     all.slice(1).map(({ message }) => message),
-    Array.from({ length: EVENT_BURST }, (_, i) => `number ${i}`),
+    Array.from({ length: EVENT_RATE_LIMIT_BURST }, (_, i) => `number ${i}`),
   );
   recorder.stop();
 });

@@ -2,9 +2,9 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
-import { decodeLinkResponseHead, encodeLinkResponseHead } from '#src/client/remote/link-requests.ts';
+import { decodeAgentApiResponseHead, encodeAgentApiResponseHead } from '#src/client/remote/link-requests.ts';
 import { createRemoteClient, type RemoteApiRequest } from '#src/client/remote/remote-client.ts';
-import { createOfflineCachingClient, type ListStore } from '#src/client/remote/offline-cache.ts';
+import { createOfflineCachingClient, type OfflineListStorage } from '#src/client/remote/offline-cache.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -79,7 +79,7 @@ test("the remote client parses a watch however its bytes are split, and ends it 
 
 test('while no server responds, the remote client lists the objects that its previous process saved on disk', async (t) => {
   const files = new Map<string, string>();
-  const store: ListStore = {
+  const store: OfflineListStorage = {
     load: (name) => Promise.resolve(JSON.parse(files.get(name) ?? 'null') ?? undefined),
     save: (name, list) => Promise.resolve(void files.set(name, JSON.stringify(list))),
   };
@@ -109,7 +109,7 @@ test('while no server responds, the remote client lists the objects that its pre
 
 test('the remote client saves watch changes to its list on disk, so they survive the next restart', async (t) => {
   const files = new Map([['pods', { metadata: { resourceVersion: '7' }, items: [object('stays'), object('goes')] }]]);
-  const store: ListStore = {
+  const store: OfflineListStorage = {
     load: (name) => Promise.resolve(files.get(name)),
     save: (name, list) => Promise.resolve(void files.set(name, list as never)),
   };
@@ -135,10 +135,10 @@ test('the remote client saves watch changes to its list on disk, so they survive
 });
 
 test('decodeLinkResponseHead returns a response head only once all of its bytes have arrived', (t) => {
-  const bytes = new Uint8Array([...encodeLinkResponseHead({ status: 200, headers: { a: 'b' } }), 1, 2]);
-  t.is(decodeLinkResponseHead(bytes.subarray(0, 3)), undefined);
-  t.is(decodeLinkResponseHead(bytes.subarray(0, 20)), undefined);
-  t.deepEqual(decodeLinkResponseHead(bytes), {
+  const bytes = new Uint8Array([...encodeAgentApiResponseHead({ status: 200, headers: { a: 'b' } }), 1, 2]);
+  t.is(decodeAgentApiResponseHead(bytes.subarray(0, 3)), undefined);
+  t.is(decodeAgentApiResponseHead(bytes.subarray(0, 20)), undefined);
+  t.deepEqual(decodeAgentApiResponseHead(bytes), {
     head: { status: 200, headers: { a: 'b' } },
     rest: new Uint8Array([1, 2]),
   });

@@ -8,7 +8,7 @@ import test from 'ava';
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
 import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
 import { type ClusterDns, createClusterDns } from '#src/network/dns/dns.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import { createDnsService } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -38,7 +38,7 @@ async function stage(
   const datagrams = createSimDatagrams(net, { clock, address: '10.244.0.9' });
   await createDnsService(admin, { serviceCidr: '10.96.0.0/16' });
   const dns = createClusterDns({
-    cache: createCache({ client: admin, clock, log, random }),
+    cache: createServerCache({ client: admin, clock, log, random }),
     clock,
     log,
     random,

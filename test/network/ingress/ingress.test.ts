@@ -9,7 +9,7 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { createIngressController } from '#src/network/ingress/ingress.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { type MessageToProxy, PROXY_DRAIN_MS_MAX } from '#src/network/ingress/messages.ts';
@@ -84,7 +84,7 @@ async function lab() {
       nodeName: 'n1',
       host: '192.0.2.1',
       client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
-      cache: createCache({ client: admin, clock, log, random }),
+      cache: createServerCache({ client: admin, clock, log, random }),
       crypto,
       onLeadership(handle) {
         handle(1);

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { PodRoute, PodRouteEchoResult, PodRouteTestResult } from '#src/base/ports/dataplane.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { describeTunnels } from '#src/network/pod-paths.ts';
 import { podRoutes } from '#src/network/routes.ts';
@@ -42,7 +42,7 @@ async function twoNodes(
   await run(admin.create(NODES, nodeOf('a', 1, true)));
   await run(admin.create(NODES, nodeOf('b', 2, !isMixed)));
   const clock = world.clock();
-  const cache = createCache({ client: admin, clock, log: memoryLog(), random: createSimRandom(createPrng(1)) });
+  const cache = createServerCache({ client: admin, clock, log: memoryLog(), random: createSimRandom(createPrng(1)) });
   const nodes = cache.shared<Node>('nodes');
   nodes.start();
   const running = new Map<string, SelfTests>();

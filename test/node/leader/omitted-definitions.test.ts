@@ -4,8 +4,8 @@ import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import { VOLUME_SNAPSHOT_API_GROUP, VOLUME_SNAPSHOT_CLASSES, VOLUME_SNAPSHOTS } from '#src/api/snapshots.ts';
-import { createCache } from '#src/client/cache.ts';
-import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME } from '#src/client/cluster-settings.ts';
+import { createServerCache } from '#src/client/cache.ts';
+import { CLUSTER_SETTINGS_NAME, CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { followOmittedDefinitions } from '#src/node/leader/omitted-definitions.ts';
@@ -23,13 +23,16 @@ async function lab() {
   const { admin: client, run, pass, clock, log } = plane;
   await run(applyDefaultManifests(client, { manifests, isNewCluster: true }));
   plane.controllers.start(1);
-  const cache = createCache({ client, clock, log, random: createSimRandom(createPrng(1)) });
+  const cache = createServerCache({ client, clock, log, random: createSimRandom(createPrng(1)) });
   followOmittedDefinitions({ client, cache, clock, log, manifests, leading: () => 1 }).start();
   return {
     ...plane,
     omit: async (...omitDefinitions: string[]) => {
       await run(
-        client.patch(CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, { type: 'merge', body: { spec: { omitDefinitions } } }),
+        client.patch(CLUSTER_SETTINGS_RESOURCE, CLUSTER_SETTINGS_NAME, {
+          type: 'merge',
+          body: { spec: { omitDefinitions } },
+        }),
       );
       await pass(15_000);
     },

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { parseYamlBody } from '#src/server/apiserver/body.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { createMissingObjects } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -30,7 +30,7 @@ async function lab() {
     log,
     random,
     nodeName: 'n1',
-    cache: createCache({ client: admin, clock, log, random }),
+    cache: createServerCache({ client: admin, clock, log, random }),
     client: registry.clientFor({ user: 'system:telemetry', groups: ['system:authenticated'] }),
     onLeadership(given) {
       handle = given;

@@ -6,7 +6,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createInformer, type Informer } from '#src/client/informer.ts';
 import type { ChangeHandler } from '#src/client/object-copy.ts';
@@ -41,7 +41,7 @@ export function builtIns(names: readonly string[], options: BuiltInOptions = {})
   return ({ clientOf, lead, clock, log, random }) => {
     const ports = { clock, log, random };
     const client = clientOf(manager);
-    const cache = createCache({ ...ports, client });
+    const cache = createServerCache({ ...ports, client });
     const controllers = createControllers({
       ...ports,
       ...options,

@@ -6,12 +6,12 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { AcmeChallenge } from '#src/base/ports/acme.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import { ACME_CHALLENGE_PATH, type IngressRoute } from '#src/network/ingress/route.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { DesiredCertificate } from './wanted.ts';
 
-export const ACME_ORDERS_NAMESPACE = SETTINGS_NAMESPACE;
+export const ACME_ORDERS_NAMESPACE = CLUSTER_SETTINGS_NAMESPACE;
 const FOR = 'kontiki/acme-for';
 const HASH_BYTES = 8;
 /**

@@ -1,5 +1,5 @@
 /** The cluster's certificate authority, which its administrator sets in a ConfigMap. Without it no certificate is ordered. Pure. */
-import { SETTINGS_NAME } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_NAME } from '#src/client/cluster-settings.ts';
 
 /**
  * The ACME certificate authority that the cluster's administrator has configured. Without it no certificate is ordered.
@@ -16,7 +16,7 @@ export interface AcmeAuthoritySettings {
 }
 
 const KEYS = ['directory', 'email', 'agreeToTerms', 'authority', 'externalAccount'];
-const HOW = `'kubectl edit settings ${SETTINGS_NAME}', and set spec.certificates with directory and agreeToTerms`;
+const HOW = `'kubectl edit settings ${CLUSTER_SETTINGS_NAME}', and set spec.certificates with directory and agreeToTerms`;
 
 /**
  * Parses the ACME settings. `data` is undefined if no authority is configured. A problem names the field and what to

@@ -9,10 +9,10 @@ import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
   sectionAsConfigMapData,
-  SETTINGS_SECTIONS,
+  CLUSTER_SETTINGS_SECTIONS,
   CLUSTER_SETTINGS_RESOURCE,
-  SETTINGS_NAME,
-  SETTINGS_NAMESPACE,
+  CLUSTER_SETTINGS_NAME,
+  CLUSTER_SETTINGS_NAMESPACE,
   type ClusterSettings,
   type SettingsSection,
   describeSettingsPrecedence,
@@ -21,7 +21,7 @@ import type { SettingsChecks } from '../config.ts';
 import { requireBuiltInKind, type AdmissionPlugin, type AdmissionAttributes } from './attributes.ts';
 
 const CONFIG_MAPS = requireBuiltInKind('', 'v1', 'configmaps');
-const ALL = Object.keys(SETTINGS_SECTIONS) as SettingsSection[];
+const ALL = Object.keys(CLUSTER_SETTINGS_SECTIONS) as SettingsSection[];
 
 export const clusterSettingsPlugin: AdmissionPlugin = {
   name: 'OwnSettings',
@@ -30,7 +30,7 @@ export const clusterSettingsPlugin: AdmissionPlugin = {
     const causes = new ValidationCauses();
     if (kind.group === CLUSTER_SETTINGS_RESOURCE.group && kind.resource === CLUSTER_SETTINGS_RESOURCE.resource)
       validateObject(attributes, causes);
-    else if (kind.group === '' && kind.resource === 'configmaps' && namespace === SETTINGS_NAMESPACE)
+    else if (kind.group === '' && kind.resource === 'configmaps' && namespace === CLUSTER_SETTINGS_NAMESPACE)
       validateMap(attributes, causes);
     if (causes.list.length > 0) throw invalidObjectError(kind, name, causes.list);
     return undefined;
@@ -44,18 +44,22 @@ function validateObject(
   if (object === undefined) return;
   const own = object as ClusterSettings;
   const before = (old as ClusterSettings | undefined)?.spec;
-  if (name !== SETTINGS_NAME)
-    causes.invalid('metadata.name', name, `there is only '${SETTINGS_NAME}': 'kubectl edit settings ${SETTINGS_NAME}'`);
+  if (name !== CLUSTER_SETTINGS_NAME)
+    causes.invalid(
+      'metadata.name',
+      name,
+      `there is only '${CLUSTER_SETTINGS_NAME}': 'kubectl edit settings ${CLUSTER_SETTINGS_NAME}'`,
+    );
   for (const section of ALL) {
     const value = own.spec?.[section];
     if (deepEqual(value, before?.[section])) continue;
     if (value === undefined)
       warnings.push(`spec.${section} is no longer set: 'kubectl apply' removes what is no longer in its file`);
     else {
-      const map = SETTINGS_SECTIONS[section].name;
+      const map = CLUSTER_SETTINGS_SECTIONS[section].name;
       for (const { why } of mistakesIn(core.settingsChecks?.[map], sectionAsConfigMapData(section, value)))
         causes.invalidTogether(`spec.${section}`, why);
-      const stored = core.lookups.one(view, CONFIG_MAPS, SETTINGS_NAMESPACE, map) as ConfigMap | undefined;
+      const stored = core.lookups.one(view, CONFIG_MAPS, CLUSTER_SETTINGS_NAMESPACE, map) as ConfigMap | undefined;
       warnings.push(...describeSettingsPrecedence(section, { own, map: stored }));
     }
   }
@@ -68,9 +72,10 @@ function validateMap({ core, view, name, object, old, warnings }: AdmissionAttri
   for (const { key, why } of mistakesIn(checks, map.data, (old as ConfigMap | undefined)?.data))
     causes.invalidTogether(key === undefined ? 'data' : `data[${key}]`, why);
   const kind = core.kinds.find(CLUSTER_SETTINGS_RESOURCE);
-  const own = kind && (core.lookups.one(view, kind, undefined, SETTINGS_NAME) as ClusterSettings | undefined);
+  const own = kind && (core.lookups.one(view, kind, undefined, CLUSTER_SETTINGS_NAME) as ClusterSettings | undefined);
   for (const section of ALL)
-    if (SETTINGS_SECTIONS[section].name === name) warnings.push(...describeSettingsPrecedence(section, { own, map }));
+    if (CLUSTER_SETTINGS_SECTIONS[section].name === name)
+      warnings.push(...describeSettingsPrecedence(section, { own, map }));
 }
 
 /** The errors in changed data, by key; without a key, the data is validated as a whole. */

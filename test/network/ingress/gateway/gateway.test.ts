@@ -6,7 +6,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { createCache } from '#src/client/cache.ts';
+import { createServerCache } from '#src/client/cache.ts';
 import type { Gateway, GatewayClass, HttpRoute } from '#src/network/ingress/gateway/objects.ts';
 import { createIngressController } from '#src/network/ingress/ingress.ts';
 import type { MessageToProxy } from '#src/network/ingress/messages.ts';
@@ -72,7 +72,7 @@ async function lab(pool: string[] = []) {
       nodeName: 'n1',
       host: '192.0.2.1',
       client: registry.clientFor({ user: 'system:ingress', groups: ['system:authenticated'] }),
-      cache: createCache({ client: admin, clock, log, random }),
+      cache: createServerCache({ client: admin, clock, log, random }),
       crypto: createSimCrypto({ clock, prng: createPrng(4) }),
       onLeadership(handle) {
         handle(1);
