@@ -18,11 +18,11 @@ import { CLUSTER_RECORD_DEADLINE_MS, getClusterRecord, putClusterRecord } from '
 
 const ACCESS = '/kontiki/access/';
 const WITHDRAWN = '/kontiki/withdrawn/';
-export const ACCESS_RECORDS_MAX = 1000;
+export const CLIENT_CERTIFICATE_RECORDS_MAX = 1000;
 /** The length of a certificate's id, which is the first digits of its fingerprint. */
 const ID_DIGITS = 8;
 /** The resolution of a certificate's last-use time. */
-export const LAST_USE_RESOLUTION_MS = 86_400_000;
+export const CERTIFICATE_USE_RESOLUTION_MS = 86_400_000;
 const NAME = /^[A-Za-z0-9]([-A-Za-z0-9._@]{0,61}[A-Za-z0-9])?$/;
 const LIFE_SECONDS_MAX = 3650 * 86_400;
 
@@ -30,19 +30,19 @@ const LIFE_SECONDS_MAX = 3650 * 86_400;
 export const ACCESS_GROUP_PREFIX = 'access:';
 
 /** The permissions of a kubeconfig. A kubeconfig without a scope may do everything. */
-export interface AccessScope {
+export interface KubeconfigScope {
   /** The name of a Role in the namespace, or of a ClusterRole. */
   role: string;
   /** The namespace in which the role applies. If absent, it applies in all namespaces. */
   namespace?: string;
 }
 
-export interface AccessRecord {
+export interface ClientCertificateRecord {
   /** The user's name in the certificate. */
   name: string;
   /** When the certificate was issued. Absent if an earlier release issued it. */
   madeMs?: number;
-  scope?: AccessScope;
+  scope?: KubeconfigScope;
   /** The group to which the certificate's permissions are bound (node/routes/certificate-routes.ts). */
   group?: string;
   expiresMs?: number;
@@ -72,14 +72,14 @@ const GONE_MS = 30 * 86_400_000;
 
 /** Whether a certificate may still be in use. */
 export function isCertificateInUse(
-  { withdrawnMs, replacedMs, usedMs = 0, expiresMs = Infinity }: AccessRecord,
+  { withdrawnMs, replacedMs, usedMs = 0, expiresMs = Infinity }: ClientCertificateRecord,
   nowMs: number,
 ): boolean {
   const isGone = replacedMs !== undefined && nowMs - Math.max(replacedMs, usedMs) > GONE_MS;
   return withdrawnMs === undefined && expiresMs > nowMs && !isGone;
 }
 
-export interface ClientCertificateView extends Omit<AccessRecord, 'by'> {
+export interface ClientCertificateView extends Omit<ClientCertificateRecord, 'by'> {
   id: string;
 }
 
@@ -88,7 +88,7 @@ export interface ClientCertificateRegistry {
    * Records a new client certificate, and removes the records of expired certificates. Faults: CLUSTER_ACCESS if there
    * are too many.
    */
-  register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void>;
+  register(fingerprint: string, record: ClientCertificateRecord, nowMs: number): Promise<void>;
   /** Records the use of a certificate, at most once a day. */
   used(fingerprint: string, client: { name: string; expiresMs?: number | undefined }, nowMs: number): Promise<void>;
   list(): Promise<ClientCertificateView[]>;
@@ -104,21 +104,21 @@ export interface ClientCertificateRegistry {
   /** Returns the fingerprints of all revoked certificates, from this node's local state. */
   withdrawn(): string[];
   /** Returns all certificate records by fingerprint, from this node's local state. */
-  local(): Map<string, AccessRecord>;
+  local(): Map<string, ClientCertificateRecord>;
 }
 
-export function readAccessRecords(view: StoreView): Map<string, AccessRecord> {
+export function readClientCertificateRecords(view: StoreView): Map<string, ClientCertificateRecord> {
   const { items } = view.range({ from: ACCESS, to: `${ACCESS}~`, ...UNLIMITED_RANGE_READ });
   return new Map(
     items.map(({ key, value }) => [
       key.slice(ACCESS.length),
-      JSON.parse(new TextDecoder().decode(value.bytes)) as AccessRecord,
+      JSON.parse(new TextDecoder().decode(value.bytes)) as ClientCertificateRecord,
     ]),
   );
 }
 
 /** Builds the store operation that records a certificate, for the transaction that creates a cluster. */
-export const putAccessRecord = (fingerprint: string, record: AccessRecord): StoreOperation =>
+export const putClientCertificateRecord = (fingerprint: string, record: ClientCertificateRecord): StoreOperation =>
   putClusterRecord(ACCESS + fingerprint, record);
 
 const withdrawnIn = (view: StoreView): string[] =>
@@ -142,16 +142,16 @@ export function createCertificateRegistry(options: {
   const write = async (operations: StoreOperation[]): Promise<void> =>
     void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS }));
 
-  async function register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void> {
-    const known = readAccessRecords(await confirm());
+  async function register(fingerprint: string, record: ClientCertificateRecord, nowMs: number): Promise<void> {
+    const known = readClientCertificateRecords(await confirm());
     // Require a trusted clock for expiry: if a wrong clock removed a revoked certificate's record, the certificate
     // would be accepted again.
     const now = { ...readClock(), nowMs };
-    const isOver = ({ expiresMs = Infinity }: AccessRecord): boolean =>
-      known.size < ACCESS_RECORDS_MAX ? hasSurelyExpired(expiresMs, now) : expiresMs <= nowMs;
+    const isOver = ({ expiresMs = Infinity }: ClientCertificateRecord): boolean =>
+      known.size < CLIENT_CERTIFICATE_RECORDS_MAX ? hasSurelyExpired(expiresMs, now) : expiresMs <= nowMs;
     const expired = [...known].filter(([, one]) => isOver(one)).map(([one]) => one);
-    if (known.size - expired.length >= ACCESS_RECORDS_MAX) {
-      const message = `the cluster already has ${ACCESS_RECORDS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
+    if (known.size - expired.length >= CLIENT_CERTIFICATE_RECORDS_MAX) {
+      const message = `the cluster already has ${CLIENT_CERTIFICATE_RECORDS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
       throw new Fault('CLUSTER_ACCESS', message, 'never');
     }
     const forgotten = expired.flatMap((one) => [removal(ACCESS + one), removal(WITHDRAWN + one)]);
@@ -160,24 +160,29 @@ export function createCertificateRegistry(options: {
         node !== undefined && node === record.node && replacedMs === undefined && one !== fingerprint,
     );
     await write([
-      ...replaced.map(([one, before]) => putAccessRecord(one, { ...plain(before), replacedMs: nowMs })),
+      ...replaced.map(([one, before]) => putClientCertificateRecord(one, { ...plain(before), replacedMs: nowMs })),
       ...forgotten,
-      putAccessRecord(fingerprint, record),
+      putClientCertificateRecord(fingerprint, record),
     ]);
   }
 
   return {
     register,
     async used(fingerprint, { name, expiresMs }, nowMs) {
-      const known = getClusterRecord<AccessRecord & { revision?: number }>(reader.local(), ACCESS + fingerprint);
+      const known = getClusterRecord<ClientCertificateRecord & { revision?: number }>(
+        reader.local(),
+        ACCESS + fingerprint,
+      );
       if (known === undefined)
         await register(fingerprint, { name, ...(expiresMs === undefined ? {} : { expiresMs }), usedMs: nowMs }, nowMs);
-      else if (isDueAgain(known.usedMs ?? 0, LAST_USE_RESOLUTION_MS, nowMs))
-        await write([putAccessRecord(fingerprint, { ...plain(known), usedMs: nowMs })]);
+      else if (isDueAgain(known.usedMs ?? 0, CERTIFICATE_USE_RESOLUTION_MS, nowMs))
+        await write([putClientCertificateRecord(fingerprint, { ...plain(known), usedMs: nowMs })]);
     },
-    list: async () => [...readAccessRecords(await confirm())].map(viewOf),
+    list: async () => [...readClientCertificateRecords(await confirm())].map(viewOf),
     async withdraw(asked, nowMs) {
-      const all = [...readAccessRecords(await confirm())].filter(([, { withdrawnMs }]) => withdrawnMs === undefined);
+      const all = [...readClientCertificateRecords(await confirm())].filter(
+        ([, { withdrawnMs }]) => withdrawnMs === undefined,
+      );
       const meant = all.filter(
         ([one, { name }]) => name === asked || (asked.length >= ID_DIGITS && one.startsWith(asked)),
       );
@@ -189,7 +194,7 @@ export function createCertificateRegistry(options: {
       const found = [...new Map([...meant, ...tools])];
       await write(
         found.flatMap(([one, record]) => [
-          putAccessRecord(one, { ...plain(record), withdrawnMs: nowMs }),
+          putClientCertificateRecord(one, { ...plain(record), withdrawnMs: nowMs }),
           putClusterRecord(WITHDRAWN + one, {}),
         ]),
       );
@@ -197,7 +202,7 @@ export function createCertificateRegistry(options: {
     },
     async forget(asked, nowMs) {
       const view = await confirm();
-      const all = readAccessRecords(view);
+      const all = readClientCertificateRecords(view);
       const ended = [...all].filter(([, { authority = INITIAL_CA_NAMES.client }]) => authority === asked);
       const old = withdrawnIn(view).filter((one) => {
         const { endedMs = nowMs } = getClusterRecord<{ endedMs?: number }>(view, WITHDRAWN + one) ?? {};
@@ -211,28 +216,28 @@ export function createCertificateRegistry(options: {
     },
     isWithdrawn: (fingerprint) => reader.local().get(WITHDRAWN + fingerprint) !== undefined,
     withdrawn: () => withdrawnIn(reader.local()),
-    local: () => readAccessRecords(reader.local()),
+    local: () => readClientCertificateRecords(reader.local()),
   };
 }
 
 /** Strips the revision that the store inserts into each record. */
-function plain({ revision: _, ...record }: AccessRecord & { revision?: number }): AccessRecord {
+function plain({ revision: _, ...record }: ClientCertificateRecord & { revision?: number }): ClientCertificateRecord {
   return record;
 }
 
-function viewOf([fingerprint, record]: [string, AccessRecord]): ClientCertificateView {
+function viewOf([fingerprint, record]: [string, ClientCertificateRecord]): ClientCertificateView {
   const { by: _, ...view } = plain(record);
   return { id: fingerprint.slice(0, ID_DIGITS), ...view };
 }
 
-export interface AccessRequest {
+export interface KubeconfigRequest {
   name: string;
   lifeDays: number;
-  scope?: AccessScope;
+  scope?: KubeconfigScope;
 }
 
 /** Parses the body of a request for a kubeconfig. Faults: CLUSTER_REQUEST. */
-export function parseAccessRequest(body: unknown): AccessRequest {
+export function parseKubeconfigRequest(body: unknown): KubeconfigRequest {
   const { name, lifeSeconds = 365 * 86_400, role, namespace } = (body ?? {}) as Record<string, unknown>;
   const bad = (message: string): never => {
     throw new Fault('CLUSTER_REQUEST', message, 'never');

@@ -19,7 +19,7 @@ export function formatIp(value: number): string {
 }
 
 /** Parses an IPv4 range in CIDR notation. Faults: CLUSTER_RANGE. */
-export function parseRange(text: string): Ipv4AddressRange {
+export function parseIpv4AddressRange(text: string): Ipv4AddressRange {
   const [ip = '', bitsText = ''] = text.split('/');
   const bits = Number(bitsText);
   if (!Number.isInteger(bits) || bits < 0 || bits > 32 || bitsText === '')
@@ -28,7 +28,7 @@ export function parseRange(text: string): Ipv4AddressRange {
   return { base: Math.floor(parseIp(ip) / size) * size, bits };
 }
 
-export function formatRange(range: Ipv4AddressRange): string {
+export function formatIpv4AddressRange(range: Ipv4AddressRange): string {
   return `${formatIp(range.base)}/${range.bits}`;
 }
 
@@ -41,11 +41,11 @@ export function addressRangesOverlap(a: Ipv4AddressRange, b: Ipv4AddressRange): 
 /** The prefix length of the range that each node gets for its Pods. */
 export const NODE_POD_PREFIX_BITS = 24;
 
-export function nodeRangeCount(pods: Ipv4AddressRange): number {
+export function nodePodRangeCount(pods: Ipv4AddressRange): number {
   return 2 ** Math.max(0, NODE_POD_PREFIX_BITS - pods.bits);
 }
 
-export function nodeRange(pods: Ipv4AddressRange, index: number): Ipv4AddressRange {
+export function nodePodRange(pods: Ipv4AddressRange, index: number): Ipv4AddressRange {
   return { base: pods.base + index * 2 ** (32 - NODE_POD_PREFIX_BITS), bits: NODE_POD_PREFIX_BITS };
 }
 
@@ -75,17 +75,19 @@ const CANDIDATE_BITS = 16;
  * within its widest route, since the cluster's narrower routes take precedence. The ranges never overlap `taken`.
  * Faults: CLUSTER_RANGE.
  */
-export function chooseRanges(
+export function choosePodAndServiceRanges(
   mode: 'routed' | 'loopback',
   routes: string[],
   startAt: number,
   taken: string[] = [],
 ): Pair {
-  const networks = routes.map(parseRange).filter(({ bits }) => bits >= NETWORK_BITS_MIN);
-  const excluded = taken.map(parseRange);
+  const networks = routes.map(parseIpv4AddressRange).filter(({ bits }) => bits >= NETWORK_BITS_MIN);
+  const excluded = taken.map(parseIpv4AddressRange);
   const touching = (ranges: Ipv4AddressRange[], { pods, services }: Pair): Ipv4AddressRange[] =>
     ranges.filter(
-      (range) => addressRangesOverlap(range, parseRange(pods)) || addressRangesOverlap(range, parseRange(services)),
+      (range) =>
+        addressRangesOverlap(range, parseIpv4AddressRange(pods)) ||
+        addressRangesOverlap(range, parseIpv4AddressRange(services)),
     );
   const [best] = CANDIDATES[mode]
     .flatMap((group) => group.map((_, i) => group[(startAt + i) % group.length]!))
@@ -102,12 +104,12 @@ export function chooseRanges(
 }
 
 /** Returns the host's routes that overlap these ranges and would be partly shadowed by them. */
-export function routesHiddenBy({ pods, services }: Pair, routes: readonly string[]): string[] {
+export function hostRoutesShadowedBy({ pods, services }: Pair, routes: readonly string[]): string[] {
   return routes.filter((route) => {
-    const network = parseRange(route);
+    const network = parseIpv4AddressRange(route);
     return (
       network.bits >= NETWORK_BITS_MIN &&
-      [pods, services].some((range) => addressRangesOverlap(network, parseRange(range)))
+      [pods, services].some((range) => addressRangesOverlap(network, parseIpv4AddressRange(range)))
     );
   });
 }

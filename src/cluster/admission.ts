@@ -5,7 +5,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { continuesSeenStart, type NodeStartHistory } from './identity.ts';
+import { isSameOrLaterNodeStart, type NodeStartHistory } from './identity.ts';
 import {
   CLUSTER_RECORD_ATTEMPTS_MAX,
   CLUSTER_RECORD_DEADLINE_MS,
@@ -26,7 +26,7 @@ export interface JoiningNode {
   role?: 'agent' | undefined;
 }
 
-export interface AdmissionStore {
+export interface NodeAdmissionStore {
   /** Returns the latest state, confirmed by a quorum. */
   confirm: () => Promise<StoreView>;
   proposer: Proposer;
@@ -37,7 +37,7 @@ export interface AdmissionStore {
  * CLUSTER_BUSY.
  */
 export async function reserveNodeNameAndRange(
-  store: AdmissionStore,
+  store: NodeAdmissionStore,
   joiner: JoiningNode,
   podRanges: number,
 ): Promise<NodeRecord> {
@@ -54,7 +54,7 @@ export async function reserveNodeNameAndRange(
 
 /** Makes one attempt at the reservation. Returns undefined if another join changed the records in the meantime. */
 async function tryAdmit(
-  { confirm, proposer }: AdmissionStore,
+  { confirm, proposer }: NodeAdmissionStore,
   { name, member, incarnation, peerAddress, role }: JoiningNode,
   podRanges: number,
 ): Promise<NodeRecord | undefined> {
@@ -133,7 +133,7 @@ export function checkNodeStartAgainstRecord(
       'never',
     );
   }
-  if (!continuesSeenStart({ boots, runs }, { boots: known.boots ?? 0, run: known.run })) {
+  if (!isSameOrLaterNodeStart({ boots, runs }, { boots: known.boots ?? 0, run: known.run })) {
     throw new Fault(
       'CLUSTER_OLD_COPY',
       `this data directory of '${name}' says that it was started ${boots} times, the cluster has seen ${known.boots} starts: it is an older copy, and may lack what this node has promised; use the newest one, or end its membership ('kontiki member remove ${name}') and join with an empty directory`,

@@ -7,7 +7,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { NodeKeys } from './identity.ts';
 import { sha256HexOfText } from './join.ts';
 import { decryptTrustBundle } from './own-key.ts';
-import { AGENT_CERTIFICATE_DAYS, issueAgentCertificate, type LeafCertificate, type PublicTrust } from './pki.ts';
+import { AGENT_CERTIFICATE_DAYS, issueAgentCertificate, type LeafCertificate, type PublicTrustBundle } from './pki.ts';
 import type { ClusterRecords } from './records.ts';
 import { authorityName, type CertificateReport } from './rotation.ts';
 
@@ -27,7 +27,7 @@ export interface AgentKeysView {
 
 export interface AgentKeys {
   peer: LeafCertificate;
-  trust: PublicTrust;
+  trust: PublicTrustBundle;
 }
 
 export function describeAgentKeys(crypto: Crypto, { peer, trust }: Pick<NodeKeys, 'peer' | 'trust'>): AgentKeysView {

@@ -51,7 +51,7 @@ export function medianClockOffsetMs(others: readonly number[]): number | undefin
  * Returns the alarm for a node's clock; undefined if the clock is accurate. The text begins with a stable name, as all
  * alarms do.
  */
-export function clockAlarm(aheadMs: number | undefined): string | undefined {
+export function clockSkewAlarm(aheadMs: number | undefined): string | undefined {
   if (aheadMs === undefined || Math.abs(aheadMs) < REPORT_APART_MS) return undefined;
   const effect = 'tokens, certificates and times that one of them makes may be refused or misread by the others';
   return `CLOCK_APART: its clock is ${formatClockOffset(aheadMs)} those of the other nodes; ${effect}; ${REMEDY}`;

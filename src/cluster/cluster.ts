@@ -12,28 +12,28 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { putAccessRecord, type AccessRecord, type AccessScope } from './access.ts';
-import { formatRange, nodeRange, nodeRangeCount, parseRange } from './address-ranges.ts';
+import { putClientCertificateRecord, type ClientCertificateRecord, type KubeconfigScope } from './access.ts';
+import { formatIpv4AddressRange, nodePodRange, nodePodRangeCount, parseIpv4AddressRange } from './address-ranges.ts';
 import { requireClocksInSync } from './clocks.ts';
 import type { NodeKeys, StoredNodeIdentity } from './identity.ts';
 import {
   createJoinSecret,
-  formatToken,
+  formatJoinToken,
   sha256HexOfText,
   encodeHex,
-  SECRET_DIGITS,
+  JOIN_SECRET_HEX_DIGITS,
   type JoinResponse,
   type JoinRequest,
 } from './join.ts';
 import { findCurrentMember } from './member-names.ts';
 import {
-  createTrust,
+  createTrustBundle,
   issueAdminCertificate,
   issueAgentCertificate,
   issuePeerClientCertificate,
   issuePeerCertificate,
   issueServingCertificate,
-  publicTrust,
+  toPublicTrustBundle,
   encryptTrustWithKey,
   type LeafCertificate,
   type TrustBundle,
@@ -42,7 +42,7 @@ import { requireMutuallyReachable } from './reach.ts';
 import { authorityName } from './rotation.ts';
 import { bootstrapTransaction } from './record-data.ts';
 import { decryptTrustBundle, decryptTrustWithAnyKey, withCurrentClusterKey } from './own-key.ts';
-import type { TokenTerms, TokenView } from './tokens.ts';
+import type { JoinTokenTerms, JoinTokenView } from './tokens.ts';
 import { isMemberRespondingNow } from './voters.ts';
 import type { ClusterRecords } from './records.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
@@ -56,19 +56,20 @@ export interface ApiAddresses {
 }
 
 /** The credentials for the administrator and for other nodes. Only the first node has them; the store contains the token's hash. */
-export interface ClusterAccess {
+export interface ClusterAccessCredentials {
   joinToken: string;
   admin: LeafCertificate & { clusterName: string; authorityPem: string };
 }
 
-export interface NewCluster extends ClusterAccess {
+export interface NewCluster extends ClusterAccessCredentials {
   identity: StoredNodeIdentity;
   keys: NodeKeys;
   /** The first transaction of the cluster, proposed as soon as the replica leads. */
   transaction: Transaction;
 }
 
-export const podCidrOf = (pods: string, index: number): string => formatRange(nodeRange(parseRange(pods), index));
+export const podCidrOf = (pods: string, index: number): string =>
+  formatIpv4AddressRange(nodePodRange(parseIpv4AddressRange(pods), index));
 
 /** Generates everything that the first node of a new cluster needs, without writing anything. */
 export async function bootstrapCluster(options: {
@@ -81,7 +82,7 @@ export async function bootstrapCluster(options: {
   ranges: { pods: string; services: string };
 }): Promise<NewCluster> {
   const { crypto, random, nodeName, ranges } = options;
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const clusterId = random.uuid();
   const incarnation = random.uuid();
   const clusterKey = random.bytes(CLUSTER_KEY_BYTES);
@@ -92,7 +93,7 @@ export async function bootstrapCluster(options: {
       crypto,
       trust,
       nodeName,
-      servingNames(options.addresses, ranges.services, podCidrOf(ranges.pods, 0)),
+      servingCertificateNames(options.addresses, ranges.services, podCidrOf(ranges.pods, 0)),
     ),
     issueAdminCertificate(crypto, trust),
     encryptTrustWithKey(crypto, clusterKey, trust),
@@ -111,7 +112,7 @@ export async function bootstrapCluster(options: {
     keys: {
       peer,
       serving,
-      trust: publicTrust(trust),
+      trust: toPublicTrustBundle(trust),
       clusterKey: encodeHex(clusterKey),
       sealedTrust: encodeHex(sealed),
     },
@@ -122,7 +123,7 @@ export async function bootstrapCluster(options: {
       node: { name: nodeName, record: { incarnation, peerAddress: options.peerAddress, podIndex: 0 } },
       others: [accessOf(crypto, { ...admin, trust }, { madeMs: options.nowMs, node: nodeName })],
     }),
-    joinToken: formatToken(crypto, trust.serving.certificatePem, secret),
+    joinToken: formatJoinToken(crypto, trust.serving.certificatePem, secret),
     admin: { ...admin, clusterName: 'kontiki', authorityPem: trust.serving.certificatePem },
   };
 }
@@ -131,49 +132,49 @@ export async function bootstrapCluster(options: {
 function accessOf(
   crypto: Crypto,
   made: { certificatePem: string; trust: TrustBundle },
-  more: Partial<AccessRecord>,
+  more: Partial<ClientCertificateRecord>,
 ): StoreOperation {
   const { fingerprint, record } = describeAccess(crypto, made);
-  return putAccessRecord(fingerprint, { ...record, ...more });
+  return putClientCertificateRecord(fingerprint, { ...record, ...more });
 }
 
 function describeAccess(
   crypto: Crypto,
   { certificatePem, trust }: { certificatePem: string; trust: TrustBundle },
-): { fingerprint: string; record: AccessRecord } {
+): { fingerprint: string; record: ClientCertificateRecord } {
   const { commonName, issuerCommonName, notAfterMs, fingerprint } = crypto.describeCertificate(certificatePem);
-  const servers = splitPemBlocks(publicTrust(trust).serving).map((pem) => authorityName(crypto, pem));
+  const servers = splitPemBlocks(toPublicTrustBundle(trust).serving).map((pem) => authorityName(crypto, pem));
   return { fingerprint, record: { name: commonName, expiresMs: notAfterMs, authority: issuerCommonName, servers } };
 }
 
 /** Issues new credentials for a recovered cluster, because the old ones may be lost with the first node's directory. */
-export async function issueClusterAccess(
+export async function issueClusterAccessCredentials(
   crypto: Crypto,
   random: Random,
   trust: TrustBundle,
-  more: Partial<AccessRecord> = {},
-): Promise<ClusterAccess & { tokenHash: string; record: StoreOperation }> {
+  more: Partial<ClientCertificateRecord> = {},
+): Promise<ClusterAccessCredentials & { tokenHash: string; record: StoreOperation }> {
   const secret = createJoinSecret(random);
   const admin = await issueAdminCertificate(crypto, trust);
   return {
-    joinToken: formatToken(crypto, trust.serving.certificatePem, secret),
+    joinToken: formatJoinToken(crypto, trust.serving.certificatePem, secret),
     tokenHash: sha256HexOfText(crypto, secret),
-    admin: { ...admin, clusterName: 'kontiki', authorityPem: publicTrust(trust).serving },
+    admin: { ...admin, clusterName: 'kontiki', authorityPem: toPublicTrustBundle(trust).serving },
     record: accessOf(crypto, { ...admin, trust }, more),
   };
 }
 
 /** Aliases under the names that earlier releases export. */
-export { issueClusterAccess as issueKeepsakes };
-export type { ClusterAccess as Keepsakes, NewCluster as Birth };
+export { issueClusterAccessCredentials as issueKeepsakes };
+export type { ClusterAccessCredentials as Keepsakes, NewCluster as Birth };
 
 /**
  * The names and addresses in a serving certificate. Pods reach the API at the first Service address and at the node's Pod-side
  * address.
  */
-export function servingNames(addresses: ApiAddresses, services: string, podCidr: string): ApiAddresses {
+export function servingCertificateNames(addresses: ApiAddresses, services: string, podCidr: string): ApiAddresses {
   const first = (range: string): string =>
-    formatRange({ base: parseRange(range).base + 1, bits: 32 }).split('/')[0] ?? '';
+    formatIpv4AddressRange({ base: parseIpv4AddressRange(range).base + 1, bits: 32 }).split('/')[0] ?? '';
   return { ...addresses, ipAddresses: [...addresses.ipAddresses, first(services), first(podCidr)] };
 }
 
@@ -225,7 +226,7 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
   // committed, so the node's record never names a member whose predecessor still votes.
   if (role !== 'agent' && member !== nodeName && findCurrentMember(membership.status(), nodeName) === undefined)
     await addMember(clock, membership, member, peerAddress);
-  const podRanges = nodeRangeCount(parseRange(ranges.pods));
+  const podRanges = nodePodRangeCount(parseIpv4AddressRange(ranges.pods));
   const joiner = { name: nodeName, member, incarnation: request.incarnation, peerAddress, role };
   const record = await records.admit(joiner, podRanges).catch(async (error: unknown) => {
     // The default message advises removing the other node with this name, which would be wrong while that node is
@@ -244,21 +245,26 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
     const own: NodeKeys = {
       peer: await issueAgentCertificate(crypto, trust, member),
       serving: NO_LEAF,
-      trust: publicTrust(trust),
+      trust: toPublicTrustBundle(trust),
       clusterKey: '',
     };
     return { ...place, role, keys: own, peers: { ...membership.status().addresses } };
   }
   const [peer, serving] = await Promise.all([
     issuePeerCertificate(crypto, trust, member),
-    issueServingCertificate(crypto, trust, nodeName, servingNames(request.apiAddresses, ranges.services, podCidr)),
+    issueServingCertificate(
+      crypto,
+      trust,
+      nodeName,
+      servingCertificateNames(request.apiAddresses, ranges.services, podCidr),
+    ),
   ]);
   await addMember(clock, membership, member, peerAddress);
   const { addresses } = membership.status();
   const { formerClusterKeys = [] } = withCurrentClusterKey(keys, clusterKey);
   // A pending next cluster key is not included; it is distributed only by the rotation (own-key-rotation.ts).
   const former = formerClusterKeys.length === 0 ? {} : { formerClusterKeys };
-  const given: NodeKeys = { peer, serving, trust: publicTrust(trust), clusterKey, ...former, sealedTrust };
+  const given: NodeKeys = { peer, serving, trust: toPublicTrustBundle(trust), clusterKey, ...former, sealedTrust };
   return { ...place, keys: given, peers: { ...addresses } };
 }
 
@@ -292,9 +298,12 @@ export async function joinTokenOf(options: {
 }): Promise<string> {
   const { crypto, keys, records } = options;
   const { clusterId } = await records.cluster();
-  const secret = sha256HexOfText(crypto, `join token of ${clusterId}: ${keys.clusterKey}`).slice(0, SECRET_DIGITS);
+  const secret = sha256HexOfText(crypto, `join token of ${clusterId}: ${keys.clusterKey}`).slice(
+    0,
+    JOIN_SECRET_HEX_DIGITS,
+  );
   await records.tokens.allow(sha256HexOfText(crypto, secret), {}, 0);
-  return formatToken(crypto, currentServingAuthority(keys), secret);
+  return formatJoinToken(crypto, currentServingAuthority(keys), secret);
 }
 
 /**
@@ -323,12 +332,12 @@ export function servingAuthorityOf(crypto: Crypto, keys: NodeKeys, hash: string)
 /** Creates a join token with the given terms. The caller must have checked that the requester is an administrator. */
 export async function createJoinToken(
   options: { crypto: Crypto; random: Random; keys: NodeKeys; records: ClusterRecords },
-  terms: TokenTerms,
-): Promise<TokenView & { token: string }> {
+  terms: JoinTokenTerms,
+): Promise<JoinTokenView & { token: string }> {
   const { crypto, random, keys, records } = options;
   const secret = createJoinSecret(random);
   const view = await records.tokens.allow(sha256HexOfText(crypto, secret), terms, terms.createdMs ?? 0);
-  return { ...view, token: formatToken(crypto, currentServingAuthority(keys), secret) };
+  return { ...view, token: formatJoinToken(crypto, currentServingAuthority(keys), secret) };
 }
 
 /**
@@ -373,11 +382,11 @@ export async function issueKubeconfigCredentials(
     lifeDays?: number;
     /** If set, the certificate's user is only in this group instead of being an administrator. */
     group?: string;
-    scope?: AccessScope;
+    scope?: KubeconfigScope;
     /** The node that stores the kubeconfig in its data directory. */
     node?: string;
   } = {},
-): Promise<ClusterAccess['admin']> {
+): Promise<ClusterAccessCredentials['admin']> {
   const { crypto, keys, records, nowMs } = options;
   const trust: TrustBundle = await decryptTrustBundle(crypto, keys, await records.sealedTrust());
   const leaf = await issueAdminCertificate(crypto, trust, request);
@@ -386,7 +395,7 @@ export async function issueKubeconfigCredentials(
   const limits = { ...(scope === undefined ? {} : { scope }), ...(group === undefined ? {} : { group }) };
   const made = { ...record, madeMs: nowMs, ...limits, ...(node === undefined ? {} : { node }) };
   await records.access.register(fingerprint, made, nowMs);
-  return { ...leaf, clusterName: 'kontiki', authorityPem: publicTrust(trust).serving };
+  return { ...leaf, clusterName: 'kontiki', authorityPem: toPublicTrustBundle(trust).serving };
 }
 
 const ADD_ATTEMPTS_MAX = 50;

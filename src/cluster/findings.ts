@@ -1,5 +1,5 @@
 /** The results of diagnostic checks of a node, for `kontiki doctor` and for the checks before a first start. Pure. */
-import { clockAlarm } from './clocks.ts';
+import { clockSkewAlarm } from './clocks.ts';
 import { nodeNameOfMember } from './member-names.ts';
 import { isLoopbackAddress } from './reach.ts';
 import { formatMemberList } from './voters.ts';
@@ -21,7 +21,7 @@ export interface DiagnosticFinding {
 }
 
 /** Another cluster member, with the addresses at which the examined node must reach it. */
-export interface ExaminedPeer {
+export interface DiagnosedPeer {
   name: string;
   /** The member's peer address, as HOST:PORT. */
   peer: string;
@@ -53,7 +53,7 @@ const LATE_PART = 1 / 20;
  * Whether so many ping responses are late that the link must be losing packets or one of the machines is overloaded.
  * Returns undefined if there are too few responses.
  */
-export function isPoorLink({ answers = 0, late = 0 }: LinkPingStats): boolean | undefined {
+export function isLossyPeerLink({ answers = 0, late = 0 }: LinkPingStats): boolean | undefined {
   return answers < ANSWERS_MIN ? undefined : late > answers * LATE_PART;
 }
 
@@ -61,7 +61,7 @@ export function isPoorLink({ answers = 0, late = 0 }: LinkPingStats): boolean | 
  * Returns a sentence for each node with poor links. The node with the most poor links comes first, since the cause is
  * probably there. Late responses from a leader that reports being busy are not blamed on its links.
  */
-export function poorLinksOf(
+export function describeLossyPeerLinks(
   nodes: readonly {
     name: string;
     problems?: readonly { part: string }[] | undefined;
@@ -71,7 +71,7 @@ export function poorLinksOf(
   const busy = nodes.filter(({ problems }) => problems?.some(({ part }) => part === 'busy-leader'));
   const pairs = nodes.flatMap(({ name, peers = [] }) =>
     peers
-      .filter((peer) => peer.connected && !isLoopbackAddress(peer.address) && isPoorLink(peer) === true)
+      .filter((peer) => peer.connected && !isLoopbackAddress(peer.address) && isLossyPeerLink(peer) === true)
       .filter((peer) => !busy.some((one) => one.name === nodeNameOfMember(peer.name)))
       .map((peer) => [name, nodeNameOfMember(peer.name)] as const),
   );
@@ -94,10 +94,10 @@ export function poorLinksOf(
  * Builds the diagnostic result for a node's clock. `aheadMs` is how far it is ahead of most other clocks, or undefined
  * if no other clock was measured.
  */
-export function clockFinding(aheadMs: number | undefined): DiagnosticFinding {
+export function diagnoseClockSkew(aheadMs: number | undefined): DiagnosticFinding {
   if (aheadMs === undefined) return { check: 'clock', level: 'unknown', measured: 'no other clock to compare with' };
   const measured = `${Math.round(Math.abs(aheadMs))} ms ${aheadMs < 0 ? 'behind' : 'ahead of'} the other members`;
-  const alarm = clockAlarm(aheadMs);
+  const alarm = clockSkewAlarm(aheadMs);
   if (alarm === undefined) return { check: 'clock', level: 'ok', measured };
   return {
     check: 'clock',

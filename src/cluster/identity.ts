@@ -10,7 +10,7 @@
 import type { Disk } from '#src/base/ports/disk.ts';
 import { Fault } from '#src/base/fault.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
-import type { LeafCertificate, PublicTrust } from './pki.ts';
+import type { LeafCertificate, PublicTrustBundle } from './pki.ts';
 
 export interface StoredNodeIdentity {
   version: 1;
@@ -59,7 +59,7 @@ export interface NodeKeys extends ClusterKeyring {
   peer: LeafCertificate;
   /** The API serving certificate. Empty on agents, which forward connections to a server. */
   serving: LeafCertificate;
-  trust: PublicTrust;
+  trust: PublicTrustBundle;
   /**
    * The trust roots' encrypted private keys, in hex, as last seen in the store. They let a node whose certificate has
    * expired issue a new one before it contacts any other node. Absent in directories of earlier releases until their
@@ -87,7 +87,7 @@ export const FORMER_INCARNATION_FILE = 'former';
 /** The length to which a run id is shortened. */
 const RUN_LENGTH = 13;
 /** The number of recent starts that are recorded. Every hello message to a peer contains them. */
-export const RECORDED_STARTS_MAX = 256;
+export const NODE_START_HISTORY_MAX = 256;
 const KEYS = 'pki.json';
 const FILE_BYTES_MAX = 1024 * 1024;
 /**
@@ -127,7 +127,7 @@ function parse<T>(path: string, text: string): T {
  * Reads the node's identity and keys, or returns undefined if the directory is empty. Faults:
  * CLUSTER_FOREIGN_DIRECTORY, CLUSTER_IDENTITY_BROKEN.
  */
-export async function readIdentity(
+export async function readNodeIdentity(
   disk: Disk,
   nodeName: string,
 ): Promise<{ identity: StoredNodeIdentity; keys: NodeKeys } | undefined> {
@@ -152,13 +152,13 @@ export async function readIdentity(
   return { identity, keys: parse<NodeKeys>(KEYS, keys) };
 }
 
-export async function writeKeys(disk: Disk, keys: NodeKeys): Promise<void> {
+export async function writeNodeKeys(disk: Disk, keys: NodeKeys): Promise<void> {
   await writeFileAtomic(disk, KEYS, `${JSON.stringify(keys)}\n`);
 }
 
 /** Writes the keys first, because an identity without keys would be a broken node. */
-export async function writeIdentity(disk: Disk, identity: StoredNodeIdentity, keys: NodeKeys): Promise<void> {
-  await writeKeys(disk, keys);
+export async function writeNodeIdentity(disk: Disk, identity: StoredNodeIdentity, keys: NodeKeys): Promise<void> {
+  await writeNodeKeys(disk, keys);
   await writeFileAtomic(disk, IDENTITY, `${JSON.stringify(identity, null, 2)}\n`);
 }
 
@@ -177,7 +177,7 @@ export const shortRunId = (run: string): string => run.slice(0, RUN_LENGTH);
  * detect an old copy of the directory, which has a lower count. After enough starts such a copy's count catches up, but
  * it still lacks the run ids that the cluster has seen since.
  */
-export async function countBoot(disk: Disk, run: string): Promise<NodeStartHistory> {
+export async function recordNodeStart(disk: Disk, run: string): Promise<NodeStartHistory> {
   const text = await readDiskTextFile(disk, BOOTS);
   const [count, ...runs] = (text ?? '0').trim().split(/\s+/);
   const before = Number(count);
@@ -188,7 +188,7 @@ export async function countBoot(disk: Disk, run: string): Promise<NodeStartHisto
       'never',
     );
   }
-  const start = { boots: before + 1, runs: [...runs, shortRunId(run)].slice(-RECORDED_STARTS_MAX) };
+  const start = { boots: before + 1, runs: [...runs, shortRunId(run)].slice(-NODE_START_HISTORY_MAX) };
   await writeFileAtomic(disk, BOOTS, `${start.boots}\n${start.runs.join('\n')}\n`);
   return start;
 }
@@ -197,7 +197,10 @@ export async function countBoot(disk: Disk, run: string): Promise<NodeStartHisto
  * Returns true if this process start is the start that the cluster last saw, or a later start of the same data
  * directory.
  */
-export function continuesSeenStart(start: NodeStartHistory, seen: { boots: number; run: string | undefined }): boolean {
+export function isSameOrLaterNodeStart(
+  start: NodeStartHistory,
+  seen: { boots: number; run: string | undefined },
+): boolean {
   if (start.boots < seen.boots) return false;
   const then = start.runs.at(seen.boots - start.boots - 1);
   // If the start that the cluster saw is older than all recorded run ids, only the counts can be compared.
@@ -213,12 +216,12 @@ export async function markDirectoryAsCopy(disk: Disk, why: string): Promise<void
   await writeFileAtomic(disk, COPY, `${why}\n`);
 }
 
-/** Marks the directory as incomplete until `endRebuild`. */
-export async function beginRebuild(disk: Disk): Promise<void> {
+/** Marks the directory as incomplete until `endDataDirectoryRebuild`. */
+export async function beginDataDirectoryRebuild(disk: Disk): Promise<void> {
   await writeFileAtomic(disk, REBUILDING, 'a new life of the cluster is being written here\n');
 }
 
-export async function endRebuild(disk: Disk): Promise<void> {
+export async function endDataDirectoryRebuild(disk: Disk): Promise<void> {
   for (const name of [BOOTS, COPY, REBUILDING]) await disk.remove(name);
   await disk.syncDirectory('');
 }

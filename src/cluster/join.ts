@@ -19,7 +19,7 @@ const TIMEOUT_MS = 5000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
 const SECRET_BYTES = 16;
 /** The number of hex digits in a token's secret. */
-export const SECRET_DIGITS = 2 * SECRET_BYTES;
+export const JOIN_SECRET_HEX_DIGITS = 2 * SECRET_BYTES;
 const SHOWN_MAX = 100;
 const PEER_ADDRESS = /^[^\s:]{1,253}:(\d{1,5})$/;
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
@@ -72,22 +72,22 @@ export function createJoinSecret(random: Random): string {
   return encodeHex(random.bytes(SECRET_BYTES));
 }
 
-export function formatToken(crypto: Crypto, servingAuthorityPem: string, secret: string): string {
+export function formatJoinToken(crypto: Crypto, servingAuthorityPem: string, secret: string): string {
   return `kontiki1.${sha256HexOfText(crypto, servingAuthorityPem)}.${secret}`;
 }
 
 /** Returns the token with the hash of another CA. A text that is not a token is returned unchanged. */
-export function replaceTokenAuthority(crypto: Crypto, token: string, servingAuthorityPem: string): string {
+export function replaceJoinTokenCaHash(crypto: Crypto, token: string, servingAuthorityPem: string): string {
   const [version, hash, secret, ...rest] = token.split('.');
   if (version !== 'kontiki1' || hash === undefined || secret === undefined || rest.length > 0) return token;
-  return formatToken(crypto, servingAuthorityPem, secret);
+  return formatJoinToken(crypto, servingAuthorityPem, secret);
 }
 
 /** The placeholder that replaces the token in the settings once the node has joined. */
-export const USED_TOKEN = 'used';
+export const USED_JOIN_TOKEN_PLACEHOLDER = 'used';
 
 function parseToken(token: string): Proof {
-  if (token === USED_TOKEN) {
+  if (token === USED_JOIN_TOKEN_PLACEHOLDER) {
     const remedy = "put another one there ('kontiki token create' on a server prints it)";
     throw new Fault('CLUSTER_TOKEN', `join.token was removed when this node joined before; ${remedy}`, 'never');
   }
@@ -233,7 +233,7 @@ export async function checkReachableFromCluster(
  * Asks the cluster whether the join token would admit a node in this role, without consuming the token. Faults: those
  * of `joinCluster`.
  */
-export async function checkToken(joining: Omit<Joining, 'request'>, role: 'server' | 'agent'): Promise<void> {
+export async function checkJoinToken(joining: Omit<Joining, 'request'>, role: 'server' | 'agent'): Promise<void> {
   const how = { path: '/cluster/v1/reach', body: { role }, timeoutMs: TIMEOUT_MS };
   await requestWithJoinToken(joining, parseToken(joining.token), how);
 }

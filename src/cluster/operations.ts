@@ -10,11 +10,11 @@ import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from './member
 import type { ClusterRecords } from './records.ts';
 import { isMemberRespondingNow, MEMBER_LIVENESS_MS } from './voters.ts';
 
-export const MEMBER_ACTIONS = ['promote', 'demote', 'remove', 'transfer', 'command-version'] as const;
-export type MemberAction = (typeof MEMBER_ACTIONS)[number];
+export const MEMBERSHIP_ACTIONS = ['promote', 'demote', 'remove', 'transfer', 'command-version'] as const;
+export type MembershipAction = (typeof MEMBERSHIP_ACTIONS)[number];
 
-export interface MemberRequest {
-  action: MemberAction;
+export interface MembershipRequest {
+  action: MembershipAction;
   /**
    * The member's name. It is empty for a transfer to any suitable voter, and for `command-version` it is the requested
    * version.
@@ -29,10 +29,10 @@ const NAME_MAX = 253;
 const PROMOTE_DEADLINE_MS = 10_000;
 
 /** Validates the body of a membership request. Faults: CLUSTER_MEMBER_REQUEST. */
-export function parseMemberRequest(body: unknown): MemberRequest {
-  const given = (body ?? {}) as Partial<MemberRequest>;
-  if (!MEMBER_ACTIONS.includes(given.action as MemberAction)) {
-    const known = MEMBER_ACTIONS.join(', ');
+export function parseMembershipRequest(body: unknown): MembershipRequest {
+  const given = (body ?? {}) as Partial<MembershipRequest>;
+  if (!MEMBERSHIP_ACTIONS.includes(given.action as MembershipAction)) {
+    const known = MEMBERSHIP_ACTIONS.join(', ');
     throw new Fault(
       'CLUSTER_MEMBER_REQUEST',
       `action ${quoteReceivedValue(given.action)} is none of ${known}`,
@@ -54,11 +54,11 @@ export function parseMemberRequest(body: unknown): MemberRequest {
       `force ${quoteReceivedValue(given.force)} is neither true nor false`,
       'never',
     );
-  return { action: given.action as MemberAction, name: given.name, force: given.force === true };
+  return { action: given.action as MembershipAction, name: given.name, force: given.force === true };
 }
 
 /** Carries out the request. Returns a sentence that says what was done. */
-export async function applyMemberRequest(
+export async function executeMembershipRequest(
   options: {
     membership: RaftMembership;
     records: ClusterRecords;
@@ -66,7 +66,7 @@ export async function applyMemberRequest(
     /** Whether this agent currently responds; absent if that is unknown. */
     isHeard?: (agent: string) => boolean;
   },
-  { action, name: asked, force }: MemberRequest,
+  { action, name: asked, force }: MembershipRequest,
 ): Promise<string> {
   const { membership, records } = options;
   const status = membership.status();

@@ -46,13 +46,13 @@ import {
 import {
   encryptTrustWithKey,
   INITIAL_CA_NAMES,
-  rootCreationMs,
+  rootCaCreatedAtMs,
   TRUST_ROOT_NAMES,
   type TrustBundle,
-  type TrustName,
+  type TrustBundleEntryName,
 } from './pki.ts';
 import type { ClusterRecords } from './records.ts';
-import { beginRotation, describeAwaitedNode } from './rotation.ts';
+import { beginCaRotation, describeNodeBlockingRotation } from './rotation.ts';
 import type { ClusterKeyring } from './identity.ts';
 
 const KEY_BYTES = 32;
@@ -77,12 +77,12 @@ export interface ClusterKeyView {
   /** The servers that do not have the next key yet. */
   waitsFor: string[];
   /** The trust roots that will be rotated after the cluster key. */
-  roots: TrustName[];
+  roots: TrustBundleEntryName[];
 }
 
 export interface ClusterKeyRotation {
   /** Starts rotating the cluster key; the given trust roots are rotated afterwards. Faults: CLUSTER_ROTATING. */
-  begin(roots: readonly TrustName[]): Promise<void>;
+  begin(roots: readonly TrustBundleEntryName[]): Promise<void>;
   /** Advances the rotation by one step, if possible. Only the leader calls this. */
   step(): Promise<void>;
   view(trust: TrustBundle): ClusterKeyView;
@@ -141,7 +141,7 @@ export function createClusterKeyRotation(options: {
     const nodes = servers().map(nodeNameOfMember);
     return nodes
       .filter((node) => id === '' || reports.get(node)?.nextKey !== id)
-      .map((node) => describeAwaitedNode(node, reports.get(node)));
+      .map((node) => describeNodeBlockingRotation(node, reports.get(node)));
   };
 
   /**
@@ -155,7 +155,7 @@ export function createClusterKeyRotation(options: {
       const record = recordIn(view);
       if (record.next?.id !== id) return undefined;
       const nowMs = clock.wallMs();
-      const roots = await sealedRoots(view, next, record.next.roots as TrustName[]);
+      const roots = await sealedRoots(view, next, record.next.roots as TrustBundleEntryName[]);
       const others = options.places.map((place) => resealed({ crypto, keys, next, view }, place));
       return {
         conditions: [
@@ -172,11 +172,15 @@ export function createClusterKeyRotation(options: {
     if (isDone) log.info("the cluster key was replaced; 'kontiki secrets key FILE' writes it, for backups", { id });
   }
 
-  async function sealedRoots(view: StoreView, next: string, names: readonly TrustName[]): Promise<StoreOperation> {
+  async function sealedRoots(
+    view: StoreView,
+    next: string,
+    names: readonly TrustBundleEntryName[],
+  ): Promise<StoreOperation> {
     const { sealed } = getClusterRecord<{ sealed: string }>(view, TRUST_RECORD_KEY)!;
     let { trust } = await decryptTrustWithAnyKey(crypto, keys, sealed);
     for (const name of names)
-      if (trust.rotations?.[name] === undefined) trust = await beginRotation(crypto, trust, name, clock.wallMs());
+      if (trust.rotations?.[name] === undefined) trust = await beginCaRotation(crypto, trust, name, clock.wallMs());
     const counted = { ...trust, changes: (trust.changes ?? 0) + 1 };
     return putClusterRecord(TRUST_RECORD_KEY, {
       sealed: encodeHex(await encryptTrustWithKey(crypto, decodeHexOrZeros(next), counted)),
@@ -215,7 +219,7 @@ export function createClusterKeyRotation(options: {
         ...(madeMs === undefined ? {} : { madeMs }),
         state: next === undefined ? 'stable' : 'spreading',
         waitsFor: next === undefined ? [] : lacking(next.id),
-        roots: (next?.roots ?? []) as TrustName[],
+        roots: (next?.roots ?? []) as TrustBundleEntryName[],
       };
     },
   };
@@ -233,7 +237,7 @@ function bornMs(crypto: Crypto, trust: TrustBundle): number | undefined {
     root,
     ...crypto.describeCertificate(trust[root].certificatePem),
   })).find(({ root, commonName }) => commonName === INITIAL_CA_NAMES[root]);
-  return first && rootCreationMs(first);
+  return first && rootCaCreatedAtMs(first);
 }
 
 /** Builds the conditions and operations that re-encrypt one group of records with the next key. Faults: SEAL_BROKEN. */

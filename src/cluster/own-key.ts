@@ -11,7 +11,7 @@ import { CLUSTER_KEY_STORE_KEY } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterKeyring } from './identity.ts';
 import { decodeHexOrZeros } from './join.ts';
-import { decryptTrustWithKey, TRUST_NAMES, type TrustBundle, type TrustName } from './pki.ts';
+import { decryptTrustWithKey, TRUST_BUNDLE_ENTRY_NAMES, type TrustBundle, type TrustBundleEntryName } from './pki.ts';
 import { getClusterRecord } from './record-data.ts';
 
 const ID_DIGITS = 16;
@@ -21,8 +21,8 @@ const FORMER_MAX = 8;
 /** The cluster key's name in the list of trust roots that users see. */
 export const CLUSTER_KEY_NAME = 'clusterKey';
 /** The name of something that can be rotated without downtime: a trust root or the cluster key. */
-export type RotationTarget = TrustName | typeof CLUSTER_KEY_NAME;
-export const ROTATION_TARGETS: readonly RotationTarget[] = [CLUSTER_KEY_NAME, ...TRUST_NAMES];
+export type KeyRotationTarget = TrustBundleEntryName | typeof CLUSTER_KEY_NAME;
+export const KEY_ROTATION_TARGETS: readonly KeyRotationTarget[] = [CLUSTER_KEY_NAME, ...TRUST_BUNDLE_ENTRY_NAMES];
 
 /** The store record at `CLUSTER_KEY_STORE_KEY`. It is absent while the cluster still uses its first key. */
 export interface ClusterKeyRecord {

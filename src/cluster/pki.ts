@@ -21,12 +21,12 @@ const CLIENT_DAYS = 365;
 
 export const TRUST_ROOT_NAMES = ['peer', 'client', 'serving', 'frontProxy'] as const;
 export type TrustRootName = (typeof TRUST_ROOT_NAMES)[number];
-export const TRUST_NAMES = [...TRUST_ROOT_NAMES, 'serviceAccount'] as const;
+export const TRUST_BUNDLE_ENTRY_NAMES = [...TRUST_ROOT_NAMES, 'serviceAccount'] as const;
 /** The name of a trust root, or of the signing key of ServiceAccount tokens. */
-export type TrustName = (typeof TRUST_NAMES)[number];
+export type TrustBundleEntryName = (typeof TRUST_BUNDLE_ENTRY_NAMES)[number];
 
 /** The state of a trust root's rotation. */
-export type Rotation<Pair> =
+export type TrustRootRotation<Pair> =
   /** The next root is being distributed: all nodes learn to trust it, but it signs nothing yet. */
   | { state: 'spreading'; sinceMs: number; next: Pair }
   /** The new root signs. Certificates signed by the former root are still accepted. */
@@ -54,8 +54,8 @@ export interface TrustBundle {
   serviceAccount: KeyPair;
   /** The number of changes so far, which identifies the newer of two states. Absent means zero. */
   changes?: number;
-  rotations?: Partial<Record<TrustRootName, Rotation<CertificateAuthority>>> & {
-    serviceAccount?: Extract<Rotation<KeyPair>, { state: 'spreading' }>;
+  rotations?: Partial<Record<TrustRootName, TrustRootRotation<CertificateAuthority>>> & {
+    serviceAccount?: Extract<TrustRootRotation<KeyPair>, { state: 'spreading' }>;
   };
   /** The public keys that signed earlier ServiceAccount tokens, newest first. */
   formerAccounts?: string[];
@@ -67,7 +67,7 @@ export interface TrustBundle {
  * The public certificates of the root CAs, which every node has. During a rotation a field contains several
  * certificates, starting with the CA that currently signs.
  */
-export interface PublicTrust {
+export interface PublicTrustBundle {
   peer: string;
   client: string;
   serving: string;
@@ -79,7 +79,7 @@ export interface PublicTrust {
   ended?: string[];
 }
 
-export function publicTrust(trust: TrustBundle): PublicTrust {
+export function toPublicTrustBundle(trust: TrustBundle): PublicTrustBundle {
   const of = (root: TrustRootName): string => {
     const rotation = trust.rotations?.[root];
     const other = rotation?.state === 'spreading' ? rotation.next.certificatePem : rotation?.former;
@@ -126,7 +126,7 @@ export const INITIAL_CA_NAMES: Record<TrustRootName, string> = {
   frontProxy: 'kontiki-front-proxy-ca',
 };
 
-export async function createTrust(crypto: Crypto): Promise<TrustBundle> {
+export async function createTrustBundle(crypto: Crypto): Promise<TrustBundle> {
   const [peer, client, serving, frontProxy, serviceAccount] = await Promise.all([
     ...TRUST_ROOT_NAMES.map((root) =>
       crypto.createAuthority({
@@ -149,13 +149,13 @@ export async function createTrust(crypto: Crypto): Promise<TrustBundle> {
 /**
  * Returns when a root was created, according to the clock at that time. Its validity is backdated and starts earlier.
  */
-export const rootCreationMs = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
+export const rootCaCreatedAtMs = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
   Math.max(notBeforeMs, notAfterMs - AUTHORITY_DAYS * 86_400_000);
 
 /**
  * Creates the successor of a root CA. Each root has a distinct name, so that a certificate shows which root signed it.
  */
-export async function createSuccessorRoot(
+export async function createNextRootCa(
   crypto: Crypto,
   trust: TrustBundle,
   root: TrustRootName,
@@ -250,14 +250,14 @@ export async function issueServingCertificate(
     ipAddresses: ['127.0.0.1', '::1', ...addresses.ipAddresses],
     usages: ['server' as const],
   };
-  return withCrossSignedRoot(trust, await issue(crypto, trust.serving, subject, { validityDays: lifeDays }));
+  return withCrossSignedRootCa(trust, await issue(crypto, trust.serving, subject, { validityDays: lifeDays }));
 }
 
 /**
  * Appends the cross-signed root to a serving certificate during a rotation, so that clients that trust only the former
  * CA accept it.
  */
-export function withCrossSignedRoot(
+export function withCrossSignedRootCa(
   trust: TrustBundle,
   { certificatePem, privateKeyPem }: LeafCertificate,
 ): LeafCertificate {
@@ -273,7 +273,7 @@ export const FRONT_PROXY_NAME = 'front-proxy-client';
  * Issues the front-proxy client certificate, which makes aggregated API servers trust the user names in our X-Remote
  * headers.
  */
-export function issueFrontProxy(
+export function issueFrontProxyCertificate(
   crypto: Crypto,
   trust: TrustBundle,
   lifeDays = NODE_CERTIFICATE_DAYS,

@@ -21,7 +21,7 @@ interface Move {
  * Rejects a loopback address that other members could not reach. A member that already has the address may keep it.
  * Faults: CLUSTER_LOOPBACK.
  */
-export function requireReachable({ name, address, addresses }: Move): void {
+export function requireReachableMemberAddress({ name, address, addresses }: Move): void {
   if (!isLoopbackAddress(address) || addresses[name] === address) return;
   const other = Object.entries(addresses).find(([one, its]) => one !== name && !isLoopbackAddress(its));
   if (other === undefined) return;
@@ -37,7 +37,7 @@ export function requireReachable({ name, address, addresses }: Move): void {
  * existing members use loopback addresses on another machine.
  */
 export function requireMutuallyReachable(move: Move): void {
-  requireReachable(move);
+  requireReachableMemberAddress(move);
   const { name, address, addresses } = move;
   if (isLoopbackAddress(address)) return;
   const other = Object.entries(addresses).find(([one, its]) => one !== name && isLoopbackAddress(its));

@@ -23,11 +23,11 @@ export const TRUST_RECORD_KEY = '/kontiki/trust';
 export const JOIN_TOKEN_KEY_PREFIX = '/kontiki/join-tokens/';
 export const NODE_RECORD_KEY_PREFIX = '/kontiki/nodes/';
 export const POD_RANGE_KEY_PREFIX = '/kontiki/podcidr/';
-export const HELD_STANDBY_KEY_PREFIX = '/kontiki/held/';
+export const PINNED_LEARNER_KEY_PREFIX = '/kontiki/held/';
 export const CERTIFICATE_REPORT_KEY_PREFIX = '/kontiki/certificates/';
 export const MEMBERSHIP_DECISIONS_KEY = '/kontiki/decisions';
 /** The number of membership changes that are kept in the record. */
-export const DECISIONS_MAX = 20;
+export const MEMBERSHIP_DECISIONS_MAX = 20;
 
 export const CLUSTER_RECORD_DEADLINE_MS = 10_000;
 export const CLUSTER_RECORD_ATTEMPTS_MAX = 20;
@@ -91,7 +91,7 @@ export function getClusterRecord<T>(view: StoreView, key: string): T | undefined
 }
 
 /** Builds the operation that allows joins with the secret that has this hash. */
-export function putToken(hash: string): StoreOperation {
+export function putJoinTokenHash(hash: string): StoreOperation {
   return putClusterRecord(JOIN_TOKEN_KEY_PREFIX + hash, {});
 }
 
@@ -109,7 +109,7 @@ export function bootstrapTransaction(options: {
     operations: [
       putClusterRecord(CLUSTER_RECORD_KEY, options.cluster),
       putClusterRecord(TRUST_RECORD_KEY, { sealed: options.sealedTrust }),
-      putToken(options.tokenHash),
+      putJoinTokenHash(options.tokenHash),
       putClusterRecord(NODE_RECORD_KEY_PREFIX + options.node.name, options.node.record),
       putClusterRecord(`${POD_RANGE_KEY_PREFIX}${options.node.record.podIndex}`, { node: options.node.name }),
       ...(options.others ?? []),

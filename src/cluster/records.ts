@@ -24,23 +24,23 @@ import {
   CLUSTER_RECORD_DEADLINE_MS,
   CLUSTER_RECORD_KEY,
   type ClusterRecord,
-  DECISIONS_MAX,
   getClusterRecord,
   getNodeRecord,
-  HELD_STANDBY_KEY_PREFIX,
   keyUnchangedCondition,
   listNodeRecords,
   MEMBERSHIP_DECISIONS_KEY,
+  MEMBERSHIP_DECISIONS_MAX,
   type MembershipDecision,
   NODE_RECORD_KEY_PREFIX,
   type NodeRecord,
+  PINNED_LEARNER_KEY_PREFIX,
   putClusterRecord,
   TRUST_RECORD_KEY,
 } from './record-data.ts';
 import { storeQuotaRecordOf } from './store-limit.ts';
 import type { CertificateReport } from './rotation.ts';
 import { createJoinTokenRegistry, type JoinTokenRegistry } from './tokens.ts';
-import type { MemberZonesAndHolds } from './voters.ts';
+import type { VoterPlacementConstraints } from './voters.ts';
 
 /** An agent: a node that is not a member of the Raft group, and holds only the objects that concern its Pods. */
 export interface RegisteredAgent {
@@ -108,7 +108,7 @@ export interface ClusterRecords {
   note(decision: MembershipDecision): Promise<void>;
   /** Returns the recorded membership decisions from the local state, oldest first. */
   localDecisions(): MembershipDecision[];
-  localFacts(): MemberZonesAndHolds;
+  localFacts(): VoterPlacementConstraints;
   /**
    * Returns each node's reported API address (HOST:PORT) by node name, from the local state. Former members are
    * included.
@@ -260,11 +260,11 @@ export function createClusterRecords(options: {
     },
     async hold(name, held) {
       const operation: StoreOperation = held
-        ? putClusterRecord(HELD_STANDBY_KEY_PREFIX + name, {})
+        ? putClusterRecord(PINNED_LEARNER_KEY_PREFIX + name, {})
         : {
             type: 'deleteRange',
-            from: HELD_STANDBY_KEY_PREFIX + name,
-            to: `${HELD_STANDBY_KEY_PREFIX + name} `,
+            from: PINNED_LEARNER_KEY_PREFIX + name,
+            to: `${PINNED_LEARNER_KEY_PREFIX + name} `,
             limit: 1,
           };
       await options.proposer.propose([{ conditions: [], operations: [operation] }], {
@@ -273,7 +273,7 @@ export function createClusterRecords(options: {
     },
     async note(decision) {
       await rewrite<{ decisions: MembershipDecision[] }>(MEMBERSHIP_DECISIONS_KEY, (known) => ({
-        decisions: [...(known?.decisions ?? []), decision].slice(-DECISIONS_MAX),
+        decisions: [...(known?.decisions ?? []), decision].slice(-MEMBERSHIP_DECISIONS_MAX),
       }));
     },
     ...localRecords(options.reader),
@@ -312,13 +312,11 @@ function localRecords(
       return trust.sealed;
     },
     localReports() {
-      const { items } = reader
-        .local()
-        .range({
-          from: CERTIFICATE_REPORT_KEY_PREFIX,
-          to: `${CERTIFICATE_REPORT_KEY_PREFIX}~`,
-          ...UNLIMITED_RANGE_READ,
-        });
+      const { items } = reader.local().range({
+        from: CERTIFICATE_REPORT_KEY_PREFIX,
+        to: `${CERTIFICATE_REPORT_KEY_PREFIX}~`,
+        ...UNLIMITED_RANGE_READ,
+      });
       return new Map(
         items.map(({ key, value }) => [
           key.slice(CERTIFICATE_REPORT_KEY_PREFIX.length),
@@ -332,8 +330,8 @@ function localRecords(
     localFacts() {
       const view = reader.local();
       const { items } = view.range({
-        from: HELD_STANDBY_KEY_PREFIX,
-        to: `${HELD_STANDBY_KEY_PREFIX}~`,
+        from: PINNED_LEARNER_KEY_PREFIX,
+        to: `${PINNED_LEARNER_KEY_PREFIX}~`,
         ...UNLIMITED_RANGE_READ,
       });
       const zones = [...listNodeRecords(view)].flatMap(([name, { member = name, zone }]) =>
@@ -341,7 +339,7 @@ function localRecords(
       );
       return {
         zones: Object.fromEntries(zones) as Record<string, string>,
-        held: new Set(items.map(({ key }) => key.slice(HELD_STANDBY_KEY_PREFIX.length))),
+        held: new Set(items.map(({ key }) => key.slice(PINNED_LEARNER_KEY_PREFIX.length))),
       };
     },
     localApiAddresses: () =>

@@ -14,7 +14,7 @@ const ROOT_OF: Readonly<Record<string, TrustRootName>> = {
   'kubernetes.io/kubelet-serving': 'serving',
 };
 
-export interface RequestToSign {
+export interface CsrToSign {
   signerName: string;
   requestPem: string;
   usages: readonly string[];
@@ -25,11 +25,11 @@ export interface RequestToSign {
  * Creates the signer. It decrypts the private key for each request, because requests are rare. Faults:
  * CLUSTER_UNFINISHED, SEAL_BROKEN, CERTIFICATE_INVALID.
  */
-export function createRequestSigner(options: {
+export function createCsrSigner(options: {
   crypto: Crypto;
   keys: NodeKeys;
   records: Pick<ClusterRecords, 'sealedTrust'>;
-}): (request: RequestToSign) => Promise<string | undefined> {
+}): (request: CsrToSign) => Promise<string | undefined> {
   const { crypto, keys, records } = options;
   const openTrust = async (): Promise<TrustBundle> =>
     await decryptTrustBundle(crypto, keys, await records.sealedTrust());
@@ -43,7 +43,7 @@ export function createRequestSigner(options: {
 export async function signCsrWithTrustRoot(
   crypto: Crypto,
   openTrust: () => Promise<TrustBundle>,
-  { signerName, requestPem, usages, validityMs }: RequestToSign,
+  { signerName, requestPem, usages, validityMs }: CsrToSign,
 ): Promise<string | undefined> {
   const root = ROOT_OF[signerName];
   if (root === undefined) return undefined;

@@ -10,12 +10,12 @@ import { Fault } from '#src/base/fault.ts';
 import { hasSurelyExpired, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
 import { sha256HexOfText } from './join.ts';
 import {
-  rootCreationMs,
-  createSuccessorRoot,
+  rootCaCreatedAtMs,
+  createNextRootCa,
   TRUST_ROOT_NAMES,
   type TrustRootName,
   type TrustBundle,
-  type TrustName,
+  type TrustBundleEntryName,
 } from './pki.ts';
 
 /** The maximum number of earlier ServiceAccount token keys that are still accepted. */
@@ -23,7 +23,7 @@ const FORMER_ACCOUNTS_MAX = 8;
 /** The maximum number of distrusted CAs that are remembered. */
 const ENDED_MAX = 20;
 /** The time that clients outside the nodes, such as aggregated API servers, are given to read the next root. */
-export const ROOT_PROPAGATION_MS = 10_000;
+export const ROOT_CA_PROPAGATION_MS = 10_000;
 /** A root is rotated automatically when this fraction of its lifetime is left. */
 const LIFE_LEFT = 1 / 3;
 
@@ -48,7 +48,7 @@ export interface CertificateReport {
 }
 
 /** The cluster state that decides whether a rotation can take its next step. */
-export interface RotationInputs extends ClockReading {
+export interface CaRotationInputs extends ClockReading {
   /** The clock has not jumped since this node started. */
   isSteadySinceStart?: boolean;
   /** The names of all nodes that are members. */
@@ -66,10 +66,10 @@ export interface RotationInputs extends ClockReading {
 export const authorityName = (crypto: Crypto, pem: string): string => crypto.describeCertificate(pem).commonName;
 
 /** Starts a rotation by generating the next root or key. Faults: CLUSTER_ROTATING. */
-export async function beginRotation(
+export async function beginCaRotation(
   crypto: Crypto,
   trust: TrustBundle,
-  name: TrustName,
+  name: TrustBundleEntryName,
   nowMs: number,
 ): Promise<TrustBundle> {
   const running = trust.rotations?.[name];
@@ -81,15 +81,15 @@ export async function beginRotation(
   const rotations =
     name === 'serviceAccount'
       ? { ...trust.rotations, serviceAccount: { ...started, next: await crypto.generateKeyPair() } }
-      : { ...trust.rotations, [name]: { ...started, next: await createSuccessorRoot(crypto, trust, name) } };
+      : { ...trust.rotations, [name]: { ...started, next: await createNextRootCa(crypto, trust, name) } };
   return { ...trust, rotations };
 }
 
 /** Makes the next root CA the signing CA. */
-export async function signWithNext(
+export async function switchSigningToNextCa(
   crypto: Crypto,
   trust: TrustBundle,
-  name: TrustName,
+  name: TrustBundleEntryName,
   nowMs: number,
 ): Promise<TrustBundle> {
   const { [name]: running, ...rotations } = trust.rotations ?? {};
@@ -110,7 +110,7 @@ export async function signWithNext(
 }
 
 /** Stops trusting the former root. */
-export function distrustFormer(crypto: Crypto, trust: TrustBundle, name: TrustName): TrustBundle {
+export function distrustFormerCa(crypto: Crypto, trust: TrustBundle, name: TrustBundleEntryName): TrustBundle {
   if (name === 'serviceAccount') return { ...trust, formerAccounts: [] };
   const { [name]: running, ...rotations } = trust.rotations ?? {};
   if (running?.state !== 'signing') return trust;
@@ -118,19 +118,19 @@ export function distrustFormer(crypto: Crypto, trust: TrustBundle, name: TrustNa
   return { ...trust, rotations, ended };
 }
 
-export type RotationStep = { step: 'begin' | 'sign' | 'distrust' } | { waitsFor: string[] };
-const NOTHING: RotationStep = { waitsFor: [] };
+export type CaRotationStep = { step: 'begin' | 'sign' | 'distrust' } | { waitsFor: string[] };
+const NOTHING: CaRotationStep = { waitsFor: [] };
 
 /**
  * Returns the next step of a root's rotation, or what it is waiting for. With `isFinal`, it does not wait for
  * kubeconfigs.
  */
-export function nextRotationStep(
+export function nextCaRotationStep(
   crypto: Crypto,
   trust: TrustBundle,
-  name: TrustName,
-  facts: RotationInputs & { isFinal?: boolean },
-): RotationStep {
+  name: TrustBundleEntryName,
+  facts: CaRotationInputs & { isFinal?: boolean },
+): CaRotationStep {
   const running = trust.rotations?.[name];
   if (running === undefined)
     return name !== 'serviceAccount' && isOld(crypto, trust, name, facts) ? { step: 'begin' } : NOTHING;
@@ -143,8 +143,9 @@ export function nextRotationStep(
         ? authorityName(crypto, next.certificatePem)
         : crypto.describePublicKey(next.publicKeyPem).keyId;
     const lacking = nodes.filter((node) => reportOf(node)?.trusts.includes(id) !== true);
-    if (lacking.length > 0) return { waitsFor: lacking.map((node) => describeAwaitedNode(node, reportOf(node))) };
-    return isDueAgain(running.sinceMs, ROOT_PROPAGATION_MS, facts.nowMs)
+    if (lacking.length > 0)
+      return { waitsFor: lacking.map((node) => describeNodeBlockingRotation(node, reportOf(node))) };
+    return isDueAgain(running.sinceMs, ROOT_CA_PROPAGATION_MS, facts.nowMs)
       ? { step: 'sign' }
       : { waitsFor: ['a few seconds'] };
   }
@@ -157,29 +158,29 @@ export function nextRotationStep(
   const dependents = isOver || facts.isFinal === true ? [] : facts.dependents(root, former);
   if (unrenewed.length === 0 && dependents.length === 0) return { step: 'distrust' };
   return {
-    waitsFor: [...unrenewed.map((node) => describeAwaitedNode(node, reportOf(node))), ...dependents],
+    waitsFor: [...unrenewed.map((node) => describeNodeBlockingRotation(node, reportOf(node))), ...dependents],
   };
 }
 
-export const describeAwaitedNode = (node: string, report: CertificateReport | undefined): string =>
+export const describeNodeBlockingRotation = (node: string, report: CertificateReport | undefined): string =>
   report === undefined ? `node ${node}, which is off or has an earlier release` : `node ${node}`;
 
 /** Returns the time at which a root is rotated automatically. */
-export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number }): number =>
-  root.notAfterMs - LIFE_LEFT * (root.notAfterMs - rootCreationMs(root));
+export const rootCaRenewalTime = (root: { notBeforeMs: number; notAfterMs: number }): number =>
+  root.notAfterMs - LIFE_LEFT * (root.notAfterMs - rootCaCreatedAtMs(root));
 
 /**
  * Whether a root is due for automatic rotation. This normally needs a trusted clock, because a root created while the
  * clock is years ahead would be invalid after the correction. But a root that had already expired when the node started
  * cannot wait, since no client can connect in the meantime.
  */
-function isOld(crypto: Crypto, trust: TrustBundle, root: TrustRootName, now: RotationInputs): boolean {
+function isOld(crypto: Crypto, trust: TrustBundle, root: TrustRootName, now: CaRotationInputs): boolean {
   const certificate = crypto.describeCertificate(trust[root].certificatePem);
   const hasExpired = now.isSteadySinceStart === true && certificate.notAfterMs <= now.nowMs;
-  return hasExpired || hasSurelyExpired(renewalOfRoot(certificate), now);
+  return hasExpired || hasSurelyExpired(rootCaRenewalTime(certificate), now);
 }
 
 /** Whether any trust root or the ServiceAccount key is being rotated. */
-export const isRotating = ({ rotations }: TrustBundle): boolean =>
+export const isTrustRotationInProgress = ({ rotations }: TrustBundle): boolean =>
   rotations !== undefined &&
   [...TRUST_ROOT_NAMES, 'serviceAccount' as const].some((name) => rotations[name] !== undefined);

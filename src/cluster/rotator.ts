@@ -18,23 +18,23 @@ import { decryptTrustBundle, decryptTrustWithAnyKey } from './own-key.ts';
 import type { ClusterKeyRotation, ClusterKeyView } from './own-key-rotation.ts';
 import {
   INITIAL_CA_NAMES,
-  publicTrust,
+  toPublicTrustBundle,
   encryptTrustWithKey,
-  TRUST_NAMES,
+  TRUST_BUNDLE_ENTRY_NAMES,
   type TrustBundle,
-  type TrustName,
+  type TrustBundleEntryName,
 } from './pki.ts';
 import type { ClusterRecords } from './records.ts';
 import {
   authorityName,
-  beginRotation,
-  distrustFormer,
-  isRotating,
-  nextRotationStep,
-  renewalOfRoot,
-  signWithNext,
+  beginCaRotation,
+  distrustFormerCa,
+  isTrustRotationInProgress,
+  nextCaRotationStep,
+  rootCaRenewalTime,
+  switchSigningToNextCa,
   type CertificateView,
-  type RotationInputs,
+  type CaRotationInputs,
 } from './rotation.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { type ClockReading, watchClockJumps } from '#src/base/stored-time.ts';
@@ -57,8 +57,8 @@ const PATIENCE = 1 / 30;
 /** The interval for checking whether a root that is not being rotated has become due. */
 const AGE_CHECK_MS = 3_600_000;
 
-export interface RootView {
-  name: TrustName;
+export interface TrustRootStatus {
+  name: TrustBundleEntryName;
   /** The name of the CA that currently signs, or the id of the ServiceAccount key. */
   subject: string;
   /** The expiry time. Absent for a key that does not expire. */
@@ -73,7 +73,7 @@ export interface RootView {
 }
 
 export interface CertificatesView {
-  roots: RootView[];
+  roots: TrustRootStatus[];
   nodes: (CertificateView & { node: string })[];
   /**
    * The nodes that have reported no certificates, because they have been off since they joined or run an older release.
@@ -88,9 +88,9 @@ export interface TrustRotator {
   stop(): void;
   view(): Promise<CertificatesView>;
   /** Starts rotating these roots. With `ownKey`, the cluster key is rotated first. Faults: CLUSTER_ROTATING. */
-  rotate(names: readonly TrustName[], ownKey?: boolean): Promise<void>;
+  rotate(names: readonly TrustBundleEntryName[], ownKey?: boolean): Promise<void>;
   /** Distrusts the former roots without waiting for kubeconfigs to be replaced. Faults: CLUSTER_ROTATING. */
-  finish(names: readonly TrustName[]): Promise<void>;
+  finish(names: readonly TrustBundleEntryName[]): Promise<void>;
 }
 
 export function createTrustRotator(options: {
@@ -129,7 +129,7 @@ export function createTrustRotator(options: {
     });
   }
 
-  async function facts({ rotations }: TrustBundle): Promise<RotationInputs> {
+  async function facts({ rotations }: TrustBundle): Promise<CaRotationInputs> {
     const serving = rotations?.serving;
     const pods = serving?.state === 'signing' ? await options.podsBefore(serving.sinceMs) : [];
     const { voters, learners } = membership.status();
@@ -158,14 +158,16 @@ export function createTrustRotator(options: {
   async function step(sealed: string): Promise<void> {
     const trust = await open(sealed);
     const known = await facts(trust);
-    for (const name of TRUST_NAMES) {
-      const next = nextRotationStep(crypto, trust, name, known);
+    for (const name of TRUST_BUNDLE_ENTRY_NAMES) {
+      const next = nextCaRotationStep(crypto, trust, name, known);
       if (!('step' in next)) continue;
       const { nowMs } = known;
       // If the state has changed in the meantime, the step does nothing and the next check decides again.
       await change((now) => {
-        if (next.step === 'distrust') return distrustFormer(crypto, now, name);
-        return next.step === 'sign' ? signWithNext(crypto, now, name, nowMs) : beginRotation(crypto, now, name, nowMs);
+        if (next.step === 'distrust') return distrustFormerCa(crypto, now, name);
+        return next.step === 'sign'
+          ? switchSigningToNextCa(crypto, now, name, nowMs)
+          : beginCaRotation(crypto, now, name, nowMs);
       });
       if (next.step === 'distrust' && name === 'client')
         await records.access.forget(formerOf(crypto, trust), clock.wallMs());
@@ -174,7 +176,9 @@ export function createTrustRotator(options: {
     }
     seen = sealed;
     const begunMs = Math.max(...Object.values(trust.rotations ?? {}).map(({ sinceMs }) => sinceMs));
-    const pauseMs = isRotating(trust) ? Math.min(CHECK_MAX_MS, (known.nowMs - begunMs) * PATIENCE) : AGE_CHECK_MS;
+    const pauseMs = isTrustRotationInProgress(trust)
+      ? Math.min(CHECK_MAX_MS, (known.nowMs - begunMs) * PATIENCE)
+      : AGE_CHECK_MS;
     quietUntilMs = clock.monotonicMs() + pauseMs;
   }
 
@@ -201,7 +205,7 @@ export function createTrustRotator(options: {
       const clusterKey = ownKey.view(trust);
       const reports = [...known.reports].filter(([node]) => all.has(node));
       return {
-        roots: TRUST_NAMES.map((name) => {
+        roots: TRUST_BUNDLE_ENTRY_NAMES.map((name) => {
           const root = rootView(crypto, trust, name, known);
           const isNext = root.state === 'stable' && clusterKey.roots.includes(name);
           return isNext ? { ...root, state: 'spreading', waitsFor: ["the cluster's next own key"] } : root;
@@ -215,7 +219,7 @@ export function createTrustRotator(options: {
       if (withOwnKey) return await ownKey.begin(names);
       await change(async (trust) => {
         let next = trust;
-        for (const name of names) next = await beginRotation(crypto, next, name, clock.wallMs());
+        for (const name of names) next = await beginCaRotation(crypto, next, name, clock.wallMs());
         return next;
       });
     },
@@ -238,14 +242,14 @@ export function createTrustRotator(options: {
         const known = { ...(await facts(trust)), isFinal: true };
         let next = trust;
         for (const name of left) {
-          const ready = name === 'serviceAccount' ? undefined : nextRotationStep(crypto, next, name, known);
+          const ready = name === 'serviceAccount' ? undefined : nextCaRotationStep(crypto, next, name, known);
           if (ready !== undefined && 'waitsFor' in ready)
             throw new Fault(
               'CLUSTER_ROTATING',
               `${name}: the old root is still needed by ${ready.waitsFor.join(', ')}; start that node, or remove it`,
               'never',
             );
-          next = distrustFormer(crypto, next, name);
+          next = distrustFormerCa(crypto, next, name);
         }
         return next;
       });
@@ -263,17 +267,22 @@ const STEP_MESSAGES = {
   distrust: 'the old trust root is no longer trusted',
 };
 
-function rootView(crypto: Crypto, trust: TrustBundle, name: TrustName, facts: RotationInputs): RootView {
-  const next = nextRotationStep(crypto, trust, name, facts);
+function rootView(
+  crypto: Crypto,
+  trust: TrustBundle,
+  name: TrustBundleEntryName,
+  facts: CaRotationInputs,
+): TrustRootStatus {
+  const next = nextCaRotationStep(crypto, trust, name, facts);
   const waitsFor = 'waitsFor' in next ? next.waitsFor : [];
   const state = trust.rotations?.[name]?.state ?? 'stable';
-  const pems = splitPemBlocks(publicTrust(trust)[name]);
+  const pems = splitPemBlocks(toPublicTrustBundle(trust)[name]);
   const isKey = name === 'serviceAccount';
   const [subject = '', ...others] = pems.map((pem) =>
     isKey ? crypto.describePublicKey(pem).keyId : authorityName(crypto, pem),
   );
   if (isKey) return { name, subject, state, others, waitsFor };
   const { notBeforeMs, notAfterMs } = crypto.describeCertificate(trust[name].certificatePem);
-  const renewMs = Math.round(renewalOfRoot({ notBeforeMs, notAfterMs }));
+  const renewMs = Math.round(rootCaRenewalTime({ notBeforeMs, notAfterMs }));
   return { name, subject, notAfterMs, state, others, waitsFor, renewMs };
 }

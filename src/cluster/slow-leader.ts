@@ -69,7 +69,7 @@ function reasonOf(leader: Pace, best: Pace): string {
 }
 
 /** Returns a message for each member with a slow disk. */
-export function slowDisksOf(members: readonly Pace[]): string[] {
+export function describeSlowMemberDisks(members: readonly Pace[]): string[] {
   const slow = members.filter(({ usualSyncMs = 0 }) => usualSyncMs >= SLOW_MS);
   return slow.map(({ self, usualSyncMs = 0 }) => {
     const name = nodeNameOfMember(self);
@@ -78,12 +78,12 @@ export function slowDisksOf(members: readonly Pace[]): string[] {
 }
 
 /** Returns the status with `usualSyncMs` corrected to the disk's time alone. */
-export function withDiskTime(status: ReplicaStatus, meter: Pick<ReplicaLatencyMeter, 'diskMs'>): ReplicaStatus {
+export function withDiskOnlySyncTime(status: ReplicaStatus, meter: Pick<ReplicaLatencyMeter, 'diskMs'>): ReplicaStatus {
   return status.usualSyncMs === undefined ? status : { ...status, usualSyncMs: meter.diskMs(status.usualSyncMs) };
 }
 
 /** Creates a function that returns a description of the load if the thread was busy since its last call. */
-export function createBusyMeter(clock: Clock): () => string | undefined {
+export function createEventLoopLoadMeter(clock: Clock): () => string | undefined {
   let last: { atMs: number; busyMs: number } | undefined;
   return () => {
     const before = last;
@@ -120,7 +120,7 @@ export function createSlowLeaderMonitor(options: {
   let slowLooks = 0;
   /** No leadership transfer is attempted before this time. */
   let restsUntilMs = -Infinity;
-  let busyCause = createBusyMeter(clock);
+  let busyCause = createEventLoopLoadMeter(clock);
 
   async function checkLeaderSpeed(): Promise<void> {
     const busy = busyCause();
@@ -128,7 +128,7 @@ export function createSlowLeaderMonitor(options: {
     reportOrClearProblem(log.problems, BUSY, culprit === undefined ? busy : `${busy}; ${culprit}`);
     if (clock.monotonicMs() < restsUntilMs) return;
     const isFull = options.isDiskFull?.() === true;
-    const measured = withDiskTime(membership.status(), meter);
+    const measured = withDiskOnlySyncTime(membership.status(), meter);
     const roundTripMs = meter.linkMs(measured.roundTripMs ?? 0);
     const status: ReplicaStatus = { ...measured, roundTripMs, ...(isFull ? { isDiskFull: true } : {}) };
     slowLooks = isSlow(status) ? slowLooks + 1 : 0;
@@ -167,7 +167,7 @@ export function createSlowLeaderMonitor(options: {
     loop.stop();
     slowLooks = 0;
     restsUntilMs = -Infinity;
-    busyCause = createBusyMeter(clock);
+    busyCause = createEventLoopLoadMeter(clock);
     log.problems.ended(BUSY);
   }
 

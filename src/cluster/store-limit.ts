@@ -14,16 +14,16 @@ const SERVER_BYTES = 256 * MIB;
  */
 const MEMORY_PER_STORED_BYTE = 8;
 /** The smallest quota. A new cluster uses about one megabyte. */
-export const QUOTA_BYTES_MIN = 8 * MIB;
+export const STORE_QUOTA_BYTES_MIN = 8 * MIB;
 /** The largest default quota. Node.js's heap is limited to 4 GB, however large the machine is. */
 const USUAL_QUOTA_BYTES_MAX = 1024 * MIB;
 /** The largest quota. With its reserve and history, the state must fit into a snapshot of at most 4 GiB. */
-export const QUOTA_BYTES_MAX = 3072 * MIB;
+export const STORE_QUOTA_BYTES_MAX = 3072 * MIB;
 
 /** Returns the default quota of a server with this much memory. */
 export function defaultStoreQuotaBytes(memoryBytes: number): number {
   const bytes = Math.floor((memoryBytes - SERVER_BYTES) / MEMORY_PER_STORED_BYTE / MIB) * MIB;
-  return Math.min(Math.max(bytes, QUOTA_BYTES_MIN), USUAL_QUOTA_BYTES_MAX);
+  return Math.min(Math.max(bytes, STORE_QUOTA_BYTES_MIN), USUAL_QUOTA_BYTES_MAX);
 }
 
 /**
@@ -37,10 +37,10 @@ export function storeQuotaRecordOf(known: NodeRecord['store'], quotaBytes: numbe
 }
 
 /** Returns the cluster's store quota, or undefined until a server has recorded one, which earlier releases do not. */
-export function storeLimitOf(
+export function clusterStoreQuotaOf(
   view: StoreView,
 ): { quotaBytes: number; reserveFromBytes: number; server: string } | undefined {
-  let least: ReturnType<typeof storeLimitOf>;
+  let least: ReturnType<typeof clusterStoreQuotaOf>;
   for (const [server, { store, role, left }] of listNodeRecords(view)) {
     if (store === undefined || role === 'agent' || left === true) continue;
     const { quotaBytes, foundBytes } = store;

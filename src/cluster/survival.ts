@@ -192,7 +192,7 @@ const endsOf = (troubles: ReadonlyMap<string, VoterUnavailableReason>): string[]
 
 export const NO_LEADER_MESSAGE = 'the cluster has no leader at the moment';
 /** The documentation section with more advice for operators. */
-export const NO_LEADER_PAGE = "'No leader' in docs/repair.md";
+export const NO_LEADER_DOCS_REFERENCE = "'No leader' in docs/repair.md";
 /**
  * The advice that is added when a node reaches no other node, since it may be using old addresses of machines that have
  * moved.
@@ -207,7 +207,7 @@ export function explainNoLeader(
   { self, voters, leaving, hindered }: Pick<ReplicaStatus, 'self' | 'voters' | 'leaving' | 'hindered'>,
   reached: ReadonlySet<string>,
 ): string {
-  const see = `see ${NO_LEADER_PAGE}`;
+  const see = `see ${NO_LEADER_DOCS_REFERENCE}`;
   if (voters.length === 1 && voters[0] === self && leaving.length === 0) {
     const outlook = hindered === undefined ? 'should lead in seconds' : `cannot lead: ${hindered}`;
     return `${NO_LEADER_MESSAGE}: ${self}, its only voter, ${outlook}; ${see}`;

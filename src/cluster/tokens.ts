@@ -30,7 +30,7 @@ const ID_DIGITS = 8;
  */
 const FOR_AGENTS = '.agent';
 
-export interface TokenTerms {
+export interface JoinTokenTerms {
   createdMs?: number;
   expiresMs?: number;
   /** True if only one node may join with the token. */
@@ -39,7 +39,7 @@ export interface TokenTerms {
   role?: 'agent';
 }
 
-interface TokenRecord extends TokenTerms {
+interface TokenRecord extends JoinTokenTerms {
   /**
    * The incarnation of the node that used a single-use token. That node may use it again, since a response can be lost.
    */
@@ -49,7 +49,7 @@ interface TokenRecord extends TokenTerms {
   usedAs?: 'server' | 'agent';
 }
 
-export interface TokenView extends TokenTerms {
+export interface JoinTokenView extends JoinTokenTerms {
   id: string;
   /** The name of the node that used a single-use token. */
   usedBy?: string;
@@ -63,8 +63,8 @@ interface Joiner {
 
 export interface JoinTokenRegistry {
   /** Allows joins with the secret that has this hash. Removes tokens that have expired. Faults: CLUSTER_TOKENS. */
-  allow(hash: string, terms: TokenTerms, nowMs: number): Promise<TokenView>;
-  list(): Promise<TokenView[]>;
+  allow(hash: string, terms: JoinTokenTerms, nowMs: number): Promise<JoinTokenView>;
+  list(): Promise<JoinTokenView[]>;
   /** Revokes the token with this id. Faults: CLUSTER_TOKEN_UNKNOWN. */
   withdraw(id: string): Promise<void>;
   /** Whether a node could join with this token now. */
@@ -196,7 +196,7 @@ function tokensIn(view: StoreView): Known[] {
   }));
 }
 
-function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: Known): TokenView {
+function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: Known): JoinTokenView {
   return {
     id: hash.slice(0, ID_DIGITS),
     ...(createdMs === undefined ? {} : { createdMs }),
@@ -208,7 +208,7 @@ function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: 
 }
 
 /** Reads the body of a request for a token. `lifeSeconds` 0 means no expiry. Faults: CLUSTER_REQUEST. */
-export function parseJoinTokenTerms(body: unknown, nowMs: number): TokenTerms {
+export function parseJoinTokenTerms(body: unknown, nowMs: number): JoinTokenTerms {
   const {
     lifeSeconds = JOIN_TOKEN_DEFAULT_LIFE_MS / 1000,
     once = false,

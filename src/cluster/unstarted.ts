@@ -42,17 +42,17 @@ export function findUnstartedMembers(
   });
 }
 
-export interface UnstartedSweep {
+export interface UnstartedMemberRemover {
   start(): void;
   stop(): void;
 }
 
-export function createUnstartedSweep(options: {
+export function createUnstartedMemberRemover(options: {
   membership: RaftMembership;
   records: Pick<ClusterRecords, 'localBoots' | 'note'>;
   clock: Clock;
   log: Log;
-}): UnstartedSweep {
+}): UnstartedMemberRemover {
   const { membership, records, clock } = options;
   const log = options.log.scope('members');
 

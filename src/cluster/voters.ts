@@ -22,7 +22,7 @@ const VOTERS_STAY: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-export const VOTERS_WANTED_MAX = 5;
+export const DESIRED_VOTERS_MAX = 5;
 /** A member that has responded within this time counts as alive. */
 export const MEMBER_LIVENESS_MS = 2000;
 const CHECK_MS = 250;
@@ -35,7 +35,7 @@ const HOUR_MS = 3_600_000;
 const ABSENT_MS = HOUR_MS;
 
 /** The cluster state from which `decideVoters` decides. */
-export interface VoterView {
+export interface VoterDecisionInput {
   leader: string;
   voters: readonly string[];
   standbys: readonly string[];
@@ -63,7 +63,7 @@ export type VoterDecision =
  */
 export function desiredVoterCount(members: number): number {
   if (members <= 3) return members;
-  return Math.min(VOTERS_WANTED_MAX, members % 2 === 0 ? members - 1 : members);
+  return Math.min(DESIRED_VOTERS_MAX, members % 2 === 0 ? members - 1 : members);
 }
 
 /** Describes how many failures a cluster with this many voters tolerates. */
@@ -90,7 +90,7 @@ export function describeAbsentMembers({ progress }: Pick<ReplicaStatus, 'progres
     });
 }
 
-export function decideVoters(view: VoterView): VoterDecision {
+export function decideVoters(view: VoterDecisionInput): VoterDecision {
   const { leader, voters, standbys, progress } = view;
   const silentMs = (id: string): number => (id === leader ? 0 : (progress[id]?.lastContactMs ?? Infinity));
   const isLive = (id: string): boolean => silentMs(id) <= MEMBER_LIVENESS_MS;
@@ -151,7 +151,7 @@ type Propose = (next: readonly string[], reason: string) => VoterDecision;
  * Promotes learners in one step, up to the desired number of voters or the largest possible odd number. In a cluster of
  * two members, both vote.
  */
-function grow(view: VoterView, fit: readonly string[], wanted: number, propose: Propose): VoterDecision {
+function grow(view: VoterDecisionInput, fit: readonly string[], wanted: number, propose: Propose): VoterDecision {
   const { voters } = view;
   const replacements = chosen(fit, voters, wanted - voters.length, view);
   let next = [...voters, ...replacements];
@@ -161,7 +161,7 @@ function grow(view: VoterView, fit: readonly string[], wanted: number, propose: 
 }
 
 /** Replaces one of two voters in the same zone by a learner in a zone without a voter. */
-function spread(view: VoterView, fit: readonly string[], propose: Propose): VoterDecision {
+function spread(view: VoterDecisionInput, fit: readonly string[], propose: Propose): VoterDecision {
   const { voters, leader } = view;
   const zoneOf = (id: string): string => view.zones[id] ?? '';
   const used = new Set(voters.map(zoneOf));
@@ -180,7 +180,7 @@ function spread(view: VoterView, fit: readonly string[], propose: Propose): Vote
 /**
  * Chooses learners to promote, preferring learners in zones without a voter, and then learners with the longest log.
  */
-function chosen(fit: readonly string[], beside: readonly string[], count: number, view: VoterView): string[] {
+function chosen(fit: readonly string[], beside: readonly string[], count: number, view: VoterDecisionInput): string[] {
   const zoneOf = (id: string): string => view.zones[id] ?? '';
   const zones = new Map<string, number>();
   for (const id of beside) zones.set(zoneOf(id), (zones.get(zoneOf(id)) ?? 0) + 1);
@@ -203,7 +203,7 @@ function chosen(fit: readonly string[], beside: readonly string[], count: number
  * Chooses voters to demote: first those unresponsive for longest, then those that share a zone. The leader is never
  * chosen.
  */
-function leastNeeded(view: VoterView, count: number, silentMs: (id: string) => number): string[] {
+function leastNeeded(view: VoterDecisionInput, count: number, silentMs: (id: string) => number): string[] {
   const crowd = (id: string): number => view.voters.filter((other) => view.zones[other] === view.zones[id]).length;
   return view.voters
     .filter((id) => id !== view.leader)
@@ -219,7 +219,7 @@ export function formatMemberList(ids: readonly string[]): string {
 }
 
 /** The members' zones, and the members that the operator keeps as learners, from the cluster's records in the store. */
-export interface MemberZonesAndHolds {
+export interface VoterPlacementConstraints {
   zones: Record<string, string>;
   held: Set<string>;
 }
@@ -242,7 +242,7 @@ export function createVoterManager(options: {
    * Reads the members' zones, and which members must stay learners, from the local state. That state is fresh enough
    * because the Raft configuration already contains these members.
    */
-  facts: () => MemberZonesAndHolds;
+  facts: () => VoterPlacementConstraints;
   /** Records a decision that was carried out, for operators. */
   note: (reason: string) => Promise<void>;
   replaceAfterMs: number;
@@ -271,7 +271,7 @@ export function createVoterManager(options: {
     log.warn(options.outage?.() ?? 'no leader is known');
   }
 
-  function viewOf(status: ReplicaStatus): VoterView {
+  function viewOf(status: ReplicaStatus): VoterDecisionInput {
     return {
       leader: status.self,
       voters: status.voters,

@@ -6,10 +6,10 @@
  * Read next: membership/bootstrap.ts (a new cluster, or join one), parts.ts (the parts of a node).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { issueKubeconfigCredentials, type ClusterAccess } from '#src/cluster/cluster.ts';
+import { issueKubeconfigCredentials, type ClusterAccessCredentials } from '#src/cluster/cluster.ts';
 import { isKubeconfigOutdated, type KubeconfigCertificates } from '#src/cluster/access.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { requireReachable } from '#src/cluster/reach.ts';
+import { requireReachableMemberAddress } from '#src/cluster/reach.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
   createReplica,
@@ -70,7 +70,7 @@ export interface KontikiNode {
   /** Registers the kubeconfig in this node's data directory, if an earlier release created it. */
   noteKubeconfig(certificatePem: string): Promise<void>;
   /** Issues the credentials for a kubeconfig. Faults: those of a quorum-confirmed read. */
-  issueAdmin(): Promise<ClusterAccess['admin']>;
+  issueAdmin(): Promise<ClusterAccessCredentials['admin']>;
   /** Returns the replica, for the simulator's checkers; undefined before the node has started. */
   inspect(): Replica | undefined;
   /** Returns the API port's routes and handler, for the simulator's checkers; undefined before the node has started. */
@@ -164,7 +164,7 @@ export function createKontikiNode(options: NodeOptions): KontikiNode {
     log.info('stopped', { node: config.name });
   }
 
-  async function issueAdmin(): Promise<ClusterAccess['admin']> {
+  async function issueAdmin(): Promise<ClusterAccessCredentials['admin']> {
     if (!parts) throw notStarted();
     const { own, records } = parts;
     const nowMs = ports.clock.wallMs();
@@ -335,7 +335,11 @@ async function begin({
   const replica = await joinReplication({ options, own, wire, meter, onFatal });
   // The peer address is validated before other nodes learn it.
   const member = memberNameOf(own.identity);
-  requireReachable({ name: member, address: config.peer.advertise, addresses: replica.members.status().addresses });
+  requireReachableMemberAddress({
+    name: member,
+    address: config.peer.advertise,
+    addresses: replica.members.status().addresses,
+  });
   const network = await prepareNetwork(options, own.identity, podNetwork);
   guard.watch(wire);
   return { ...given, own, wire, replica, meter, begun, podNetwork, federation, ...network };

@@ -5,7 +5,7 @@ import type { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Archives } from '#src/base/ports/volumes.ts';
-import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
+import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import type { PageFiles } from '#src/dashboard/dashboard.ts';
@@ -72,7 +72,7 @@ export interface HostInfo {
    * Checks this machine and its connectivity to other members, for `kontiki doctor`. If absent, the machine is not
    * checked.
    */
-  examine?: (neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]>;
+  examine?: (neighbours: readonly DiagnosedPeer[]) => Promise<DiagnosticFinding[]>;
   /** Provides the image for the self-test container. If absent, no such container is run. */
   selfTestImage?: () => Promise<SelfTestImage>;
   /** Returns the files of static Pods, which this node runs regardless of the API. */

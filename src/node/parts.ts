@@ -3,7 +3,7 @@
  * listed before it.
  * Read next: leader/duties.ts (what the leader does), routes/routes.ts (/cluster/v1).
  */
-import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/unstarted.ts';
+import { createUnstartedMemberRemover, type UnstartedMemberRemover } from '#src/cluster/unstarted.ts';
 import type { NetworkPolicyEnforcer } from '#src/network/policy-enforcer.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
 import { type AuditLog, createAuditLog } from '#src/server/apiserver/audit/log-file.ts';
@@ -98,7 +98,7 @@ export interface NodeComponents {
   leaderWatch: SlowLeaderMonitor;
   pressure: PressureWatch;
   meter: ReplicaLatencyMeter;
-  unstarted: UnstartedSweep;
+  unstarted: UnstartedMemberRemover;
   federation: NodeFederation;
   sealing: EncryptionAtRestWorker;
   certificates: NodeCertificates;
@@ -225,7 +225,7 @@ export function createNodeComponents(beginning: WithFederation<NodeBootContext>)
     }),
     registration: registrationOf(ground),
     backups: backups.schedule,
-    unstarted: createUnstartedSweep({ membership: replica.members, records, clock, log: ports.log }),
+    unstarted: createUnstartedMemberRemover({ membership: replica.members, records, clock, log: ports.log }),
     sealing: createEncryptionAtRestWorker({ ...ports, sealing: ground.sealing, replica }),
     clockWatch: createClockWatch({ wire, clock, log: ports.log }),
     diskRoom,

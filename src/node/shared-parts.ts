@@ -30,7 +30,7 @@ import {
   type NodeRecord,
 } from '#src/cluster/record-data.ts';
 import { type ClusterRecords, createClusterRecords } from '#src/cluster/records.ts';
-import { storeLimitOf } from '#src/cluster/store-limit.ts';
+import { clusterStoreQuotaOf } from '#src/cluster/store-limit.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { parseChartRepositories } from '#src/dashboard/charts.ts';
@@ -197,7 +197,7 @@ export function createServerRegistry({
       const record = getClusterRecord<NodeRecord>(view, NODE_RECORD_KEY_PREFIX + node);
       return record && podCidrOf(identity.ranges.pods, record.podIndex);
     },
-    storeLimit: storeLimitOf,
+    storeLimit: clusterStoreQuotaOf,
     settingsChecks: SETTINGS_CHECKS,
     cordonWarnings: (view, node, objects) => cordonWarnings(node, { ...objects, records: listVolumeRecords(view) }),
     config: {

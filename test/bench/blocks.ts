@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
-import { createTrust, issuePeerCertificate } from '#src/cluster/pki.ts';
+import { createTrustBundle, issuePeerCertificate } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -154,7 +154,7 @@ export async function blocks(directory: string): Promise<void> {
 
 async function measureBlocks(directory: string): Promise<void> {
   const crypto = createCrypto();
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const seatOf = async (name: string, port: number, founder: boolean): Promise<Seat> => ({
     name,
     port,

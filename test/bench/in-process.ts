@@ -5,7 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createTrust, issuePeerCertificate } from '#src/cluster/pki.ts';
+import { createTrustBundle, issuePeerCertificate } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -26,7 +26,7 @@ export async function inProcess(directory: string, sizes: Sizes, counts: number[
   const crypto = createCrypto();
   const transport = createTransport();
   const log = createLog({ level: 'error' }, 'bench');
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const names = ['a', 'b', 'c'];
   const addresses = Object.fromEntries(names.map((name, i) => [name, `127.0.0.1:${PORT + i}`]));
   const closers: (() => Promise<void>)[] = [];

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { createTrust, issuePeerCertificate } from '#src/cluster/pki.ts';
+import { createTrustBundle, issuePeerCertificate } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -41,7 +41,7 @@ async function startGroup(directory: string, closers: (() => Promise<void>)[]): 
   const { clock, random, log } = ports();
   const crypto = createCrypto();
   const transport = createTransport();
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const names = ['a', 'b', 'c'];
   const addresses = Object.fromEntries(names.map((name, i) => [name, `127.0.0.1:${PORT + i}`]));
   const replicas: Replica[] = [];

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { addressRangeSettings, requireUsableAddressRanges } from '#src/cli/local/range-flags.ts';
-import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
+import { choosePodAndServiceRanges, hostRoutesShadowedBy } from '#src/cluster/address-ranges.ts';
 
 const HALVES = ['0.0.0.0/1', '128.0.0.0/1'];
 
@@ -16,17 +16,19 @@ for (const [title, routes, pods, hidden] of [
   ['routes to all private addresses', ['10.0.0.0/8', '172.16.0.0/12', '10.64.0.0/12'], '10.80.0.0/16', ['10.0.0.0/8']],
 ] as const)
   test(`with ${title}, chooseRanges gives Pods the range ${pods}`, (t) => {
-    const ranges = chooseRanges('routed', [...routes], 0);
-    t.deepEqual([ranges.pods, routesHiddenBy(ranges, routes)], [pods, [...hidden]]);
+    const ranges = choosePodAndServiceRanges('routed', [...routes], 0);
+    t.deepEqual([ranges.pods, hostRoutesShadowedBy(ranges, routes)], [pods, [...hidden]]);
   });
 
 test("chooseRanges finds loopback ranges despite OpenVPN's two /1 routes", (t) => {
-  t.is(chooseRanges('loopback', HALVES, 0).services, '127.65.0.0/16');
+  t.is(choosePodAndServiceRanges('loopback', HALVES, 0).services, '127.65.0.0/16');
 });
 
 test("chooseRanges never overlaps the machine's own subnets, and its error names the range flags", (t) => {
   const subnets = ['10.1.2.3/8', '172.16.0.5/12'];
-  t.throws(() => chooseRanges('routed', ['10.0.0.0/8', '172.16.0.0/12'], 0, subnets), { message: /--pod-range/ });
+  t.throws(() => choosePodAndServiceRanges('routed', ['10.0.0.0/8', '172.16.0.0/12'], 0, subnets), {
+    message: /--pod-range/,
+  });
 });
 
 const settingsOf = (values: Record<string, string>, data?: string): object =>

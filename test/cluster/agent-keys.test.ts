@@ -3,11 +3,11 @@ import { describeAgentKeys, renewAgentKeysIfNeeded } from '#src/cluster/agent-ke
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { encodeHex } from '#src/cluster/join.ts';
 import {
-  createTrust,
+  createTrustBundle,
   encryptTrustWithKey,
   issueAgentCertificate,
   issuePeerCertificate,
-  publicTrust,
+  toPublicTrustBundle,
 } from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 
@@ -16,14 +16,14 @@ const YEAR_MS = 365 * 86_400_000;
 test("an agent's certificate is renewed late in its lifetime, and when the cluster's trust roots change", async (t) => {
   const crypto = createCrypto();
   const clusterKey = new Uint8Array(32).fill(7);
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const [peer, sealed] = await Promise.all([
     issuePeerCertificate(crypto, trust, 's1'),
     encryptTrustWithKey(crypto, clusterKey, trust),
   ]);
-  const keys: NodeKeys = { peer, serving: peer, trust: publicTrust(trust), clusterKey: encodeHex(clusterKey) };
+  const keys: NodeKeys = { peer, serving: peer, trust: toPublicTrustBundle(trust), clusterKey: encodeHex(clusterKey) };
   const records = { sealedTrust: () => Promise.resolve(encodeHex(sealed)) };
-  const own = { peer: await issueAgentCertificate(crypto, trust, 'a1'), trust: publicTrust(trust) };
+  const own = { peer: await issueAgentCertificate(crypto, trust, 'a1'), trust: toPublicTrustBundle(trust) };
   const nowMs = Date.now();
   const renewed = (atMs: number, view = describeAgentKeys(crypto, own)): ReturnType<typeof renewAgentKeysIfNeeded> =>
     renewAgentKeysIfNeeded({ crypto, keys, records, nowMs: atMs }, 'a1', view);
@@ -36,6 +36,6 @@ test("an agent's certificate is renewed late in its lifetime, and when the clust
     commonName: 'a1',
     organizations: ['kontiki:agents'],
   });
-  const other = publicTrust(await createTrust(crypto));
+  const other = toPublicTrustBundle(await createTrustBundle(crypto));
   t.deepEqual((await renewed(nowMs, describeAgentKeys(crypto, { ...own, trust: other })))?.trust, keys.trust);
 });

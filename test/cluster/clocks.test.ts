@@ -1,6 +1,6 @@
 /** Tests how wrong clocks are reported, and when they keep a node from joining. */
 import test from 'ava';
-import { clockAlarm, formatClockOffset, medianClockOffsetMs } from '#src/cluster/clocks.ts';
+import { clockSkewAlarm, formatClockOffset, medianClockOffsetMs } from '#src/cluster/clocks.ts';
 import { Stage } from './stage.ts';
 
 const MINUTE_MS = 60_000;
@@ -23,7 +23,7 @@ test('formatClockOffset describes a clock difference in words, and less than 2 s
   t.is(formatClockOffset(10 * MINUTE_MS), '10 min ahead of');
   t.is(formatClockOffset(-45_000), '45 s behind');
   t.is(formatClockOffset(-5 * 24 * 60 * MINUTE_MS), '5 days behind');
-  t.is(clockAlarm(1999), undefined);
+  t.is(clockSkewAlarm(1999), undefined);
 });
 
 test("each node reports in its status, metrics and log when a member's clock becomes wrong and when it recovers", async (t) => {

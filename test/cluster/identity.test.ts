@@ -1,7 +1,7 @@
 /** Tests the errors for a data directory whose identity files are unreadable. */
 import test from 'ava';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
-import { countBoot, readIdentity } from '#src/cluster/identity.ts';
+import { readNodeIdentity, recordNodeStart } from '#src/cluster/identity.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 
 test('the error for unreadable identity files never suggests removing the directory, which may hold the last copy', async (t) => {
@@ -11,7 +11,7 @@ test('the error for unreadable identity files never suggests removing the direct
   ] as const) {
     const { disk, run } = createLab();
     await run(writeFileAtomic(disk, file, text));
-    const reading = file === 'boots' ? countBoot(disk, 'run') : readIdentity(disk, 'n1');
+    const reading = file === 'boots' ? recordNodeStart(disk, 'run') : readNodeIdentity(disk, 'n1');
     const { message } = (await t.throwsAsync(run<unknown>(reading), { code: 'CLUSTER_IDENTITY_BROKEN' })) ?? {};
     t.notRegex(message ?? '', /remove the directory/);
     t.regex(message ?? '', file === 'boots' ? /kontiki recover DIR/ : /while other nodes have a leader/);

@@ -2,7 +2,7 @@
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { decodeHexOrZeros, encodeHex, formatToken, joinCluster } from '#src/cluster/join.ts';
+import { decodeHexOrZeros, encodeHex, formatJoinToken, joinCluster } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
@@ -28,7 +28,7 @@ async function identity(): Promise<{ certificatePem: string; privateKeyPem: stri
 }
 
 async function refusal(server: string, authorityPem = '', at: Pick<Clock, 'wallMs'> = clock): Promise<Fault> {
-  const token = formatToken(crypto, authorityPem, 'secret');
+  const token = formatJoinToken(crypto, authorityPem, 'secret');
   const joined = joinCluster({ http: createHttp(), crypto, clock: at, server, token, request });
   return await joined.then(
     () => new Fault('JOINED', 'it was let in', 'never'),

@@ -1,13 +1,13 @@
 import test from 'ava';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import {
-  createTrust,
+  createTrustBundle,
   issueAgentCertificate,
-  rootCreationMs,
+  rootCaCreatedAtMs,
   TRUST_ROOT_NAMES,
   issueAdminCertificate,
   issuePeerClientCertificate,
-  issueFrontProxy,
+  issueFrontProxyCertificate,
   issuePeerCertificate,
   issueServingCertificate,
 } from '#src/cluster/pki.ts';
@@ -18,14 +18,14 @@ const YEAR_MS = 365 * DAY_MS;
 
 test("node certificates are valid for a month, and the administrator's as long as its root", async (t) => {
   const crypto = createCrypto();
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const factsOf = ({ certificatePem }: { certificatePem: string }) => crypto.describeCertificate(certificatePem);
   const rootsEnd = factsOf(trust.peer).notAfterMs;
   t.true(rootsEnd > Date.now() + 9 * YEAR_MS);
   const own = {
     peer: await issuePeerCertificate(crypto, trust, 'n1'),
     serving: await issueServingCertificate(crypto, trust, 'n1', { dnsNames: [], ipAddresses: [] }),
-    frontProxy: await issueFrontProxy(crypto, trust),
+    frontProxy: await issueFrontProxyCertificate(crypto, trust),
   };
   for (const [name, leaf] of Object.entries(own)) {
     const { notBeforeMs, notAfterMs } = factsOf(leaf);
@@ -42,7 +42,7 @@ test("node certificates are valid for a month, and the administrator's as long a
 
 test("the administrator's private key is RSA in PKCS #1 form, which every client can read", async (t) => {
   const crypto = createCrypto();
-  const { certificatePem, privateKeyPem } = await issueAdminCertificate(crypto, await createTrust(crypto));
+  const { certificatePem, privateKeyPem } = await issueAdminCertificate(crypto, await createTrustBundle(crypto));
   // fabric8 reads EC keys only if BouncyCastle is installed, and none in PKCS #8.
   t.regex(privateKeyPem, /^-----BEGIN RSA PRIVATE KEY-----\n/);
   t.true(new X509Certificate(certificatePem).checkPrivateKey(createPrivateKey(privateKeyPem)));
@@ -50,7 +50,7 @@ test("the administrator's private key is RSA in PKCS #1 form, which every client
 
 test('every certificate of a new cluster stays valid when the clock is set back by months', async (t) => {
   const crypto = createCrypto();
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const all = [
     ...TRUST_ROOT_NAMES.map((root) => trust[root]),
     await issueAdminCertificate(crypto, trust),
@@ -60,5 +60,5 @@ test('every certificate of a new cluster stays valid when the clock is set back 
     await issueServingCertificate(crypto, trust, 'n1', { dnsNames: [], ipAddresses: [] }),
   ].map(({ certificatePem }) => crypto.describeCertificate(certificatePem));
   for (const { commonName, notBeforeMs } of all) t.true(notBeforeMs < Date.now() - 360 * DAY_MS, commonName);
-  t.true(Math.abs(rootCreationMs(all[0]!) - Date.now()) < 60_000, 'the age of a root does not count that time');
+  t.true(Math.abs(rootCaCreatedAtMs(all[0]!) - Date.now()) < 60_000, 'the age of a root does not count that time');
 });

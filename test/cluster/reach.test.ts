@@ -3,7 +3,7 @@
  * reduce fault tolerance.
  */
 import test from 'ava';
-import { poorlyConnectedVoters, requireMutuallyReachable, requireReachable } from '#src/cluster/reach.ts';
+import { poorlyConnectedVoters, requireMutuallyReachable, requireReachableMemberAddress } from '#src/cluster/reach.ts';
 import { describeCurrentFaultTolerance, findUnavailableVoters } from '#src/cluster/survival.ts';
 
 const real = { a: '192.0.2.1:7443', b: '192.0.2.2:7443', c: '192.0.2.3:7443' };
@@ -12,17 +12,17 @@ const local = { n1: '127.0.0.1:7444', n2: '127.0.0.1:7445' };
 test('a member cannot move to a loopback address while members on other machines exist', (t) => {
   const move = { name: 'b', address: '127.0.0.1:7443', addresses: real };
   const message = /'b' says that it is at 127\.0\.0\.1:7443.*a is at 192\.0\.2\.1:7443.*--host/;
-  t.throws(() => requireReachable(move), { code: 'CLUSTER_LOOPBACK', message });
-  t.throws(() => requireReachable({ ...move, address: 'localhost:7443' }), { code: 'CLUSTER_LOOPBACK' });
+  t.throws(() => requireReachableMemberAddress(move), { code: 'CLUSTER_LOOPBACK', message });
+  t.throws(() => requireReachableMemberAddress({ ...move, address: 'localhost:7443' }), { code: 'CLUSTER_LOOPBACK' });
   t.throws(() => requireMutuallyReachable({ ...move, name: 'd' }), { code: 'CLUSTER_LOOPBACK' });
 });
 
 test('loopback addresses are allowed when all members share a machine or the member already has one, and moving off one is allowed', (t) => {
   t.notThrows(() => requireMutuallyReachable({ name: 'n3', address: '127.0.0.1:7446', addresses: local }));
-  t.notThrows(() => requireReachable({ name: 'n1', address: '192.0.2.1:7444', addresses: local }));
+  t.notThrows(() => requireReachableMemberAddress({ name: 'n1', address: '192.0.2.1:7444', addresses: local }));
   const before = { ...real, b: '127.0.0.1:7443' };
-  t.notThrows(() => requireReachable({ name: 'b', address: '127.0.0.1:7443', addresses: before }));
-  t.notThrows(() => requireReachable({ name: 'a', address: '127.0.0.1:7443', addresses: { a: real.a } }));
+  t.notThrows(() => requireReachableMemberAddress({ name: 'b', address: '127.0.0.1:7443', addresses: before }));
+  t.notThrows(() => requireReachableMemberAddress({ name: 'a', address: '127.0.0.1:7443', addresses: { a: real.a } }));
 });
 
 test('a join from another machine fails with a retryable error while the existing members have loopback addresses', (t) => {

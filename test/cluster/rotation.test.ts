@@ -6,10 +6,15 @@ import test from 'ava';
 import { createCertificateRegistry } from '#src/cluster/access.ts';
 import { encodeHex } from '#src/cluster/join.ts';
 import { createClusterKeyRotation } from '#src/cluster/own-key-rotation.ts';
-import { createTrust, encryptTrustWithKey, publicTrust, type TrustName } from '#src/cluster/pki.ts';
+import {
+  createTrustBundle,
+  encryptTrustWithKey,
+  toPublicTrustBundle,
+  type TrustBundleEntryName,
+} from '#src/cluster/pki.ts';
 import { putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
 import { createClusterRecords } from '#src/cluster/records.ts';
-import { createTrustRotator, type RootView } from '#src/cluster/rotator.ts';
+import { createTrustRotator, type TrustRootStatus } from '#src/cluster/rotator.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -28,12 +33,12 @@ async function lab() {
   const crypto = createSimCrypto({ clock, prng: createPrng(1) });
   const replica = memoryReplica();
   const clusterKey = new Uint8Array(32).fill(7);
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const sealed = encodeHex(await encryptTrustWithKey(crypto, clusterKey, trust));
   replica.apply([{ conditions: [], operations: [putClusterRecord(TRUST_RECORD_KEY, { sealed })] }]);
   const records = createClusterRecords({ ...replica, clock });
   const leaf = { certificatePem: '', privateKeyPem: '' };
-  const keys = { peer: leaf, serving: leaf, trust: publicTrust(trust), clusterKey: encodeHex(clusterKey) };
+  const keys = { peer: leaf, serving: leaf, trust: toPublicTrustBundle(trust), clusterKey: encodeHex(clusterKey) };
   const status = () =>
     ({ role: 'leader', voters: ['a'], learners: [] }) as unknown as ReturnType<RaftMembership['status']>;
   let pods: string[] = [];
@@ -50,7 +55,7 @@ async function lab() {
     podsBefore: () => Promise.resolve(pods),
   });
   rotator.start();
-  const rootOf = async (name: TrustName): Promise<RootView> =>
+  const rootOf = async (name: TrustBundleEntryName): Promise<TrustRootStatus> =>
     (await rotator.view()).roots.find((one) => one.name === name)!;
   return {
     clock,

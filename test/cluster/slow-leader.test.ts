@@ -1,6 +1,6 @@
 /** Checks that leadership moves from a slow disk or slow links to a much faster member, and stays if there is none. */
 import test from 'ava';
-import { createSlowLeaderMonitor, slowDisksOf } from '#src/cluster/slow-leader.ts';
+import { createSlowLeaderMonitor, describeSlowMemberDisks } from '#src/cluster/slow-leader.ts';
 import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -105,7 +105,7 @@ test('leadership moves at once from a full disk to one with free space, and stay
 
 test('slowDisksOf returns a message for each member with a slow disk', (t) => {
   const members = [{ self: 'a.2', usualSyncMs: 203.4 }, { self: 'b', usualSyncMs: 3 }, { self: 'c' }];
-  t.deepEqual(slowDisksOf(members), [
+  t.deepEqual(describeSlowMemberDisks(members), [
     "a has a slow disk: a write usually takes 203 ms there; 'kontiki doctor' says what helps",
   ]);
 });

@@ -7,7 +7,7 @@ import {
   describeAbsentMembers,
   describeFaultTolerance,
   desiredVoterCount,
-  type VoterView,
+  type VoterDecisionInput,
 } from '#src/cluster/voters.ts';
 
 interface Situation {
@@ -21,7 +21,14 @@ interface Situation {
   held?: string[];
 }
 
-function viewOf({ voters, standbys = '', silent = {}, behind = [], zones = {}, held = [] }: Situation): VoterView {
+function viewOf({
+  voters,
+  standbys = '',
+  silent = {},
+  behind = [],
+  zones = {},
+  held = [],
+}: Situation): VoterDecisionInput {
   const list = (text: string): string[] => text.split(' ').filter((id) => id !== '');
   const members = [...list(voters), ...list(standbys)];
   const leader = members[0] ?? '';

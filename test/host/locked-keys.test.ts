@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readIdentity, writeIdentity, type StoredNodeIdentity, type NodeKeys } from '#src/cluster/identity.ts';
+import { readNodeIdentity, writeNodeIdentity, type StoredNodeIdentity, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { readOperatorKey, withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
@@ -23,21 +23,21 @@ test('with an operator key, pki.json is encrypted on disk, and an existing plain
   const plain = createDisk(directory);
   const crypto = createCrypto();
   const text = (): string => readFileSync(join(directory, 'pki.json'), 'latin1');
-  await writeIdentity(plain, identity, keys);
+  await writeNodeIdentity(plain, identity, keys);
   t.true(text().includes('the-cluster-key'));
 
   const disk = withEncryptedKeyFiles(plain, crypto, KEY);
   await disk.lock();
   t.false(text().includes('the-cluster-key'));
-  t.deepEqual(await readIdentity(disk, 'n1'), { identity, keys });
-  await writeIdentity(disk, identity, { ...keys, clusterKey: 'another' });
+  t.deepEqual(await readNodeIdentity(disk, 'n1'), { identity, keys });
+  await writeNodeIdentity(disk, identity, { ...keys, clusterKey: 'another' });
   t.false(text().includes('another'));
-  t.is((await readIdentity(disk, 'n1'))?.keys.clusterKey, 'another');
+  t.is((await readNodeIdentity(disk, 'n1'))?.keys.clusterKey, 'another');
   await disk.unlock();
 
-  const without = readIdentity(withEncryptedKeyFiles(plain, crypto, undefined), 'n1');
+  const without = readNodeIdentity(withEncryptedKeyFiles(plain, crypto, undefined), 'n1');
   await t.throwsAsync(without, { code: 'KEY_FILE', message: /pki.json is locked .* KONTIKI_KEY_FILE/ });
-  const other = readIdentity(withEncryptedKeyFiles(plain, crypto, new Uint8Array(32)), 'n1');
+  const other = readNodeIdentity(withEncryptedKeyFiles(plain, crypto, new Uint8Array(32)), 'n1');
   await t.throwsAsync(other, { code: 'KEY_FILE', message: /this is another key/ });
 });
 

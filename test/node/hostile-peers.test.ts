@@ -4,7 +4,7 @@
  * must keep working.
  */
 import test from 'ava';
-import { readIdentity } from '#src/cluster/identity.ts';
+import { readNodeIdentity } from '#src/cluster/identity.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -128,7 +128,7 @@ async function withTraitor(): Promise<{ stage: Stage; traitor: Wire; at: (name: 
   let wire: Wire | undefined;
   let failed: unknown;
   const begin = async (): Promise<void> => {
-    const found = await readIdentity(disk, 'n3');
+    const found = await readNodeIdentity(disk, 'n3');
     if (found === undefined) throw new Error('n3 has no identity');
     const { identity, keys } = found;
     wire = await createWire({

@@ -1,7 +1,7 @@
 /** Tests of what an attacker can do on the peer links with the certificate from a stolen agent disk. */
 import test from 'ava';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { readIdentity } from '#src/cluster/identity.ts';
+import { readNodeIdentity } from '#src/cluster/identity.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
@@ -36,7 +36,7 @@ async function steal(): Promise<{ stage: Stage; thief: Wire; outcome: (asked: Pr
   const node = cluster.node('a1');
   const clock = cluster.world.clock();
   const disk = createSimDisk({ clock, prng: createPrng(1), medium: node.medium! });
-  const { identity, keys } = (await settle(cluster.world, readIdentity(disk, 'a1')))!;
+  const { identity, keys } = (await settle(cluster.world, readNodeIdentity(disk, 'a1')))!;
   const thief = await settle(
     cluster.world,
     createWire({

@@ -1,8 +1,8 @@
 /** `kontiki certs`: shows a cluster's certificates and trust roots, and rotates the roots without downtime. */
 import type { ClusterKeyView } from '#src/cluster/own-key-rotation.ts';
-import { CLUSTER_KEY_NAME, ROTATION_TARGETS, type RotationTarget } from '#src/cluster/own-key.ts';
-import { TRUST_NAMES, type TrustName } from '#src/cluster/pki.ts';
-import type { CertificatesView, RootView } from '#src/cluster/rotator.ts';
+import { CLUSTER_KEY_NAME, KEY_ROTATION_TARGETS, type KeyRotationTarget } from '#src/cluster/own-key.ts';
+import { TRUST_BUNDLE_ENTRY_NAMES, type TrustBundleEntryName } from '#src/cluster/pki.ts';
+import type { CertificatesView, TrustRootStatus } from '#src/cluster/rotator.ts';
 import { formatTextTable } from '../help.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { requestIfSupported } from '../local/admin.ts';
@@ -25,11 +25,11 @@ const WAIT_MS = 90_000;
 export const CERTS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 export const CERTS_ROTATE_FLAGS = {
   ...CERTS_FLAGS,
-  all: { type: 'boolean', meaning: `all trust roots: ${TRUST_NAMES.join(', ')}` },
+  all: { type: 'boolean', meaning: `all trust roots: ${TRUST_BUNDLE_ENTRY_NAMES.join(', ')}` },
   finish: { type: 'boolean', meaning: 'stop trusting the old roots now, even if they are still in use' },
 } as const;
 
-const USES: Record<TrustName, string> = {
+const USES: Record<TrustBundleEntryName, string> = {
   peer: 'links between nodes',
   client: 'kubeconfigs',
   serving: 'API and kubelets',
@@ -66,11 +66,11 @@ export async function certsCommand(args: string[]): Promise<number> {
 }
 
 /** Returns the trust roots (CAs and keys) that the command line selects for rotation. Faults: UsageError. */
-function rootsOf({ values, positionals }: ParsedFlags): RotationTarget[] {
-  const unknown = positionals.find((name) => !ROTATION_TARGETS.includes(name as RotationTarget));
+function rootsOf({ values, positionals }: ParsedFlags): KeyRotationTarget[] {
+  const unknown = positionals.find((name) => !KEY_ROTATION_TARGETS.includes(name as KeyRotationTarget));
   if (unknown !== undefined)
     throw new UsageError(
-      `'${unknown}' is not a trust root; the roots are ${TRUST_NAMES.join(', ')}, and ${CLUSTER_KEY_NAME} is the cluster's own key`,
+      `'${unknown}' is not a trust root; the roots are ${TRUST_BUNDLE_ENTRY_NAMES.join(', ')}, and ${CLUSTER_KEY_NAME} is the cluster's own key`,
     );
   if (values['finish'] === true && positionals.includes(CLUSTER_KEY_NAME))
     throw new UsageError(`${CLUSTER_KEY_NAME} needs no --finish: the old key no longer encrypts anything`);
@@ -78,8 +78,10 @@ function rootsOf({ values, positionals }: ParsedFlags): RotationTarget[] {
   if (isAll && positionals.some((name) => name !== CLUSTER_KEY_NAME))
     throw new UsageError(`give either names or --all; only ${CLUSTER_KEY_NAME} can be combined with --all`);
   if (!isAll && positionals.length === 0)
-    throw new UsageError(`name trust roots (${TRUST_NAMES.join(', ')}) or ${CLUSTER_KEY_NAME}, or add --all`);
-  return [...(positionals as RotationTarget[]), ...(isAll ? TRUST_NAMES : [])];
+    throw new UsageError(
+      `name trust roots (${TRUST_BUNDLE_ENTRY_NAMES.join(', ')}) or ${CLUSTER_KEY_NAME}, or add --all`,
+    );
+  return [...(positionals as KeyRotationTarget[]), ...(isAll ? TRUST_BUNDLE_ENTRY_NAMES : [])];
 }
 
 /**
@@ -88,7 +90,7 @@ function rootsOf({ values, positionals }: ParsedFlags): RotationTarget[] {
  */
 async function untilReplaced(
   ask: Ask,
-  roots: readonly RotationTarget[],
+  roots: readonly KeyRotationTarget[],
   isReported: boolean,
 ): Promise<CertificatesView> {
   const untilMs = performance.now() + WAIT_MS;
@@ -108,13 +110,13 @@ const isOfNode = (one: string): boolean => one.startsWith('node ');
 const isReplaced = ({ state, waitsFor }: Looked): boolean =>
   state === 'stable' || (state === 'signing' && waitsFor.length > 0 && !waitsFor.some(isOfNode));
 
-type Looked = RootView | (ClusterKeyView & { name: typeof CLUSTER_KEY_NAME });
+type Looked = TrustRootStatus | (ClusterKeyView & { name: typeof CLUSTER_KEY_NAME });
 
 /**
  * Returns the rotation status of the requested trust roots. The cluster key comes first, because the other rotations
  * wait for it.
  */
-const selectedRoots = ({ clusterKey, roots }: CertificatesView, names: readonly RotationTarget[]): Looked[] => [
+const selectedRoots = ({ clusterKey, roots }: CertificatesView, names: readonly KeyRotationTarget[]): Looked[] => [
   ...(clusterKey !== undefined && names.includes(CLUSTER_KEY_NAME)
     ? [{ name: CLUSTER_KEY_NAME, ...clusterKey } as const]
     : []),
@@ -127,7 +129,7 @@ function outcomeOfKey({ name, id, state, waitsFor }: ClusterKeyView & { name: st
   return `${name}: replaced by ${id}. Backups from now on need this key: 'kontiki secrets key FILE' writes it`;
 }
 
-function outcomeOf({ name, subject, state, waitsFor }: RootView): string {
+function outcomeOf({ name, subject, state, waitsFor }: TrustRootStatus): string {
   if (state === 'stable') return `${name}: replaced by ${subject}`;
   const needed = waitsFor.map((one) => `\n    ${one}`).join('');
   if (state === 'spreading') return `${name}: the rotation continues in the background; it waits for${needed}`;

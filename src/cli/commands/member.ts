@@ -3,7 +3,7 @@
  * version of the commands in the Raft log.
  */
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import type { MemberAction } from '#src/cluster/operations.ts';
+import type { MembershipAction } from '#src/cluster/operations.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import { formatTextTable } from '../help.ts';
 import {
@@ -85,7 +85,7 @@ export async function clusterVersionCommand(args: string[]): Promise<number> {
 
 const whyOf = (troubles: Map<string, string>): string[] => [...troubles].map(([name, why]) => `${name}: ${why}`);
 
-async function change(flags: ParsedFlags, action: MemberAction, name: string): Promise<number> {
+async function change(flags: ParsedFlags, action: MembershipAction, name: string): Promise<number> {
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
   const shape = readClusterTopology(layout);
   const answer = await requestWithFailover(layout, shape, {

@@ -1,6 +1,6 @@
 /** Reads the flags and settings that `kontiki server` and `kontiki agent` need to start a node. */
 import { join } from 'node:path';
-import { USED_TOKEN } from '#src/cluster/join.ts';
+import { USED_JOIN_TOKEN_PLACEHOLDER } from '#src/cluster/join.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { resolveNodeHostIp } from '#src/host/machine.ts';
 import { requireListenableAddresses } from '#src/host/own-addresses.ts';
@@ -25,7 +25,9 @@ export async function readNodeStartOptions(args: string[], role?: 'agent'): Prom
   // Reject an invalid start before anything is written to the directory, which may be a mount point. The node repeats
   // this check while holding its lock.
   const cannotJoin =
-    config.join === undefined ? config.role !== 'agent' : config.join.token === USED_TOKEN && isInstalledNode();
+    config.join === undefined
+      ? config.role !== 'agent'
+      : config.join.token === USED_JOIN_TOKEN_PLACEHOLDER && isInstalledNode();
   if (cannotJoin && !pathExistsOrThrow(join(data, 'identity.json')))
     await requireBootstrapAllowed(
       { exists: (name) => Promise.resolve(pathExistsOrThrow(join(data, name))) },

@@ -16,7 +16,7 @@ import { startNode } from '../machine/start.ts';
 import { requireSupervisor, settingsFileOf, whileNodeStopped } from '../machine/supervisor.ts';
 import { NODE_DATA_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
 import { parseJoinTarget, readJoinTarget } from './join.ts';
-import { checkToken } from '#src/cluster/join.ts';
+import { checkJoinToken } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
@@ -64,7 +64,7 @@ export async function nodeRoleCommand(args: string[]): Promise<number> {
  * outside its cluster.
  */
 async function requireGoodToken(joining: JoinTarget, role: Role): Promise<void> {
-  await checkToken({ ...joining, http: createHttp(), crypto: createCrypto(), clock: createClock() }, role).catch(
+  await checkJoinToken({ ...joining, http: createHttp(), crypto: createCrypto(), clock: createClock() }, role).catch(
     (error: unknown) => {
       // A server of an earlier release does not support the token check.
       if (!isFault(error, 'CLUSTER_JOIN_REFUSED') || error.message.includes('(401)')) throw error;

@@ -1,8 +1,8 @@
 /** `kontiki status`: shows what the nodes report about the cluster. The exit code is 0 only when they agree on a leader. */
 import { formatNodeProblem } from '#src/base/problems.ts';
-import { poorLinksOf } from '#src/cluster/findings.ts';
+import { describeLossyPeerLinks } from '#src/cluster/findings.ts';
 import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { slowDisksOf } from '#src/cluster/slow-leader.ts';
+import { describeSlowMemberDisks } from '#src/cluster/slow-leader.ts';
 import { NO_LEADER_MESSAGE } from '#src/cluster/survival.ts';
 import { formatMemberList, MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
@@ -117,10 +117,10 @@ export async function clusterStatus(layout: ClusterFileLayout, shape: ClusterTop
     decisions: voice?.decisions ?? [],
     alarms: [...answers.values()].flatMap(alarmsOf),
     health: healthIn(layout, shape, view),
-    slowDisks: slowDisksOf(
+    slowDisks: describeSlowMemberDisks(
       [...answers.values()].flatMap(({ replica }) => (replica.stalled === undefined ? replica : [])),
     ),
-    poorLinks: poorLinksOf([...answers.values()]),
+    poorLinks: describeLossyPeerLinks([...answers.values()]),
     commandVersion: voice?.replica.commandVersion ?? null,
     nodes: shape.partial ? await withStoppedNode(lines, layout, own[0]) : lines,
     others: isAll ? [] : [...others, ...agents],

@@ -4,7 +4,7 @@ import { formatTextTable } from '../help.ts';
 import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
 import { choiceFlag, DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
-import type { TokenView } from '#src/cluster/tokens.ts';
+import type { JoinTokenView } from '#src/cluster/tokens.ts';
 import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
 const TIMEOUT_MS = 15_000;
@@ -50,7 +50,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
     await requestCluster('DELETE', `${PATH}/${encodeURIComponent(id)}`);
     console.log(isJson ? JSON.stringify({ id }) : `${id} is withdrawn; existing members stay`);
   } else if (task === 'list') {
-    const { tokens } = (await requestCluster('GET', PATH)) as { tokens: TokenView[] };
+    const { tokens } = (await requestCluster('GET', PATH)) as { tokens: JoinTokenView[] };
     if (isJson) console.log(JSON.stringify(tokens, null, 2));
     else console.log(formatTextTable([['ID', 'CREATED', 'EXPIRES', 'FOR', 'ROLE'], ...tokens.map(cellsOf)]));
   } else {
@@ -60,7 +60,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
       lifeSeconds,
       once: flags.values['once'] === true,
       role,
-    })) as TokenView & {
+    })) as JoinTokenView & {
       token: string;
     };
     if (role === 'agent' && made.role !== role) {
@@ -91,7 +91,7 @@ export function parseValiditySeconds(text: string): number {
   return Number(count) * SECONDS[unit as keyof typeof SECONDS];
 }
 
-function cellsOf({ id, createdMs, expiresMs, isOnce, usedBy, role }: TokenView): string[] {
+function cellsOf({ id, createdMs, expiresMs, isOnce, usedBy, role }: JoinTokenView): string[] {
   const time = (ms: number | undefined, none: string): string =>
     ms === undefined ? none : new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
   const whom = isOnce === true ? (usedBy === undefined ? 'one node' : `one node: ${usedBy}`) : 'any number of nodes';

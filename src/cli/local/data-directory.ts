@@ -12,7 +12,12 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { checkDirectoryUsable, memberNameOf, readIdentity, type StoredNodeIdentity } from '#src/cluster/identity.ts';
+import {
+  checkDirectoryUsable,
+  memberNameOf,
+  readNodeIdentity,
+  type StoredNodeIdentity,
+} from '#src/cluster/identity.ts';
 import { createDisk, type DataDirectory } from '#src/drivers/disk/disk.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
@@ -88,7 +93,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
     throw error;
   }
   await checkDirectoryUsable(disk);
-  const known = await readIdentity(disk, name);
+  const known = await readNodeIdentity(disk, name);
   if (known === undefined) throw new Fault('CLI_NO_DIRECTORY', `${path} has no identity`, 'never');
   const place: WalContext = {
     disk,

@@ -1,7 +1,12 @@
 /** The flags of `kontiki up` for the address ranges of a new cluster. They become the settings `ranges.pods` and `ranges.services`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { addressRangesOverlap, formatRange, nodeRangeCount, parseRange } from '#src/cluster/address-ranges.ts';
+import {
+  addressRangesOverlap,
+  formatIpv4AddressRange,
+  nodePodRangeCount,
+  parseIpv4AddressRange,
+} from '#src/cluster/address-ranges.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { type FlagTable, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
 
@@ -40,9 +45,13 @@ export function addressRangeSettings(
     if (flags.values[FLAG_OF[name]] !== undefined) ranges[name] = rangeFlag(flags, FLAG_OF[name]);
   const { pods, services } = ranges;
   if (pods === undefined && services === undefined) return {};
-  if (pods !== undefined && services !== undefined && addressRangesOverlap(parseRange(pods), parseRange(services)))
+  if (
+    pods !== undefined &&
+    services !== undefined &&
+    addressRangesOverlap(parseIpv4AddressRange(pods), parseIpv4AddressRange(services))
+  )
     throw new UsageError(`--pod-range ${pods} and --service-range ${services} overlap; choose two separate ranges`);
-  if (pods !== undefined && nodeRangeCount(parseRange(pods)) < nodes)
+  if (pods !== undefined && nodePodRangeCount(parseIpv4AddressRange(pods)) < nodes)
     throw new UsageError(`--pod-range is ${pods}, but each of the ${nodes} nodes needs a /24; give a larger range`);
   if (data !== undefined) requireKept(ranges, join(data, 'identity.json'));
   return { ranges };
@@ -72,7 +81,7 @@ export function requireNoSubnetOverlap(ranges: GivenAddressRanges, subnets: read
     const range = ranges[name];
     if (range === undefined) continue;
     const subnet = subnets.find((one) =>
-      addressRangesOverlap(parseRange(range), parseRange(one.replace(/\/\d+$/, '/32'))),
+      addressRangesOverlap(parseIpv4AddressRange(range), parseIpv4AddressRange(one.replace(/\/\d+$/, '/32'))),
     );
     if (subnet !== undefined)
       throw new UsageError(
@@ -96,12 +105,12 @@ function rangeFlag(flags: ParsedFlags, flag: string): string {
   const text = textFlag(flags, flag, '');
   if (!RANGE.test(text))
     throw new UsageError(`--${flag} is '${text}'; it must be an IPv4 range from /8 to /24, such as 10.64.0.0/16`);
-  const range = parseRange(text);
-  if (formatRange(range) !== text)
+  const range = parseIpv4AddressRange(text);
+  if (formatIpv4AddressRange(range) !== text)
     throw new UsageError(
-      `--${flag} is ${text}, which does not begin at the start of a range; use ${formatRange(range)}`,
+      `--${flag} is ${text}, which does not begin at the start of a range; use ${formatIpv4AddressRange(range)}`,
     );
-  const reserved = RESERVED.find((one) => addressRangesOverlap(parseRange(one), range));
+  const reserved = RESERVED.find((one) => addressRangesOverlap(parseIpv4AddressRange(one), range));
   if (reserved !== undefined)
     throw new UsageError(`--${flag} is ${text}, which overlaps the reserved ${reserved}; choose a private range`);
   return text;

@@ -2,7 +2,7 @@
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Document } from 'yaml';
-import { USED_TOKEN } from '#src/cluster/join.ts';
+import { USED_JOIN_TOKEN_PLACEHOLDER } from '#src/cluster/join.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
@@ -44,8 +44,8 @@ export function applyFirstStartSettings(file: Document, settings: NodeSettingsFi
  */
 export async function removeJoinTokenFromSettings(file: string): Promise<void> {
   const token = readNodeSettingsFile(file).join?.token;
-  if (token !== undefined && token !== USED_TOKEN)
-    await editSettings(file, (settings) => settings.setIn(['join', 'token'], USED_TOKEN));
+  if (token !== undefined && token !== USED_JOIN_TOKEN_PLACEHOLDER)
+    await editSettings(file, (settings) => settings.setIn(['join', 'token'], USED_JOIN_TOKEN_PLACEHOLDER));
 }
 
 /** Reads a settings file; the result is empty if the file does not exist. Faults: CONFIG_INVALID. */

@@ -1,7 +1,7 @@
 /** Starts this machine's node through its supervisor, waits until it serves, and prints what it has observed. */
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { USED_TOKEN } from '#src/cluster/join.ts';
+import { USED_JOIN_TOKEN_PLACEHOLDER } from '#src/cluster/join.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readSystemdUnitState } from '#src/host/supervisor.ts';
@@ -49,7 +49,7 @@ export async function startNode(supervisor: Supervisor, why?: string): Promise<v
 export function requireDataOrJoinToken({ directory, settings }: Supervisor): void {
   if (hasNodeIdentity(directory) || pathExistsOrThrow(join(directory, MAY_BOOTSTRAP_FILE))) return;
   const joining = readNodeSettingsFile(settings).join;
-  if (joining !== undefined && joining.token !== USED_TOKEN) return;
+  if (joining !== undefined && joining.token !== USED_JOIN_TOKEN_PLACEHOLDER) return;
   const data = dataFlagSuffix(directory);
   throw new Fault(
     'CLI_EMPTY_NODE',

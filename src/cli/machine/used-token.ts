@@ -6,7 +6,7 @@ import { rm } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { USED_TOKEN } from '#src/cluster/join.ts';
+import { USED_JOIN_TOKEN_PLACEHOLDER } from '#src/cluster/join.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsDocument } from '#src/host/user-files.ts';
@@ -34,10 +34,15 @@ export async function removeUsedJoinToken(
   try {
     const settings = settingsFile === '' ? undefined : readSettingsDocument(settingsFile).document;
     const token = settings?.getIn(['join', 'token']);
-    if (settings !== undefined && token !== undefined && token !== USED_TOKEN && (isAgent || isOwn(settingsFile))) {
+    if (
+      settings !== undefined &&
+      token !== undefined &&
+      token !== USED_JOIN_TOKEN_PLACEHOLDER &&
+      (isAgent || isOwn(settingsFile))
+    ) {
       // Keep the `join` section, because without it a node that has lost its data directory would bootstrap a new
       // cluster.
-      settings.setIn(['join', 'token'], USED_TOKEN);
+      settings.setIn(['join', 'token'], USED_JOIN_TOKEN_PLACEHOLDER);
       await writeOutputFile(settingsFile, settings.toString(), { isSecret: true });
     }
     const named = settings?.getIn(['join', 'tokenFile']);

@@ -6,7 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
+import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/settings/config.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { diskSpaceFinding, diskSyncFinding, measureSyncTimesMs, readDiskCapacity, SLOW_DISK_ADVICE } from './disk.ts';
@@ -37,7 +37,7 @@ export const examinationConfigOf = ({ runtime, network, times }: NodeConfig): Ex
 
 export async function examineMachine(
   of: ExaminationTarget,
-  neighbours: readonly ExaminedPeer[] = [],
+  neighbours: readonly DiagnosedPeer[] = [],
 ): Promise<DiagnosticFinding[]> {
   const { data, config, limited } = of;
   const near = neighbours.slice(0, NEIGHBOURS_MAX);
@@ -62,7 +62,7 @@ export async function examineMachine(
 /** Creates the function that runs the `kontiki doctor` checks on a running node. Concurrent requests share one run. */
 export function createExaminer(
   of: ExaminationTarget,
-): (neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]> {
+): (neighbours: readonly DiagnosedPeer[]) => Promise<DiagnosticFinding[]> {
   let last: { atMs: number; findings: Promise<DiagnosticFinding[]> } | undefined;
   return (neighbours) => {
     if (last === undefined || performance.now() - last.atMs > FRESH_MS)

@@ -1,6 +1,11 @@
 /** Checks the quality of the link to another machine: its packet loss and round-trip time. */
 import { networkInterfaces } from 'node:os';
-import { type DiagnosticFinding, type ExaminedPeer, isPoorLink, type LinkPingStats } from '#src/cluster/findings.ts';
+import {
+  type DiagnosedPeer,
+  type DiagnosticFinding,
+  isLossyPeerLink,
+  type LinkPingStats,
+} from '#src/cluster/findings.ts';
 import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 
 const PACKETS = 40;
@@ -17,7 +22,7 @@ const ROUND_TRIP_MS_MAX = 100;
  * Checks the link to a member. Undefined for a member on this machine, and if no ping is answered, in which case the
  * port check is more informative.
  */
-export async function linkFinding({ name, peer, link = {} }: ExaminedPeer): Promise<DiagnosticFinding | undefined> {
+export async function linkFinding({ name, peer, link = {} }: DiagnosedPeer): Promise<DiagnosticFinding | undefined> {
   const ping = findProgram('ping');
   const host = peer.slice(0, peer.lastIndexOf(':'));
   const isHere = Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === host));
@@ -40,7 +45,7 @@ const LOSS = {
 export function linkFindingFromStatistics(name: string, link: LinkPingStats): DiagnosticFinding {
   const check = `link to ${name}`;
   const { answers = 0, late = 0, rttMs = 0 } = link;
-  const isPoor = isPoorLink(link);
+  const isPoor = isLossyPeerLink(link);
   if (isPoor === undefined)
     return {
       check,

@@ -1,7 +1,7 @@
 /** Checks the requirements of the Pod network on this machine, and whether the machine reaches the other members. */
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
+import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import { createPathFinder } from '#src/drivers/dataplane/paths.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { setPauseTolerantTimeout } from '#src/drivers/system/fair-wait.ts';
@@ -43,7 +43,7 @@ export function podNetworkFinding(limited: string, tunnel: string, has = findPro
 }
 
 /** Checks that a member's ports are reachable, by connecting once to each without sending anything. */
-export async function reachabilityFinding({ name, peer, api }: ExaminedPeer): Promise<DiagnosticFinding> {
+export async function reachabilityFinding({ name, peer, api }: DiagnosedPeer): Promise<DiagnosticFinding> {
   const places = [
     { address: peer, use: 'links between nodes' },
     ...(api === undefined ? [] : [{ address: api, use: 'API' }]),
@@ -105,7 +105,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
 }
 
 /** Checks the path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
-export async function mtuFinding({ name, peer }: ExaminedPeer): Promise<DiagnosticFinding | undefined> {
+export async function mtuFinding({ name, peer }: DiagnosedPeer): Promise<DiagnosticFinding | undefined> {
   const ip = findProgram('ip');
   const path = ip === undefined ? undefined : await createPathFinder(ip).to(peer.slice(0, peer.lastIndexOf(':')));
   if (path === undefined) return undefined;

@@ -25,7 +25,7 @@ import {
 } from '#src/client/remote/offline-cache.ts';
 import { createRemoteClient } from '#src/client/remote/remote-client.ts';
 import { describeAgentKeys } from '#src/cluster/agent-keys.ts';
-import { writeIdentity } from '#src/cluster/identity.ts';
+import { writeNodeIdentity } from '#src/cluster/identity.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { ClusterDns } from '#src/network/dns/dns.ts';
@@ -192,7 +192,7 @@ export function createAgent(options: NodeOptions): AgentNode {
       written = written
         .then(async () => {
           const { peers, apis } = places;
-          await writeIdentity(disk, { ...identity, peers, apis }, keys);
+          await writeNodeIdentity(disk, { ...identity, peers, apis }, keys);
         })
         .catch((error: unknown) =>
           log.warn('failed to save the data received from the servers', { error: errorMessageOf(error) }, NOT_SAVED),

@@ -15,14 +15,14 @@ import {
 } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
-import { ACCESS_GROUP_PREFIX, type AccessScope, type ClientCertificateView } from '#src/cluster/access.ts';
+import { ACCESS_GROUP_PREFIX, type ClientCertificateView, type KubeconfigScope } from '#src/cluster/access.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 
 export interface KubeconfigPermissions {
   /** Checks that a scope can be granted. Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
-  check(scope: AccessScope): Promise<void>;
-  grant(scope: AccessScope, group: string): Promise<void>;
+  check(scope: KubeconfigScope): Promise<void>;
+  grant(scope: KubeconfigScope, group: string): Promise<void>;
   revoke(withdrawn: readonly Pick<ClientCertificateView, 'scope' | 'group'>[]): Promise<void>;
 }
 
@@ -39,7 +39,7 @@ export function createKubeconfigPermissions(client: Client): KubeconfigPermissio
   /**
    * Returns the kind of the named role. A Role in the namespace takes precedence over a ClusterRole of the same name.
    */
-  async function kindOf({ role, namespace }: AccessScope): Promise<'Role' | 'ClusterRole' | undefined> {
+  async function kindOf({ role, namespace }: KubeconfigScope): Promise<'Role' | 'ClusterRole' | undefined> {
     if (namespace !== undefined && (await isThere(ROLES, role, namespace))) return 'Role';
     return (await isThere(CLUSTER_ROLES, role)) ? 'ClusterRole' : undefined;
   }

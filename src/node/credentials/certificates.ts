@@ -8,9 +8,14 @@ import { parseCidr } from '#src/api/cidr.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import { currentServingAuthority } from '#src/cluster/cluster.ts';
-import { JOIN_TOKEN_FILE, readDiskTextFile, writeKeys, type NodeKeys } from '#src/cluster/identity.ts';
-import { replaceTokenAuthority } from '#src/cluster/join.ts';
-import { withCrossSignedRoot, issueFrontProxy, publicTrust, type LeafCertificate } from '#src/cluster/pki.ts';
+import { JOIN_TOKEN_FILE, readDiskTextFile, writeNodeKeys, type NodeKeys } from '#src/cluster/identity.ts';
+import { replaceJoinTokenCaHash } from '#src/cluster/join.ts';
+import {
+  withCrossSignedRootCa,
+  issueFrontProxyCertificate,
+  toPublicTrustBundle,
+  type LeafCertificate,
+} from '#src/cluster/pki.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { authorityName, type CertificateReport } from '#src/cluster/rotation.ts';
@@ -53,7 +58,7 @@ const comparable = (name: string): string =>
 async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: NodeCertificateContext): Promise<void> {
   const token = await readDiskTextFile(disk, JOIN_TOKEN_FILE);
   if (token === undefined) return;
-  const next = replaceTokenAuthority(crypto, token.trim(), currentServingAuthority(keys));
+  const next = replaceJoinTokenCaHash(crypto, token.trim(), currentServingAuthority(keys));
   if (next !== token.trim()) await writeFileAtomic(disk, JOIN_TOKEN_FILE, `${next}\n`);
 }
 
@@ -136,8 +141,8 @@ export function createNodeCertificates(
       quietUntilMs = clock.monotonicMs() + QUIET_MS;
       return;
     }
-    const serving = withCrossSignedRoot(trust, leaves.serving ?? keys.serving);
-    Object.assign(keys, { trust: publicTrust(trust), sealedTrust: sealed, ...leaves, serving });
+    const serving = withCrossSignedRootCa(trust, leaves.serving ?? keys.serving);
+    Object.assign(keys, { trust: toPublicTrustBundle(trust), sealedTrust: sealed, ...leaves, serving });
     facts = describeNodeCertificates(options);
     // A certificate may spell a name differently from the settings, so pause instead of reissuing it over and over.
     if (isNew && !isNamed()) quietUntilMs = clock.monotonicMs() + QUIET_MS;
@@ -180,7 +185,7 @@ export function createNodeCertificates(
     if (sealed !== undefined && (isNews || isAnyDue())) await renew(sealed);
     if (!isWritten) {
       await keepJoinToken(options);
-      await writeKeys(disk, keys);
+      await writeNodeKeys(disk, keys);
     }
     isWritten = true;
     if (stored !== undefined && !isReported) await report();
@@ -232,7 +237,11 @@ export function createNodeCertificates(
       if (frontProxy?.signedBy === signedBy && clock.wallMs() < frontProxy.renewMs) return frontProxy.leaf;
       const sealed = keys.sealedTrust ?? records.localTrust();
       if (sealed === undefined) throw new Error('the trust roots are not in the store yet');
-      const leaf = await issueFrontProxy(crypto, await decryptAndExtendRoots(options, sealed), lifeMs / DAY_MS);
+      const leaf = await issueFrontProxyCertificate(
+        crypto,
+        await decryptAndExtendRoots(options, sealed),
+        lifeMs / DAY_MS,
+      );
       frontProxy = {
         leaf,
         signedBy,

@@ -4,15 +4,15 @@
  * Read next: certificates.ts (renews them while the node runs).
  */
 import type { Ports } from '#src/base/ports/ports.ts';
-import { servingNames } from '#src/cluster/cluster.ts';
-import { memberNameOf, type NodeKeys, writeKeys } from '#src/cluster/identity.ts';
+import { servingCertificateNames } from '#src/cluster/cluster.ts';
+import { memberNameOf, type NodeKeys, writeNodeKeys } from '#src/cluster/identity.ts';
 import { decryptTrustBundle } from '#src/cluster/own-key.ts';
 import {
   issuePeerCertificate,
   issueServingCertificate,
   NODE_CERTIFICATE_DAYS,
-  publicTrust,
-  rootCreationMs,
+  rootCaCreatedAtMs,
+  toPublicTrustBundle,
   TRUST_ROOT_NAMES,
   type TrustBundle,
 } from '#src/cluster/pki.ts';
@@ -84,8 +84,8 @@ export async function ensureValidPeerCertificate(options: NodeCertificateContext
   const trust = await decryptAndExtendRoots(options, sealedTrust);
   const lifeDays = certificateLifetimeMs(config) / DAY_MS;
   own.keys.peer = await issuePeerCertificate(crypto, trust, memberNameOf(own.identity), lifeDays);
-  own.keys.trust = publicTrust(trust);
-  await writeKeys(ports.disk, own.keys);
+  own.keys.trust = toPublicTrustBundle(trust);
+  await writeNodeKeys(ports.disk, own.keys);
   ports.log.info('the certificate of this node expired while it was down, and has been renewed');
 }
 
@@ -142,7 +142,7 @@ export async function issueDueCertificates(
     if (view.authority !== root.commonName) return true;
     // Either this clock or the clock that created the root is wrong. A certificate with an earlier expiry could already
     // be expired for the other nodes.
-    if (nowMs < rootCreationMs(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
+    if (nowMs < rootCaCreatedAtMs(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
     // If the certificate already expires together with its root CA, a new certificate would expire at the same time, so
     // renewing gains nothing.
     const gainMs = Math.min(nowMs + lifeMs, root.notAfterMs) - view.notAfterMs;
@@ -154,7 +154,7 @@ export async function issueDueCertificates(
     const host = apiCertificateNamesOf(config);
     const isIp = (name: string): boolean => /^[\d.]+$|:/.test(name);
     const others = [addresses.node, ...otherNames()];
-    const names = servingNames(
+    const names = servingCertificateNames(
       {
         dnsNames: [...host.dnsNames, ...others.filter((name) => !isIp(name))],
         ipAddresses: [...host.ipAddresses, addresses.api.ip, ...others.filter(isIp)],

@@ -3,7 +3,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { clockAlarm, medianClockOffsetMs } from '#src/cluster/clocks.ts';
+import { clockSkewAlarm, medianClockOffsetMs } from '#src/cluster/clocks.ts';
 
 const CLOCK_LOOK_MS = 10_000;
 
@@ -25,7 +25,7 @@ export function createClockWatch(options: { wire: Pick<Peers, 'states'>; clock: 
   let isReported = false;
 
   function checkClock(): void {
-    const alarm = clockAlarm(clockAheadMs(wire));
+    const alarm = clockSkewAlarm(clockAheadMs(wire));
     if (alarm !== undefined && !isReported) log.warn(alarm);
     if (alarm === undefined && isReported) log.info('the clock of this node agrees with the others again');
     isReported = alarm !== undefined;

@@ -5,7 +5,7 @@
 import { fanOut } from '#src/base/fan-out.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { clockFinding, type DiagnosticFinding, type ExaminedPeer } from '#src/cluster/findings.ts';
+import { diagnoseClockSkew, type DiagnosedPeer, type DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { healthFindings } from './findings.ts';
 import type { KontikiNodeStatus } from './status.ts';
@@ -31,7 +31,7 @@ export function createDoctorService(options: {
   /** Runs the self-tests, and waits at most `waitMs` for them. */
   testNow: (waitMs: number) => Promise<void>;
   /** Runs the checks of the machine; undefined on a simulated machine. */
-  examine: ((neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]>) | undefined;
+  examine: ((neighbours: readonly DiagnosedPeer[]) => Promise<DiagnosticFinding[]>) | undefined;
 }): DoctorService {
   const { wire, status, examine } = options;
 
@@ -41,7 +41,7 @@ export function createDoctorService(options: {
     // The machine's Pod network check is replaced by the self-tests, because the mere presence of the network tools
     // does not show that the network works.
     const others = machine.filter(({ check, level }) => check !== 'pod-network' || level !== 'ok');
-    return [...stateFindings(now), ...healthFindings(now), clockFinding(now.clockAheadMs), ...others];
+    return [...stateFindings(now), ...healthFindings(now), diagnoseClockSkew(now.clockAheadMs), ...others];
   }
 
   const examineMember = async (member: string): Promise<DiagnosticFinding[]> =>
@@ -83,7 +83,7 @@ const membersIn = ({ replica }: KontikiNodeStatus): string[] => [
   ...new Set([...replica.voters, ...replica.votersOutgoing, ...replica.learners]),
 ];
 
-function neighboursIn(status: KontikiNodeStatus): ExaminedPeer[] {
+function neighboursIn(status: KontikiNodeStatus): DiagnosedPeer[] {
   const { replica, apis } = status;
   return membersIn(status).flatMap((id) => {
     const peer = replica.addresses[id];

@@ -3,7 +3,7 @@
  * (kontiki_raft_*).
  */
 import type { Metrics } from '#src/base/metrics.ts';
-import { storeLimitOf } from '#src/cluster/store-limit.ts';
+import { clusterStoreQuotaOf } from '#src/cluster/store-limit.ts';
 import { findUnavailableVoters, tolerableVoterLosses } from '#src/cluster/survival.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
@@ -109,7 +109,7 @@ function exportConsensusMetrics(metrics: Metrics, replica: Replica): void {
   const size = metrics.gauge('kontiki_store_size_bytes', 'The size of the state, as its quota counts it');
   const quota = metrics.gauge('kontiki_store_quota_bytes', 'The size of the state at which new objects are refused');
   metrics.onCollect(() => {
-    const limit = storeLimitOf(replica.store);
+    const limit = clusterStoreQuotaOf(replica.store);
     size.set({}, replica.store.storedBytes);
     if (limit !== undefined) quota.set({}, limit.quotaBytes);
     const status = replica.members.status();

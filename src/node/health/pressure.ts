@@ -12,8 +12,8 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { listNodeRecords } from '#src/cluster/record-data.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
-import { createBusyMeter } from '#src/cluster/slow-leader.ts';
-import { QUOTA_BYTES_MIN, storeLimitOf } from '#src/cluster/store-limit.ts';
+import { createEventLoopLoadMeter } from '#src/cluster/slow-leader.ts';
+import { clusterStoreQuotaOf, STORE_QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
 import type { LostLeader, RaftMembership } from '#src/consensus/replica/replica.ts';
 import { STORE_WARNING_FRACTION, type StoreLimit } from '#src/server/registry/store-quota.ts';
 import {
@@ -78,7 +78,7 @@ export function createPressureWatch(options: {
   const { store, membership, clock } = options;
   const log = options.log.scope('pressure');
   const { problems } = log;
-  const busyCause = createBusyMeter(clock);
+  const busyCause = createEventLoopLoadMeter(clock);
   let known: { level: string; untilMs: number; cause: string } | undefined;
   let seenMembers = '';
   /** False while this leader's store stays too small for any quota, so that an idle cluster reads no node records. */
@@ -95,7 +95,9 @@ export function createPressureWatch(options: {
       leads ? electionsCause(options.lostLeaders(), clock.monotonicMs(), options.culprit) : undefined,
     );
     const limit =
-      leads && store.storedBytes >= QUOTA_BYTES_MIN * STORE_WARNING_FRACTION ? storeLimitOf(store) : undefined;
+      leads && store.storedBytes >= STORE_QUOTA_BYTES_MIN * STORE_WARNING_FRACTION
+        ? clusterStoreQuotaOf(store)
+        : undefined;
     const part = limit === undefined ? 0 : store.storedBytes / limit.quotaBytes;
     const cause = limit !== undefined && part >= STORE_WARNING_FRACTION ? await storeCause(limit) : undefined;
     reportOrClearProblem(problems, STORE_FILLS, part < FULL_PART ? cause : undefined);

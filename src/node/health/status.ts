@@ -1,9 +1,9 @@
 /** The status of a node and of its cluster as the node sees it, for `kontiki status`. */
 import type { Peers, PeerState } from '#src/base/ports/peers.ts';
-import { clockAlarm } from '#src/cluster/clocks.ts';
+import { clockSkewAlarm } from '#src/cluster/clocks.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
-import { withDiskTime } from '#src/cluster/slow-leader.ts';
+import { withDiskOnlySyncTime } from '#src/cluster/slow-leader.ts';
 import type { MembershipDecision } from '#src/cluster/record-data.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { describeCurrentFaultTolerance, explainNoLeader, findUnavailableVoters } from '#src/cluster/survival.ts';
@@ -83,7 +83,7 @@ interface StatusSources {
 
 export function buildNodeStatus(of: StatusSources): KontikiNodeStatus {
   const { name, pid, version, clusterId, replica, kubelet, wire, records, voters, agents, clients } = of;
-  const members = withRoom(withDiskTime(replica.status(), of.meter), of.diskRoom);
+  const members = withRoom(withDiskOnlySyncTime(replica.status(), of.meter), of.diskRoom);
   const outage = noLeaderReason(replica, wire);
   const leaderless = outage === undefined ? undefined : `${outage}${estrangedFrom(of.estranged)}`;
   const waiting = voters.waiting();
@@ -144,7 +144,7 @@ function estrangedFrom(names: readonly string[]): string {
 
 function clockOf(wire: Wire): Pick<KontikiNodeStatus, 'clockAheadMs' | 'clockAlarm'> {
   const aheadMs = clockAheadMs(wire);
-  const alarm = clockAlarm(aheadMs);
+  const alarm = clockSkewAlarm(aheadMs);
   return {
     ...(aheadMs === undefined ? {} : { clockAheadMs: aheadMs }),
     ...(alarm === undefined ? {} : { clockAlarm: alarm }),

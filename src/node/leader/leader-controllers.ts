@@ -1,6 +1,6 @@
 /** Builds a server's controllers and scheduler, and connects them to its other components. */
 import { NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
-import { createRequestSigner } from '#src/cluster/request-signer.ts';
+import { createCsrSigner } from '#src/cluster/request-signer.ts';
 import { createAggregatedApiAccess } from './aggregated-apis.ts';
 import { helperProcessKeysOf, registrySettingsOf } from '../api-workers/companion-registry.ts';
 import {
@@ -81,7 +81,7 @@ function servicesOf(ground: ServerContext, metricApis: BuiltInMetricApis | undef
   const { options, own, wire, replica, records, peers } = ground;
   return {
     ...createAggregatedApiAccess(ground.registry.aggregation, (path) => metricApis?.readPath(path)),
-    signRequest: createRequestSigner({ crypto: options.ports.crypto, keys: own.keys, records }),
+    signRequest: createCsrSigner({ crypto: options.ports.crypto, keys: own.keys, records }),
     callDriver: async ({ node, ...call }) =>
       (await peers.request(node, 'kubelet.csi', call, { timeoutMs: DRIVER_CALL_MS })) as object,
     isHeard: nodeReachabilityCheck(replica.members, wire, (node) => agentPeerNameOf(records, node)),

@@ -5,17 +5,17 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
-import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
-import { bootstrapCluster, type ClusterAccess, type NewCluster } from '#src/cluster/cluster.ts';
+import { choosePodAndServiceRanges, hostRoutesShadowedBy } from '#src/cluster/address-ranges.ts';
+import { bootstrapCluster, type ClusterAccessCredentials, type NewCluster } from '#src/cluster/cluster.ts';
 import {
   FORMER_INCARNATION_FILE,
   JOIN_TOKEN_FILE,
   memberNameOf,
   type NodeKeys,
   readDiskTextFile,
-  readIdentity,
+  readNodeIdentity,
   type StoredNodeIdentity,
-  writeIdentity,
+  writeNodeIdentity,
 } from '#src/cluster/identity.ts';
 import { joinCluster } from '#src/cluster/join.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
@@ -62,7 +62,7 @@ interface BootstrapOptions {
  */
 export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeIdentity> {
   const { ports, config } = options;
-  const known = await readIdentity(ports.disk, config.name);
+  const known = await readNodeIdentity(ports.disk, config.name);
   if (known !== undefined) requireSameRole(config, known.identity);
   else if (config.role === 'agent' && !config.join) throw lonelyAgent();
   if (!known && !config.join) return await bootstrap(options);
@@ -127,12 +127,12 @@ async function bootstrap({
   const ranges = rangesFor(config.ranges, (taken) =>
     // The search for free address ranges starts at a random position, so that two clusters on one host rarely choose
     // the same ranges.
-    chooseRanges(mode, routes, ports.random.below(32), [...taken, ...subnets]),
+    choosePodAndServiceRanges(mode, routes, ports.random.below(32), [...taken, ...subnets]),
   );
   const { wrong, doubtful } = rangeConflicts(ranges, subnets);
   if (wrong.length > 0) throw new Fault('CONFIG_INVALID', wrong.join('; '), 'never');
   for (const conflict of doubtful) ports.log.warn(conflict);
-  const hidden = routesHiddenBy(ranges, routes).join();
+  const hidden = hostRoutesShadowedBy(ranges, routes).join();
   if (hidden !== '')
     ports.log.warn("the cluster's ranges overlap routes of this machine; hosts with their addresses are not reached", {
       ...ranges,
@@ -149,7 +149,7 @@ async function bootstrap({
   });
   // The cluster's initial data is kept in a file until the store has it, so that a crash in between loses nothing.
   await writeFileAtomic(ports.disk, 'birth.json', `${JSON.stringify(encodeNewCluster(newCluster))}\n`);
-  await writeIdentity(ports.disk, newCluster.identity, newCluster.keys);
+  await writeNodeIdentity(ports.disk, newCluster.identity, newCluster.keys);
   ports.log.info('a new cluster', {
     cluster: newCluster.identity.clusterId,
     pods: ranges.pods,
@@ -207,7 +207,7 @@ async function unfinishedBootstrap(
  */
 export async function writeClusterAccess(
   disk: Disk,
-  { joinToken, admin }: ClusterAccess,
+  { joinToken, admin }: ClusterAccessCredentials,
   server?: string,
 ): Promise<void> {
   if (server !== undefined)
@@ -324,7 +324,7 @@ async function join(
         ranges: answer.ranges,
         peers: answer.peers,
       };
-      await writeIdentity(ports.disk, identity, answer.keys);
+      await writeNodeIdentity(ports.disk, identity, answer.keys);
       return { identity, keys: answer.keys, newCluster: undefined };
     } catch (error) {
       const mayRetry = isFault(error) && error.retry !== 'never' && attempt < attemptsMax;

@@ -6,7 +6,7 @@
 import { ipv6AddressFor, ipv6PodRangeFor, type Ipv6Ranges } from '#src/api/dual-stack.ts';
 import {
   checkDirectoryUsable,
-  countBoot,
+  recordNodeStart,
   memberNameOf,
   type StoredNodeIdentity,
   type NodeStartHistory,
@@ -69,7 +69,7 @@ export async function openNodeLinks(
   const { identity, keys } = own;
   const member = memberNameOf(identity);
   const run = ports.random.uuid();
-  const begun = await countBoot(ports.disk, run);
+  const begun = await recordNodeStart(ports.disk, run);
   const wire = await createWire({
     transport: ports.transport,
     clock: ports.clock,

@@ -5,7 +5,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { continuesSeenStart, markDirectoryAsCopy } from '#src/cluster/identity.ts';
+import { isSameOrLaterNodeStart, markDirectoryAsCopy } from '#src/cluster/identity.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import {
@@ -89,7 +89,7 @@ export function createMemberGuard(options: {
     const met = meetings.get(name);
     const seen = met !== undefined && met.boots > recorded.boots ? met : recorded;
     const isSame = process.boots === seen.boots && process.incarnation === seen.run;
-    if (isSame || continuesSeenStart(process, seen)) return undefined;
+    if (isSame || isSameOrLaterNodeStart(process, seen)) return undefined;
     return `${name} comes with a data directory of its start ${process.boots}, ${OLDER_COPY} of the one that was seen at start ${seen.boots}`;
   }
 

@@ -12,13 +12,13 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { createServerCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import {
-  createTrust,
+  createTrustBundle,
   FRONT_PROXY_NAME,
   issueAdminCertificate,
-  issueFrontProxy,
+  issueFrontProxyCertificate,
   issueServingCertificate,
   type LeafCertificate,
-  publicTrust,
+  toPublicTrustBundle,
   type TrustBundle,
 } from '#src/cluster/pki.ts';
 import { signCsrWithTrustRoot } from '#src/cluster/request-signer.ts';
@@ -60,7 +60,7 @@ export interface MemoryCluster {
 export async function startMemoryCluster(options: MemoryClusterOptions): Promise<MemoryCluster> {
   const { ports, commit, describe } = options;
   const { crypto } = ports;
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   // The administrator's certificate is awaited later, because generating its RSA key is slow and runs in another
   // thread.
   const admin = issueAdminCertificate(crypto, trust);
@@ -78,7 +78,7 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
   const cache = createServerCache({ ...ports, client });
   startControllers(options, { registry, cache, trust });
   await createMissingObjects(client, (await options.manifests()).filter(isForTests), { isChecked: true });
-  await publishAuthentication(client, { ...publicTrust(trust), frontProxyNames: [FRONT_PROXY_NAME] });
+  await publishAuthentication(client, { ...toPublicTrustBundle(trust), frontProxyNames: [FRONT_PROXY_NAME] });
   return { port, cache, admin: { ...(await admin), authorityPem: trust.serving.certificatePem } };
 }
 
@@ -110,7 +110,7 @@ function registryOf(ports: MemoryClusterOptions['ports'], trust: TrustBundle): R
       sign: (bytes) => crypto.sign(privateKeyPem, bytes),
       verify: (bytes, signature) => crypto.verifySignature(publicKeyPem, bytes, signature),
     },
-    frontProxy: () => (frontProxy ??= issueFrontProxy(crypto, trust)),
+    frontProxy: () => (frontProxy ??= issueFrontProxyCertificate(crypto, trust)),
     config: { serviceCidr: SERVICE_CIDR },
   });
 }

@@ -6,24 +6,29 @@
  */
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import {
-  beginRebuild,
-  endRebuild,
-  writeIdentity,
+  beginDataDirectoryRebuild,
+  endDataDirectoryRebuild,
+  writeNodeIdentity,
   type StoredNodeIdentity,
   type NodeKeys,
 } from '#src/cluster/identity.ts';
-import { decryptTrustWithKey, issuePeerCertificate, issueServingCertificate, publicTrust } from '#src/cluster/pki.ts';
+import {
+  decryptTrustWithKey,
+  issuePeerCertificate,
+  issueServingCertificate,
+  toPublicTrustBundle,
+} from '#src/cluster/pki.ts';
 import {
   CLUSTER_RECORD_KEY,
   getClusterRecord,
   listNodeRecords,
   putClusterRecord,
-  putToken,
+  putJoinTokenHash,
   TRUST_RECORD_KEY,
   type ClusterRecord,
   type NodeRecord,
 } from '#src/cluster/record-data.ts';
-import { issueClusterAccess, podCidrOf, servingNames } from '#src/cluster/cluster.ts';
+import { issueClusterAccessCredentials, podCidrOf, servingCertificateNames } from '#src/cluster/cluster.ts';
 import { decodeHexOrZeros } from '#src/cluster/join.ts';
 import { readClusterKeyRecord } from '#src/cluster/own-key.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -95,7 +100,7 @@ export async function rebuildDataDirectory(options: RebuildOptions): Promise<Sto
     tokenHash,
     record: accessRecord,
     ...access
-  } = await issueClusterAccess(ports.crypto, ports.random, trust, {
+  } = await issueClusterAccessCredentials(ports.crypto, ports.random, trust, {
     madeMs: ports.clock.wallMs(),
     node: nodeName,
   });
@@ -111,7 +116,7 @@ export async function rebuildDataDirectory(options: RebuildOptions): Promise<Sto
     putClusterRecord(`/kontiki/nodes/${nodeName}`, record),
     { type: 'deleteRange', from: '/kontiki/certificates/', to: '/kontiki/certificates0', limit: RECORDS_MAX },
     ...settledOwnKey(store),
-    putToken(tokenHash),
+    putJoinTokenHash(tokenHash),
     accessRecord,
     putClusterRecord(`/kontiki/podcidr/${record.podIndex}`, { node: nodeName }),
   ]);
@@ -122,7 +127,7 @@ export async function rebuildDataDirectory(options: RebuildOptions): Promise<Sto
       ports.crypto,
       trust,
       nodeName,
-      servingNames(options.addresses, cluster.ranges.services, podCidr),
+      servingCertificateNames(options.addresses, cluster.ranges.services, podCidr),
     ),
   ]);
   const identity: StoredNodeIdentity = {
@@ -135,7 +140,7 @@ export async function rebuildDataDirectory(options: RebuildOptions): Promise<Sto
     ranges: cluster.ranges,
     peers: { [nodeName]: peerAddress },
   };
-  await beginRebuild(ports.disk);
+  await beginDataDirectoryRebuild(ports.disk);
   await writeLog(ports, {
     store,
     clusterId,
@@ -145,10 +150,10 @@ export async function rebuildDataDirectory(options: RebuildOptions): Promise<Sto
     knownRevision: options.knownRevision ?? 0,
   });
   const { clusterKey } = options;
-  const keys: NodeKeys = { peer, serving, trust: publicTrust(trust), clusterKey, sealedTrust: sealed.sealed };
-  await writeIdentity(ports.disk, identity, keys);
+  const keys: NodeKeys = { peer, serving, trust: toPublicTrustBundle(trust), clusterKey, sealedTrust: sealed.sealed };
+  await writeNodeIdentity(ports.disk, identity, keys);
   await writeClusterAccess(ports.disk, access, options.apiAddress);
-  await endRebuild(ports.disk);
+  await endDataDirectoryRebuild(ports.disk);
   return identity;
 }
 

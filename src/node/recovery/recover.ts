@@ -5,7 +5,7 @@
  * The command, which first makes a copy of the directory, is cli/commands/recover.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import { beginRebuild, memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
+import { beginDataDirectoryRebuild, memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
@@ -88,7 +88,7 @@ export async function recoverAsNewCluster(
   ports: Omit<RebuildPorts, 'disk'>,
 ): Promise<StoredNodeIdentity> {
   const { disk, identity, keys } = best.opened;
-  await beginRebuild(disk);
+  await beginDataDirectoryRebuild(disk);
   await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
   const peerAddress = identity.peers[memberNameOf(identity)] ?? PEER_ADDRESS;
   const host = peerAddress.slice(0, peerAddress.lastIndexOf(':'));

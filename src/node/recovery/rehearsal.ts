@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import { validateCreate } from '#src/api/validation.ts';
 import { decodeHexOrZeros } from '#src/cluster/join.ts';
-import { createTrust, decryptTrustWithKey, encryptTrustWithKey } from '#src/cluster/pki.ts';
+import { createTrustBundle, decryptTrustWithKey, encryptTrustWithKey } from '#src/cluster/pki.ts';
 import { getClusterRecord, putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
@@ -152,7 +152,7 @@ export async function replaceTrust(options: {
     );
   }
   const sealed = toHex(
-    await encryptTrustWithKey(simulated, decodeHexOrZeros(clusterKey), await createTrust(simulated)),
+    await encryptTrustWithKey(simulated, decodeHexOrZeros(clusterKey), await createTrustBundle(simulated)),
   );
   const hooks = BUILT_IN_KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) =>
     objectRange(kind, undefined),

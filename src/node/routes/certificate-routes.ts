@@ -8,11 +8,11 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { ACCESS_GROUP_PREFIX, parseAccessRequest } from '#src/cluster/access.ts';
+import { ACCESS_GROUP_PREFIX, parseKubeconfigRequest } from '#src/cluster/access.ts';
 import { issueKubeconfigCredentials } from '#src/cluster/cluster.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { encodeHex, quoteReceivedValue } from '#src/cluster/join.ts';
-import { CLUSTER_KEY_NAME, ROTATION_TARGETS, type RotationTarget } from '#src/cluster/own-key.ts';
+import { CLUSTER_KEY_NAME, KEY_ROTATION_TARGETS, type KeyRotationTarget } from '#src/cluster/own-key.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { NodeHttpRoute } from '#src/server/apiserver/route.ts';
@@ -37,7 +37,7 @@ export function createCertificateRoutes(options: {
   }
 
   async function give(body: unknown): Promise<unknown> {
-    const asked = parseAccessRequest(body);
+    const asked = parseKubeconfigRequest(body);
     const { name, scope } = asked;
     const group = scope && `${ACCESS_GROUP_PREFIX}${name}:${encodeHex(ports.random.bytes(4))}`;
     if (scope !== undefined) await rights.check(scope);
@@ -77,15 +77,17 @@ function decoded(part: string): string {
 }
 
 /** Parses the body of a certificate rotation request. Faults: CLUSTER_REQUEST. */
-function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: RotationTarget[] } {
+function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: KeyRotationTarget[] } {
   const { action, roots } = (body ?? {}) as { action?: unknown; roots?: unknown };
   if (action !== 'rotate' && action !== 'finish')
     throw new Fault('CLUSTER_REQUEST', `action ${quoteReceivedValue(action)} is neither rotate nor finish`, 'never');
-  const wrong = Array.isArray(roots) ? roots.find((name) => !ROTATION_TARGETS.includes(name as RotationTarget)) : roots;
+  const wrong = Array.isArray(roots)
+    ? roots.find((name) => !KEY_ROTATION_TARGETS.includes(name as KeyRotationTarget))
+    : roots;
   if (!Array.isArray(roots) || roots.length === 0 || wrong !== undefined)
     throw new Fault(
       'CLUSTER_REQUEST',
-      `roots must be a list of ${ROTATION_TARGETS.join(', ')}; ${quoteReceivedValue(wrong)} is not`,
+      `roots must be a list of ${KEY_ROTATION_TARGETS.join(', ')}; ${quoteReceivedValue(wrong)} is not`,
       'never',
     );
   if (action === 'finish' && roots.includes(CLUSTER_KEY_NAME))
@@ -94,5 +96,5 @@ function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: Rot
       `${CLUSTER_KEY_NAME} needs no --finish: the old key no longer encrypts anything`,
       'never',
     );
-  return { action, roots: [...new Set(roots as RotationTarget[])] };
+  return { action, roots: [...new Set(roots as KeyRotationTarget[])] };
 }

@@ -12,7 +12,7 @@ import {
 } from '#src/cluster/cluster.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { requireReachable } from '#src/cluster/reach.ts';
+import { requireReachableMemberAddress } from '#src/cluster/reach.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { parseJoinTokenTerms } from '#src/cluster/tokens.ts';
@@ -35,7 +35,7 @@ import type { EncryptionAtRest } from '#src/server/registry/encryption/encryptio
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { checkPeerAddress, sha256HexOfText, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
-import { applyMemberRequest, parseMemberRequest } from '#src/cluster/operations.ts';
+import { executeMembershipRequest, parseMembershipRequest } from '#src/cluster/operations.ts';
 import { createSecretsRoutes } from './secrets-routes.ts';
 import { noLeaderReason } from '../health/status.ts';
 import type { ServerVolumes } from '../storage/volumes.ts';
@@ -91,7 +91,7 @@ export function clusterRoutes(options: RouteOptions): NodeHttpRoute[] {
     // Membership actions: promote, demote, remove, transfer, command-version.
     clusterRoute('POST members', 'administrator', async ({ request }) => {
       const body = await readJsonRequestBody(request);
-      const { action, name } = parseMemberRequest(body);
+      const { action, name } = parseMembershipRequest(body);
       const isAccepted = (body as { leaveVolumes?: unknown }).leaveVolumes === true;
       const volumesLeft = action === 'remove' ? await volumes.beforeRemoval(nodeNameOfMember(name), isAccepted) : [];
       return { message: await members.change(body), ...(volumesLeft.length > 0 && { volumesLeft }) };
@@ -256,9 +256,9 @@ function createMemberChanges(options: {
   const admit = (body: unknown): Promise<unknown> =>
     admitNode({ crypto, clock, keys, records, membership, clientAddress }, parseJoinRequest(body));
   const change = (body: unknown): Promise<unknown> =>
-    applyMemberRequest(
+    executeMembershipRequest(
       { membership, records, clock, isHeard: (agent) => reachablePeers(wire).has(agent) },
-      parseMemberRequest(body),
+      parseMembershipRequest(body),
     );
 
   /**
@@ -273,7 +273,7 @@ function createMemberChanges(options: {
     const name = checkMemberName(given?.name);
     const address = checkPeerAddress(given?.address);
     const { leader, self, addresses } = membership.status();
-    requireReachable({ name, address, addresses });
+    requireReachableMemberAddress({ name, address, addresses });
     if (isPassedOn || leader === undefined || leader === self) await membership.setAddress(name, address);
     else await wire.request(leader, ADDRESS_METHOD, { name, address }, { timeoutMs: TIMEOUT_MS });
     return null;
@@ -289,7 +289,7 @@ function createMemberChanges(options: {
       return await byLeader(JOIN_METHOD, body, admit);
     },
     async change(body) {
-      parseMemberRequest(body);
+      parseMembershipRequest(body);
       for (let attempt = 1; ; attempt += 1) {
         try {
           return await byLeader(MEMBERS_METHOD, body, change);

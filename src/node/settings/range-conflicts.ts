@@ -1,5 +1,5 @@
 /** Detects cluster address ranges that overlap each other or the machine's own network. Pure. */
-import { addressRangesOverlap, parseRange } from '#src/cluster/address-ranges.ts';
+import { addressRangesOverlap, parseIpv4AddressRange } from '#src/cluster/address-ranges.ts';
 
 export interface ClusterRanges {
   pods: string;
@@ -20,14 +20,17 @@ export function rangeConflicts(
 ): { wrong: string[]; doubtful: string[] } {
   const wrong: string[] = [];
   const doubtful: string[] = [];
-  if (addressRangesOverlap(parseRange(pods), parseRange(services)))
+  if (addressRangesOverlap(parseIpv4AddressRange(pods), parseIpv4AddressRange(services)))
     wrong.push(
       `the settings 'ranges.pods' (${pods}) and 'ranges.services' (${services}) overlap, so that Services would get addresses of Pods; choose two that do not overlap, ${FREE}`,
     );
   for (const [name, range] of Object.entries({ pods, services }))
     for (const subnet of subnets) {
-      if (!addressRangesOverlap(parseRange(range), parseRange(subnet))) continue;
-      const isOwn = addressRangesOverlap(parseRange(range), parseRange(`${subnet.split('/')[0]}/32`));
+      if (!addressRangesOverlap(parseIpv4AddressRange(range), parseIpv4AddressRange(subnet))) continue;
+      const isOwn = addressRangesOverlap(
+        parseIpv4AddressRange(range),
+        parseIpv4AddressRange(`${subnet.split('/')[0]}/32`),
+      );
       (isOwn ? wrong : doubtful).push(
         `the setting 'ranges.${name}' (${range}) overlaps the network of this machine (${subnet}): ${REACHED}; choose an unused range`,
       );

@@ -1,6 +1,6 @@
 /** The setting `store.quota`: the maximum size of the store on this server. Pure. */
 import { formatBinaryQuantity, isQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
-import { QUOTA_BYTES_MAX, QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
+import { STORE_QUOTA_BYTES_MAX, STORE_QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
 import { failSetting, mappingSetting, rejectUnknownSettings } from './setting-values.ts';
 
 export interface StoreSettings {
@@ -16,8 +16,8 @@ export function parseStoreSettings(input: unknown): StoreSettings {
   if (quota === undefined) return {};
   const text = typeof quota === 'number' ? String(quota) : quota;
   const quotaBytes = typeof text === 'string' && isQuantity(text) ? quantityWholeValue(parseQuantity(text)) : NaN;
-  if (!(quotaBytes >= QUOTA_BYTES_MIN && quotaBytes <= QUOTA_BYTES_MAX)) {
-    const range = `${formatBinaryQuantity(QUOTA_BYTES_MIN)} to ${formatBinaryQuantity(QUOTA_BYTES_MAX)}`;
+  if (!(quotaBytes >= STORE_QUOTA_BYTES_MIN && quotaBytes <= STORE_QUOTA_BYTES_MAX)) {
+    const range = `${formatBinaryQuantity(STORE_QUOTA_BYTES_MIN)} to ${formatBinaryQuantity(STORE_QUOTA_BYTES_MAX)}`;
     failSetting('store.quota', quota, `a size with its unit, from ${range}`);
   }
   return { quotaBytes };

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { keyForBackup, saveBackupKey } from '#src/cli/commands/backup-keys.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
-import { writeKeys, type NodeKeys } from '#src/cluster/identity.ts';
+import { writeNodeKeys, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
@@ -25,11 +25,11 @@ test.serial(
     writeFileSync(keyFile, 'k'.repeat(44));
     process.env['KONTIKI_KEY_FILE'] = keyFile;
     t.teardown(() => delete process.env['KONTIKI_KEY_FILE']);
-    await writeKeys(withEncryptedKeyFiles(createDisk(directory), createCrypto()), { clusterKey: KEY } as NodeKeys);
+    await writeNodeKeys(withEncryptedKeyFiles(createDisk(directory), createCrypto()), { clusterKey: KEY } as NodeKeys);
     t.false(readFileSync(path, 'latin1').includes(KEY));
     t.is(keyForBackup('backup', header, path), KEY);
     const later = { clusterKey: 'ef'.repeat(32), formerClusterKeys: ['cd'.repeat(32), KEY] } as NodeKeys;
-    await writeKeys(withEncryptedKeyFiles(createDisk(directory), createCrypto()), later);
+    await writeNodeKeys(withEncryptedKeyFiles(createDisk(directory), createCrypto()), later);
     t.is(keyForBackup('backup', header, path), KEY, 'also when the cluster has had another key since');
     delete process.env['KONTIKI_KEY_FILE'];
     t.throws(() => keyForBackup('backup', header, path), {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
-import { createTrust, issueAdminCertificate } from '#src/cluster/pki.ts';
+import { createTrustBundle, issueAdminCertificate } from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { eventually, MAIN } from '#test/support/lab.ts';
 
@@ -21,7 +21,7 @@ test('interrupting a backup with Ctrl-C while the node does not respond leaves n
   await once(silent, 'listening');
   const apiPort = (silent.address() as AddressInfo).port;
   const crypto = createCrypto();
-  const trust = await createTrust(crypto);
+  const trust = await createTrustBundle(crypto);
   const admin = { ...(await issueAdminCertificate(crypto, trust)), authorityPem: trust.serving.certificatePem };
   const text = kubeconfigText({ ...admin, clusterName: 'kontiki', defaultServer: 'https://127.0.0.1:1', nodes: [] });
   writeFileSync(join(directory, 'kubeconfig'), text);

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { clockFinding, poorLinksOf, type DiagnosticFinding } from '#src/cluster/findings.ts';
+import { diagnoseClockSkew, describeLossyPeerLinks, type DiagnosticFinding } from '#src/cluster/findings.ts';
 import { diskSpaceFinding, diskSyncFinding, measureSyncTimesMs } from '#src/host/examination/disk.ts';
 import { evaluateEngineInfo } from '#src/host/examination/engine.ts';
 import { examineMachine } from '#src/host/examination/examination.ts';
@@ -115,7 +115,7 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
     'unknown',
     /^not measured: the device says up to 1500 bytes.*iputils-ping/,
   ],
-  ['a clock without others', clockFinding(undefined), 'unknown', /no other clock/],
+  ['a clock without others', diagnoseClockSkew(undefined), 'unknown', /no other clock/],
   ['a long way', linkFindingFromPing('b', pinged(40, 203.4))!, 'warning', /203\.4 ms.*member demote b/],
   ['an engine', evaluateEngineInfo('auto', { ServerVersion: '28', Driver: 'overlay2' }), 'ok', /docker 28/],
   [
@@ -151,8 +151,8 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
     'error',
     /no container can start/,
   ],
-  ['a right clock', clockFinding(-12), 'ok', /12 ms behind/],
-  ['a wrong clock', clockFinding(90_000), 'error', /90000 ms ahead.*timedatectl/],
+  ['a right clock', diagnoseClockSkew(-12), 'ok', /12 ms behind/],
+  ['a wrong clock', diagnoseClockSkew(90_000), 'error', /90000 ms ahead.*timedatectl/],
 ];
 for (const [title, finding, level, says] of cases)
   test(title, (t) => {
@@ -169,11 +169,11 @@ test('poorLinksOf reports each node whose links lose packets once, and does not 
     { name: 'c', peers: [peer('a', 10), peer('b', 1)] },
     { name: 'old' },
   ];
-  t.deepEqual(poorLinksOf(nodes), [
+  t.deepEqual(describeLossyPeerLinks(nodes), [
     "a has a poor link to b and c: answers come late, as when packets are lost or a machine is too busy; 'kontiki doctor' says what helps",
   ]);
   const busy = { name: 'a', problems: [{ part: 'busy-leader' }], peers: [peer('b', 0), peer('c.2', 0)] };
-  t.deepEqual(poorLinksOf([busy, ...nodes.slice(1)]), [], 'a busy leader answers late over good links');
+  t.deepEqual(describeLossyPeerLinks([busy, ...nodes.slice(1)]), [], 'a busy leader answers late over good links');
 });
 
 test('the disk sync measurement makes few writes and leaves no files behind', async (t) => {

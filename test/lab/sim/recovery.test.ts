@@ -4,7 +4,7 @@
  */
 import test, { type ExecutionContext } from 'ava';
 import type { StoreView } from '#src/base/store/view.ts';
-import { readIdentity } from '#src/cluster/identity.ts';
+import { readNodeIdentity } from '#src/cluster/identity.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import type { StoppedNodeDirectory } from '#src/node/recovery/stopped-node-data.ts';
 import {
@@ -33,7 +33,7 @@ async function openLeft(cluster: SimCluster, name: string): Promise<Left> {
   const clock = cluster.world.clock();
   const { medium } = cluster.node(name);
   const disk = createSimDisk({ clock, prng: createPrng(1), ...(medium ? { medium } : {}) });
-  const known = await settle(cluster.world, readIdentity(disk, name));
+  const known = await settle(cluster.world, readNodeIdentity(disk, name));
   if (known === undefined) throw new Error(`${name} has no identity`);
   const { clusterId } = known.identity;
   const place = { disk, log: createSimLog(clock), directory: CONSENSUS_DIRECTORY, clusterId, nodeId: name };

@@ -1,6 +1,6 @@
 /** Tests that a restore rehearsal passes for a working state, and names what is wrong with a broken one. */
 import test, { type ExecutionContext } from 'ava';
-import { readIdentity } from '#src/cluster/identity.ts';
+import { readNodeIdentity } from '#src/cluster/identity.ts';
 import { SimApiClient } from '#src/lab/sim/api-client.ts';
 import { applyWithoutConsensus } from '#src/node/recovery/rebuild.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
@@ -72,7 +72,7 @@ async function save(): Promise<Saved> {
   await cluster.until(() => false, 15_000);
   const store = cluster.node('n1').process?.node.inspect()?.store;
   if (store === undefined) throw new Error('n1 is down');
-  const known = await settle(cluster.world, readIdentity(cluster.node('n1').process!.disk, 'n1'));
+  const known = await settle(cluster.world, readNodeIdentity(cluster.node('n1').process!.disk, 'n1'));
   if (known === undefined) throw new Error('n1 has no identity');
   const { clusterKey } = known.keys;
   const capture = store.snapshot();

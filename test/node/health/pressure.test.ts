@@ -3,7 +3,7 @@
  * problems with their cause.
  */
 import test from 'ava';
-import { defaultStoreQuotaBytes, storeLimitOf, storeQuotaRecordOf } from '#src/cluster/store-limit.ts';
+import { clusterStoreQuotaOf, defaultStoreQuotaBytes, storeQuotaRecordOf } from '#src/cluster/store-limit.ts';
 import type { ObjectIssue } from '#src/dashboard/answers.ts';
 import { parseNodeConfig } from '#src/node/settings/config.ts';
 import { FREQUENT_ELECTIONS_MIN } from '#src/node/health/pressure.ts';
@@ -46,7 +46,7 @@ test('the smallest server sets the store quota, the problem names the largest co
 
   t.is((await stage.ask('n1', 'remove', 'n4', { force: true })).status, 200);
   await stage.until('relieved', () => problemsOf(stage, 'store').length === 0);
-  t.is(storeLimitOf(stage.cluster.node('n1').process!.node.inspect()!.store)?.quotaBytes, 1024 * MIB);
+  t.is(clusterStoreQuotaOf(stage.cluster.node('n1').process!.node.inspect()!.store)?.quotaBytes, 1024 * MIB);
   await stage.pass(1000);
   t.is(await create(), 201);
 });
@@ -56,7 +56,8 @@ test('a store that was above a new quota gets the usual reserve again once it is
   await stage.cluster.up();
   await stage.pass(2000);
   const node = stage.cluster.node('n1');
-  const reserveFromBytes = (): number => storeLimitOf(node.process!.node.inspect()!.store)?.reserveFromBytes ?? 0;
+  const reserveFromBytes = (): number =>
+    clusterStoreQuotaOf(node.process!.node.inspect()!.store)?.reserveFromBytes ?? 0;
   for (let at = 0; at < 9; at += 1)
     await stage.call('n1', 'POST', MAPS, { metadata: { name: `m${at}` }, data: { a: 'x'.repeat(MIB - 1000) } });
   await stage.restart(node, (config) => (config.store = { quotaBytes: 8 * MIB }));

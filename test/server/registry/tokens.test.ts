@@ -2,8 +2,8 @@
 import test from 'ava';
 import { createServiceAccountKeys } from '#src/cluster/account-keys.ts';
 import { encodeHex } from '#src/cluster/join.ts';
-import { createTrust, encryptTrustWithKey, publicTrust, type TrustBundle } from '#src/cluster/pki.ts';
-import { beginRotation, distrustFormer, signWithNext } from '#src/cluster/rotation.ts';
+import { createTrustBundle, encryptTrustWithKey, toPublicTrustBundle, type TrustBundle } from '#src/cluster/pki.ts';
+import { beginCaRotation, distrustFormerCa, switchSigningToNextCa } from '#src/cluster/rotation.ts';
 import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import { jsonWebKeys, SERVICE_ACCOUNT_ISSUER } from '#src/server/registry/tokens/tokens.ts';
 import type { TokenRequestObject } from '#src/server/registry/tokens/token-request.ts';
@@ -339,26 +339,26 @@ test('after a signing key rotation, old tokens stay valid until they expire or t
   const crypto = createSimCrypto({ clock: createSimWorld().clock(), prng: createPrng(5) });
   const seal = async (trust: TrustBundle): Promise<string> =>
     encodeHex(await encryptTrustWithKey(crypto, new Uint8Array(32), trust));
-  const first = await createTrust(crypto);
+  const first = await createTrustBundle(crypto);
   const leaf = { certificatePem: '', privateKeyPem: '' };
-  const keys = { peer: leaf, serving: leaf, trust: publicTrust(first), clusterKey: '00'.repeat(32) };
+  const keys = { peer: leaf, serving: leaf, trust: toPublicTrustBundle(first), clusterKey: '00'.repeat(32) };
   const use = async (trust: TrustBundle): Promise<object> =>
-    Object.assign(keys, { trust: publicTrust(trust), sealedTrust: await seal(trust) });
+    Object.assign(keys, { trust: toPublicTrustBundle(trust), sealedTrust: await seal(trust) });
   await use(first);
   const tokens = createServiceAccountKeys({ crypto, keys, records: undefined as never });
   const f = await apiFixture({ tokens });
   await f.run(f.admin.create(ACCOUNTS, object('v1', 'ServiceAccount', 'builder')));
   const old = await tokenOf(f);
-  const spreading = await beginRotation(crypto, first, 'serviceAccount', 0);
+  const spreading = await beginCaRotation(crypto, first, 'serviceAccount', 0);
   await use(spreading);
   t.is(decodeJwt(await tokenOf(f))?.keyId, decodeJwt(old)?.keyId, 'all nodes must know the next key first');
   t.is((jsonWebKeys(tokens) as { keys: unknown[] }).keys.length, 2);
-  const replaced = await signWithNext(crypto, spreading, 'serviceAccount', 0);
+  const replaced = await switchSigningToNextCa(crypto, spreading, 'serviceAccount', 0);
   await use(replaced);
   const fresh = await tokenOf(f);
   t.not(decodeJwt(fresh)?.keyId, decodeJwt(old)?.keyId);
   t.deepEqual([await why(f, old), await why(f, fresh)], ['believed', 'believed']);
-  await use(distrustFormer(crypto, replaced, 'serviceAccount'));
+  await use(distrustFormerCa(crypto, replaced, 'serviceAccount'));
   t.deepEqual([await why(f, old), await why(f, fresh)], ['invalid bearer token', 'believed'], 'also one seen before');
 });
 
