@@ -14,8 +14,8 @@ import type { StoreOperation, Transaction, TransactionCondition } from '#src/bas
 import type { StoreView } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
-import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
-import { decodeCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
+import { RAFT_PROPOSE_RPC } from '#src/consensus/replica/writes/leader-batch.ts';
+import { decodeStoreCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
 import { bindPeerMethods } from './fencing.ts';
 import {
   type ClusterName,
@@ -134,7 +134,7 @@ export function withOwnershipChecks(peers: Peers, { clusterOf, view, log, nowMs 
   const onRequest: Peers['onRequest'] = (method, handle) =>
     peers.onRequest(
       method,
-      method !== PROPOSE_METHOD
+      method !== RAFT_PROPOSE_RPC
         ? handle
         : async (from, payload) => {
             check(from, payload);
@@ -148,7 +148,7 @@ export function withOwnershipChecks(peers: Peers, { clusterOf, view, log, nowMs 
 function transactionsIn(payload: unknown): Transaction[] {
   const { items = [], version = 1 } = (payload ?? {}) as Partial<ProposalMessage>;
   try {
-    const command = decodeCommand(joinBatchItems(items, version));
+    const command = decodeStoreCommand(joinBatchItems(items, version));
     return command.type === 'batch' ? command.items.flatMap((item) => item.transactions) : [];
   } catch {
     return [];

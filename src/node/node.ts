@@ -14,8 +14,8 @@ import type { Federation } from '#src/federation/federation.ts';
 import {
   createReplica,
   type Replica,
+  replicaLimitsForMemory,
   type ReplicaSettings,
-  settingsForMemory,
 } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { openAgentApi } from './membership/agents.ts';
@@ -406,7 +406,7 @@ async function joinReplication(from: {
     config: {
       settings: {
         ...paceOf(config.times),
-        ...settingsForMemory(nodeProcessMemoryBytes(config, options.host)),
+        ...replicaLimitsForMemory(nodeProcessMemoryBytes(config, options.host)),
         ...options.replica,
       },
       rules: options.rules,

@@ -7,7 +7,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { Archives } from '#src/base/ports/volumes.ts';
 import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
-import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import type { PageFiles } from '#src/dashboard/dashboard.ts';
 import type { RegistryLogins } from '#src/kubelet/config.ts';
 import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
@@ -115,7 +115,7 @@ export interface NodeOptions {
   /** Called when this node cannot continue, because its disk failed or its state is corrupt. */
   onFatal: (fault: Fault) => void;
   /** Test-only: planted bugs for the simulator. */
-  mutations?: ReadonlySet<ReplicaMutation>;
+  mutations?: ReadonlySet<ReplicaPlantedBug>;
   walSegmentBytes?: number;
   /** Notes that a branch was taken, for the simulator's coverage. */
   mark?: ((mark: string) => void) | undefined;

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { backupChunks, sendBackup } from '#src/backups/backup.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
@@ -9,9 +9,9 @@ import { put } from '#test/consensus/replica/cluster.ts';
 test('a client that stops reading its backup is disconnected, and the store frees the history it had pinned', async (t) => {
   const store = createStore();
   let index = 0;
-  const apply = (command: Parameters<typeof encodeCommand>[0]): void => {
+  const apply = (command: Parameters<typeof encodeStoreCommand>[0]): void => {
     index += 1;
-    store.apply({ index, term: 1, data: encodeCommand(command) });
+    store.apply({ index, term: 1, data: encodeStoreCommand(command) });
   };
   const overwrite = (): void => {
     for (let i = 0; i < 200; i += 1) {
@@ -54,8 +54,8 @@ test('a client that stops reading its backup is disconnected, and the store free
 
 test('a corrupted stored value aborts the backup with an error that names its key', async (t) => {
   const store = createStore();
-  const entry = (command: Parameters<typeof encodeCommand>[0]): unknown =>
-    store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeCommand(command) });
+  const entry = (command: Parameters<typeof encodeStoreCommand>[0]): unknown =>
+    store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeStoreCommand(command) });
   entry({ version: 1, type: 'openSession', session: 's' });
   entry({ version: 1, type: 'batch', items: [{ session: 's', sequence: 1, transactions: [put('k', 1000)] }] });
   store.corrupt('k');

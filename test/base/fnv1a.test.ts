@@ -2,7 +2,7 @@
 import test from 'ava';
 import { templateHash } from '#actors/deployment/template-hash.ts';
 import { FNV_OFFSET_BASIS, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv1a.ts';
-import { DeepHash, HASH_START, mixNumber, mixString } from '#src/consensus/store/hash.ts';
+import { FullStateHash, mixNumberIntoHash, mixStringIntoHash, STATE_HASH_SEED } from '#src/consensus/store/hash.ts';
 import { clusterTieBreaker } from '#src/federation/placement/division.ts';
 import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
 import { chooseAnnouncingMachine } from '#src/network/announcements.ts';
@@ -29,8 +29,8 @@ test('an FNV-1a hash can be continued with more input', (t) => {
 });
 
 test('the hashes by which replicas compare their stores are unchanged', (t) => {
-  t.is(mixNumber(mixString(HASH_START, '/pods/größe'), 2 ** 40 + 7), -751_903_193);
-  const deep = new DeepHash();
+  t.is(mixNumberIntoHash(mixStringIntoHash(STATE_HASH_SEED, '/pods/größe'), 2 ** 40 + 7), -751_903_193);
+  const deep = new FullStateHash();
   deep.update(Buffer.from('kontiki'));
   t.is(deep.digest(), '3756664c9ffb918a');
 });

@@ -15,7 +15,7 @@ import {
 import { runningNodePid, spawnServer } from '#src/cli/local/processes.ts';
 import { clusterStatus } from '#src/cli/commands/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
-import { connectClient } from '#src/consensus/wire/client-links.ts';
+import { connectWireClient } from '#src/consensus/wire/client-links.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createTransport } from '#src/drivers/transport.ts';
@@ -85,7 +85,7 @@ export async function startKontiki(
   if (!credentials) throw new Error('no node gave a client certificate');
 
   async function client(node: string): Promise<StoreClient> {
-    const wire = await connectClient({
+    const wire = await connectWireClient({
       transport,
       clock,
       log,

@@ -8,7 +8,7 @@ import { commandHelp } from '#src/cli/help.ts';
 import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { DEBIAN_SYSTEMD_UNIT } from '#src/cli/machine/unit.ts';
 import { KUBERNETES_TIMES } from '#src/node/settings/config.ts';
-import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
+import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -130,5 +130,5 @@ test("the systemd unit in docs/operations.md equals the Debian package's unit, e
 
 test('raft-traps.md explains every bug that can be planted', (t) => {
   const page = read('docs/developers/raft-traps.md');
-  for (const mutation of REPLICA_MUTATIONS) t.true(page.includes(`\`${mutation}\``), `${mutation} is missing`);
+  for (const mutation of REPLICA_PLANTED_BUGS) t.true(page.includes(`\`${mutation}\``), `${mutation} is missing`);
 });

@@ -4,7 +4,7 @@
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
-import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
+import { RAFT_PROPOSE_RPC } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { ownershipViolation, withOwnershipChecks } from '#src/federation/ownership.ts';
@@ -78,14 +78,14 @@ test("the federation leader rejects a proposal that writes another cluster's rec
     nowMs: () => 0,
   });
   const taken: unknown[] = [];
-  peers.onRequest(PROPOSE_METHOD, async (_from, payload) => await Promise.resolve(taken.push(payload)));
+  peers.onRequest(RAFT_PROPOSE_RPC, async (_from, payload) => await Promise.resolve(taken.push(payload)));
   const propose = (operation: StoreOperation): Promise<unknown> => {
     const item = encodeBatchItem({
       session: 's',
       sequence: 1,
       transactions: [{ conditions: [], operations: [operation] }],
     });
-    return handlers.get(PROPOSE_METHOD)!('b.2', { items: [item] });
+    return handlers.get(RAFT_PROPOSE_RPC)!('b.2', { items: [item] });
   };
   for (let i = 0; i < 2; i += 1)
     await t.throwsAsync(propose(putClusterRecord('members/a', {})), {
@@ -95,6 +95,6 @@ test("the federation leader rejects a proposal that writes another cluster's rec
   t.is(taken.length, 0);
   await propose(putClusterRecord('members/b', {}));
   // A malformed proposal is passed on, because the replica reports that error itself.
-  await handlers.get(PROPOSE_METHOD)!('b', null);
+  await handlers.get(RAFT_PROPOSE_RPC)!('b', null);
   t.is(taken.length, 2);
 });

@@ -14,7 +14,7 @@ import { Campaign } from '#src/lab/campaign.ts';
 import type { LabVariant, Outcome, Run } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
-import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
+import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import type { TimedPeerMessage } from '#src/lab/sim/consensus/network.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 import { isLong } from './sim/seeds.ts';
@@ -23,7 +23,7 @@ const rules = (name: string): string => fileURLToPath(new URL(`./rules/${name}.t
 const subject = {
   nodeFaults: [],
   settings: LAB_SETTINGS,
-  mutations: REPLICA_MUTATIONS,
+  mutations: REPLICA_PLANTED_BUGS,
   locate: (path: string) => path,
 };
 const experimentOf = (text: string) => readExperiment('test.yaml', text, subject);

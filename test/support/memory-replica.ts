@@ -2,7 +2,7 @@
 import type { Proposer, StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 
 export interface MemoryReplica {
@@ -41,7 +41,7 @@ export function memoryReplica({ keepsLog = true }: { keepsLog?: boolean } = {}):
   const counts = { confirmed: 0, proposed: 0 };
   const run = (command: StoreCommand): ReturnType<KeyValueStore['apply']> => {
     index += 1;
-    const entry = { index, term, data: encodeCommand(command) };
+    const entry = { index, term, data: encodeStoreCommand(command) };
     if (keepsLog) log.push(entry);
     return store.apply(entry);
   };

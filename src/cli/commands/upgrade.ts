@@ -8,7 +8,7 @@
 import { execFile } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
+import { STORE_COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
@@ -161,7 +161,7 @@ export function requireReleaseCanReadRaftLog(
   release: ReleaseFile,
   node: Pick<KontikiNodeStatus, 'replica'> | undefined,
 ): void {
-  const used = node?.replica.commandVersion ?? COMMAND_VERSIONS.max;
+  const used = node?.replica.commandVersion ?? STORE_COMMAND_VERSIONS.max;
   if (release.commandVersionMax >= used) return;
   const message = `${release.version} reads command versions up to ${release.commandVersionMax}, and the data of this node has version ${used}`;
   const remedy = `${downgradeCommands(used, release.commandVersionMax)} first; see 'Downgrade' in docs/repair.md`;

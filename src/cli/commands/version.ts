@@ -1,6 +1,6 @@
 /** `kontiki version`: prints the versions that belong in a bug report. */
 import { findProgramCommit } from '#src/host/commit.ts';
-import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
+import { STORE_COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { formatKontikiVersion, versionInfo } from '#src/node/version.ts';
 import { JSON_FLAG, readFlags } from '../usage.ts';
 
@@ -10,7 +10,7 @@ export function versionCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, VERSION_FLAGS);
   const commit = findProgramCommit();
   const { gitVersion } = versionInfo(commit);
-  const { min, max } = COMMAND_VERSIONS;
+  const { min, max } = STORE_COMMAND_VERSIONS;
   const info = {
     version: formatKontikiVersion(commit),
     kubernetes: gitVersion,

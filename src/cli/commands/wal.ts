@@ -4,9 +4,9 @@
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import { isFault } from '#src/base/fault.ts';
-import { decodeCommand } from '#src/consensus/store/codec.ts';
+import { decodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
-import { segmentName } from '#src/consensus/wal/names.ts';
+import { walSegmentFileName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { lastLogEntryIdOf, readStoppedNodeLog, type StoppedNodeLog } from '#src/node/recovery/stopped-node-data.ts';
 import { formatTextTable } from '../help.ts';
@@ -102,7 +102,7 @@ function contents(type: RaftEntry['type'], data: Uint8Array): string[] {
     ];
   }
   try {
-    const command = decodeCommand(data);
+    const command = decodeStoreCommand(data);
     switch (command.type) {
       case 'batch':
         return command.items.flatMap((item) => [
@@ -200,7 +200,7 @@ function factsOf({ sound, repairTo, trouble }: StoppedNodeLog): unknown {
     snapshot:
       snapshot === undefined ? null : { index: snapshot.meta.index, bytes: snapshot.bytes, sha256: snapshot.sha256 },
     entries: { first: entries[0]?.index ?? null, last: entries.at(-1)?.index ?? null },
-    segments: segments?.map(({ id, bytes, maxIndex }) => ({ name: segmentName(id), bytes, maxIndex })),
+    segments: segments?.map(({ id, bytes, maxIndex }) => ({ name: walSegmentFileName(id), bytes, maxIndex })),
     end,
   };
 }
@@ -210,7 +210,7 @@ function printLog({ hardState, snapshot, entries, segments, end, epoch }: Recove
   console.log(
     formatTextTable([
       ['SEGMENT', 'BYTES', 'UP TO INDEX'],
-      ...segments.map(({ id, bytes, maxIndex }) => [segmentName(id), String(bytes), String(maxIndex)]),
+      ...segments.map(({ id, bytes, maxIndex }) => [walSegmentFileName(id), String(bytes), String(maxIndex)]),
     ]),
   );
   console.log(`\nterm ${currentTerm}, voted for ${votedFor ?? 'nobody'}, committed at least up to ${commitIndex}`);

@@ -9,7 +9,7 @@ import { isMap, isScalar, parseAllDocuments } from 'yaml';
 import { isControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
-import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
+import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { NODE_FAULTS } from '#src/lab/sim/lab/nodes-run.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 import { SITE_FAULTS } from '#src/lab/sim/sites/site-faults.ts';
@@ -75,7 +75,7 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
   };
   return readExperiment(path, text, {
     settings: { ...LAB_SETTINGS, ...WORKLOAD_SETTINGS },
-    mutations: REPLICA_MUTATIONS,
+    mutations: REPLICA_PLANTED_BUGS,
     isProgram: isCourseProgramName,
     // The partition faults `split` and `bridge` are built from link cuts.
     nodeFaults: [...NODE_FAULTS, 'split', 'bridge'],

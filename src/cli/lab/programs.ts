@@ -3,11 +3,11 @@
  * Experiments list them under `mutations`, and only the code that executes a run learns which bug each has.
  */
 import type { Run } from '#src/lab/experiment.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 /** The planted bugs, each of which a few dozen seeds are enough to find. The first entry is a correct program. */
-export const COURSE_PLANTED_BUGS: readonly { text: string; mutation?: ReplicaMutation }[] = [
+export const COURSE_PLANTED_BUGS: readonly { text: string; mutation?: ReplicaPlantedBug }[] = [
   { text: 'none: the program is correct' },
   { text: 'a vote is sent before it is on disk', mutation: 'vote-not-durable' },
   { text: 'a candidate gets votes although its log is shorter', mutation: 'vote-for-shorter-log' },

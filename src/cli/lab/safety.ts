@@ -3,7 +3,7 @@
  */
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
-import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { type ConsensusCase, type ConsensusResult, drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
 import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
 import { endingForViolations, formatViolationReasons } from '#src/lab/sim/lab/load.ts';
@@ -21,7 +21,7 @@ export async function runWithRandomFaults(run: Run): Promise<Outcome> {
 }
 
 async function huntNodes(run: Run): Promise<Outcome> {
-  const [mutation = 'none'] = run.variant.mutations as ReplicaMutation[];
+  const [mutation = 'none'] = run.variant.mutations as ReplicaPlantedBug[];
   const { profile = 'flaky' } = run.hunt ?? {};
   return outcomeOf(
     run,
@@ -86,7 +86,7 @@ function caseOf({ variant, seed, hunt: wanted }: Run): ConsensusCase {
   const drawn = drawConsensusCase({
     seed,
     profile: wanted?.profile ?? 'hostile',
-    mutations: mutations as ReplicaMutation[],
+    mutations: mutations as ReplicaPlantedBug[],
   });
   const replica = { ...drawn.knobs.replica, ...(settings as Partial<ReplicaSettings>) };
   const recorded = { ...(module === undefined ? {} : { rules: module }), ...(core === undefined ? {} : { core }) };

@@ -1,11 +1,11 @@
 /** `kontiki sim --mutants`: plants each known bug in turn and measures how long the simulator needs to find it. */
-import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { runConsensusCase } from './consensus.ts';
 
 interface MutantFound {
-  mutation: ReplicaMutation;
+  mutation: ReplicaPlantedBug;
   found: boolean;
   seeds: number;
   /** The CPU time spent searching for this bug. */
@@ -25,10 +25,10 @@ export async function findPlantedBugs(options: {
   /** The real-time budget for all planted bugs together. */
   minutes: number;
   seed: number;
-  only?: readonly ReplicaMutation[];
+  only?: readonly ReplicaPlantedBug[];
   write: (value: unknown) => Promise<void>;
 }): Promise<number> {
-  const { minutes, seed, write, only = REPLICA_MUTATIONS } = options;
+  const { minutes, seed, write, only = REPLICA_PLANTED_BUGS } = options;
   const table: MutantFound[] = [];
   const endMs = performance.now() + minutes * 60_000;
   // Give each planted bug a short time slice in turn, so that a bug that is hard to find does not use up the time for

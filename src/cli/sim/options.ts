@@ -1,5 +1,5 @@
 /** The options that `kontiki sim` applies to each seed. */
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import type { PlantedSiteBug } from '#src/lab/sim/sites/planted-bugs.ts';
@@ -16,7 +16,7 @@ export interface SimOptions {
   nodes: number | undefined;
   /** The number of writes that must be acknowledged before the faults end. Only for the `nodes` tier. */
   writes: number;
-  mutation: ReplicaMutation | 'none';
+  mutation: ReplicaPlantedBug | 'none';
   /** A user-written protocol that replaces Kontiki's replicas. Only for the `consensus` tier. */
   core?: ConsensusCoreChoice;
   /** The bug to plant in the `federation` tier. */

@@ -5,7 +5,7 @@
  * replays it.
  * Read next: event-loop.ts, consensus.ts; search.ts for `--search`.
  */
-import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { readFederationKinds } from '#src/host/manifests.ts';
 import { faultProfiles } from '#src/lab/sim/faults.ts';
 import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/planted-bugs.ts';
@@ -22,7 +22,7 @@ import { SIM_TIERS, type SimOptions } from './options.ts';
 import { hasSimSearchFlags, SIM_SEARCH_FLAGS, simSearchCommand } from './search.ts';
 import { addSeedToSimTotals, emptySimTotals, type SimSeedOutcome, printSimTotals, type SimTotals } from './totals.ts';
 
-const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(PLANTED_SITE_BUGS)];
+const mutations: readonly string[] = ['none', ...REPLICA_PLANTED_BUGS, ...Object.keys(PLANTED_SITE_BUGS)];
 
 /** The maximum number of nodes in each cluster of a simulated federation. */
 const CLUSTER_NODES_MAX = 5;
@@ -157,7 +157,7 @@ function wantedOf(flags: ParsedFlags): SimOptions {
     writes: integerFlag(flags, 'writes', 200, { min: 1, max: 1_000_000 }),
     ...(isPlantedSiteBug(planted)
       ? { mutation: 'none', mistake: planted }
-      : { mutation: planted as ReplicaMutation | 'none' }),
+      : { mutation: planted as ReplicaPlantedBug | 'none' }),
     ...(flags.values['story'] === true ? { story: true } : {}),
   };
 }

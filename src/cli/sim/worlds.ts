@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
-import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
+import { REPLICA_PLANTED_BUGS } from '#src/consensus/replica/replica.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { SavedCaseSchema } from '#src/lab/sim/search/case-fields.ts';
@@ -70,7 +70,7 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
       }),
   },
   replicas: {
-    mutations: REPLICA_MUTATIONS,
+    mutations: REPLICA_PLANTED_BUGS,
     takes: ['rules', 'core'],
     cases: REPLICAS_CASE_SCHEMA,
     async load(code) {
@@ -78,7 +78,7 @@ export const SIM_SEARCH_WORLDS: Readonly<Record<string, Known>> = {
       const core = await loadConsensusCore(code.core, { rules });
       return createReplicasSearchWorld({
         createHost: createSimHost,
-        mutations: planted(REPLICA_MUTATIONS, code),
+        mutations: planted(REPLICA_PLANTED_BUGS, code),
         rules,
         core,
       });

@@ -1,7 +1,7 @@
 /** `kontiki upgrade --plan`: shows what a rolling upgrade of all machines would do. It changes nothing. */
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
+import { STORE_COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import type { DoctorReport } from '#src/node/health/examination.ts';
 import { formatKontikiVersion } from '#src/node/version.ts';
@@ -53,7 +53,7 @@ export async function showUpgradePlan(
   const { nodes: findings } = (await requestWithFailover(layout, shape, request)) as DoctorReport;
   const target = release ?? {
     version: formatKontikiVersion(findProgramCommit()),
-    commandVersionMax: COMMAND_VERSIONS.max,
+    commandVersionMax: STORE_COMMAND_VERSIONS.max,
   };
   const plan = buildUpgradePlan(view, { target, findings, machines: await machinesOf(layout, shape) });
   console.log(isJson ? JSON.stringify(plan, null, 2) : textOf(plan));

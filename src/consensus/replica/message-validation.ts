@@ -20,7 +20,7 @@ import {
   oneOfCheck,
   optionalCheck,
 } from '#src/base/shape.ts';
-import { checkEncodedBatchItem, type CommandRange } from '#src/consensus/store/codec.ts';
+import { checkEncodedBatchItem, type CommandVersionRange } from '#src/consensus/store/codec.ts';
 import type { StoreCommandVersion } from '#src/base/store/command.ts';
 import type { SnapshotOffer } from '#src/consensus/wal/wal.ts';
 
@@ -34,7 +34,7 @@ const ITEMS_MAX = 65_536;
  * A message of the state comparison. `report` goes to the leader; `diverged` goes to a member whose state at the index
  * differs from the majority's.
  */
-export type StateCheckMessage =
+export type DivergenceCheckMessage =
   | { type: 'report'; index: number; term: number; hash: string }
   | { type: 'diverged'; index: number; term: number; hash: string; expected: string };
 
@@ -50,12 +50,12 @@ export type ProposalMessage = {
  * The command versions that a member supports. `hold` is set if an operator has lowered the version, so that this
  * member blocks any higher one.
  */
-export type SupportedCommandVersions = { commands: CommandRange; hold?: number };
+export type SupportedCommandVersions = { commands: CommandVersionRange; hold?: number };
 
 /** The header of a snapshot stream. */
-export type SnapshotHeader = { term: number; meta: SnapshotMeta } & SnapshotOffer;
+export type RaftSnapshotHeader = { term: number; meta: SnapshotMeta } & SnapshotOffer;
 /** The header of a request for the leader's state, which must include the entries up to `atLeast`. */
-export type RefillHeader = { atLeast: number };
+export type StateResyncHeader = { atLeast: number };
 
 const ENTRY: FieldChecks = {
   index: isNonNegativeInteger,
@@ -121,7 +121,7 @@ const RAFT: Readonly<Record<RaftMessage['type'], FieldChecks>> = {
   readIndexReply: { term: isNonNegativeInteger, id: isNonNegativeInteger, index: isNonNegativeInteger },
 };
 
-const CHECK: Readonly<Record<StateCheckMessage['type'], FieldChecks>> = {
+const CHECK: Readonly<Record<DivergenceCheckMessage['type'], FieldChecks>> = {
   report: { index: isNonNegativeInteger, term: isNonNegativeInteger, hash: isText(HASH_MAX) },
   diverged: {
     index: isNonNegativeInteger,
@@ -187,7 +187,7 @@ function judgedBy<T>(what: string, value: unknown, shapes: Readonly<Record<strin
 }
 
 export const validateRaftMessage = (value: unknown): RaftMessage => judgedBy('a message of consensus', value, RAFT);
-export const validateStateCheckMessage = (value: unknown): StateCheckMessage =>
+export const validateDivergenceCheckMessage = (value: unknown): DivergenceCheckMessage =>
   judgedBy('a message about states', value, CHECK);
 
 /**
@@ -204,9 +204,9 @@ export function validateProposalMessage(value: unknown): ProposalMessage {
   return message;
 }
 
-export const validateSnapshotHeader = (value: unknown): SnapshotHeader =>
+export const validateRaftSnapshotHeader = (value: unknown): RaftSnapshotHeader =>
   judged('the offer of a snapshot', value, SNAPSHOT);
 export const validateSupportedVersions = (value: unknown): SupportedCommandVersions =>
   judged('the answer about a release', value, RELEASE);
-export const validateRefillHeader = (value: unknown): RefillHeader =>
+export const validateStateResyncHeader = (value: unknown): StateResyncHeader =>
   judged('the request for a state', value, { atLeast: isNonNegativeInteger });

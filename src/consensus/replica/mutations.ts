@@ -3,8 +3,8 @@
  * Raft core, log and store. Each replaces a method of one component.
  */
 import { RAFT_MUTATIONS, type RaftMutation } from '#src/consensus/raft/raft.ts';
-import { STORE_MUTATIONS, type StoreMutation } from '#src/consensus/store/store.ts';
-import { WAL_MUTATIONS, type WalMutation } from '#src/consensus/wal/mutations.ts';
+import { STORE_PLANTED_BUGS, type StorePlantedBug } from '#src/consensus/store/store.ts';
+import { WAL_PLANTED_BUGS, type WalPlantedBug } from '#src/consensus/wal/mutations.ts';
 import type { RaftDriver } from './consensus/consensus.ts';
 import type { MembershipManager } from './members/members.ts';
 import type { ReplicaReader } from './reads/reads.ts';
@@ -61,18 +61,18 @@ const MISTAKES = {
   },
 } satisfies Record<string, (parts: Parts) => void>;
 
-export type ReplicaComponentMutation = keyof typeof MISTAKES;
+export type ReplicaComponentPlantedBug = keyof typeof MISTAKES;
 /** The name of any planted bug that the simulator must find in a replica. */
-export type ReplicaMutation = RaftMutation | StoreMutation | ReplicaComponentMutation | WalMutation;
+export type ReplicaPlantedBug = RaftMutation | StorePlantedBug | ReplicaComponentPlantedBug | WalPlantedBug;
 
-const OWN_MUTATIONS = Object.keys(MISTAKES) as readonly ReplicaComponentMutation[];
-export const REPLICA_MUTATIONS: readonly ReplicaMutation[] = [
+const OWN_MUTATIONS = Object.keys(MISTAKES) as readonly ReplicaComponentPlantedBug[];
+export const REPLICA_PLANTED_BUGS: readonly ReplicaPlantedBug[] = [
   ...RAFT_MUTATIONS,
-  ...STORE_MUTATIONS,
+  ...STORE_PLANTED_BUGS,
   ...OWN_MUTATIONS,
-  ...WAL_MUTATIONS,
+  ...WAL_PLANTED_BUGS,
 ];
 
-export function plantReplicaBugs(parts: Parts, mutations: ReadonlySet<ReplicaMutation> = new Set()): void {
+export function plantReplicaBugs(parts: Parts, mutations: ReadonlySet<ReplicaPlantedBug> = new Set()): void {
   for (const name of OWN_MUTATIONS) if (mutations.has(name)) MISTAKES[name](parts);
 }

@@ -25,7 +25,7 @@ export interface ReplicaContext {
   readonly directory: string;
   readonly peers: Peers;
   readonly settings: ReplicaSettings;
-  readonly mark: (mark: ReplicaMark) => void;
+  readonly mark: (mark: ReplicaCoverageMark) => void;
 
   /** The Raft core. Every component may read it, but only `consensus.drive` changes it. */
   readonly raft: Raft;
@@ -42,7 +42,7 @@ export interface ReplicaContext {
  * Coverage marks: rare situations in a replica that the simulator's search must reach. Each is reported where it
  * happens.
  */
-export const REPLICA_MARKS = [
+export const REPLICA_COVERAGE_MARKS = [
   'replica: leadership given up over a hung disk',
   'replica: command version proposed',
   'replica: node kept the cluster at an older command version',
@@ -63,4 +63,4 @@ export const REPLICA_MARKS = [
   'replica: snapshot of an older leader given up for a newer one',
   'replica: outcomes of a session that was left forgotten',
 ] as const;
-export type ReplicaMark = (typeof REPLICA_MARKS)[number];
+export type ReplicaCoverageMark = (typeof REPLICA_COVERAGE_MARKS)[number];

@@ -11,16 +11,16 @@ import {
   type RaftRules,
 } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import type { CommandRange } from '#src/consensus/store/codec.ts';
+import type { CommandVersionRange } from '#src/consensus/store/codec.ts';
 import {
   createStore,
   type KeyValueStore,
-  STORE_MUTATIONS,
-  type StoreMutation,
+  STORE_PLANTED_BUGS,
+  type StorePlantedBug,
   StoreSnapshotReader,
 } from '#src/consensus/store/store.ts';
 import { openWal, type RecoveredRaftState, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
-import type { ReplicaMutation } from './mutations.ts';
+import type { ReplicaPlantedBug } from './mutations.ts';
 import {
   IDLE_HEARTBEAT_FACTOR,
   LEADER_LEASE_FRACTION,
@@ -47,9 +47,9 @@ export interface ReplicaOptions {
   self: NodeId;
   peers: Peers;
   config: ReplicaConfig;
-  mutations?: ReadonlySet<ReplicaMutation>;
+  mutations?: ReadonlySet<ReplicaPlantedBug>;
   /** For tests of mixed releases: the command versions of the release that this replica simulates. */
-  release?: { commands: CommandRange };
+  release?: { commands: CommandVersionRange };
   /**
    * A callback for the simulator's coverage. It receives the name of each rare situation that the Raft core, log, store
    * or replica reaches.
@@ -171,10 +171,10 @@ async function restoreStore(wal: Wal, store: KeyValueStore, recovered: Recovered
   store.install(reader);
 }
 
-function storeMutations(mutations: ReadonlySet<ReplicaMutation>): ReadonlySet<StoreMutation> {
-  return new Set(STORE_MUTATIONS.filter((one) => mutations.has(one)));
+function storeMutations(mutations: ReadonlySet<ReplicaPlantedBug>): ReadonlySet<StorePlantedBug> {
+  return new Set(STORE_PLANTED_BUGS.filter((one) => mutations.has(one)));
 }
 
-function raftMutations(mutations: ReadonlySet<ReplicaMutation>): ReadonlySet<RaftMutation> {
+function raftMutations(mutations: ReadonlySet<ReplicaPlantedBug>): ReadonlySet<RaftMutation> {
   return new Set(RAFT_MUTATIONS.filter((one) => mutations.has(one)));
 }

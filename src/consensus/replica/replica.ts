@@ -20,9 +20,9 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
 import { RaftDriver } from './consensus/consensus.ts';
-import type { LostLeader } from './consensus/lost-leaders.ts';
+import type { LeaderLossEvent } from './consensus/lost-leaders.ts';
 import { plantReplicaBugs } from './mutations.ts';
-import type { ReplicaContext, ReplicaMark } from './parts.ts';
+import type { ReplicaContext, ReplicaCoverageMark } from './parts.ts';
 import { MembershipManager, type RaftMembership } from './members/members.ts';
 import { type RecoveredReplica, recoverReplica, type ReplicaOptions } from './recovery.ts';
 import { ReplicaReader } from './reads/reads.ts';
@@ -32,12 +32,12 @@ import type { RevisionAtTime } from './state/retention.ts';
 import { ReplicaStateMachine } from './state/state.ts';
 import { ReplicaWriter } from './writes/writes.ts';
 
-export { type ReplicaSettings, settingsForMemory } from './settings.ts';
-export type { LostLeader } from './consensus/lost-leaders.ts';
+export { replicaLimitsForMemory, type ReplicaSettings } from './settings.ts';
+export type { LeaderLossEvent } from './consensus/lost-leaders.ts';
 export type { RaftMembership } from './members/members.ts';
 export type { ReplicaStatus } from './members/status.ts';
 export type { ReplicaOptions } from './recovery.ts';
-export { REPLICA_MUTATIONS, type ReplicaMutation } from './mutations.ts';
+export { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from './mutations.ts';
 export { type RecoveredReplica, recoverReplica } from './recovery.ts';
 
 /** The interval for checking deadlines, retries and periodic work. */
@@ -69,7 +69,7 @@ export interface Replica {
    */
   moments(): readonly RevisionAtTime[];
   /** Returns the leader losses that this process has observed, oldest first. */
-  lostLeaders(): readonly LostLeader[];
+  lostLeaders(): readonly LeaderLossEvent[];
   /** Starts ticking, voting and responding to other members. */
   start(): void;
   /**
@@ -100,7 +100,7 @@ class Member implements Replica, ReplicaContext {
   readonly directory: string;
   readonly peers: Peers;
   readonly settings: ReplicaSettings;
-  readonly mark: (mark: ReplicaMark) => void;
+  readonly mark: (mark: ReplicaCoverageMark) => void;
   readonly raft: Raft;
   readonly wal: Wal;
   readonly store: KeyValueStore;
@@ -159,7 +159,7 @@ class Member implements Replica, ReplicaContext {
     return this.state.moments;
   }
 
-  lostLeaders(): readonly LostLeader[] {
+  lostLeaders(): readonly LeaderLossEvent[] {
     return this.consensus.lostLeaders.all;
   }
 

@@ -95,7 +95,7 @@ export const DEFAULT_REPLICA_SETTINGS: ReplicaSettings = {
 };
 
 /** Returns the memory limits that suit a server with this much memory. From 8 GiB on, they equal the defaults. */
-export function settingsForMemory(memoryBytes: number): Partial<ReplicaSettings> {
+export function replicaLimitsForMemory(memoryBytes: number): Partial<ReplicaSettings> {
   const within = (name: 'retainBytes' | 'trailingBytes' | 'snapshotBytes' | 'laggingBytes', part: number): number =>
     Math.min(DEFAULT_REPLICA_SETTINGS[name], Math.floor(memoryBytes * part));
   return {
@@ -126,7 +126,7 @@ export const IDLE_HEARTBEAT_FACTOR = 4;
 export const LEADER_LEASE_FRACTION = 0.75;
 
 /** The maximum size of one log entry. A single larger transaction gets an entry of its own. */
-export const ENTRY_BYTES_MAX = 1024 * 1024;
+export const RAFT_ENTRY_BYTES_MAX = 1024 * 1024;
 /**
  * The maximum size of one `propose` call; larger ones fail with REPLICA_TOO_LARGE. Objects are at most 1.5 MiB, as with
  * etcd.
@@ -135,18 +135,18 @@ export const PROPOSAL_BYTES_MAX = 2 * 1024 * 1024;
 /**
  * The maximum number of transactions in one batch item. It bounds the results that are stored for one sequence number.
  */
-export const ITEM_TRANSACTIONS_MAX = 1024;
+export const BATCH_ITEM_TRANSACTIONS_MAX = 1024;
 /**
  * The maximum number and total size of this node's pending write calls, including those in flight. Further calls fail
  * with REPLICA_OVERLOADED.
  */
-export const QUEUE_CALLS_MAX = 20_000;
-export const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
+export const PROPOSAL_QUEUE_CALLS_MAX = 20_000;
+export const PROPOSAL_QUEUE_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * The maximum number of batch items in flight. It is far below the session's window of 1024 sequence numbers, and
  * small, so that waiting calls are batched.
  */
-export const IN_FLIGHT_ITEMS_MAX = 64;
+export const IN_FLIGHT_BATCH_ITEMS_MAX = 64;
 /**
  * The average transaction size from which a `propose` call is considered large. Large calls enter the log one at a
  * time, or as long as this node's large calls in flight stay within IN_FLIGHT_LARGE_BYTES_MAX. The log is applied in
@@ -158,7 +158,7 @@ export const IN_FLIGHT_LARGE_BYTES_MAX = 1024 * 1024;
  * The maximum distance between the newest and oldest sequence number in flight, so that an item stuck in retries does
  * not fall out of the session's window.
  */
-export const IN_FLIGHT_SPAN_MAX = 512;
+export const IN_FLIGHT_SEQUENCE_SPAN_MAX = 512;
 /**
  * The maximum number of transactions in flight. It is far below the number of results that a session remembers
  * (SESSION_RESULTS_MAX).
@@ -170,28 +170,28 @@ export const IN_FLIGHT_TRANSACTIONS_MAX = 8192;
  */
 export const UNAPPLIED_BYTES_MAX = 32 * 1024 * 1024;
 /** The maximum bytes of waiting writes that are sent together with a new leader's first entry. */
-export const FIRST_WRITES_BYTES_MAX = 256 * 1024;
+export const NEW_LEADER_FIRST_BATCH_BYTES_MAX = 256 * 1024;
 /**
  * The timeout for forwarding a proposal to the leader. The leader acknowledges it immediately, so this much silence
  * means a lost link.
  */
-export const FORWARD_TIMEOUT_MS = 1000;
+export const PROPOSAL_FORWARD_TIMEOUT_MS = 1000;
 /** The delay before a retry after a rejection or a lost message. */
-export const RETRY_PAUSE_MS = 20;
+export const REPLICA_RETRY_DELAY_MS = 20;
 /** The time that the leader has to answer a ReadIndex request. */
 export const READ_INDEX_TIMEOUT_MS = 1000;
 /** The maximum number of ReadIndex rounds in flight from this node. Later readers wait for the next round. */
-export const READ_ROUNDS_MAX = 4;
+export const READ_INDEX_ROUNDS_MAX = 4;
 /** The maximum number of pending reads on this node. */
-export const READERS_MAX = 20_000;
+export const PENDING_READS_MAX = 20_000;
 /** The time after which applying entries yields to other work. */
-export const APPLY_SLICE_MS = 8;
+export const RAFT_APPLY_TIME_SLICE_MS = 8;
 /**
  * The fraction of a small disk that the event history may use. The history is part of each snapshot, and two snapshots
  * must fit next to the log.
  */
 export const SMALL_DISK_HISTORY_FRACTION = 1 / 32;
-export const RETAIN_BYTES_MIN = 1024 * 1024;
+export const RETAINED_HISTORY_BYTES_MIN = 1024 * 1024;
 /** Under load, the leader checks whether to compact each time that this fraction of `retainBytes` has been written. */
 export const COMPACTION_CHECK_FRACTION = 1 / 8;
 /** The interval and maximum number of retention samples. Together they cover the longest retention time. */
@@ -209,15 +209,15 @@ export const RAFT_LOG_BYTES_MAX = 512 * 1024 * 1024;
 /**
  * The bytes of a received snapshot that are checked, decoded and written in one event-loop turn, which takes a few ms.
  */
-export const SNAPSHOT_TURN_BYTES = 256 * 1024;
+export const SNAPSHOT_BYTES_PER_LOOP_TURN = 256 * 1024;
 /**
  * Thresholds for taking a snapshot while idle, which shortens the next startup because less log must be replayed. A
  * snapshot is taken if little was written for SNAPSHOT_IDLE_MS, and the log exceeds both SNAPSHOT_IDLE_BYTES and
- * SNAPSHOT_IDLE_PART of the last snapshot.
+ * SNAPSHOT_IDLE_FRACTION of the last snapshot.
  */
 export const SNAPSHOT_IDLE_MS = 1000;
 export const SNAPSHOT_IDLE_BYTES = 8 * 1024 * 1024;
-export const SNAPSHOT_IDLE_PART = 1 / 4;
+export const SNAPSHOT_IDLE_FRACTION = 1 / 4;
 /**
  * Two snapshots must fit on the disk while a new one is written. The log may use this fraction of the remaining space
  * before a snapshot is due; the rest is for writes in the meantime. Free space is checked after every
@@ -227,7 +227,7 @@ export const LOG_DISK_SPACE_FRACTION = 1 / 4;
 export const DISK_SPACE_CHECK_BYTES = 1024 * 1024;
 export const DISK_SPACE_CHECK_FRACTION = 1 / 8;
 /** The replica counts as idle if fewer than this many bytes are written in SNAPSHOT_IDLE_MS. */
-export const SNAPSHOT_IDLE_WRITES = 256 * 1024;
+export const IDLE_REPLICA_WRITTEN_BYTES_MAX = 256 * 1024;
 /** The pause between snapshot chunks on an idle replica, used instead of `SNAPSHOT_CHUNK_PAUSE_MS`. */
 export const SNAPSHOT_IDLE_CHUNK_PAUSE_MS = 1;
 /**
@@ -239,8 +239,8 @@ export const SNAPSHOT_CHUNK_PAUSE_MS = 4;
  * The interval at which the leader asks members for their supported versions, while the cluster's command version is
  * below its own.
  */
-export const VERSION_POLL_INTERVAL_MS = 2000;
-export const VERSION_QUERY_TIMEOUT_MS = 1000;
+export const COMMAND_VERSION_POLL_MS = 2000;
+export const COMMAND_VERSION_QUERY_TIMEOUT_MS = 1000;
 /** The interval at which the leader checks for expired store leases. LEASE_TTL_MS_MIN is a few of these intervals. */
 export const LEASE_EXPIRY_CHECK_MS = 200;
 /** The maximum number of leases that one proposal revokes. The next check revokes more. */
@@ -249,17 +249,17 @@ export const LEASE_REVOKE_DEADLINE_MS = 2000;
 /** The deadline for writing the per-kind compaction floors (store/floors.ts) before the history is compacted. */
 export const COMPACTION_FLOORS_DEADLINE_MS = 5000;
 /** How long a state comparison waits for the members' reports. */
-export const STATE_CHECK_TIMEOUT_MS = 10_000;
+export const DIVERGENCE_CHECK_TIMEOUT_MS = 10_000;
 /** The maximum number of state comparisons in progress, and of remembered reports. */
-export const STATE_CHECK_ROUNDS_MAX = 8;
+export const DIVERGENCE_CHECKS_MAX = 8;
 /** The pause between two chunks while hashing the whole state. */
-export const DEEP_HASH_CHUNK_PAUSE_MS = 15;
+export const FULL_STATE_HASH_PAUSE_MS = 15;
 /** The delay before a diverged member requests the leader's state again. */
-export const REFILL_RETRY_MS = 200;
+export const STATE_RESYNC_RETRY_MS = 200;
 /**
  * How long a diverged member that has received the leader's state waits for its own log to reach that state's index.
  */
-export const REFILL_TIMEOUT_MS = 60_000;
+export const STATE_RESYNC_TIMEOUT_MS = 60_000;
 /**
  * The timeout for a snapshot stream that makes no progress. The receiver's final response, which comes once everything
  * is on its disk, has a longer timeout. The timeouts are needed because a link can die unnoticed, and a member that

@@ -15,11 +15,11 @@
 import { Fault, assert, assertUnreachable } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter, type ByteArena } from './bytes.ts';
 import type { StoreCommand, StoreCommandVersion, Transaction, TransactionBatchItem } from '#src/base/store/command.ts';
-import { SEQUENCES_MAX } from './sessions.ts';
+import { PROPOSER_SEQUENCE_MAX } from './sessions.ts';
 import { writeTransaction, readTransaction, skipTransactions } from './transaction-codec.ts';
 
 /** The command versions that this program can apply. */
-export const COMMAND_VERSIONS: CommandRange = { min: 1, max: 3 };
+export const STORE_COMMAND_VERSIONS: CommandVersionRange = { min: 1, max: 3 };
 const BATCH = 1;
 const OPEN_SESSION = 2;
 const COMPACT = 3;
@@ -27,10 +27,10 @@ const SET_VERSION = 4;
 const CHECKPOINT = 5;
 /** The header sizes of a batch and of each item in it. */
 export const BATCH_HEADER_BYTES = 2;
-export const ITEM_HEADER_BYTES = 4;
+export const BATCH_ITEM_HEADER_BYTES = 4;
 
 /** The command versions that a release can apply, both ends included. */
-export type CommandRange = { min: number; max: number };
+export type CommandVersionRange = { min: number; max: number };
 
 /** Returns the lowest command version that supports everything that these transactions use. */
 export function commandVersionNeeded(transactions: readonly Transaction[]): StoreCommandVersion {
@@ -96,7 +96,7 @@ export function checkEncodedBatchItem(bytes: Uint8Array, version: StoreCommandVe
   const reader = new ByteReader(bytes);
   reader.skip(reader.varint());
   const sequence = reader.varint();
-  assert(sequence < SEQUENCES_MAX, 'sequence % is one that no proposer comes to', sequence);
+  assert(sequence < PROPOSER_SEQUENCE_MAX, 'sequence % is one that no proposer comes to', sequence);
   skipTransactions(reader, reader.varint(), version);
   assert(reader.remaining === 0, 'batch item has % bytes too many', reader.remaining);
 }
@@ -121,7 +121,7 @@ export function assembleBatchItem(options: {
  */
 export function joinBatchItems(items: readonly Uint8Array[], version: StoreCommandVersion = 1): Uint8Array {
   let length = BATCH_HEADER_BYTES;
-  for (const item of items) length += ITEM_HEADER_BYTES + item.length;
+  for (const item of items) length += BATCH_ITEM_HEADER_BYTES + item.length;
   const joined = new ByteWriter(length);
   joined.byte(version);
   joined.byte(BATCH);
@@ -132,7 +132,7 @@ export function joinBatchItems(items: readonly Uint8Array[], version: StoreComma
   return joined.view();
 }
 
-export function encodeCommand(command: StoreCommand): Uint8Array {
+export function encodeStoreCommand(command: StoreCommand): Uint8Array {
   if (command.type === 'batch') return joinBatchItems(command.items.map(encodeBatchItem), command.version);
   const writer = new ByteWriter();
   switch (command.type) {
@@ -162,16 +162,16 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
 }
 
 /** Returns true if the entry changes the cluster's command version. */
-export function isSetVersion(data: Uint8Array): boolean {
+export function isSetVersionCommand(data: Uint8Array): boolean {
   return data[0] === 2 && data[1] === SET_VERSION;
 }
 
 /** Returns true if a release that supports this version range can apply the entry. */
-export function isCommandVersionSupported(data: Uint8Array, range: CommandRange): boolean {
+export function isCommandVersionSupported(data: Uint8Array, range: CommandVersionRange): boolean {
   return data[0] !== undefined && data[0] >= range.min && data[0] <= range.max;
 }
 
-function checkCommandVersion(version: number, { min, max }: CommandRange): void {
+function checkCommandVersion(version: number, { min, max }: CommandVersionRange): void {
   if (version >= min && version <= max) return;
   const [which, remedy] =
     version > max
@@ -189,7 +189,10 @@ function checkCommandVersion(version: number, { min, max }: CommandRange): void 
  * then stop rather than skip the entry (docs/developers/raft-traps.md A3.21). An unknown command type is an assertion
  * failure.
  */
-export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VERSIONS): StoreCommand {
+export function decodeStoreCommand(
+  data: Uint8Array,
+  range: CommandVersionRange = STORE_COMMAND_VERSIONS,
+): StoreCommand {
   const reader = new ByteReader(data);
   const version = reader.byte() as StoreCommandVersion;
   checkCommandVersion(version, range);
@@ -218,7 +221,7 @@ export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VE
 
 export function decodeBatchItem(
   bytes: Uint8Array,
-  version: StoreCommandVersion = COMMAND_VERSIONS.max as StoreCommandVersion,
+  version: StoreCommandVersion = STORE_COMMAND_VERSIONS.max as StoreCommandVersion,
 ): TransactionBatchItem {
   const reader = new ByteReader(bytes);
   const session = reader.string();

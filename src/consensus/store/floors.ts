@@ -56,7 +56,7 @@ export function kindPrefixOf(key: StoreKey): string | undefined {
 }
 
 /** Returns true if nothing in the range was written after `revision` and up to the compacted revision. */
-export function isQuietSince(state: StoreState, { from, to }: Range, revision: number): boolean {
+export function isRangeUnchangedSince(state: StoreState, { from, to }: Range, revision: number): boolean {
   const { counters, compactedRevision } = state;
   const prefix = kindPrefixOf(from);
   // '0' is the code unit after '/'.
@@ -83,7 +83,7 @@ function isOfLostLife(counters: Counters, revision: number): boolean {
  * Returns the transaction that updates the floors before history is compacted up to `through`, or undefined if they are
  * already up to date.
  */
-export function buildFloorsTransaction(state: StoreState, through: number): Transaction | undefined {
+export function buildCompactionFloorsUpdate(state: StoreState, through: number): Transaction | undefined {
   const raised = raisedFloors(state, through);
   if (raised === undefined) return undefined;
   const operations = [...raised].map(([key, revision]): StoreOperation => {
@@ -147,7 +147,7 @@ function forgetQuietest(counters: Counters, raised: Map<StoreKey, number>): void
  * Returns the compaction floor counters for a restored cluster that starts at revision `begins` with this state. Up to
  * `known`, the old and the restored cluster have the same history; writes that clients saw after it may be lost.
  */
-export function floorCountersAfterRestore(
+export function compactionFloorsAfterRestore(
   state: StoreState,
   { known, begins }: { known: number; begins: number },
 ): [StoreKey, number][] {

@@ -4,21 +4,21 @@
  */
 import { FNV_OFFSET_BASIS, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 
-export const HASH_START = FNV_OFFSET_BASIS;
+export const STATE_HASH_SEED = FNV_OFFSET_BASIS;
 
-export function mixNumber(hash: number, value: number): number {
+export function mixNumberIntoHash(hash: number, value: number): number {
   const low = (value % 0x100000000) | 0;
   const high = Math.floor(value / 0x100000000) | 0;
   const mixed = fnvStep(hash, low);
   return fnvStep(mixed ^ (mixed >>> 15), high);
 }
 
-export function mixString(hash: number, text: string): number {
-  return mixNumber(fnvText(text, hash), text.length);
+export function mixStringIntoHash(hash: number, text: string): number {
+  return mixNumberIntoHash(fnvText(text, hash), text.length);
 }
 
 /** A 64-bit hash over all bytes, fed in pieces. */
-export class DeepHash {
+export class FullStateHash {
   #high = FNV_OFFSET_BASIS;
   #low = 0x1b873593;
 

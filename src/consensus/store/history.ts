@@ -3,13 +3,13 @@
  * subtraction. Compaction removes events from the front, a few at a time.
  */
 import { assert } from '#src/base/fault.ts';
-import type { VersionEvent } from './version.ts';
+import type { KeyVersionEvent } from './version.ts';
 
 /** The array is shifted down once at least this many slots at its front are empty and they make up most of it. */
 const EMPTY_PLACES_MAX = 4096;
 
 export class StoreEventHistory {
-  #events: (VersionEvent | undefined)[] = [];
+  #events: (KeyVersionEvent | undefined)[] = [];
   /** The number of empty slots at the front of the array. */
   #head = 0;
   #first: number;
@@ -28,23 +28,23 @@ export class StoreEventHistory {
     return this.#first + this.#events.length - this.#head;
   }
 
-  push(event: VersionEvent): void {
+  push(event: KeyVersionEvent): void {
     assert(event.revision === this.next, 'event has revision %, the next is %', event.revision, this.next);
     this.#events.push(event);
   }
 
   /** Undo the last push. */
-  pop(): VersionEvent {
+  pop(): KeyVersionEvent {
     const event = this.#events.length > this.#head ? this.#events.pop() : undefined;
     assert(event !== undefined, 'pop from an empty history');
     return event;
   }
 
-  at(revision: number): VersionEvent | undefined {
+  at(revision: number): KeyVersionEvent | undefined {
     return revision < this.#first ? undefined : this.#events[this.#head + revision - this.#first];
   }
 
-  shift(): VersionEvent {
+  shift(): KeyVersionEvent {
     const event = this.#events[this.#head];
     assert(event !== undefined, 'shift from an empty history');
     this.#events[this.#head++] = undefined;

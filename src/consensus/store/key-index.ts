@@ -16,7 +16,7 @@ const liveOf = ({ latest }: IndexedKey): number => (latest.deleted ? 0 : 1);
 const bytesOf = ({ key, latest }: IndexedKey): number =>
   latest.deleted ? 0 : storeEntrySizeBytes(key, latest.bytes.length);
 
-export class KeyIndex {
+export class StoreKeyIndex {
   /**
    * The keys that have been written or looked up. Keys loaded from a snapshot are first found by binary search: hashing
    * them all would take a tenth of the time to read a snapshot, and most are not needed soon.

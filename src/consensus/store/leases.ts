@@ -8,9 +8,9 @@ import { assert } from '#src/base/fault.ts';
 import type { LeaseId, StoreKey } from '#src/base/store/command.ts';
 
 /** The maximum number of leases in the store. Granting a further lease fails. */
-export const LEASES_MAX = 10_000;
+export const STORE_LEASES_MAX = 10_000;
 /** The maximum number of keys per lease; a put that exceeds it fails. This bounds what one revocation deletes. */
-export const LEASE_KEYS_MAX = 10_000;
+export const KEYS_PER_STORE_LEASE_MAX = 10_000;
 export const LEASE_ID_LENGTH_MAX = 128;
 /**
  * The shortest lease TTL. The leader checks leases only a few times a second, so a shorter TTL could not be honoured.
@@ -50,7 +50,7 @@ export class StoreLeaseTable {
   grant(id: LeaseId, ttlMs: number, index: number): boolean {
     const fits = id.length > 0 && id.length <= LEASE_ID_LENGTH_MAX;
     if (!fits || ttlMs < LEASE_TTL_MS_MIN || ttlMs > LEASE_TTL_MS_MAX) return false;
-    if (this.#leases.has(id) || this.#leases.size >= LEASES_MAX) return false;
+    if (this.#leases.has(id) || this.#leases.size >= STORE_LEASES_MAX) return false;
     this.#leases.set(id, { ttlMs, renewedAt: index, keys: new Set() });
     return true;
   }
@@ -84,7 +84,7 @@ export class StoreLeaseTable {
 
   mayAttach(id: LeaseId): boolean {
     const lease = this.#leases.get(id);
-    return lease !== undefined && lease.keys.size < LEASE_KEYS_MAX;
+    return lease !== undefined && lease.keys.size < KEYS_PER_STORE_LEASE_MAX;
   }
 
   /**

@@ -3,7 +3,7 @@
  * happens.
  */
 
-export const STORE_MARKS = [
+export const STORE_COVERAGE_MARKS = [
   'store: repeated sequence answered',
   'store: sequence below the window',
   'store: transaction undone',
@@ -17,4 +17,4 @@ export const STORE_MARKS = [
   'store: command version raised',
   'store: command version lowered',
 ] as const;
-export type StoreMark = (typeof STORE_MARKS)[number];
+export type StoreCoverageMark = (typeof STORE_COVERAGE_MARKS)[number];

@@ -3,9 +3,9 @@
  */
 import type { BatchItemOutcome, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { isCommandVersionSupported } from './codec.ts';
-import { UNKNOWN_ITEM_OUTCOME } from './outcome.ts';
+import { UNKNOWN_BATCH_ITEM_OUTCOME } from './outcome.ts';
 import { STORE_SAFEGUARDS, type StoreSafeguards } from './safeguards.ts';
-import type { VersionEvent } from './version.ts';
+import type { KeyVersionEvent } from './version.ts';
 import { type StoreWatchImpl, WatchHub } from './watch.ts';
 
 /** The planted bug that loses watch events drops one event in this many. */
@@ -14,13 +14,13 @@ const LOST_EVENT_EVERY = 61;
 class LossyHub extends WatchHub {
   #pushes = 0;
 
-  protected override deliver(watch: StoreWatchImpl, event: VersionEvent): void {
+  protected override deliver(watch: StoreWatchImpl, event: KeyVersionEvent): void {
     if (++this.#pushes % LOST_EVENT_EVERY !== 0) super.deliver(watch, event);
   }
 }
 
 class HastyHub extends WatchHub {
-  override progressOf(_queued: VersionEvent | undefined, reached: number): number {
+  override progressOf(_queued: KeyVersionEvent | undefined, reached: number): number {
     return reached;
   }
 }
@@ -42,7 +42,7 @@ function swaying(): Pick<StoreSafeguards, 'latestOf' | 'transactionsOf'> {
 
 const MISTAKES = {
   /** Planted bug: a batch item with a repeated sequence number is executed again. */
-  'no-dedup': () => ({ isAnswered: (known): known is BatchItemOutcome => known === UNKNOWN_ITEM_OUTCOME }),
+  'no-dedup': () => ({ isAnswered: (known): known is BatchItemOutcome => known === UNKNOWN_BATCH_ITEM_OUTCOME }),
   /** Planted bug: a watch occasionally misses an event. */
   'lost-watch-event': () => ({ openHub: (state, mark) => new LossyHub(state, mark) }),
   /** Planted bug: a bookmark reports a revision whose event has not been delivered yet (etcd #15220). */
@@ -68,10 +68,10 @@ const MISTAKES = {
   }),
 } satisfies Record<string, () => Partial<StoreSafeguards>>;
 
-export type StoreMutation = keyof typeof MISTAKES;
-export const STORE_MUTATIONS = Object.keys(MISTAKES) as readonly StoreMutation[];
+export type StorePlantedBug = keyof typeof MISTAKES;
+export const STORE_PLANTED_BUGS = Object.keys(MISTAKES) as readonly StorePlantedBug[];
 
 /** Returns the safeguards for a store with these bugs planted. */
-export function storeSafeguardsWith(mutations: ReadonlySet<StoreMutation> = new Set()): StoreSafeguards {
+export function storeSafeguardsWithBugs(mutations: ReadonlySet<StorePlantedBug> = new Set()): StoreSafeguards {
   return Object.assign({}, STORE_SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name]())) as StoreSafeguards;
 }

@@ -5,9 +5,9 @@
 import type { BatchItemOutcome, TransactionResult } from '#src/base/store/command.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 
-export const UNKNOWN_ITEM_OUTCOME: BatchItemOutcome = { type: 'unknown' };
+export const UNKNOWN_BATCH_ITEM_OUTCOME: BatchItemOutcome = { type: 'unknown' };
 
-export function writeOutcome(writer: ByteWriter, outcome: BatchItemOutcome): void {
+export function writeBatchItemOutcome(writer: ByteWriter, outcome: BatchItemOutcome): void {
   writer.byte(outcome.type === 'done' ? 1 : 0);
   if (outcome.type !== 'done') return;
   writer.varint(outcome.results.length);
@@ -25,7 +25,7 @@ export function writeOutcome(writer: ByteWriter, outcome: BatchItemOutcome): voi
 }
 
 /** Skips an outcome without decoding it, and returns its number of results. */
-export function skipEncodedOutcome(reader: ByteReader): number {
+export function skipBatchItemOutcome(reader: ByteReader): number {
   if (reader.byte() === 0) return 0;
   const results = reader.varint();
   for (let left = results; left > 0; left--) {
@@ -41,8 +41,8 @@ export function skipEncodedOutcome(reader: ByteReader): number {
   return results;
 }
 
-export function readOutcome(reader: ByteReader): BatchItemOutcome {
-  if (reader.byte() === 0) return UNKNOWN_ITEM_OUTCOME;
+export function readBatchItemOutcome(reader: ByteReader): BatchItemOutcome {
+  if (reader.byte() === 0) return UNKNOWN_BATCH_ITEM_OUTCOME;
   const results: TransactionResult[] = [];
   for (let left = reader.varint(); left > 0; left--) results.push(readResult(reader));
   return { type: 'done', results };

@@ -4,8 +4,8 @@
  * bug.
  */
 import type { BatchItemOutcome, StoreCommand, StoreKey, Transaction } from '#src/base/store/command.ts';
-import { type CommandRange, decodeCommand } from './codec.ts';
-import type { StoreMark } from './marks.ts';
+import { type CommandVersionRange, decodeStoreCommand } from './codec.ts';
+import type { StoreCoverageMark } from './marks.ts';
 import type { StoreSnapshotReader } from './snapshot.ts';
 import { isDeletion, type StoreState } from './state.ts';
 import type { KeyVersion } from './version.ts';
@@ -16,7 +16,7 @@ export const STORE_SAFEGUARDS = {
    * Decodes a log entry. A replica that cannot decode an entry stops, because skipping it would make its state diverge
    * (docs/developers/raft-traps.md A3.21).
    */
-  readCommand: (data: Uint8Array, commands: CommandRange): StoreCommand => decodeCommand(data, commands),
+  readCommand: (data: Uint8Array, commands: CommandVersionRange): StoreCommand => decodeStoreCommand(data, commands),
   /** A sequence number that already has an outcome is not executed again. */
   isAnswered: (known: BatchItemOutcome | undefined): known is BatchItemOutcome => known !== undefined,
   /** Returns a key's newest version. A read must have no side effects. */
@@ -28,7 +28,7 @@ export const STORE_SAFEGUARDS = {
   /** A restored state continues from the snapshot's revision, so that no revision is issued twice. */
   restore: (reader: StoreSnapshotReader): StoreState => reader.finish(),
   /** Watches receive every event, and a progress notification only after the events that it covers. */
-  openHub: (state: StoreState, mark: (mark: StoreMark) => void): WatchHub => new WatchHub(state, mark),
+  openHub: (state: StoreState, mark: (mark: StoreCoverageMark) => void): WatchHub => new WatchHub(state, mark),
 };
 
 export type StoreSafeguards = typeof STORE_SAFEGUARDS;

@@ -6,9 +6,9 @@
  * Imports: std, this folder. The stream format: snapshot.ts.
  */
 import { ByteReader, ByteWriter } from './bytes.ts';
-import { COMMAND_VERSIONS } from './codec.ts';
+import { STORE_COMMAND_VERSIONS } from './codec.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
-import { skipEncodedOutcome } from './outcome.ts';
+import { skipBatchItemOutcome } from './outcome.ts';
 import {
   SNAPSHOT_FRAME_HEADER_BYTES,
   SNAPSHOT_RECORD_BASE,
@@ -90,7 +90,7 @@ export class SnapshotSalvage {
     const reader = new StoreSnapshotReader();
     const header =
       this.#header === undefined || (this.#header.isDoubtful && !isMended)
-        ? { version: COMMAND_VERSIONS.max, revision: this.#newest, appliedIndex }
+        ? { version: STORE_COMMAND_VERSIONS.max, revision: this.#newest, appliedIndex }
         : this.#header;
     let count = 0;
     const record = (type: number, write: (writer: ByteWriter) => void): void => {
@@ -210,7 +210,7 @@ export class SnapshotSalvage {
         reader.varint();
         for (let left = reader.varint(); left > 0; left -= 1) {
           reader.varint();
-          skipEncodedOutcome(reader);
+          skipBatchItemOutcome(reader);
         }
         must(reader.remaining === 0);
         this.sessions.add(id);

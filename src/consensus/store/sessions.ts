@@ -11,7 +11,7 @@
 import { assert } from '#src/base/fault.ts';
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
-import { readOutcome, UNKNOWN_ITEM_OUTCOME, writeOutcome } from './outcome.ts';
+import { readBatchItemOutcome, UNKNOWN_BATCH_ITEM_OUTCOME, writeBatchItemOutcome } from './outcome.ts';
 
 /**
  * The number of sequence numbers per session whose outcomes the store remembers. A proposer keeps fewer than this in
@@ -22,7 +22,7 @@ export const SESSION_WINDOW_SEQUENCES = 1024;
  * An upper bound that proposers' sequence numbers stay far below. The leader moves an abandoned session's window with a
  * sequence number above it (replica/state/state.ts).
  */
-export const SEQUENCES_MAX = 2 ** 40;
+export const PROPOSER_SEQUENCE_MAX = 2 ** 40;
 /**
  * The maximum number of transaction results that the store remembers per session, regardless of the number of
  * sequences.
@@ -32,10 +32,10 @@ export const SESSION_RESULTS_MAX = 16_384;
  * The maximum number of proposer sessions; above it, the least recently used session is discarded. A proposer process
  * opens one or a few.
  */
-export const SESSIONS_MAX = 512;
+export const PROPOSER_SESSIONS_MAX = 512;
 
 /** An outcome as encoded by outcome.ts, and its number of results. */
-export type SavedOutcome = { results: number; bytes: Uint8Array };
+export type EncodedBatchItemOutcome = { results: number; bytes: Uint8Array };
 
 export type ProposerSession = {
   /** The start of the session's window. Lower sequence numbers are answered with `unknown`. */
@@ -44,7 +44,7 @@ export type ProposerSession = {
   results: number;
   /** The log index of the session's last use, which decides the session to discard first. */
   usedAt: number;
-  outcomes: Map<number, SavedOutcome>;
+  outcomes: Map<number, EncodedBatchItemOutcome>;
 };
 
 export class ProposerSessionTable {
@@ -66,7 +66,7 @@ export class ProposerSessionTable {
       known.usedAt = index;
       return;
     }
-    if (this.#sessions.size >= SESSIONS_MAX) this.#forgetOldest();
+    if (this.#sessions.size >= PROPOSER_SESSIONS_MAX) this.#forgetOldest();
     this.#sessions.set(session, { low: 1, results: 0, usedAt: index, outcomes: new Map() });
   }
 
@@ -76,9 +76,9 @@ export class ProposerSessionTable {
    */
   judge(session: string, sequence: number): BatchItemOutcome | undefined {
     const known = this.#sessions.get(session);
-    if (known === undefined || sequence < known.low) return UNKNOWN_ITEM_OUTCOME;
+    if (known === undefined || sequence < known.low) return UNKNOWN_BATCH_ITEM_OUTCOME;
     const saved = known.outcomes.get(sequence);
-    return saved === undefined ? undefined : readOutcome(new ByteReader(saved.bytes));
+    return saved === undefined ? undefined : readBatchItemOutcome(new ByteReader(saved.bytes));
   }
 
   record(options: { session: string; sequence: number; outcome: BatchItemOutcome; index: number }): void {
@@ -87,7 +87,7 @@ export class ProposerSessionTable {
     session.usedAt = options.index;
     const { outcome } = options;
     const results = outcome.type === 'done' ? outcome.results.length : 0;
-    writeOutcome(this.#writer, outcome);
+    writeBatchItemOutcome(this.#writer, outcome);
     session.outcomes.set(options.sequence, { results, bytes: this.#writer.take() });
     session.results += results;
     slide(session, Math.max(session.low, options.sequence - SESSION_WINDOW_SEQUENCES + 1));
@@ -139,7 +139,7 @@ function slide(session: ProposerSession, low: number): void {
   session.low = low;
 }
 
-function drop(session: ProposerSession, sequence: number, { results }: SavedOutcome): void {
+function drop(session: ProposerSession, sequence: number, { results }: EncodedBatchItemOutcome): void {
   session.outcomes.delete(sequence);
   session.results -= results;
 }

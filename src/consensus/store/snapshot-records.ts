@@ -1,13 +1,13 @@
 /** Encodes and decodes the records of a store snapshot: versions, events, sessions and leases. */
 import type { StoreKey } from '#src/base/store/command.ts';
 import { ByteReader, type ByteWriter } from './bytes.ts';
-import { skipEncodedOutcome } from './outcome.ts';
+import { skipBatchItemOutcome } from './outcome.ts';
 import type { ProposerSession } from './sessions.ts';
 import { alignValueInPlace, type Slab, type SlabAllocator } from './slabs.ts';
 import type { StoreState } from './state.ts';
-import { eventBytes, KeyVersion, type VersionEvent } from './version.ts';
+import { KeyVersion, type KeyVersionEvent, storeEventMemoryBytes } from './version.ts';
 
-export function writeVersion(writer: ByteWriter, version: KeyVersion): void {
+export function writeSnapshotKeyVersion(writer: ByteWriter, version: KeyVersion): void {
   writer.varint(version.createRevision);
   writer.varint(version.modRevision);
   writer.varint(version.revisionAt);
@@ -16,7 +16,7 @@ export function writeVersion(writer: ByteWriter, version: KeyVersion): void {
 }
 
 /** Decodes a key's version. `slab` is the reader's own memory, if the value may stay there instead of being copied. */
-export function readVersion(
+export function readSnapshotKeyVersion(
   reader: ByteReader,
   at: { deleted: boolean; older: KeyVersion | undefined; slabs: SlabAllocator; slab: Slab | undefined },
 ): KeyVersion {
@@ -48,20 +48,20 @@ function copied(stored: Uint8Array, slabs: SlabAllocator): Uint8Array {
   return bytes;
 }
 
-export function writeEvent(writer: ByteWriter, event: VersionEvent): void {
+export function writeSnapshotEvent(writer: ByteWriter, event: KeyVersionEvent): void {
   writer.byte(event.type === 'delete' ? 1 : 0);
   writer.byte(event.value.endsTransaction ? 1 : 0);
   writer.string(event.key);
-  writeVersion(writer, event.value);
+  writeSnapshotKeyVersion(writer, event.value);
 }
 
-export function readEvent(reader: ByteReader, state: StoreState, slab: Slab | undefined): void {
+export function readSnapshotEvent(reader: ByteReader, state: StoreState, slab: Slab | undefined): void {
   const deleted = reader.byte() === 1;
   const endsTransaction = reader.byte() === 1;
   const key = reader.string();
   const record = state.index.get(key);
   const older = record?.latest;
-  const value = readVersion(reader, { deleted, older, slabs: state.slabs, slab });
+  const value = readSnapshotKeyVersion(reader, { deleted, older, slabs: state.slabs, slab });
   value.endsTransaction = endsTransaction;
   const previous = older === undefined || older.deleted ? undefined : older;
   if (record === undefined) state.index.insert({ key, latest: value });
@@ -69,14 +69,14 @@ export function readEvent(reader: ByteReader, state: StoreState, slab: Slab | un
   const revision = value.modRevision;
   // For a deletion exactly at the compaction floor, the previous value has been compacted. Watches start above the
   // floor, so no watch receives this event.
-  const event: VersionEvent = deleted
+  const event: KeyVersionEvent = deleted
     ? { type: 'delete', key, revision, value, previous: previous ?? value }
     : { type: 'put', key, revision, value, previous };
   state.history.push(event);
-  state.historyBytes += eventBytes(event);
+  state.historyBytes += storeEventMemoryBytes(event);
 }
 
-export function writeSession(writer: ByteWriter, id: string, session: ProposerSession): void {
+export function writeSnapshotSession(writer: ByteWriter, id: string, session: ProposerSession): void {
   writer.string(id);
   writer.varint(session.low);
   writer.varint(session.usedAt);
@@ -87,7 +87,7 @@ export function writeSession(writer: ByteWriter, id: string, session: ProposerSe
   }
 }
 
-export function readSession(reader: ByteReader, state: StoreState): void {
+export function readSnapshotSession(reader: ByteReader, state: StoreState): void {
   const id = reader.string();
   const session: ProposerSession = { low: reader.varint(), results: 0, usedAt: reader.varint(), outcomes: new Map() };
   // Copy the bytes, because the chunk's memory is reused.
@@ -95,14 +95,17 @@ export function readSession(reader: ByteReader, state: StoreState): void {
   for (let left = saved.varint(); left > 0; left--) {
     const sequence = saved.varint();
     const before = saved.rest();
-    const results = skipEncodedOutcome(saved);
+    const results = skipBatchItemOutcome(saved);
     session.outcomes.set(sequence, { results, bytes: before.subarray(0, before.length - saved.remaining) });
     session.results += results;
   }
   state.sessions.adopt(id, session);
 }
 
-export function writeLease(writer: ByteWriter, lease: ReturnType<StoreState['leases']['capture']>[number]): void {
+export function writeSnapshotLease(
+  writer: ByteWriter,
+  lease: ReturnType<StoreState['leases']['capture']>[number],
+): void {
   writer.string(lease.id);
   writer.varint(lease.ttlMs);
   writer.varint(lease.renewedAt);
@@ -110,7 +113,7 @@ export function writeLease(writer: ByteWriter, lease: ReturnType<StoreState['lea
   for (const key of lease.keys) writer.string(key);
 }
 
-export function readLease(reader: ByteReader, state: StoreState): void {
+export function readSnapshotLease(reader: ByteReader, state: StoreState): void {
   const id = reader.string();
   const lease = { ttlMs: reader.varint(), renewedAt: reader.varint(), keys: new Set<StoreKey>() };
   for (let left = reader.varint(); left > 0; left--) lease.keys.add(reader.string());

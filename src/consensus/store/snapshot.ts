@@ -10,23 +10,23 @@
  */
 import { assert, Fault } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
-import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
+import { type CommandVersionRange, STORE_COMMAND_VERSIONS } from './codec.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
-import { floorCountersAfterRestore } from './floors.ts';
+import { compactionFloorsAfterRestore } from './floors.ts';
 import type { Slab } from './slabs.ts';
 import {
-  readEvent,
-  readLease,
-  readSession,
-  readVersion,
-  writeEvent,
-  writeLease,
-  writeSession,
-  writeVersion,
+  readSnapshotEvent,
+  readSnapshotKeyVersion,
+  readSnapshotLease,
+  readSnapshotSession,
+  writeSnapshotEvent,
+  writeSnapshotKeyVersion,
+  writeSnapshotLease,
+  writeSnapshotSession,
 } from './snapshot-records.ts';
 import type { ProposerSession } from './sessions.ts';
 import { StoreState } from './state.ts';
-import { isVersionIntact, type KeyVersion } from './version.ts';
+import { isKeyVersionIntact, type KeyVersion } from './version.ts';
 
 /** The maximum size of a snapshot chunk. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
@@ -70,7 +70,7 @@ export interface StoreSnapshot {
  * pruning, and later reads each key as of the captured revision. Without the pin, a compaction could free versions that
  * the snapshot has not written yet. Small mutable parts, such as sessions and leases, are copied immediately.
  */
-export function captureSnapshot(
+export function captureStoreSnapshot(
   state: StoreState,
   options: { jumpBy?: number; known?: number; unchecked?: boolean } = {},
 ): StoreSnapshot {
@@ -85,7 +85,7 @@ export function captureSnapshot(
     counters:
       jumpBy === undefined
         ? [...state.counters]
-        : floorCountersAfterRestore(state, { known, begins: state.revision + jumpBy }),
+        : compactionFloorsAfterRestore(state, { known, begins: state.revision + jumpBy }),
     sessions: jumpBy === undefined ? state.sessions.capture() : [],
     leases: state.leases.capture(),
     commandVersion: state.commandVersion,
@@ -145,7 +145,7 @@ function* cut(capture: StoreStateCapture): Generator<Uint8Array, void, void> {
 function* records(capture: StoreStateCapture, out: ByteWriter): Generator<boolean, void, void> {
   const { state, revision, floor } = capture;
   const check = (key: StoreKey, version: KeyVersion): void => {
-    if (!capture.unchecked && !isVersionIntact(version)) throw rotten(key, version);
+    if (!capture.unchecked && !isKeyVersionIntact(version)) throw rotten(key, version);
   };
   let count = 0;
   let start = 0;
@@ -176,14 +176,14 @@ function* records(capture: StoreStateCapture, out: ByteWriter): Generator<boolea
     }
     check(found.key, found.version);
     begin(SNAPSHOT_RECORD_BASE).string(found.key);
-    writeVersion(out, found.version);
+    writeSnapshotKeyVersion(out, found.version);
     if (end()) yield false;
   }
   for (let at = historyFirst; at <= revision; at++) {
     const event = state.history.at(at);
     assert(event !== undefined, `the event of revision ${at} is not in the history`);
     check(event.key, event.value);
-    writeEvent(begin(SNAPSHOT_RECORD_EVENT), event);
+    writeSnapshotEvent(begin(SNAPSHOT_RECORD_EVENT), event);
     if (end()) yield false;
   }
   for (const [key, value] of capture.counters) {
@@ -192,11 +192,11 @@ function* records(capture: StoreStateCapture, out: ByteWriter): Generator<boolea
     if (end()) yield false;
   }
   for (const { id, session } of capture.sessions) {
-    writeSession(begin(SNAPSHOT_RECORD_SESSION), id, session);
+    writeSnapshotSession(begin(SNAPSHOT_RECORD_SESSION), id, session);
     if (end()) yield false;
   }
   for (const lease of capture.leases) {
-    writeLease(begin(SNAPSHOT_RECORD_LEASE), lease);
+    writeSnapshotLease(begin(SNAPSHOT_RECORD_LEASE), lease);
     if (end()) yield false;
   }
   begin(SNAPSHOT_RECORD_END).varint(count);
@@ -256,15 +256,15 @@ export class StoreSnapshotReader {
   #slab: Slab | undefined;
   #records = 0;
   #ended = false;
-  readonly #commands: CommandRange;
+  readonly #commands: CommandVersionRange;
   readonly #isWanted: (key: StoreKey) => boolean;
 
   /**
    * Keys for which `isWanted` returns false are omitted, except in the newest events. Such a partial state is only for
    * reading.
    */
-  constructor(options: { commands?: CommandRange; isWanted?: (key: StoreKey) => boolean } = {}) {
-    this.#commands = options.commands ?? COMMAND_VERSIONS;
+  constructor(options: { commands?: CommandVersionRange; isWanted?: (key: StoreKey) => boolean } = {}) {
+    this.#commands = options.commands ?? STORE_COMMAND_VERSIONS;
     this.#isWanted = options.isWanted ?? (() => true);
   }
 
@@ -333,21 +333,26 @@ export class StoreSnapshotReader {
         if (!this.#isWanted(key)) return;
         state.index.load({
           key,
-          latest: readVersion(reader, { deleted: false, older: undefined, slabs: state.slabs, slab: this.#slab }),
+          latest: readSnapshotKeyVersion(reader, {
+            deleted: false,
+            older: undefined,
+            slabs: state.slabs,
+            slab: this.#slab,
+          }),
         });
         return;
       }
       case SNAPSHOT_RECORD_EVENT:
-        readEvent(reader, state, this.#slab);
+        readSnapshotEvent(reader, state, this.#slab);
         return;
       case SNAPSHOT_RECORD_COUNTER:
         state.counters.set(reader.string(), reader.varint());
         return;
       case SNAPSHOT_RECORD_SESSION:
-        readSession(reader, state);
+        readSnapshotSession(reader, state);
         return;
       case SNAPSHOT_RECORD_LEASE:
-        readLease(reader, state);
+        readSnapshotLease(reader, state);
         return;
       case SNAPSHOT_RECORD_END: {
         const count = reader.varint();
@@ -379,7 +384,7 @@ export class StoreSnapshotReader {
  * Checks the snapshot's format version. Faults: SNAPSHOT_VERSION if it is newer or older than the versions that this
  * release can read.
  */
-function checkVersion(version: number, { min, max }: CommandRange): void {
+function checkVersion(version: number, { min, max }: CommandVersionRange): void {
   if (version >= min && version <= max) return;
   const which = version > max ? 'too old' : 'too new';
   throw new Fault(

@@ -4,16 +4,16 @@
  */
 import { assert } from '#src/base/fault.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
-import { HASH_START, mixNumber, mixString } from './hash.ts';
+import { mixNumberIntoHash, mixStringIntoHash, STATE_HASH_SEED } from './hash.ts';
 import { StoreEventHistory } from './history.ts';
-import { KeyIndex } from './key-index.ts';
+import { StoreKeyIndex } from './key-index.ts';
 import { StoreLeaseTable } from './leases.ts';
 import { ProposerSessionTable } from './sessions.ts';
 import { SlabAllocator } from './slabs.ts';
-import { createTombstoneVersion, eventBytes, putVersion, type VersionEvent } from './version.ts';
+import { createKeyVersion, createTombstoneVersion, type KeyVersionEvent, storeEventMemoryBytes } from './version.ts';
 
 export class StoreState {
-  readonly index = new KeyIndex();
+  readonly index = new StoreKeyIndex();
   readonly counters = new Map<StoreKey, number>();
   readonly sessions = new ProposerSessionTable();
   readonly leases = new StoreLeaseTable();
@@ -32,7 +32,7 @@ export class StoreState {
   /** The size of all events in memory, including those waiting to be pruned. */
   historyBytes = 0;
   /** A running hash of every effect of every entry. It is equal on replicas with the same applied index. */
-  hash = HASH_START;
+  hash = STATE_HASH_SEED;
   /** The number of snapshots being read. Nothing is pruned while there are any. */
   pins = 0;
 
@@ -42,20 +42,20 @@ export class StoreState {
     this.history = new StoreEventHistory(options.historyFirst);
   }
 
-  put(key: StoreKey, head: Uint8Array, tail: Uint8Array): VersionEvent {
+  put(key: StoreKey, head: Uint8Array, tail: Uint8Array): KeyVersionEvent {
     const revision = ++this.revision;
     const record = this.index.get(key);
     const older = record?.latest;
     const previous = older === undefined || older.deleted ? undefined : older;
     const createRevision = previous === undefined ? revision : previous.createRevision;
-    const value = putVersion(head, tail, { revision, createRevision, older, slabs: this.slabs });
+    const value = createKeyVersion(head, tail, { revision, createRevision, older, slabs: this.slabs });
     if (record === undefined) this.index.insert({ key, latest: value });
     else this.index.setLatest(record, value);
     return this.#append({ type: 'put', key, revision, value, previous });
   }
 
   /** Deletes a key, which must exist. */
-  delete(key: StoreKey): VersionEvent {
+  delete(key: StoreKey): KeyVersionEvent {
     const record = this.index.get(key);
     assert(record !== undefined && !record.latest.deleted, 'key % is not there to delete', key);
     const previous = record.latest;
@@ -68,7 +68,7 @@ export class StoreState {
   /** Undoes the newest event, when the transaction that wrote it fails. */
   undo(): void {
     const event = this.history.pop();
-    this.historyBytes -= eventBytes(event);
+    this.historyBytes -= storeEventMemoryBytes(event);
     this.revision--;
     const record = this.index.get(event.key);
     assert(
@@ -88,8 +88,11 @@ export class StoreState {
       const event = this.history.at(revision)!;
       event.value.endsTransaction = revision === this.revision;
       // Hash the value's checksum instead of its bytes, which may be long.
-      this.hash = mixNumber(mixString(mixNumber(this.hash, revision), event.key), event.value.checksum);
-      if (event.type === 'delete') this.hash = mixNumber(this.hash, 1);
+      this.hash = mixNumberIntoHash(
+        mixStringIntoHash(mixNumberIntoHash(this.hash, revision), event.key),
+        event.value.checksum,
+      );
+      if (event.type === 'delete') this.hash = mixNumberIntoHash(this.hash, 1);
     }
   }
 
@@ -117,7 +120,7 @@ export class StoreState {
     const floor = Math.min(revision, this.revision);
     if (floor <= this.compactedRevision) return;
     this.compactedRevision = floor;
-    this.hash = mixNumber(this.hash, floor);
+    this.hash = mixNumberIntoHash(this.hash, floor);
   }
 
   /**
@@ -127,7 +130,7 @@ export class StoreState {
   prune(limit: number, isGone = isDeletion): void {
     for (let left = limit; left > 0 && this.pins === 0 && this.history.first < this.compactedRevision; left--) {
       const event = this.history.shift();
-      this.historyBytes -= eventBytes(event);
+      this.historyBytes -= storeEventMemoryBytes(event);
       const { older } = event.value;
       if (older !== undefined) this.slabs.leave(older);
       event.value.older = undefined;
@@ -138,14 +141,14 @@ export class StoreState {
     }
   }
 
-  #append(event: VersionEvent): VersionEvent {
+  #append(event: KeyVersionEvent): KeyVersionEvent {
     this.history.push(event);
-    this.historyBytes += eventBytes(event);
+    this.historyBytes += storeEventMemoryBytes(event);
     return event;
   }
 }
 
-export const isDeletion = ({ type }: VersionEvent): boolean => type === 'delete';
+export const isDeletion = ({ type }: KeyVersionEvent): boolean => type === 'delete';
 
 export function emptyStoreState(): StoreState {
   return new StoreState({ revision: 0, compactedRevision: 0, historyFirst: 1 });

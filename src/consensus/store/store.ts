@@ -6,7 +6,7 @@
  * version.ts, watch.ts, snapshot.ts.
  */
 import { assert, assertUnreachable, Fault } from '#src/base/fault.ts';
-import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
+import { type CommandVersionRange, STORE_COMMAND_VERSIONS } from './codec.ts';
 import {
   type BatchItemOutcome,
   ENCRYPTION_MARKER_KEY,
@@ -19,23 +19,23 @@ import {
   type TransactionResult,
 } from '#src/base/store/command.ts';
 import type { KeyRange, StoreRangeOptions, StoreRangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
-import { buildFloorsTransaction, isQuietSince } from './floors.ts';
-import { DeepHash, mixNumber, mixString } from './hash.ts';
+import { buildCompactionFloorsUpdate, isRangeUnchangedSince } from './floors.ts';
+import { FullStateHash, mixNumberIntoHash, mixStringIntoHash } from './hash.ts';
 import type { StoreLease } from './leases.ts';
-import type { StoreMark } from './marks.ts';
-import { type StoreMutation, storeSafeguardsWith } from './mutations.ts';
-import { UNKNOWN_ITEM_OUTCOME } from './outcome.ts';
+import type { StoreCoverageMark } from './marks.ts';
+import { type StorePlantedBug, storeSafeguardsWithBugs } from './mutations.ts';
+import { UNKNOWN_BATCH_ITEM_OUTCOME } from './outcome.ts';
 import { emptyStoreState, type StoreState } from './state.ts';
-import { eventBytes, recomputeVersionChecksum, versionAt } from './version.ts';
+import { keyVersionAtRevision, recomputeVersionChecksum, storeEventMemoryBytes } from './version.ts';
 import type { StoreSafeguards } from './safeguards.ts';
 import type { ProposerSession } from './sessions.ts';
-import { captureSnapshot, StoreSnapshotReader } from './snapshot.ts';
+import { captureStoreSnapshot, StoreSnapshotReader } from './snapshot.ts';
 import type { StoreSnapshot } from './snapshot.ts';
 import { executeTransaction } from './transaction.ts';
 import { storeCompactedFault, type WatchHub } from './watch.ts';
 
 export { StoreSnapshotReader } from './snapshot.ts';
-export { STORE_MUTATIONS, type StoreMutation } from './mutations.ts';
+export { STORE_PLANTED_BUGS, type StorePlantedBug } from './mutations.ts';
 
 /**
  * The maximum number of compacted events that are freed per applied entry, so that compaction never blocks the event
@@ -44,23 +44,23 @@ export { STORE_MUTATIONS, type StoreMutation } from './mutations.ts';
 const PRUNE_EVENTS_PER_ENTRY = 2048;
 
 /** The outcome of a batch item, for the proposer that waits for it. */
-export type AppliedItem = { session: string; sequence: number; outcome: BatchItemOutcome };
+export type AppliedBatchItem = { session: string; sequence: number; outcome: BatchItemOutcome };
 
 /** The hash of this replica's state at a `checkpoint` entry. */
-export type Checkpoint = { index: number; term: number; hash: number; deep: boolean };
+export type StateHashCheckpoint = { index: number; term: number; hash: number; deep: boolean };
 
 export interface KeyValueStore extends StoreView {
   /** The command version that all members of the cluster can apply; nothing above it is proposed. */
   readonly commandVersion: number;
   /** The command versions that this program can apply. */
-  readonly commands: CommandRange;
+  readonly commands: CommandVersionRange;
   /** The leases, which the leader reads to expire them. Read only. */
   readonly leases: Iterable<[LeaseId, Readonly<StoreLease>]> & { readonly size: number };
   /**
    * Sets the handler that is called while a checkpoint is applied, when the state is exactly that of the checkpoint's
    * index.
    */
-  onCheckpoint(handle: (checkpoint: Checkpoint) => void): void;
+  onCheckpoint(handle: (checkpoint: StateHashCheckpoint) => void): void;
   /**
    * Reports the keys of counters that may have changed, which watches do not cover. Returns a function that
    * unsubscribes.
@@ -91,7 +91,7 @@ export interface KeyValueStore extends StoreView {
    * one with sequence 0 for opening a session. An entry that this release cannot read is an assertion failure: the
    * replica must stop, not skip it.
    */
-  apply(entry: { index: number; term: number; data: Uint8Array }): AppliedItem[];
+  apply(entry: { index: number; term: number; data: Uint8Array }): AppliedBatchItem[];
   /**
    * Returns the outcome of a sequence number: `unknown` if it is below the window or the session does not exist, and
    * undefined if it has not been applied yet.
@@ -124,18 +124,18 @@ export interface KeyValueStore extends StoreView {
 }
 
 export interface KeyValueStoreOptions {
-  mutations?: ReadonlySet<StoreMutation>;
+  mutations?: ReadonlySet<StorePlantedBug>;
   /** The command versions that this store supports. Tests of mixed releases narrow the range. */
-  commands?: CommandRange;
+  commands?: CommandVersionRange;
   /** Called with the name of a rare situation, for the simulator's coverage. */
-  mark?: ((mark: StoreMark) => void) | undefined;
+  mark?: ((mark: StoreCoverageMark) => void) | undefined;
 }
 
 /**
  * The amount by which the revision jumps after a restore. A cluster writes fewer revisions than this between a backup
  * and its loss, and millions of such jumps stay below 2^53.
  */
-export const REVISION_JUMP = 1_000_000_000;
+export const REVISION_JUMP_AFTER_RESTORE = 1_000_000_000;
 
 export function createStore(options: KeyValueStoreOptions = {}): KeyValueStore {
   return new MemoryStore(options);
@@ -145,14 +145,14 @@ class MemoryStore implements KeyValueStore {
   #state: StoreState = emptyStoreState();
   readonly #hub: WatchHub;
   readonly #safeguards: StoreSafeguards;
-  readonly #mark: (mark: StoreMark) => void;
-  readonly commands: CommandRange;
-  #noteCheckpoint: (checkpoint: Checkpoint) => void = () => undefined;
+  readonly #mark: (mark: StoreCoverageMark) => void;
+  readonly commands: CommandVersionRange;
+  #noteCheckpoint: (checkpoint: StateHashCheckpoint) => void = () => undefined;
   readonly #counterWatches = new Set<(key: StoreKey) => void>();
   #writtenBytes = 0;
 
-  constructor({ mutations, commands = COMMAND_VERSIONS, mark = () => undefined }: KeyValueStoreOptions) {
-    this.#safeguards = storeSafeguardsWith(mutations);
+  constructor({ mutations, commands = STORE_COMMAND_VERSIONS, mark = () => undefined }: KeyValueStoreOptions) {
+    this.#safeguards = storeSafeguardsWithBugs(mutations);
     this.#mark = mark;
     this.commands = commands;
     this.#hub = this.#safeguards.openHub(this.#state, mark);
@@ -170,7 +170,7 @@ class MemoryStore implements KeyValueStore {
     return this.#state.sessions;
   }
 
-  onCheckpoint(handle: (checkpoint: Checkpoint) => void): void {
+  onCheckpoint(handle: (checkpoint: StateHashCheckpoint) => void): void {
     this.#noteCheckpoint = handle;
   }
 
@@ -221,10 +221,10 @@ class MemoryStore implements KeyValueStore {
   }
 
   floorsThrough(revision: number): Transaction | undefined {
-    return buildFloorsTransaction(this.#state, revision);
+    return buildCompactionFloorsUpdate(this.#state, revision);
   }
 
-  apply(entry: { index: number; term: number; data: Uint8Array }): AppliedItem[] {
+  apply(entry: { index: number; term: number; data: Uint8Array }): AppliedBatchItem[] {
     const state = this.#state;
     assert(entry.index > state.appliedIndex, 'entry % comes after % was applied', entry.index, state.appliedIndex);
     const command = this.#safeguards.readCommand(entry.data, this.commands);
@@ -238,7 +238,7 @@ class MemoryStore implements KeyValueStore {
     );
     state.appliedIndex = entry.index;
     const applied = this.#perform(command, entry);
-    state.hash = mixNumber(state.hash, entry.index);
+    state.hash = mixNumberIntoHash(state.hash, entry.index);
     state.prune(PRUNE_EVENTS_PER_ENTRY, this.#safeguards.isGone);
     this.#hub.flush();
     if (command.type === 'checkpoint') {
@@ -247,9 +247,9 @@ class MemoryStore implements KeyValueStore {
     return applied;
   }
 
-  #perform(command: StoreCommand, entry: { index: number; term: number }): AppliedItem[] {
+  #perform(command: StoreCommand, entry: { index: number; term: number }): AppliedBatchItem[] {
     const state = this.#state;
-    const applied: AppliedItem[] = [];
+    const applied: AppliedBatchItem[] = [];
     switch (command.type) {
       case 'batch':
         for (const item of command.items) {
@@ -261,7 +261,7 @@ class MemoryStore implements KeyValueStore {
       case 'openSession':
         state.sessions.open(command.session, entry.index);
         applied.push({ session: command.session, sequence: 0, outcome: { type: 'done', results: [] } });
-        state.hash = mixString(state.hash, command.session);
+        state.hash = mixStringIntoHash(state.hash, command.session);
         break;
       case 'compact':
         if (state.pins > 0) this.#mark('store: compacted while a snapshot was read');
@@ -293,7 +293,7 @@ class MemoryStore implements KeyValueStore {
     if (to < 3 && this.get(ENCRYPTION_MARKER_KEY) !== undefined) return;
     this.#mark(to > state.commandVersion ? 'store: command version raised' : 'store: command version lowered');
     state.commandVersion = to;
-    state.hash = mixNumber(state.hash, to);
+    state.hash = mixNumberIntoHash(state.hash, to);
   }
 
   get(key: StoreKey): StoredValue | undefined {
@@ -304,7 +304,7 @@ class MemoryStore implements KeyValueStore {
   getAt(key: StoreKey, revision: number): StoredValue | undefined {
     this.#checkRevision('read', revision);
     const record = this.#state.index.get(key);
-    const version = record === undefined ? undefined : versionAt(record.latest, revision);
+    const version = record === undefined ? undefined : keyVersionAtRevision(record.latest, revision);
     return version === undefined || version.deleted ? undefined : version;
   }
 
@@ -329,7 +329,7 @@ class MemoryStore implements KeyValueStore {
     let isFull = false;
     let more = false;
     this.#state.index.scan(from, to, (record) => {
-      const version = past ? versionAt(record.latest, revision) : record.latest;
+      const version = past ? keyVersionAtRevision(record.latest, revision) : record.latest;
       if (version === undefined || version.deleted) return true;
       seen++;
       if (isFull) {
@@ -353,7 +353,8 @@ class MemoryStore implements KeyValueStore {
   watch(options: { from: StoreKey; to: StoreKey; afterRevision: number; queueBytesMax: number }): StoreWatch {
     const { afterRevision } = options;
     const isBelow = afterRevision < this.#state.compactedRevision;
-    if (!isBelow || !isQuietSince(this.#state, options, afterRevision)) this.#checkRevision('watch', afterRevision);
+    if (!isBelow || !isRangeUnchangedSince(this.#state, options, afterRevision))
+      this.#checkRevision('watch', afterRevision);
     return this.#hub.open(options);
   }
 
@@ -362,11 +363,11 @@ class MemoryStore implements KeyValueStore {
   }
 
   snapshot(): StoreSnapshot {
-    return captureSnapshot(this.#state);
+    return captureStoreSnapshot(this.#state);
   }
 
   snapshotAfterJump({ known } = { known: 0 }): StoreSnapshot {
-    return captureSnapshot(this.#state, { jumpBy: REVISION_JUMP, known });
+    return captureStoreSnapshot(this.#state, { jumpBy: REVISION_JUMP_AFTER_RESTORE, known });
   }
 
   restore(chunks: Iterable<Uint8Array>): void {
@@ -385,15 +386,15 @@ class MemoryStore implements KeyValueStore {
   }
 
   deepHash(): string {
-    const hash = new DeepHash();
-    for (const chunk of captureSnapshot(this.#state, { unchecked: true }).chunks()) hash.update(chunk);
+    const hash = new FullStateHash();
+    for (const chunk of captureStoreSnapshot(this.#state, { unchecked: true }).chunks()) hash.update(chunk);
     return hash.digest();
   }
 
   #applyItem(item: TransactionBatchItem, entry: { index: number; term: number }): BatchItemOutcome {
     const state = this.#state;
     const known = state.sessions.judge(item.session, item.sequence);
-    if (known === UNKNOWN_ITEM_OUTCOME) this.#mark('store: sequence below the window');
+    if (known === UNKNOWN_BATCH_ITEM_OUTCOME) this.#mark('store: sequence below the window');
     else if (known !== undefined) this.#mark('store: repeated sequence answered');
     if (this.#safeguards.isAnswered(known)) return known;
     const results = this.#safeguards.transactionsOf(item.transactions).map((transaction) => {
@@ -402,7 +403,7 @@ class MemoryStore implements KeyValueStore {
       this.#markResult(transaction, result);
       for (let revision = before + 1; revision <= state.revision; revision++) {
         const event = state.history.at(revision)!;
-        this.#writtenBytes += eventBytes(event);
+        this.#writtenBytes += storeEventMemoryBytes(event);
         this.#hub.publish(event);
       }
       return result;

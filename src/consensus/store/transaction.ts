@@ -8,7 +8,7 @@ import type {
   TransactionCondition,
   TransactionResult,
 } from '#src/base/store/command.ts';
-import { mixNumber, mixString } from './hash.ts';
+import { mixNumberIntoHash, mixStringIntoHash } from './hash.ts';
 import type { StoreState } from './state.ts';
 
 /**
@@ -136,10 +136,10 @@ class Run {
     const state = this.#state;
     state.seal(this.#firstRevision);
     for (const { key } of this.#counters ?? []) {
-      state.hash = mixNumber(mixString(state.hash, key), state.counters.get(key) ?? 0);
+      state.hash = mixNumberIntoHash(mixStringIntoHash(state.hash, key), state.counters.get(key) ?? 0);
     }
     for (const { text, number } of this.#leaseChanges ?? []) {
-      state.hash = mixNumber(mixString(state.hash, text), number);
+      state.hash = mixNumberIntoHash(mixStringIntoHash(state.hash, text), number);
     }
   }
 

@@ -57,7 +57,7 @@ function checksumOf({ bytes, slab }: KeyVersion): number {
 /**
  * Returns true if a value's bytes still match its checksum. Memory can flip a bit, and reads consult no other replica.
  */
-export function isVersionIntact(version: KeyVersion): boolean {
+export function isKeyVersionIntact(version: KeyVersion): boolean {
   return checksumOf(version) === version.checksum;
 }
 
@@ -70,7 +70,7 @@ export function recomputeVersionChecksum(version: KeyVersion): void {
 export type IndexedKey = { readonly key: StoreKey; latest: KeyVersion };
 
 /** An event of the history; `value` is the version itself. */
-export type VersionEvent = StoreEvent & { value: KeyVersion };
+export type KeyVersionEvent = StoreEvent & { value: KeyVersion };
 
 /**
  * The estimated memory overhead per event, for its objects and pointers. It is used for limits, not for exact
@@ -79,12 +79,12 @@ export type VersionEvent = StoreEvent & { value: KeyVersion };
 const EVENT_BYTES_OVERHEAD = 160;
 
 /** Returns the approximate memory cost of retaining an event, by which retention and watch queues are limited. */
-export function eventBytes(event: StoreEvent): number {
+export function storeEventMemoryBytes(event: StoreEvent): number {
   return event.value.bytes.length + event.key.length + EVENT_BYTES_OVERHEAD;
 }
 
 /** The newest version at or below a revision, tombstones included. */
-export function versionAt(latest: KeyVersion, revision: number): KeyVersion | undefined {
+export function keyVersionAtRevision(latest: KeyVersion, revision: number): KeyVersion | undefined {
   let version: KeyVersion | undefined = latest;
   while (version !== undefined && version.modRevision > revision) version = version.older;
   return version;
@@ -94,7 +94,7 @@ export function versionAt(latest: KeyVersion, revision: number): KeyVersion | un
  * Creates the version with the value `head` ‖ decimal revision ‖ `tail`. The bytes are copied, because a small value
  * must not keep its log entry's buffer alive.
  */
-export function putVersion(
+export function createKeyVersion(
   head: Uint8Array,
   tail: Uint8Array,
   at: { revision: number; createRevision: number; older: KeyVersion | undefined; slabs: SlabAllocator },
@@ -139,7 +139,7 @@ export function createTombstoneVersion(
     older: version,
     slabs: at.slabs,
     // Carry over the integrity state, because the copied bytes may have been corrupted since they were written.
-    isIntact: isVersionIntact(version),
+    isIntact: isKeyVersionIntact(version),
   });
 }
 

@@ -8,7 +8,7 @@ import type { StoreKey } from '#src/base/store/command.ts';
 type Ranged = { readonly from: StoreKey; readonly to: StoreKey };
 type Place<T> = { from: StoreKey; to: StoreKey; members: Set<T> };
 
-export class WatchIndex<T extends Ranged> {
+export class WatchRangeIndex<T extends Ranged> {
   #places: Place<T>[] = [];
   /** The greatest `to` among `#places[0..i]`, for each i. */
   #greatestTo: StoreKey[] = [];

@@ -11,11 +11,11 @@
 import { assert, Fault } from '#src/base/fault.ts';
 import type { StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
-import { isQuietSince } from './floors.ts';
-import type { StoreMark } from './marks.ts';
+import { isRangeUnchangedSince } from './floors.ts';
+import type { StoreCoverageMark } from './marks.ts';
 import type { StoreState } from './state.ts';
-import { eventBytes, type VersionEvent } from './version.ts';
-import { WatchIndex } from './watch-index.ts';
+import { type KeyVersionEvent, storeEventMemoryBytes } from './version.ts';
+import { WatchRangeIndex } from './watch-index.ts';
 
 /**
  * The number of events that one `next` reads from the history. It continues to the end of the transaction in which it
@@ -34,14 +34,14 @@ type Waiter = { resolve: (events: StoreEvent[] | undefined) => void; reject: (fa
 type WatchPhase = { phase: 'catchingUp' } | { phase: 'live' } | { phase: 'ended'; fault: Fault | undefined };
 
 export class WatchHub {
-  readonly #live = new WatchIndex<StoreWatchImpl>();
+  readonly #live = new WatchRangeIndex<StoreWatchImpl>();
   /** The watches that have new events for a waiting reader. They are woken at the end of the log entry. */
   #touched: StoreWatchImpl[] = [];
   readonly #open = new Set<StoreWatchImpl>();
-  readonly mark: (mark: StoreMark) => void;
+  readonly mark: (mark: StoreCoverageMark) => void;
   state: StoreState;
 
-  constructor(state: StoreState, mark: (mark: StoreMark) => void) {
+  constructor(state: StoreState, mark: (mark: StoreCoverageMark) => void) {
     this.state = state;
     this.mark = mark;
   }
@@ -57,11 +57,11 @@ export class WatchHub {
   }
 
   /** Delivers an event of a finished transaction to the matching live watches. */
-  publish(event: VersionEvent): void {
+  publish(event: KeyVersionEvent): void {
     this.#live.match(event.key, (watch) => this.deliver(watch, event));
   }
 
-  protected deliver(watch: StoreWatchImpl, event: VersionEvent): void {
+  protected deliver(watch: StoreWatchImpl, event: KeyVersionEvent): void {
     if (watch.push(event)) this.#touched.push(watch);
   }
 
@@ -69,7 +69,7 @@ export class WatchHub {
    * Returns the progress of a watch that has read up to `reached`. It never passes an event that is still queued for
    * the reader.
    */
-  progressOf(queued: VersionEvent | undefined, reached: number): number {
+  progressOf(queued: KeyVersionEvent | undefined, reached: number): number {
     return queued === undefined ? reached : queued.revision - 1;
   }
 
@@ -95,7 +95,7 @@ export class WatchHub {
     this.mark('store: watch carried over an install');
     const isLost = oldRevision + 1 < state.history.first;
     for (const watch of this.#open) {
-      if (isDoubtful || (isLost && watch.isWaiting && !isQuietSince(state, watch, oldRevision)))
+      if (isDoubtful || (isLost && watch.isWaiting && !isRangeUnchangedSince(state, watch, oldRevision)))
         watch.expire(oldRevision);
       else if (!watch.isWaiting) watch.fallBehind(oldRevision);
     }
@@ -142,7 +142,7 @@ export class StoreWatchImpl implements StoreWatch {
   #phase: WatchPhase = { phase: 'catchingUp' };
   /** While catching up: the revision up to which events have been read from the history. */
   #cursor: number;
-  #queue: VersionEvent[] = [];
+  #queue: KeyVersionEvent[] = [];
   #queueBytes = 0;
   #waiter: Waiter | undefined;
 
@@ -180,8 +180,8 @@ export class StoreWatchImpl implements StoreWatch {
    * Queues a live event, and returns true if the reader must be woken. The queue limit does not apply while the reader
    * is waiting, since it is then not too slow.
    */
-  push(event: VersionEvent): boolean {
-    const bytes = eventBytes(event);
+  push(event: KeyVersionEvent): boolean {
+    const bytes = storeEventMemoryBytes(event);
     if (this.#waiter === undefined && this.#queueBytes + bytes > this.#queueBytesMax) {
       // Move the progress back first; with an empty queue, the watch would otherwise report this event as delivered.
       if (this.#queue.length === 0) this.fallBehind(event.revision - 1);
@@ -239,7 +239,7 @@ export class StoreWatchImpl implements StoreWatch {
   #catchUp(): void {
     const { state } = this.#hub;
     if (this.#cursor + 1 < state.history.first) {
-      if (!isQuietSince(state, this, this.#cursor)) {
+      if (!isRangeUnchangedSince(state, this, this.#cursor)) {
         this.expire(this.#cursor);
         return;
       }
@@ -250,7 +250,7 @@ export class StoreWatchImpl implements StoreWatch {
       this.#cursor = event.revision;
       if (event.key >= this.from && event.key < this.to) {
         this.#queue.push(event);
-        this.#queueBytes += eventBytes(event);
+        this.#queueBytes += storeEventMemoryBytes(event);
       }
       if (this.isFull && event.value.endsTransaction) return;
     }

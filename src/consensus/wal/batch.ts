@@ -1,23 +1,23 @@
 /** Builds the records of one log batch. Recovery finds either all of a batch's records or none. */
 import type { HardState, RaftEntry } from '#src/consensus/raft/types.ts';
-import { batchBytesOf, type SnapshotRecord, type WalRecord, walSectorBytes } from './format.ts';
+import { maxWalBatchBytes, type WalRecord, walSectorBytes, type WalSnapshotRecord } from './format.ts';
 
 export interface WalBatchPart {
   hardState: HardState | undefined;
   entries: RaftEntry[];
-  snapshot: SnapshotRecord | undefined;
+  snapshot: WalSnapshotRecord | undefined;
 }
 
 export interface WalMetadataState {
   hardState: HardState;
-  snapshot: SnapshotRecord | undefined;
+  snapshot: WalSnapshotRecord | undefined;
 }
 
 /**
  * Returns the records for the parts that are written together: entries, snapshots, and the term and vote if they have
  * changed.
  */
-export function buildBatchRecords(
+export function buildWalBatchRecords(
   parts: readonly WalBatchPart[],
   before: WalMetadataState & { lastIndex: number },
 ): WalMetadataState & { records: WalRecord[] } {
@@ -40,7 +40,7 @@ export function buildBatchRecords(
   if (hardState.commitIndex < committed) hardState = { ...hardState, commitIndex: committed };
   // One hard state record per batch is enough, since recovery finds the whole batch or nothing.
   const last = records.findLast((record) => record.type === 'entry')?.entry;
-  const mayTear = last !== undefined && batchBytesOf(records) > walSectorBytes;
+  const mayTear = last !== undefined && maxWalBatchBytes(records) > walSectorBytes;
   if (mayTear) records.unshift({ type: 'logEnd', index: last.index, term: last.term });
   if (!hasEntries) records.push({ type: 'logEnd', index: lastIndex });
   if (hardState !== before.hardState || !hasEntries || mayTear) records.push({ type: 'hardState', hardState });

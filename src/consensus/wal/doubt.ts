@@ -32,7 +32,7 @@ interface Read {
  * Saves the torn-write marker file if the last batch was torn. Returns the last entry of a torn batch from this start
  * or an earlier start, or undefined if there is none.
  */
-export async function saveDoubtMarker(
+export async function saveTornWriteMarker(
   place: { disk: Disk; directory: string; log: Log },
   { cutOff, entries, snapshot, hardState }: Read,
 ): Promise<LogEnd | undefined> {
@@ -63,7 +63,7 @@ export async function saveDoubtMarker(
  * Removes the torn-write marker file, once the other members have shown that the torn batch contained no acknowledged
  * entry.
  */
-export async function removeDoubtMarker({ disk, directory }: { disk: Disk; directory: string }): Promise<void> {
+export async function removeTornWriteMarker({ disk, directory }: { disk: Disk; directory: string }): Promise<void> {
   await removeWalMarker(disk, walMarkerPath(directory, NOTE));
 }
 

@@ -8,25 +8,25 @@ import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/typ
 import { assert, errorMessageOf } from '#src/base/fault.ts';
 import type { WalBatchPart } from './batch.ts';
 import {
-  batchBytesOf,
-  type EncodedBatch,
+  type EncodedWalBatch,
   encodeWalBatch,
-  segmentSeed,
-  type SnapshotRecord,
+  maxWalBatchBytes,
   type WalRecord,
+  walSegmentCrcSeed,
+  type WalSnapshotRecord,
 } from './format.ts';
 import type { WalStats } from './interface.ts';
-import type { WalSegmentFiles, RecoveredWalContents, LogTerms } from './segments.ts';
+import type { WalSegmentFiles, RecoveredWalContents, RaftLogTerms } from './segments.ts';
 import type { WritableWalContext } from './safeguards.ts';
 
-export class DurableLog {
+export class DurableWalState {
   readonly #place: WritableWalContext;
   readonly #segments: WalSegmentFiles;
   readonly #clock: Clock | undefined;
   readonly #onRoll: () => void;
-  readonly #terms: LogTerms;
+  readonly #terms: RaftLogTerms;
   #hardState: HardState;
-  #snapshot: SnapshotRecord | undefined;
+  #snapshot: WalSnapshotRecord | undefined;
   #epoch: number;
   /** True if the newest batch may be the only batch that refers to the snapshot. */
   #endsWithSnapshot: boolean;
@@ -59,7 +59,7 @@ export class DurableLog {
     this.#end = found.end;
   }
 
-  get snapshot(): SnapshotRecord | undefined {
+  get snapshot(): WalSnapshotRecord | undefined {
     return this.#snapshot;
   }
 
@@ -75,12 +75,12 @@ export class DurableLog {
     return { lastSyncMs: this.#lastSyncMs, syncSinceMs: this.#syncSinceMs, syncs: this.#syncs };
   }
 
-  /** Returns a `LogPlan` that starts from the current on-disk state. */
-  plan(): LogPlan {
+  /** Returns a `ProjectedWalState` that starts from the current on-disk state. */
+  plan(): ProjectedWalState {
     const terms = this.#terms;
     const hardState = this.#hardState;
     const snapshotIndex = this.#snapshot?.meta.index ?? 0;
-    return new LogPlan({ terms, hardState, snapshotIndex });
+    return new ProjectedWalState({ terms, hardState, snapshotIndex });
   }
 
   /** Writes one batch, which is durable when this resolves. */
@@ -89,7 +89,7 @@ export class DurableLog {
     const { records, hardState, snapshot } = this.#place.safeguards.recordsOf(parts, before);
     const epoch = this.#epoch + 1;
     const room = this.#segments.roomFor(parts.some((part) => part.snapshot !== undefined));
-    if (this.#end + batchBytesOf(records) <= room) {
+    if (this.#end + maxWalBatchBytes(records) <= room) {
       const batch = encodeWalBatch(records, { seed: this.#segments.seed, epoch, previous: this.#chain });
       await this.#segments.file.write(this.#end, batch.chunks);
       await this.#timed(() => this.#place.safeguards.syncBatch(this.#segments.file, parts));
@@ -118,10 +118,14 @@ export class DurableLog {
     if (this.#snapshot !== undefined) {
       repeated.push({ type: 'snapshot', snapshot: { ...this.#snapshot, keepsLog: true } });
     }
-    let batch: EncodedBatch | undefined;
+    let batch: EncodedWalBatch | undefined;
     const next = { firstIndex: this.#terms.lastIndex + 1, previousEnd: this.#end, previousChain: this.#chain };
     await this.#segments.roll(next, (header) => {
-      batch = encodeWalBatch([...repeated, ...records], { seed: segmentSeed(header), epoch, previous: this.#chain });
+      batch = encodeWalBatch([...repeated, ...records], {
+        seed: walSegmentCrcSeed(header),
+        epoch,
+        previous: this.#chain,
+      });
       return batch.chunks;
     });
     assert(batch !== undefined, 'a new segment begins with a batch');
@@ -141,13 +145,13 @@ export class DurableLog {
 }
 
 /** The state that the log will have once all queued writes are on disk. New entries are validated against it. */
-export class LogPlan {
-  readonly #terms: LogTerms;
+export class ProjectedWalState {
+  readonly #terms: RaftLogTerms;
   #hardState: HardState;
   #snapshotIndex: number;
 
   /** Starts from the current on-disk state. */
-  constructor(durable: { terms: LogTerms; hardState: HardState; snapshotIndex: number }) {
+  constructor(durable: { terms: RaftLogTerms; hardState: HardState; snapshotIndex: number }) {
     this.#terms = durable.terms.copy();
     this.#hardState = durable.hardState;
     this.#snapshotIndex = durable.snapshotIndex;
@@ -235,7 +239,7 @@ interface EndNotesHost {
  * would be mistaken for a torn tail and acknowledged entries would be dropped. The marker supplies the missing proof,
  * and is written only when no batch follows for a while.
  */
-export class EndMarkerWriter {
+export class WalEndMarkerWriter {
   readonly #clock: Clock | undefined;
   readonly #log: Log;
   readonly #host: EndNotesHost;

@@ -17,7 +17,7 @@ import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/typ
 
 export const walFormatVersion = 1;
 export const walSectorBytes = 512;
-export const recordHeaderBytes = 24;
+export const walRecordHeaderBytes = 24;
 const entryHeadBytes = 24;
 /**
  * Entry data up to this size is copied into the batch buffer, which is cheaper than an extra chunk. Larger data is
@@ -35,7 +35,7 @@ const isLogEnd = 2;
 const entryTypes = ['noop', 'command', 'configuration'] as const;
 
 /** The log record that refers to the newest snapshot file. */
-export interface SnapshotRecord {
+export interface WalSnapshotRecord {
   meta: SnapshotMeta;
   /** True if the log had the snapshot's last entry, so that the entries after it remain valid (Raft §7). */
   keepsLog: boolean;
@@ -59,9 +59,9 @@ export type WalRecord =
    */
   | { type: 'logEnd'; index: number; term?: number }
   | { type: 'entry'; entry: RaftEntry }
-  | { type: 'snapshot'; snapshot: SnapshotRecord };
+  | { type: 'snapshot'; snapshot: WalSnapshotRecord };
 
-export interface SegmentHeader {
+export interface WalSegmentHeader {
   version: number;
   segmentId: number;
   clusterId: string;
@@ -81,12 +81,12 @@ export function alignTo(position: number, unit: number): number {
 }
 
 /** Returns the seed of every crc in a segment. */
-export function segmentSeed(header: Pick<SegmentHeader, 'segmentId' | 'clusterId' | 'nodeId'>): number {
+export function walSegmentCrcSeed(header: Pick<WalSegmentHeader, 'segmentId' | 'clusterId' | 'nodeId'>): number {
   return crc32c(new TextEncoder().encode(`${header.segmentId} ${header.clusterId} ${header.nodeId}`));
 }
 
 /** Encodes a segment header as one sector. The cluster and node ids may take at most 400 bytes as JSON in UTF-8. */
-export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
+export function encodeSegmentHeader(header: WalSegmentHeader): Uint8Array {
   const sector = new Uint8Array(walSectorBytes);
   putU32(sector, 0, segmentMagic);
   putU32(sector, 4, header.version);
@@ -102,7 +102,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
 }
 
 /** Decodes a segment header. Returns undefined if the bytes are not a valid header. */
-export function decodeSegmentHeader(sector: Uint8Array): SegmentHeader | undefined {
+export function decodeSegmentHeader(sector: Uint8Array): WalSegmentHeader | undefined {
   if (sector.length < walSectorBytes) return undefined;
   const crc = crc32c(sector.subarray(0, walSectorBytes - 4));
   if (getU32(sector, 0) !== segmentMagic || getU32(sector, walSectorBytes - 4) !== crc) return undefined;
@@ -123,7 +123,7 @@ export function decodeSegmentHeader(sector: Uint8Array): SegmentHeader | undefin
   };
 }
 
-export interface EncodedBatch {
+export interface EncodedWalBatch {
   chunks: Uint8Array[];
   /** The batch's length in bytes, rounded up to whole sectors. */
   bytes: number;
@@ -132,9 +132,9 @@ export interface EncodedBatch {
 }
 
 /** Returns an upper bound of a batch's encoded length, to decide whether it fits before encoding it. */
-export function batchBytesOf(records: WalRecord[]): number {
+export function maxWalBatchBytes(records: WalRecord[]): number {
   let bytes = 0;
-  for (const record of records) bytes += alignTo(recordHeaderBytes + payloadBytesOf(record), 8);
+  for (const record of records) bytes += alignTo(walRecordHeaderBytes + payloadBytesOf(record), 8);
   return alignTo(bytes, walSectorBytes);
 }
 
@@ -142,7 +142,7 @@ export function batchBytesOf(records: WalRecord[]): number {
 export function encodeWalBatch(
   records: WalRecord[],
   at: { seed: number; epoch: number; previous: number },
-): EncodedBatch {
+): EncodedWalBatch {
   assert(records.length > 0, 'a batch holds at least one record');
   let smallBytes = walSectorBytes;
   for (const record of records) smallBytes += smallBytesOf(record);
@@ -154,7 +154,7 @@ export function encodeWalBatch(
   let bytes = 0;
   for (const [i, record] of records.entries()) {
     const start = to;
-    const headAt = start + recordHeaderBytes;
+    const headAt = start + walRecordHeaderBytes;
     const data = record.type === 'entry' ? record.entry.data : noData;
     const large = data.length > copyBytesMax;
     to = putHead(small, headAt, record);
@@ -176,7 +176,7 @@ export function encodeWalBatch(
     }
     const padding = alignTo(length, 8) - length;
     to += padding;
-    bytes += recordHeaderBytes + length + padding;
+    bytes += walRecordHeaderBytes + length + padding;
   }
   to += alignTo(bytes, walSectorBytes) - bytes;
   chunks.push(small.subarray(from, to));
@@ -199,11 +199,11 @@ export interface RawWalRecord {
 
 /** Returns the record that starts at `offset`, if it is complete, undamaged and belongs to this segment. */
 export function readWalRecordAt(segment: Uint8Array, offset: number, seed: number): RawWalRecord | undefined {
-  if (offset + recordHeaderBytes > segment.length) return undefined;
+  if (offset + walRecordHeaderBytes > segment.length) return undefined;
   const length = getU32(segment, offset);
   const typeCode = segment[offset + 4]!;
   const last = segment[offset + 5]!;
-  const payloadAt = offset + recordHeaderBytes;
+  const payloadAt = offset + walRecordHeaderBytes;
   if (typeCode === 0 || last > 1 || segment[offset + 6] !== 0 || segment[offset + 7] !== 0) return undefined;
   if (payloadAt + length > segment.length) return undefined;
   const head = crc32c(segment, seed, { from: offset, to: offset + 20 });
@@ -219,8 +219,8 @@ export function readWalRecordAt(segment: Uint8Array, offset: number, seed: numbe
  * Returns where a possibly incomplete record at `offset` claims to end. If its header does not continue from `chain`,
  * returns the end of the header.
  */
-export function claimedRecordEnd(segment: Uint8Array, offset: number, chain: number): number {
-  const headEnd = offset + recordHeaderBytes;
+export function declaredWalRecordEnd(segment: Uint8Array, offset: number, chain: number): number {
+  const headEnd = offset + walRecordHeaderBytes;
   const isNext = headEnd <= segment.length && getU32(segment, offset + 16) === chain;
   return isNext ? headEnd + getU32(segment, offset) : headEnd;
 }
@@ -231,7 +231,7 @@ export function claimedRecordEnd(segment: Uint8Array, offset: number, chain: num
  * cannot be verified by its checksum, but a header that continues from `previous` in the very next epoch must belong to
  * this batch.
  */
-export function claimedLogEnd(
+export function declaredLastEntryOfBatch(
   segment: Uint8Array,
   offset: number,
   { previous, epoch }: { previous: number; epoch: number },
@@ -240,7 +240,7 @@ export function claimedLogEnd(
   let at = offset;
   let chain = previous;
   for (;;) {
-    const payload = at + recordHeaderBytes;
+    const payload = at + walRecordHeaderBytes;
     if (payload + entryHeadBytes > segment.length) return found;
     if (getU32(segment, at + 16) !== chain || getNumber(segment, at + 8) !== epoch) return found;
     const typeCode = segment[at + 4]!;
@@ -281,7 +281,7 @@ export function decodeWalRecord({ typeCode, payload }: RawWalRecord): WalRecord 
     };
   }
   if (typeCode === recordTypes.snapshot) {
-    return { type: 'snapshot', snapshot: JSON.parse(decoder.decode(payload)) as SnapshotRecord };
+    return { type: 'snapshot', snapshot: JSON.parse(decoder.decode(payload)) as WalSnapshotRecord };
   }
   return undefined;
 }
@@ -289,7 +289,7 @@ export function decodeWalRecord({ typeCode, payload }: RawWalRecord): WalRecord 
 /**
  * Encodes the end marker, which is stored next to the log and says that all batches up to this epoch have been synced.
  */
-export function encodeEndMarker(slot: { epoch: number; index: number }, seed: number): Uint8Array {
+export function encodeWalEndMarker(slot: { epoch: number; index: number }, seed: number): Uint8Array {
   const sector = new Uint8Array(walSectorBytes);
   putU32(sector, 0, slotMagic);
   putNumber(sector, 8, slot.epoch);
@@ -298,7 +298,7 @@ export function encodeEndMarker(slot: { epoch: number; index: number }, seed: nu
   return sector;
 }
 
-export function decodeEndMarker(sector: Uint8Array, seed: number): { epoch: number; index: number } | undefined {
+export function decodeWalEndMarker(sector: Uint8Array, seed: number): { epoch: number; index: number } | undefined {
   if (sector.length < 28) return undefined;
   const fits = getU32(sector, 0) === slotMagic && getU32(sector, 24) === crc32c(sector, seed, { from: 0, to: 24 });
   return fits ? { epoch: getNumber(sector, 8), index: getNumber(sector, 16) } : undefined;
@@ -365,7 +365,7 @@ function payloadBytesOf(record: WalRecord): number {
 
 function smallBytesOf(record: WalRecord): number {
   const large = record.type === 'entry' && record.entry.data.length > copyBytesMax;
-  return alignTo(recordHeaderBytes + (large ? entryHeadBytes : payloadBytesOf(record)), 8) + 8;
+  return alignTo(walRecordHeaderBytes + (large ? entryHeadBytes : payloadBytesOf(record)), 8) + 8;
 }
 
 // Writes a u32 byte by byte, because creating a DataView for each record costs more than all accesses through it.

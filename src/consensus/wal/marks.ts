@@ -3,7 +3,7 @@
  * it happens.
  */
 
-export const WAL_MARKS = [
+export const WAL_COVERAGE_MARKS = [
   'wal: torn tail cut',
   'wal: damage told from a torn tail by the note',
   'wal: damage told from a torn tail by a later batch',
@@ -17,4 +17,4 @@ export const WAL_MARKS = [
   'wal: log emptied by a snapshot from a leader',
   'wal: snapshot file left by a save that did not finish',
 ] as const;
-export type WalMark = (typeof WAL_MARKS)[number];
+export type WalCoverageMark = (typeof WAL_COVERAGE_MARKS)[number];

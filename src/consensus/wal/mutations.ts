@@ -56,11 +56,11 @@ const ACK_BEFORE_SYNC: Partial<WalSafeguards> = {
   },
 };
 
-export type WalMutation = keyof typeof MISTAKES;
-export const WAL_MUTATIONS = Object.keys(MISTAKES) as readonly WalMutation[];
+export type WalPlantedBug = keyof typeof MISTAKES;
+export const WAL_PLANTED_BUGS = Object.keys(MISTAKES) as readonly WalPlantedBug[];
 
 /** Returns the safeguards for a log with these bugs planted. Names of bugs in other components are ignored. */
-export function walSafeguardsWith(mutations: ReadonlySet<string> = new Set()): WalSafeguards {
+export function walSafeguardsWithBugs(mutations: ReadonlySet<string> = new Set()): WalSafeguards {
   const all: Record<string, Partial<WalSafeguards>> = { ...MISTAKES, 'ack-before-sync': ACK_BEFORE_SYNC };
   return Object.assign({}, WAL_SAFEGUARDS, ...[...mutations].map((name) => all[name])) as WalSafeguards;
 }

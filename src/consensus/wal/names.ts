@@ -1,27 +1,27 @@
 /** The names of the files in the log's directory. */
 
-export const endMarkerFile = 'synced';
-export const reserveFile = 'reserve';
+export const walEndMarkerFile = 'synced';
+export const walSpaceReserveFile = 'reserve';
 export const temporarySuffix = '.tmp';
 
 const digits = 16;
 
 /** Returns a segment's file name. The id is zero-padded, so sorting by name sorts by id. */
-export function segmentName(id: number): string {
+export function walSegmentFileName(id: number): string {
   return `segment-${String(id).padStart(digits, '0')}`;
 }
 
-export function segmentIdOf(name: string): number | undefined {
+export function walSegmentIdOf(name: string): number | undefined {
   const id = /^segment-(\d{16})$/.exec(name)?.[1];
   return id === undefined ? undefined : Number(id);
 }
 
 /** Returns the name of a spare: a preallocated file without valid content that will become a segment. */
-export function spareName(id: number): string {
+export function spareSegmentFileName(id: number): string {
   return `spare-${String(id).padStart(digits, '0')}`;
 }
 
-export function isSpareFileName(name: string): boolean {
+export function isSpareSegmentFileName(name: string): boolean {
   return name.startsWith('spare-');
 }
 
@@ -29,14 +29,14 @@ export function isSpareFileName(name: string): boolean {
  * The suffix of a spare left by a clean shutdown, which guarantees that nothing was ever written to it for a future
  * segment.
  */
-export const unusedSuffix = '.unused';
+export const unusedSpareSegmentSuffix = '.unused';
 
-export function snapshotName(meta: { index: number; term: number }): string {
+export function raftSnapshotFileName(meta: { index: number; term: number }): string {
   return `snapshot-${String(meta.index).padStart(digits, '0')}-${meta.term}`;
 }
 
 /** Parses the index and term of a snapshot's last entry from its file name. */
-export function snapshotIdOf(name: string): { index: number; term: number } | undefined {
+export function parseRaftSnapshotFileName(name: string): { index: number; term: number } | undefined {
   const [, index, term] = /^snapshot-(\d{16})-(\d+)$/.exec(name) ?? [];
   return index === undefined ? undefined : { index: Number(index), term: Number(term) };
 }
@@ -57,8 +57,8 @@ export function isPartialSnapshotName(name: string): boolean {
 /**
  * The subdirectories used by a repair (repair.ts): one for the damaged files, and one for the log that replaces them.
  */
-export const damagedDirectory = 'damaged';
-export const repairedDirectory = 'repaired';
+export const damagedWalDirectory = 'damaged';
+export const repairedWalDirectory = 'repaired';
 
 /**
  * Returns true if a file with this name belongs to the log. A directory that is its own file system also contains other

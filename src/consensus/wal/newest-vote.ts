@@ -13,7 +13,7 @@ import type { RawWalRecord } from './format.ts';
 
 type Link = Pick<RawWalRecord, 'crc' | 'epoch' | 'last'>;
 
-export class NewestVote {
+export class NewestWalVoteFinder {
   /**
    * The records that follow each crc. There can be several, because a torn batch and the batch that replaced it follow
    * the same record.

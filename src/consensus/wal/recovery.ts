@@ -12,33 +12,33 @@
 import { WAL_SAFEGUARDS, type WalContext } from './safeguards.ts';
 import { Fault } from '#src/base/fault.ts';
 import {
-  claimedRecordEnd,
-  claimedLogEnd,
+  declaredWalRecordEnd,
+  declaredLastEntryOfBatch,
   decodeSegmentHeader,
   decodeWalRecord,
-  decodeEndMarker,
+  decodeWalEndMarker,
   readWalRecordAt,
   walFormatVersion,
   walSectorBytes,
-  segmentSeed,
+  walSegmentCrcSeed,
   type RawWalRecord,
   type WalRecord,
-  type SegmentHeader,
+  type WalSegmentHeader,
 } from './format.ts';
-import { endMarkerFile, segmentIdOf, segmentName } from './names.ts';
-import { type FoundSegment, type RecoveredWalContents, endMarkerSeed, LogTerms } from './segments.ts';
+import { walEndMarkerFile, walSegmentFileName, walSegmentIdOf } from './names.ts';
+import { type RecoveredWalSegment, type RecoveredWalContents, walEndMarkerCrcSeed, RaftLogTerms } from './segments.ts';
 import { readToleratingBadSectors, type UnreadableRange } from './bad-sectors.ts';
 
 /** The state of the log after its records were replayed. */
 export type ReplayedWalState = Pick<RecoveredWalContents, 'entries' | 'snapshot' | 'hardState'>;
 
 /** Reads and validates the whole log. Faults: WAL_CORRUPT, WAL_FOREIGN, WAL_VERSION, and those of the disk. */
-export async function recoverLog(place: WalContext, names: string[]): Promise<RecoveredWalContents> {
+export async function recoverWal(place: WalContext, names: string[]): Promise<RecoveredWalContents> {
   const found: RecoveredWalContents = {
     hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 },
     snapshot: undefined,
     entries: [],
-    terms: new LogTerms(),
+    terms: new RaftLogTerms(),
     segments: [],
     end: 0,
     epoch: 0,
@@ -47,13 +47,13 @@ export async function recoverLog(place: WalContext, names: string[]): Promise<Re
     holes: [],
     cutOff: undefined,
   };
-  const synced = await readEndMarker(place, names);
+  const synced = await readWalEndMarker(place, names);
   for (const segment of await readSegments(place, names)) replaySegment(place, found, segment);
   if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, synced.epoch)) {
     const last = found.segments.at(-1);
     place.mark?.('wal: damage told from a torn tail by the note');
     throw walCorruptFault(place, {
-      segment: last === undefined ? 'segments' : segmentName(last.id),
+      segment: last === undefined ? 'segments' : walSegmentFileName(last.id),
       offset: found.end,
       index: lastIndexOf(found) + 1,
       why: `batch ${synced.epoch} up to index ${synced.index} was on the disk, the log ends at batch ${found.epoch}`,
@@ -64,7 +64,7 @@ export async function recoverLog(place: WalContext, names: string[]): Promise<Re
 }
 
 interface ReadSegment {
-  header: SegmentHeader;
+  header: WalSegmentHeader;
   bytes: Uint8Array;
   holes: readonly UnreadableRange[];
   /** Where the segment must end according to the next segment's header; undefined for the newest segment. */
@@ -77,10 +77,11 @@ interface ReadSegment {
  * file, so that file is prefetched.
  */
 async function readSegments(place: WalContext, names: string[]): Promise<ReadSegment[]> {
-  const ids = names.map(segmentIdOf).filter((id) => id !== undefined);
+  const ids = names.map(walSegmentIdOf).filter((id) => id !== undefined);
   const reads = new Map<number, ReturnType<typeof readToleratingBadSectors>>();
   const begin = (id: number): ReturnType<typeof readToleratingBadSectors> => {
-    const reading = reads.get(id) ?? readToleratingBadSectors(place.disk, `${place.directory}/${segmentName(id)}`);
+    const reading =
+      reads.get(id) ?? readToleratingBadSectors(place.disk, `${place.directory}/${walSegmentFileName(id)}`);
     reads.set(id, reading);
     return reading;
   };
@@ -105,9 +106,9 @@ async function readSegments(place: WalContext, names: string[]): Promise<ReadSeg
   return segments.toReversed();
 }
 
-function checkHeader(place: WalContext, id: number, bytes: Uint8Array): SegmentHeader {
+function checkHeader(place: WalContext, id: number, bytes: Uint8Array): WalSegmentHeader {
   const header = decodeSegmentHeader(bytes);
-  const segment = segmentName(id);
+  const segment = walSegmentFileName(id);
   if (header === undefined)
     throw walCorruptFault(place, { segment, offset: 0, index: 0, why: 'its header does not validate' });
   if (header.version > walFormatVersion) {
@@ -139,9 +140,9 @@ function replaySegment(
   found: RecoveredWalContents,
   { header, bytes, holes, ends }: ReadSegment,
 ): void {
-  const segment = segmentName(header.segmentId);
-  const seed = segmentSeed(header);
-  const here: FoundSegment = { id: header.segmentId, maxIndex: 0, bytes: bytes.length };
+  const segment = walSegmentFileName(header.segmentId);
+  const seed = walSegmentCrcSeed(header);
+  const here: RecoveredWalSegment = { id: header.segmentId, maxIndex: 0, bytes: bytes.length };
   let position = walSectorBytes;
   let chain = header.previousChain;
   let newestAt = position;
@@ -155,17 +156,17 @@ function replaySegment(
         throw walCorruptFault(place, { segment, offset, index, why: 'a later segment follows it' });
       if (position === walSectorBytes)
         throw walCorruptFault(place, { segment, offset, index, why: 'its first batch is damaged' });
-      if (isTailUnreadable(bytes, holes, { position, seed, chain }))
+      if (isWalTailUnreadable(bytes, holes, { position, seed, chain }))
         throw walCorruptFault(place, { segment, offset, index, why: 'the disk cannot read what follows' });
       checkTail(place, found, { bytes, seed, position, segment });
-      found.cutOff = claimedLogEnd(bytes, position, { previous: chain, epoch: found.epoch + 1 });
+      found.cutOff = declaredLastEntryOfBatch(bytes, position, { previous: chain, epoch: found.epoch + 1 });
       found.holes = holes.filter(({ from }) => from >= position);
       break;
     }
     for (const record of batch.records) {
       const decoded = decodeWalRecord(record);
       if (decoded === undefined) throw unknownRecord(place, segment, record);
-      replayRecord(found, decoded);
+      replayWalRecord(found, decoded);
       if (decoded.type === 'entry') here.maxIndex = Math.max(here.maxIndex, decoded.entry.index);
     }
     found.epoch = batch.epoch;
@@ -209,7 +210,7 @@ export function readWalBatch(
  * Returns true if the disk cannot read what follows the last complete batch, at `position`. A torn tail is readable, so
  * unreadable data may have been acknowledged.
  */
-export function isTailUnreadable(
+export function isWalTailUnreadable(
   bytes: Uint8Array,
   holes: readonly UnreadableRange[],
   at: { position: number; seed: number; chain: number },
@@ -222,7 +223,7 @@ export function isTailUnreadable(
     chain = record.crc;
     position = record.end;
   }
-  const end = claimedRecordEnd(bytes, position, chain);
+  const end = declaredWalRecordEnd(bytes, position, chain);
   return holes.some(({ from, to }) => from < end && position < to);
 }
 
@@ -263,7 +264,7 @@ function checkTail(
  * start with snapshots and entries that are not contiguous. Only the entries after the newest snapshot must have no
  * gap.
  */
-export function replayRecord(found: ReplayedWalState, record: WalRecord): void {
+export function replayWalRecord(found: ReplayedWalState, record: WalRecord): void {
   const { entries } = found;
   if (record.type === 'hardState') found.hardState = record.hardState;
   if (record.type === 'snapshot') {
@@ -291,28 +292,35 @@ function checkContents(place: WalContext, found: RecoveredWalContents): void {
   const first = entries[0]?.index ?? wanted;
   if (first !== wanted) {
     const why = `the entries begin at index ${first}; what was before it is missing`;
-    throw walCorruptFault(place, { segment: segmentName(segments[0]?.id ?? 0), offset: 0, index: wanted, why });
+    throw walCorruptFault(place, { segment: walSegmentFileName(segments[0]?.id ?? 0), offset: 0, index: wanted, why });
   }
   const last = lastIndexOf(found);
   if (hardState.commitIndex > last) {
     const why = `index ${hardState.commitIndex} was committed, the log ends at ${last}`;
-    throw walCorruptFault(place, { segment: segmentName(segments.at(-1)?.id ?? 0), offset: end, index: last + 1, why });
+    throw walCorruptFault(place, {
+      segment: walSegmentFileName(segments.at(-1)?.id ?? 0),
+      offset: end,
+      index: last + 1,
+      why,
+    });
   }
   if (snapshot !== undefined) found.terms.snapshot(snapshot.meta);
   for (const entry of entries) found.terms.append(entry);
 }
 
 /** Reads the end marker. Its two sectors are written alternately, so at least one is intact. */
-export async function readEndMarker(place: WalContext, names: string[]): Promise<{ epoch: number; index: number }> {
+export async function readWalEndMarker(place: WalContext, names: string[]): Promise<{ epoch: number; index: number }> {
   const none = { epoch: 0, index: 0 };
-  if (!names.includes(endMarkerFile)) return none;
+  if (!names.includes(walEndMarkerFile)) return none;
   const { bytes } = await readToleratingBadSectors(
     place.disk,
-    `${place.directory}/${endMarkerFile}`,
+    `${place.directory}/${walEndMarkerFile}`,
     2 * walSectorBytes,
   );
-  const seed = endMarkerSeed(place);
-  const slots = [0, walSectorBytes].map((at) => decodeEndMarker(bytes.subarray(at, at + walSectorBytes), seed) ?? none);
+  const seed = walEndMarkerCrcSeed(place);
+  const slots = [0, walSectorBytes].map(
+    (at) => decodeWalEndMarker(bytes.subarray(at, at + walSectorBytes), seed) ?? none,
+  );
   return slots.reduce((best, slot) => (slot.epoch > best.epoch ? slot : best), none);
 }
 

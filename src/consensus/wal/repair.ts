@@ -13,15 +13,15 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { writeFileAtomic } from '#src/base/ports/atomic-file.ts';
 import type { Wal } from './interface.ts';
-import { damagedDirectory, isWalFileName, repairedDirectory } from './names.ts';
+import { damagedWalDirectory, isWalFileName, repairedWalDirectory } from './names.ts';
 import { isWalMarkerName, readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from './marker-files.ts';
-import { salvageLog, type SalvagedLog } from './salvage.ts';
+import { salvageWal, type SalvagedWal } from './salvage.ts';
 import { readSnapshotFile } from './snapshot-file.ts';
 import type { WalContext } from './safeguards.ts';
 
 const NOTE = 'repair';
-const ASIDE = damagedDirectory;
-const FRESH = repairedDirectory;
+const ASIDE = damagedWalDirectory;
+const FRESH = repairedWalDirectory;
 /**
  * The advice for a log that cannot be repaired. This directory may be the last copy, so it should be discarded only if
  * other nodes have all the data.
@@ -30,7 +30,7 @@ const REMEDY =
   "While other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps volumes); " +
   "otherwise 'kontiki recover DIR' shows what is intact, and creates a new cluster from it";
 
-export interface RepairMarker {
+export interface WalRepairMarker {
   stage: 'built' | 'refilling';
   repairTo: number;
   /** The node's term at the time of the repair; no lost entry has a newer term. Markers from older releases lack it. */
@@ -47,12 +47,12 @@ export interface RepairMarker {
  * Reads the marker of a repair in progress, or returns undefined if there is none. Faults: WAL_CORRUPT if the marker
  * itself is damaged.
  */
-export async function readRepairMarker({
+export async function readWalRepairMarker({
   disk,
   directory,
-}: Pick<WalContext, 'disk' | 'directory'>): Promise<RepairMarker | undefined> {
+}: Pick<WalContext, 'disk' | 'directory'>): Promise<WalRepairMarker | undefined> {
   const path = walMarkerPath(directory, NOTE);
-  const note = await readWalMarker<RepairMarker>(disk, path);
+  const note = await readWalMarker<WalRepairMarker>(disk, path);
   if (note === undefined || 'says' in note) return note?.says;
   throw new Fault(
     'WAL_CORRUPT',
@@ -65,11 +65,11 @@ export async function readRepairMarker({
  * Writes a repair marker for missing entries up to the given entry, a loss that only the leader has reported. The disk
  * shows no damage, so without the marker the next start would treat the log as intact and vote with it.
  */
-export async function recordLostEntries(
+export async function recordLostWalEntries(
   place: WalContext,
   { index, term }: { index: number; term: number },
 ): Promise<void> {
-  const earlier = await readRepairMarker(place);
+  const earlier = await readWalRepairMarker(place);
   try {
     await note(place, {
       stage: 'refilling',
@@ -86,7 +86,7 @@ export async function recordLostEntries(
 }
 
 /** Ends a repair after the leader has resent the lost entries, removing the marker and the damaged files. */
-export async function endRepair({ disk, directory }: Pick<WalContext, 'disk' | 'directory'>): Promise<void> {
+export async function clearWalRepairMarker({ disk, directory }: Pick<WalContext, 'disk' | 'directory'>): Promise<void> {
   await removeWalMarker(disk, walMarkerPath(directory, NOTE));
   await removeAll(disk, `${directory}/${ASIDE}`);
   try {
@@ -98,7 +98,7 @@ export async function endRepair({ disk, directory }: Pick<WalContext, 'disk' | '
 }
 
 /** Deletes the log and the leftovers of its repairs, so that a new log can start in this directory. */
-export async function removeLog({ disk, directory }: Pick<WalContext, 'disk' | 'directory'>): Promise<void> {
+export async function removeWal({ disk, directory }: Pick<WalContext, 'disk' | 'directory'>): Promise<void> {
   for (const inner of [ASIDE, FRESH]) await removeAll(disk, `${directory}/${inner}`);
   for (const name of await disk.list(directory)) if (isWalFileName(name)) await disk.remove(`${directory}/${name}`);
   await disk.syncDirectory(directory);
@@ -108,12 +108,12 @@ export async function removeLog({ disk, directory }: Pick<WalContext, 'disk' | '
  * Replaces a damaged log with its salvageable part. Faults: WAL_CORRUPT if no other member could resend the lost
  * entries, or if the node's vote is uncertain; the directory is then unchanged.
  */
-export async function repairLog(
+export async function repairWal(
   place: WalContext,
   options: { why: string; distrustSnapshots: boolean; makeLog: (directory: string) => Promise<Wal> },
 ): Promise<void> {
   const { disk, directory } = place;
-  const salvage = await salvageLog(place, await disk.list(directory), options);
+  const salvage = await salvageWal(place, await disk.list(directory), options);
   // If not even the configuration is readable, assume that there may be other voters. The damaged files are kept in any
   // case.
   const others = salvage.configuration?.voters.filter((id) => id !== place.nodeId);
@@ -124,7 +124,7 @@ export async function repairLog(
         ? 'The newest term and vote may stand there, so this node cannot know how it voted'
         : undefined;
   if (refusal !== undefined) throw new Fault('WAL_CORRUPT', `${options.why}. ${refusal}. ${REMEDY}`, 'never');
-  const earlier = await readRepairMarker(place);
+  const earlier = await readWalRepairMarker(place);
   await removeAll(disk, `${directory}/${FRESH}`);
   await disk.makeDirectory(`${directory}/${FRESH}`);
   await disk.syncDirectory(directory);
@@ -140,16 +140,16 @@ export async function repairLog(
     why: options.why,
     generation: (earlier?.generation ?? 0) + 1,
   });
-  await finishRepair(place);
+  await swapInRepairedWal(place);
 }
 
 /**
  * Swaps in the log that a repair has built, also after a crash partway through. Does nothing if no repair is at that
  * stage.
  */
-export async function finishRepair(place: WalContext): Promise<void> {
+export async function swapInRepairedWal(place: WalContext): Promise<void> {
   const { disk, directory } = place;
-  const built = await readRepairMarker(place);
+  const built = await readWalRepairMarker(place);
   if (built?.stage !== 'built') return;
   const fresh = await disk.list(`${directory}/${FRESH}`);
   const isMoving = (name: string): boolean => isWalFileName(name) && !isWalMarkerName(name);
@@ -178,7 +178,7 @@ export async function finishRepair(place: WalContext): Promise<void> {
 
 async function fill(
   { disk, directory }: WalContext,
-  { hardState, snapshot, entries }: SalvagedLog,
+  { hardState, snapshot, entries }: SalvagedWal,
   log: Wal,
 ): Promise<void> {
   if (snapshot !== undefined)
@@ -187,7 +187,7 @@ async function fill(
   await log.close();
 }
 
-async function note({ disk, directory }: WalContext, says: RepairMarker): Promise<void> {
+async function note({ disk, directory }: WalContext, says: WalRepairMarker): Promise<void> {
   await writeWalMarker(disk, walMarkerPath(directory, NOTE), says);
 }
 

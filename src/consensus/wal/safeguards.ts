@@ -4,9 +4,9 @@
  */
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { buildBatchRecords, type WalBatchPart } from './batch.ts';
-import { saveDoubtMarker } from './doubt.ts';
-import type { WalMark } from './marks.ts';
+import { buildWalBatchRecords, type WalBatchPart } from './batch.ts';
+import { saveTornWriteMarker } from './doubt.ts';
+import type { WalCoverageMark } from './marks.ts';
 
 export interface WalContext {
   disk: Disk;
@@ -16,7 +16,7 @@ export interface WalContext {
   nodeId: string;
   /** The safeguards to use. The default is `WAL_SAFEGUARDS` in this file. */
   safeguards?: WalSafeguards;
-  mark?: ((mark: WalMark) => void) | undefined;
+  mark?: ((mark: WalCoverageMark) => void) | undefined;
 }
 
 /** The context of a log that is open for writing. */
@@ -53,8 +53,8 @@ export const WAL_SAFEGUARDS = {
     await release();
   },
   /** Builds a batch's records, which include the term and vote whenever they change. */
-  recordsOf: buildBatchRecords,
-  noteDoubt: saveDoubtMarker,
+  recordsOf: buildWalBatchRecords,
+  noteDoubt: saveTornWriteMarker,
 };
 
 export type WalSafeguards = typeof WAL_SAFEGUARDS;

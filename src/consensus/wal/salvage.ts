@@ -10,20 +10,26 @@ import {
   decodeWalRecord,
   readWalRecordAt,
   walSectorBytes,
-  segmentSeed,
+  walSegmentCrcSeed,
   type RawWalRecord,
   type WalRecord,
-  type SegmentHeader,
-  type SnapshotRecord,
+  type WalSegmentHeader,
+  type WalSnapshotRecord,
 } from './format.ts';
-import { segmentIdOf, segmentName, snapshotIdOf } from './names.ts';
-import { NewestVote } from './newest-vote.ts';
-import { isTailUnreadable, readWalBatch, readEndMarker, replayRecord, type ReplayedWalState } from './recovery.ts';
+import { parseRaftSnapshotFileName, walSegmentFileName, walSegmentIdOf } from './names.ts';
+import { NewestWalVoteFinder } from './newest-vote.ts';
+import {
+  isWalTailUnreadable,
+  readWalBatch,
+  readWalEndMarker,
+  replayWalRecord,
+  type ReplayedWalState,
+} from './recovery.ts';
 import { measureSnapshotFile, verifySnapshotFile } from './snapshot-file.ts';
 import type { WalContext } from './safeguards.ts';
 import { readToleratingBadSectors } from './bad-sectors.ts';
 
-export interface SalvagedLog {
+export interface SalvagedWal {
   hardState: HardState;
   /**
    * True if a newer term and vote may be hidden in the damage, so that with `hardState` the node could vote twice in
@@ -34,7 +40,7 @@ export interface SalvagedLog {
    * The newest verified snapshot, or a damaged one if this is the cluster's last copy. Undefined if there is no usable
    * snapshot.
    */
-  snapshot: SnapshotRecord | undefined;
+  snapshot: WalSnapshotRecord | undefined;
   isSnapshotDamaged: boolean;
   /** The contiguous entries after the snapshot. */
   entries: RaftEntry[];
@@ -47,9 +53,9 @@ export interface SalvagedLog {
 interface Seen {
   /** The log up to the damage. */
   log: ReplayedWalState;
-  vote: NewestVote;
+  vote: NewestWalVoteFinder;
   /** All snapshot records, the newest last. */
-  snapshots: SnapshotRecord[];
+  snapshots: WalSnapshotRecord[];
   highestIndex: number;
   configuration: { epoch: number; value: RaftConfiguration } | undefined;
   /** The epoch of the last intact batch before the damage. */
@@ -70,15 +76,15 @@ interface Seen {
  * Salvages a log; an undamaged log is returned in full. `lastCopy` means that no other copy exists, so a damaged
  * snapshot is better than none.
  */
-export async function salvageLog(
+export async function salvageWal(
   place: WalContext,
   names: readonly string[],
   options: { distrustSnapshots: boolean; lastCopy?: boolean },
-): Promise<SalvagedLog> {
+): Promise<SalvagedWal> {
   const ids = contiguousIds(names);
   const seen: Seen = {
     log: { entries: [], snapshot: undefined, hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 } },
-    vote: new NewestVote(),
+    vote: new NewestWalVoteFinder(),
     snapshots: [],
     highestIndex: 0,
     configuration: undefined,
@@ -86,7 +92,7 @@ export async function salvageLog(
     soundChain: undefined,
     newestId: ids.at(-1),
   };
-  const slot = await readEndMarker(place, [...names]);
+  const slot = await readWalEndMarker(place, [...names]);
   let sound = true;
   for (const id of ids) {
     const ends = ids.includes(id + 1) ? await endOf(place, id) : undefined;
@@ -129,7 +135,7 @@ export async function salvageLog(
  * released.
  */
 function contiguousIds(names: readonly string[]): number[] {
-  const ids = new Set(names.map(segmentIdOf).filter((id) => id !== undefined));
+  const ids = new Set(names.map(walSegmentIdOf).filter((id) => id !== undefined));
   const result: number[] = [];
   for (let id = Math.max(0, ...ids); ids.has(id); id -= 1) result.unshift(id);
   return result;
@@ -147,7 +153,7 @@ interface End {
 async function endOf(place: WalContext, id: number): Promise<End | undefined> {
   const { bytes } = await readToleratingBadSectors(
     place.disk,
-    `${place.directory}/${segmentName(id + 1)}`,
+    `${place.directory}/${walSegmentFileName(id + 1)}`,
     walSectorBytes,
   );
   const header = decodeSegmentHeader(bytes);
@@ -155,7 +161,7 @@ async function endOf(place: WalContext, id: number): Promise<End | undefined> {
   return { offset: header.previousEnd, chain: header.previousChain };
 }
 
-function isOwn(place: WalContext, id: number, header: SegmentHeader | undefined): boolean {
+function isOwn(place: WalContext, id: number, header: WalSegmentHeader | undefined): boolean {
   return header?.clusterId === place.clusterId && header.nodeId === place.nodeId && header.segmentId === id;
 }
 
@@ -168,11 +174,11 @@ async function readSegment(
   seen: Seen,
   { id, ends, replay }: { id: number; ends: End | undefined; replay: boolean },
 ): Promise<boolean> {
-  const { bytes, holes } = await readToleratingBadSectors(place.disk, `${place.directory}/${segmentName(id)}`);
+  const { bytes, holes } = await readToleratingBadSectors(place.disk, `${place.directory}/${walSegmentFileName(id)}`);
   const header = decodeSegmentHeader(bytes);
   const own = isOwn(place, id, header);
   // The seed can be computed without the header, so the records after a damaged header are still readable.
-  const seed = segmentSeed({ segmentId: id, clusterId: place.clusterId, nodeId: place.nodeId });
+  const seed = walSegmentCrcSeed({ segmentId: id, clusterId: place.clusterId, nodeId: place.nodeId });
   let position = walSectorBytes;
   // Check the link to the previous segment, whose last batch may be damaged without any later record in that segment
   // showing it.
@@ -187,7 +193,7 @@ async function readSegment(
       for (const record of batch.records) {
         const decoded = decodeWalRecord(record);
         if (decoded === undefined) continue;
-        replayRecord(seen.log, decoded);
+        replayWalRecord(seen.log, decoded);
         note(seen, decoded, record);
       }
       seen.soundEpoch = batch.epoch;
@@ -197,7 +203,7 @@ async function readSegment(
     seen.soundChain = chain;
     // Any batch after this point was torn in an earlier crash, and was discarded at the following start.
     if (isEnd()) return true;
-    if (id === seen.newestId && isTailUnreadable(bytes, holes, { position, seed, chain })) sound = false;
+    if (id === seen.newestId && isWalTailUnreadable(bytes, holes, { position, seed, chain })) sound = false;
   }
   for (let offset = position; offset < bytes.length; offset += walSectorBytes) {
     // The records within a batch follow each other without sector alignment.
@@ -236,7 +242,7 @@ async function wholeSnapshot(
   place: WalContext,
   names: readonly string[],
   seen: Seen,
-): Promise<SnapshotRecord | undefined> {
+): Promise<WalSnapshotRecord | undefined> {
   for (const snapshot of seen.snapshots.toReversed()) {
     if (!names.includes(snapshot.file)) continue;
     try {
@@ -254,10 +260,10 @@ async function anySnapshot(
   place: WalContext,
   names: readonly string[],
   seen: Seen,
-): Promise<SnapshotRecord | undefined> {
+): Promise<WalSnapshotRecord | undefined> {
   const recorded = seen.snapshots.findLast(({ file }) => names.includes(file));
-  const file = names.findLast((name) => snapshotIdOf(name) !== undefined);
-  const id = file === undefined ? undefined : snapshotIdOf(file);
+  const file = names.findLast((name) => parseRaftSnapshotFileName(name) !== undefined);
+  const id = file === undefined ? undefined : parseRaftSnapshotFileName(file);
   if (recorded !== undefined || file === undefined || id === undefined) return recorded;
   const configuration = seen.configuration?.value ?? { voters: [], votersOutgoing: [], learners: [], addresses: {} };
   const facts = await measureSnapshotFile(place.disk, `${place.directory}/${file}`);

@@ -11,22 +11,22 @@ import type { DiskFile } from '#src/base/ports/disk.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import {
   encodeSegmentHeader,
-  encodeEndMarker,
+  encodeWalEndMarker,
   walFormatVersion,
   walSectorBytes,
-  segmentSeed,
-  type SegmentHeader,
-  type SnapshotRecord,
+  walSegmentCrcSeed,
+  type WalSegmentHeader,
+  type WalSnapshotRecord,
 } from './format.ts';
 import {
-  endMarkerFile,
   isPartialSnapshotName,
-  isSpareFileName,
-  reserveFile,
-  segmentName,
-  spareName,
+  isSpareSegmentFileName,
+  spareSegmentFileName,
   temporarySuffix,
-  unusedSuffix,
+  unusedSpareSegmentSuffix,
+  walEndMarkerFile,
+  walSegmentFileName,
+  walSpaceReserveFile,
 } from './names.ts';
 import type { WalContext, WritableWalContext } from './safeguards.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -48,7 +48,7 @@ const zeros = new Uint8Array(256 * 1024);
 /** A new file is synced in parts of this size, so that a log sync or process exit waits for at most one part. */
 const partBytes = 1024 * 1024;
 
-export interface NextSegment {
+export interface NextWalSegment {
   firstIndex: number;
   previousEnd: number;
   previousChain: number;
@@ -58,7 +58,7 @@ export class WalSegmentFiles {
   readonly #place: WritableWalContext;
   readonly #segmentBytes: number;
   readonly #sparesMax: number;
-  #list: FoundSegment[];
+  #list: RecoveredWalSegment[];
   #file: DiskFile | undefined;
   #slot: DiskFile | undefined;
   #slotWrites = 0;
@@ -81,10 +81,10 @@ export class WalSegmentFiles {
     this.#newest = options.found.newest;
     this.#holes = options.found.holes;
     this.#spares = [];
-    this.#hasReserve = options.names.includes(reserveFile);
+    this.#hasReserve = options.names.includes(walSpaceReserveFile);
   }
 
-  get active(): FoundSegment {
+  get active(): RecoveredWalSegment {
     const active = this.#list.at(-1);
     assert(active !== undefined, 'the log has a segment to write on');
     return active;
@@ -93,7 +93,7 @@ export class WalSegmentFiles {
   /** The checksum seed of the active segment. */
   get seed(): number {
     const { id } = this.active;
-    if (this.#seed?.id !== id) this.#seed = { id, value: segmentSeed({ segmentId: id, ...this.#place }) };
+    if (this.#seed?.id !== id) this.#seed = { id, value: walSegmentCrcSeed({ segmentId: id, ...this.#place }) };
     return this.#seed.value;
   }
 
@@ -128,9 +128,9 @@ export class WalSegmentFiles {
 
   /** Removes the files that a stopped node left unfinished, and opens the files for writing. */
   async start(names: string[]): Promise<void> {
-    const unused = names.filter((name) => isSpareFileName(name) && name.endsWith(unusedSuffix));
+    const unused = names.filter((name) => isSpareSegmentFileName(name) && name.endsWith(unusedSpareSegmentSuffix));
     for (const name of names) {
-      const isLeft = (isSpareFileName(name) && !unused.includes(name)) || name.endsWith(temporarySuffix);
+      const isLeft = (isSpareSegmentFileName(name) && !unused.includes(name)) || name.endsWith(temporarySuffix);
       if (isLeft) await this.#place.disk.remove(this.#path(name));
     }
     for (const name of unused) await this.#takeOver(name);
@@ -138,14 +138,14 @@ export class WalSegmentFiles {
     // is the newest.
     const partial = names.filter((name) => isPartialSnapshotName(name));
     if (partial.length > 1) for (const name of partial) await this.#place.disk.remove(this.#path(name));
-    const known = new Set(this.#list.map(({ id }) => segmentName(id)));
+    const known = new Set(this.#list.map(({ id }) => walSegmentFileName(id)));
     for (const name of names) {
       if (name.startsWith('segment-') && !known.has(name)) await this.#place.disk.remove(this.#path(name));
     }
-    this.#slot = await this.#place.disk.open(this.#path(endMarkerFile), { create: true });
+    this.#slot = await this.#place.disk.open(this.#path(walEndMarkerFile), { create: true });
     await this.#roomForNotes(this.#slot);
     if (this.#list.length > 0) {
-      this.#file = await this.#place.disk.open(this.#path(segmentName(this.active.id)));
+      this.#file = await this.#place.disk.open(this.#path(walSegmentFileName(this.active.id)));
       // Rewrite and sync the newest batch before relying on it. After kill -9, recovery may have read that batch from
       // the page cache although it never reached the disk. The node would then acknowledge those entries, and a later
       // power failure would lose them. A sync alone is not enough: if the previous process's sync failed, the kernel
@@ -168,11 +168,11 @@ export class WalSegmentFiles {
    * Otherwise a power failure could undo the rename, and recovery would not find entries that had been acknowledged in
    * the new segment.
    */
-  async roll(next: NextSegment, encode: (header: SegmentHeader) => Uint8Array[]): Promise<void> {
+  async roll(next: NextWalSegment, encode: (header: WalSegmentHeader) => Uint8Array[]): Promise<void> {
     const { disk, clusterId, nodeId } = this.#place;
     const segmentId = (this.#list.at(-1)?.id ?? 0) + 1;
     const previousId = segmentId - 1;
-    const header: SegmentHeader = { version: walFormatVersion, segmentId, clusterId, nodeId, previousId, ...next };
+    const header: WalSegmentHeader = { version: walFormatVersion, segmentId, clusterId, nodeId, previousId, ...next };
     const batch = encode(header);
     const bytes = walSectorBytes + batch.reduce((sum, chunk) => sum + chunk.length, 0);
     const spare = bytes <= this.#segmentBytes ? this.#spares.pop() : undefined;
@@ -181,7 +181,7 @@ export class WalSegmentFiles {
     try {
       await file.write(0, [encodeSegmentHeader(header), ...batch]);
       await file.sync();
-      await disk.rename(this.#path(from), this.#path(segmentName(segmentId)));
+      await disk.rename(this.#path(from), this.#path(walSegmentFileName(segmentId)));
       await this.#syncNewest();
     } catch (error) {
       // On storage that does not overwrite in place (btrfs, a thin volume), the disk can be full even here. Remove the
@@ -229,7 +229,7 @@ export class WalSegmentFiles {
    */
   async note(synced: { epoch: number; index: number }): Promise<void> {
     const at = (this.#slotWrites++ % 2) * walSectorBytes;
-    await this.#slot?.write(at, [encodeEndMarker(synced, endMarkerSeed(this.#place))]);
+    await this.#slot?.write(at, [encodeWalEndMarker(synced, walEndMarkerCrcSeed(this.#place))]);
     await this.#place.safeguards.syncNote(this.#slot);
   }
 
@@ -243,7 +243,7 @@ export class WalSegmentFiles {
     while (this.#list.length > 1 && (this.#list[0]?.maxIndex ?? 0) <= index) {
       const segment = this.#list.shift();
       if (segment === undefined) break;
-      const path = this.#path(segmentName(segment.id));
+      const path = this.#path(walSegmentFileName(segment.id));
       const isReused = segment.bytes === this.#segmentBytes && segment.id > this.#renewedUntil;
       if (isReused && this.#spares.length + fresh.length < this.#sparesMax) {
         const spare = this.#spareFile();
@@ -292,7 +292,7 @@ export class WalSegmentFiles {
     if (this.#hasReserve || this.keptBytes > 0) return;
     await this.#whenThereIsSpace('the reserve of the log', async () => {
       const filling = noise(Math.min(this.#segmentBytes, zeros.length));
-      await this.#makeFile(reserveFile, this.#segmentBytes, { filling, isForLater: true });
+      await this.#makeFile(walSpaceReserveFile, this.#segmentBytes, { filling, isForLater: true });
       this.#hasReserve = true;
     });
   }
@@ -305,7 +305,7 @@ export class WalSegmentFiles {
 
   /** Deletes the spares and the reserve file. Returns whether that freed anything. */
   async freeReserve(): Promise<boolean> {
-    const names = [...this.#spares, ...(this.#hasReserve ? [reserveFile] : [])];
+    const names = [...this.#spares, ...(this.#hasReserve ? [walSpaceReserveFile] : [])];
     this.#spares = [];
     this.#hasReserve = false;
     for (const name of names) await this.#place.disk.remove(this.#path(name));
@@ -326,7 +326,8 @@ export class WalSegmentFiles {
     // Forget the spares first, because a snapshot that is still being saved may try to free space.
     this.#spares = [];
     const { disk } = this.#place;
-    if (isOrderly) for (const name of spares) await disk.rename(this.#path(name), this.#path(name + unusedSuffix));
+    if (isOrderly)
+      for (const name of spares) await disk.rename(this.#path(name), this.#path(name + unusedSpareSegmentSuffix));
     await this.#slot?.close();
     await this.#file?.close();
   }
@@ -357,7 +358,7 @@ export class WalSegmentFiles {
 
   #spareFile(): string {
     this.#spareCount += 1;
-    return spareName(this.#spareCount);
+    return spareSegmentFileName(this.#spareCount);
   }
 
   /**
@@ -424,7 +425,7 @@ function noise(bytes: number): Uint8Array {
   return new Uint8Array(words.buffer, 0, bytes);
 }
 
-export interface FoundSegment {
+export interface RecoveredWalSegment {
   id: number;
   /** The highest entry index in the segment, or 0 if it has no entries. */
   maxIndex: number;
@@ -433,12 +434,12 @@ export interface FoundSegment {
 
 export interface RecoveredWalContents {
   hardState: HardState;
-  snapshot: SnapshotRecord | undefined;
+  snapshot: WalSnapshotRecord | undefined;
   /** The contiguous entries after the snapshot. */
   entries: RaftEntry[];
-  terms: LogTerms;
+  terms: RaftLogTerms;
   /** The segments, oldest first; the last is the active one. A new log has none. */
-  segments: FoundSegment[];
+  segments: RecoveredWalSegment[];
   /** The offset in the active segment at which the next batch is written. */
   end: number;
   epoch: number;
@@ -451,8 +452,8 @@ export interface RecoveredWalContents {
   cutOff: { index: number; term: number } | undefined;
 }
 
-export function endMarkerSeed({ clusterId, nodeId }: Pick<WalContext, 'clusterId' | 'nodeId'>): number {
-  return segmentSeed({ segmentId: 0, clusterId, nodeId });
+export function walEndMarkerCrcSeed({ clusterId, nodeId }: Pick<WalContext, 'clusterId' | 'nodeId'>): number {
+  return walSegmentCrcSeed({ segmentId: 0, clusterId, nodeId });
 }
 
 /**
@@ -460,12 +461,12 @@ export function endMarkerSeed({ clusterId, nodeId }: Pick<WalContext, 'clusterId
  * the terms of entries that it no longer holds.
  * Invariant: runs increase in index and in term.
  */
-export class LogTerms {
+export class RaftLogTerms {
   #runs: { index: number; term: number }[] = [];
   lastIndex = 0;
 
-  copy(): LogTerms {
-    const copied = new LogTerms();
+  copy(): RaftLogTerms {
+    const copied = new RaftLogTerms();
     copied.#runs = this.#runs.slice();
     copied.lastIndex = this.lastIndex;
     return copied;

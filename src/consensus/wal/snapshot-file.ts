@@ -8,7 +8,7 @@ import { crc32c, locateCorruptByte } from '#src/base/crc32c.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { SnapshotRecord } from './format.ts';
+import type { WalSnapshotRecord } from './format.ts';
 import { type BadSectorTolerantFile, openToleratingBadSectors } from './bad-sectors.ts';
 
 const headerBytes = 8;
@@ -32,7 +32,7 @@ export type SnapshotChunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
  * Runs work that needs disk space, and frees space for it if the disk is full. Even a new directory entry needs space.
  */
 export type RunWithDiskSpace = <T>(work: () => Promise<T>) => Promise<T>;
-export type SnapshotFileChecksums = Pick<SnapshotRecord, 'bytes' | 'sha256' | 'chain'>;
+export type SnapshotFileChecksums = Pick<WalSnapshotRecord, 'bytes' | 'sha256' | 'chain'>;
 
 /**
  * Writes and syncs a snapshot file. With `over`, the chunks start with the bytes that `readPartialSnapshotFile` returned from
@@ -164,7 +164,7 @@ const chainsMax = 2;
  */
 const mendedBlocksMax = 64;
 
-export interface SalvagedBlock {
+export interface SalvagedSnapshotBlock {
   /** The block's bytes. If a single wrong byte explains the checksum mismatch, it has been corrected. */
   bytes: Uint8Array;
   /** True if the bytes are certainly those that were written. */
@@ -178,7 +178,7 @@ export async function* salvageSnapshotFile(
   disk: Disk,
   path: string,
   facts: SnapshotFileChecksums,
-): AsyncGenerator<SalvagedBlock> {
+): AsyncGenerator<SalvagedSnapshotBlock> {
   const file = await openToleratingBadSectors(disk, path);
   try {
     let offset = 0;
@@ -245,7 +245,7 @@ function mended(bytes: Uint8Array, sums: readonly number[], wanted: number): Uin
  * Repairs a snapshot file in place if each damaged block has a single wrong byte; most disk and memory errors are a
  * single bit. Returns true if the result matches the SHA-256, and otherwise changes nothing.
  */
-export async function mendSnapshotFile(disk: Disk, path: string, facts: SnapshotFileChecksums): Promise<boolean> {
+export async function repairSnapshotFile(disk: Disk, path: string, facts: SnapshotFileChecksums): Promise<boolean> {
   const hash = disk.sha256?.() ?? createSha256();
   const changed: { offset: number; chunks: Uint8Array[] }[] = [];
   let chain = 0;

@@ -1,6 +1,6 @@
 /** Manages the snapshot files next to the log. Each is written under a temporary name, verified, and then renamed. */
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { SnapshotRecord } from './format.ts';
+import type { WalSnapshotRecord } from './format.ts';
 import type { PartialSnapshot, SnapshotOffer, WalSnapshotReader } from './interface.ts';
 import { isPartialSnapshotName, partialSnapshotName, temporarySuffix } from './names.ts';
 import type { WalContext } from './safeguards.ts';
@@ -30,7 +30,7 @@ export class WalSnapshotFiles {
     return { bytes: held, read: () => read(held) };
   }
 
-  open(record: SnapshotRecord): WalSnapshotReader {
+  open(record: WalSnapshotRecord): WalSnapshotReader {
     const { meta, bytes, sha256 } = record;
     const read = (): AsyncIterable<Uint8Array> => readSnapshotFile(this.#place.disk, this.#path(record.file), record);
     return { meta, bytes, sha256, read };

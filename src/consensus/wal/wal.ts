@@ -12,15 +12,15 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { WalMark } from './marks.ts';
-import { walSafeguardsWith } from './mutations.ts';
+import type { WalCoverageMark } from './marks.ts';
+import { walSafeguardsWithBugs } from './mutations.ts';
 import type { WalContext, WritableWalContext } from './safeguards.ts';
 import type { Wal } from './interface.ts';
-import { isSnapshotFileName, snapshotIdOf } from './names.ts';
-import { finishRepair, readRepairMarker, repairLog } from './repair.ts';
-import { recoverLog, walCorruptFault } from './recovery.ts';
+import { isSnapshotFileName, parseRaftSnapshotFileName } from './names.ts';
+import { readWalRepairMarker, repairWal, swapInRepairedWal } from './repair.ts';
+import { recoverWal, walCorruptFault } from './recovery.ts';
 import { WalSegmentFiles, type RecoveredWalContents } from './segments.ts';
-import { mendSnapshotFile } from './snapshot-file.ts';
+import { repairSnapshotFile } from './snapshot-file.ts';
 import { WalWriter } from './writer.ts';
 
 export type { SnapshotOffer, Wal, WalSnapshotReader } from './interface.ts';
@@ -29,7 +29,7 @@ export type { SnapshotOffer, Wal, WalSnapshotReader } from './interface.ts';
  * The default size of a segment, and of the reserve file that is deleted when the disk is full. On a small disk both
  * are smaller.
  */
-export const segmentBytesDefault = 16 * 1024 * 1024;
+export const walSegmentBytesDefault = 16 * 1024 * 1024;
 const segmentBytesMin = 1024 * 1024;
 const segmentsOfSpace = 16;
 
@@ -40,14 +40,14 @@ export interface WalOptions {
   directory: string;
   clusterId: string;
   nodeId: string;
-  /** The size of a segment, at least 4096. The default is `segmentBytesDefault`, or less on a small disk. */
+  /** The size of a segment, at least 4096. The default is `walSegmentBytesDefault`, or less on a small disk. */
   segmentBytes?: number;
   /** The clock for the times in `stats`; without it they stay 0. */
   clock?: Clock;
   /** The bugs to plant for tests and the simulator, which must find each of them (safeguards.ts). */
   mutations?: ReadonlySet<string>;
   /** Called with the name of a rare situation, for the simulator's coverage. */
-  mark?: ((mark: WalMark) => void) | undefined;
+  mark?: ((mark: WalCoverageMark) => void) | undefined;
   /**
    * If set, a damaged log is repaired where other nodes can resend the lost entries (see repair.ts), instead of failing
    * the start. `distrustSnapshots` means that a snapshot turned out to be damaged when it was read.
@@ -83,11 +83,11 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
     clusterId,
     nodeId,
     log: options.log.scope('wal'),
-    safeguards: walSafeguardsWith(options.mutations),
+    safeguards: walSafeguardsWithBugs(options.mutations),
     mark: options.mark,
   };
-  await finishRepair(place);
-  const note = await readRepairMarker(place);
+  await swapInRepairedWal(place);
+  const note = await readWalRepairMarker(place);
   if (repair?.distrustSnapshots && !(await mendNewest(place)))
     await repaired(place, options, 'the newest snapshot is damaged');
   let opened: { wal: Wal; recovered: RecoveredRaftState };
@@ -98,7 +98,7 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
     await repaired(place, options, error.message);
     opened = await openSound(place, options);
   }
-  const repairing = (await readRepairMarker(place)) ?? note;
+  const repairing = (await readWalRepairMarker(place)) ?? note;
   if (repairing === undefined) return opened;
   const { repairTo, repairTerm } = repairing;
   return {
@@ -113,17 +113,17 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
  * no quorum.
  */
 async function mendNewest(place: WalContext): Promise<boolean> {
-  const { snapshot } = await recoverLog(place, await place.disk.list(place.directory));
+  const { snapshot } = await recoverWal(place, await place.disk.list(place.directory));
   if (snapshot === undefined) return false;
   const path = `${place.directory}/${snapshot.file}`;
-  if (!(await place.disk.exists(path)) || !(await mendSnapshotFile(place.disk, path, snapshot))) return false;
+  if (!(await place.disk.exists(path)) || !(await repairSnapshotFile(place.disk, path, snapshot))) return false;
   place.log.warn('a snapshot had a wrong byte; it was repaired, and its SHA-256 matches again', { path });
   return true;
 }
 
 async function repaired(place: WritableWalContext, options: WalOptions, why: string): Promise<void> {
   const { repair: _no, ...plain } = options;
-  await repairLog(place, {
+  await repairWal(place, {
     why,
     distrustSnapshots: options.repair?.distrustSnapshots === true,
     makeLog: async (directory) => (await openSound({ ...place, directory }, { ...plain, directory })).wal,
@@ -138,11 +138,11 @@ async function openSound(
   await disk.makeDirectory(directory);
   await disk.syncDirectory(directory.includes('/') ? directory.slice(0, directory.lastIndexOf('/')) : '');
   const names = await disk.list(directory);
-  const found = await recoverLog(place, names);
+  const found = await recoverWal(place, names);
   const replaced = await checkSnapshots(place, found, names);
   const held = found.segments.reduce((sum, { bytes }) => sum + bytes, found.snapshot?.bytes ?? 0);
   const space = options.segmentBytes === undefined ? held + (await disk.freeBytes()) : Infinity;
-  const isSmallDisk = space < segmentBytesDefault * segmentsOfSpace;
+  const isSmallDisk = space < walSegmentBytesDefault * segmentsOfSpace;
   const segmentBytes = Math.max(4096, options.segmentBytes ?? segmentBytesFor(space));
   const segments = new WalSegmentFiles(place, { segmentBytes, isSmallDisk, found, names });
   await segments.start(names);
@@ -174,7 +174,7 @@ async function openSound(
  * addition to the log and the previous snapshot.
  */
 function segmentBytesFor(space: number): number {
-  let bytes = segmentBytesDefault;
+  let bytes = walSegmentBytesDefault;
   while (bytes > segmentBytesMin && bytes * segmentsOfSpace > space) bytes /= 2;
   return bytes;
 }
@@ -197,7 +197,7 @@ async function checkSnapshots(place: WalContext, found: RecoveredWalContents, na
   for (const name of names) {
     if (!isSnapshotFileName(name) || name === wanted?.file) continue;
     place.mark?.('wal: snapshot file left by a save that did not finish');
-    if ((snapshotIdOf(name)?.index ?? Infinity) < (wanted?.meta.index ?? 0)) replaced.push(name);
+    if ((parseRaftSnapshotFileName(name)?.index ?? Infinity) < (wanted?.meta.index ?? 0)) replaced.push(name);
     else await place.disk.remove(`${place.directory}/${name}`);
   }
   return replaced;

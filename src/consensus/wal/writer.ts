@@ -7,12 +7,12 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { WalBatchPart } from './batch.ts';
-import { removeDoubtMarker } from './doubt.ts';
-import { DurableLog, EndMarkerWriter, type LogPlan } from './durable-log.ts';
-import type { SnapshotRecord } from './format.ts';
+import { removeTornWriteMarker } from './doubt.ts';
+import { DurableWalState, type ProjectedWalState, WalEndMarkerWriter } from './durable-log.ts';
+import type { WalSnapshotRecord } from './format.ts';
 import type { PartialSnapshot, SnapshotOffer, Wal, WalSnapshotReader, WalStats } from './interface.ts';
-import { snapshotName } from './names.ts';
-import { endRepair, recordLostEntries } from './repair.ts';
+import { raftSnapshotFileName } from './names.ts';
+import { clearWalRepairMarker, recordLostWalEntries } from './repair.ts';
 import type { WalSegmentFiles, RecoveredWalContents } from './segments.ts';
 import type { SnapshotChunks } from './snapshot-file.ts';
 import type { WritableWalContext } from './safeguards.ts';
@@ -55,23 +55,23 @@ export class WalWriter implements Wal {
   #background: Promise<void> = Promise.resolve();
   /** The latest write of the repair marker for lost entries. These writes are chained so that they run in order. */
   #noted: Promise<void> = Promise.resolve();
-  readonly #notes: EndMarkerWriter;
+  readonly #notes: WalEndMarkerWriter;
   readonly #files: WalSnapshotFiles;
   #savingSnapshot = false;
 
-  readonly #durable: DurableLog;
+  readonly #durable: DurableWalState;
   /** The state that the log will have once the queue has been written. */
-  #plan: LogPlan;
+  #plan: ProjectedWalState;
 
   constructor({ place, segments, found, clock, scarceBytes }: WalWriterOptions) {
     this.scarceBytes = scarceBytes;
     this.#place = place;
     this.#segments = segments;
     this.#clock = clock;
-    this.#durable = new DurableLog({ place, segments, found, clock, onRoll: () => this.maintain() });
+    this.#durable = new DurableWalState({ place, segments, found, clock, onRoll: () => this.maintain() });
     this.#plan = this.#durable.plan();
     this.#files = new WalSnapshotFiles(place, (work) => this.#withReserve(work));
-    this.#notes = new EndMarkerWriter({
+    this.#notes = new WalEndMarkerWriter({
       clock,
       log: place.log,
       host: {
@@ -108,7 +108,7 @@ export class WalWriter implements Wal {
    * forget the loss.
    */
   beginRepair(lost: { index: number; term: number }): Promise<void> {
-    const noted = this.#noted.then(() => recordLostEntries(this.#place, lost));
+    const noted = this.#noted.then(() => recordLostWalEntries(this.#place, lost));
     this.#noted = noted.catch((error: unknown) => this.#fail(error));
     return noted;
   }
@@ -116,12 +116,12 @@ export class WalWriter implements Wal {
   async endRepair(): Promise<void> {
     await this.#inBackground(async () => {
       await this.#noted;
-      await endRepair(this.#place);
+      await clearWalRepairMarker(this.#place);
     });
   }
 
   async endDoubt(): Promise<void> {
-    await this.#inBackground(() => removeDoubtMarker(this.#place));
+    await this.#inBackground(() => removeTornWriteMarker(this.#place));
   }
 
   async append({ hardState, entries = [] }: { hardState?: HardState; entries?: RaftEntry[] }): Promise<void> {
@@ -152,7 +152,7 @@ export class WalWriter implements Wal {
     this.#savingSnapshot = true;
     try {
       const previous = this.#durable.snapshot?.file;
-      const file = snapshotName(meta);
+      const file = raftSnapshotFileName(meta);
       const isKept = this.#segments.keptBytes > 0;
       const facts = await this.#files.write(file, isKept ? this.#taken(chunks) : chunks, offer);
       const record = (): Promise<void> => this.#recordSnapshot({ meta, file, ...facts });
@@ -305,7 +305,7 @@ export class WalWriter implements Wal {
     return this.#queue.splice(0, count);
   }
 
-  async #recordSnapshot(input: Omit<SnapshotRecord, 'keepsLog'>): Promise<void> {
+  async #recordSnapshot(input: Omit<WalSnapshotRecord, 'keepsLog'>): Promise<void> {
     await this.#withReserve(async () => {
       this.#checkOpen();
       const held = this.#plan.lastIndex;

@@ -9,7 +9,7 @@ import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
 import { isAgentLink } from './agent-links.ts';
 import { isClientLink } from './client-links.ts';
-import { type PeerHello, PROTOCOL_VERSION } from './frames.ts';
+import { type PeerHello, WIRE_PROTOCOL_VERSION } from './frames.ts';
 import type { KnownPeer } from './known-peers.ts';
 import type { PeerLink } from './peer-link.ts';
 
@@ -24,13 +24,13 @@ const TWICE: ExpiringProblemKind = {
 const COPIES_MAX = 16;
 
 /** The identity of a process that requests admission: its start count, recent run ids and incarnation. */
-export interface ConnectingProcess {
+export interface ConnectingPeerProcess {
   boots: number;
   runs: string[];
   incarnation: string;
 }
 
-export type PeerAdmissionCheck = (name: NodeName, process: ConnectingProcess) => string | undefined;
+export type PeerAdmissionCheck = (name: NodeName, process: ConnectingPeerProcess) => string | undefined;
 
 /**
  * A process of another cluster whose certificate is signed by the same CA, which means that one cluster was restored
@@ -52,7 +52,7 @@ export const COPIED_DIRECTORY_REASON = 'a copy of a data directory in use:';
 
 const copyOf = (name: NodeName): string => `${COPIED_DIRECTORY_REASON} another process of node '${name}' lives`;
 
-export function connectingProcessOf({ boots = 0, runs = '', incarnation }: PeerHello): ConnectingProcess {
+export function connectingProcessOf({ boots = 0, runs = '', incarnation }: PeerHello): ConnectingPeerProcess {
   return { boots, runs: runs === '' ? [] : runs.split(' '), incarnation };
 }
 
@@ -76,10 +76,10 @@ export function admitPeer(
   },
 ): void {
   const { commonName, address } = link.peer;
-  if (other.protocol !== PROTOCOL_VERSION)
+  if (other.protocol !== WIRE_PROTOCOL_VERSION)
     throw new Fault(
       'WIRE_PROTOCOL',
-      `${other.node} speaks wire protocol ${other.protocol}, this node ${PROTOCOL_VERSION}; upgrade both nodes to the same release`,
+      `${other.node} speaks wire protocol ${other.protocol}, this node ${WIRE_PROTOCOL_VERSION}; upgrade both nodes to the same release`,
       'never',
     );
   const relative = { name: commonName, clusterId: other.clusterId, isAgent: isAgentLink(link), isDialed };
@@ -108,7 +108,7 @@ export function admitPeer(
  * process answers a ping sent after the second's hello, both are alive at the same time, so the second runs on a copy
  * of the data directory. Faults: WIRE_DUPLICATE, WIRE_REFUSED.
  */
-export function refuseSecondProcess(
+export function rejectDuplicatePeerProcess(
   peer: KnownPeer,
   other: PeerHello,
   { log, established, areGroups = false }: { log: Log; established?: PeerLink; areGroups?: boolean | undefined },

@@ -5,7 +5,7 @@
  */
 import type { TransportLink } from '#src/base/ports/transport.ts';
 
-export const AGENT_ORGANIZATION = 'kontiki:agents';
+export const AGENT_CERTIFICATE_ORGANIZATION = 'kontiki:agents';
 
 /** The request methods that an agent may call on any node. */
 const REQUESTS: ReadonlySet<string> = new Set([
@@ -31,7 +31,8 @@ const STREAMS: ReadonlyMap<string, string> = new Map([
   ['telemetry.cluster', 'telemetry.cluster'],
 ]);
 
-export const isAgentLink = (link: TransportLink): boolean => link.peer.organizations.includes(AGENT_ORGANIZATION);
+export const isAgentLink = (link: TransportLink): boolean =>
+  link.peer.organizations.includes(AGENT_CERTIFICATE_ORGANIZATION);
 
 export const isRequestAllowedOnLink = (link: TransportLink, method: string): boolean =>
   !isAgentLink(link) || REQUESTS.has(method);

@@ -7,8 +7,8 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
-import { createStreamEnd, type StreamEnd } from './byte-stream.ts';
-import { type BulkMessage, checkHello, decodeBulkFrame, encodeWireFrame, type PeerHello } from './frames.ts';
+import { type BulkStreamEndpoint, createBulkStreamEndpoint } from './byte-stream.ts';
+import { type BulkMessage, decodeBulkFrame, encodeWireFrame, type PeerHello, validatePeerHello } from './frames.ts';
 import { LINK_SILENCE_MAX_MS, PING_INTERVAL_MS, SILENT_LINK_REASON } from './heartbeat.ts';
 
 /**
@@ -46,9 +46,9 @@ interface BulkLinkOptions {
 export function createBulkLink(options: BulkLinkOptions): BulkLink {
   const { link, clock, log } = options;
   const peer = link.peer.commonName;
-  const streams = new Map<number, StreamEnd>();
+  const streams = new Map<number, BulkStreamEndpoint>();
   /** Streams that the other side has not accepted yet. */
-  const opening = new Map<number, PromiseWithResolvers<ByteStream> & { stream: StreamEnd }>();
+  const opening = new Map<number, PromiseWithResolvers<ByteStream> & { stream: BulkStreamEndpoint }>();
   const closers: (() => void)[] = [];
   let admitted = false;
   let nextId = 1;
@@ -61,8 +61,8 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
   });
   send(['h', options.hello]);
 
-  function begin(id: number): StreamEnd {
-    const stream = createStreamEnd(id, send, () => streams.delete(id));
+  function begin(id: number): BulkStreamEndpoint {
+    const stream = createBulkStreamEndpoint(id, send, () => streams.delete(id));
     streams.set(id, stream);
     if (!closed) pings.start();
     return stream;
@@ -86,7 +86,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
 
   function handle(message: BulkMessage): void {
     if (message[0] === 'h') {
-      options.admit(checkHello(message[1]));
+      options.admit(validatePeerHello(message[1]));
       admitted = true;
       return;
     }

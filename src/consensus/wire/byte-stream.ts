@@ -9,7 +9,7 @@ const CHUNK_BYTES_MAX = 64 * 1024;
 /** Flow-control credit is returned in steps of this size rather than per chunk. */
 const CREDIT_STEP_BYTES = 64 * 1024;
 
-export interface StreamEnd extends ByteStream {
+export interface BulkStreamEndpoint extends ByteStream {
   /** Handles a message for this stream from the peer. */
   receive(message: BulkMessage): void;
   /** Fails the stream because the link has closed or the peer cancelled it. */
@@ -102,7 +102,11 @@ class SendWindow {
   }
 }
 
-export function createStreamEnd(id: number, send: (message: BulkMessage) => void, forget: () => void): StreamEnd {
+export function createBulkStreamEndpoint(
+  id: number,
+  send: (message: BulkMessage) => void,
+  forget: () => void,
+): BulkStreamEndpoint {
   const incoming = new Incoming((bytes) => send(['w', id, bytes]));
   const sendWindow = new SendWindow();
   let ended = false;

@@ -2,16 +2,16 @@
  * The links of clients: processes that are not members, identified by a certificate from the peer CA with the
  * organization `kontiki:clients`. A client may call only the methods that are opened to clients: no Raft messages, no
  * other requests and no streams. The number of links and of requests in flight per link is limited.
- * Owns: the client's side of the link too (`connectClient`), so that both ends share one handshake.
+ * Owns: the client's side of the link too (`connectWireClient`), so that both ends share one handshake.
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { LinkTlsCredentials, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { FRAME_BYTES_MAX, type PeerHello, PROTOCOL_VERSION } from './frames.ts';
+import { type PeerHello, WIRE_FRAME_BYTES_MAX, WIRE_PROTOCOL_VERSION } from './frames.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
 
-export const CLIENT_ORGANIZATION = 'kontiki:clients';
+export const CLIENT_CERTIFICATE_ORGANIZATION = 'kontiki:clients';
 /** The maximum number of concurrent client links. Further links are closed. */
 const CLIENT_LINKS_MAX = 256;
 /** The maximum number of one client's requests that are served concurrently. Further requests are rejected. */
@@ -23,10 +23,10 @@ const CLIENT_REQUESTS_MAX = 4096;
 const START_MS = 4000;
 const CONNECT_TIMEOUT_MS = 1500;
 
-export type ClientHandler = (client: string, payload: unknown) => Promise<unknown>;
+export type WireClientRequestHandler = (client: string, payload: unknown) => Promise<unknown>;
 
 export function isClientLink(link: TransportLink): boolean {
-  return link.peer.organizations.includes(CLIENT_ORGANIZATION);
+  return link.peer.organizations.includes(CLIENT_CERTIFICATE_ORGANIZATION);
 }
 
 /** Checks a client's hello. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
@@ -34,8 +34,11 @@ function admitClient(link: TransportLink, own: PeerHello, other: PeerHello): voi
   const refuse = (code: string, text: string): never => {
     throw new Fault(code, text, 'never');
   };
-  if (other.protocol !== PROTOCOL_VERSION)
-    refuse('WIRE_PROTOCOL', `client ${other.node} speaks wire protocol ${other.protocol}, not ${PROTOCOL_VERSION}`);
+  if (other.protocol !== WIRE_PROTOCOL_VERSION)
+    refuse(
+      'WIRE_PROTOCOL',
+      `client ${other.node} speaks wire protocol ${other.protocol}, not ${WIRE_PROTOCOL_VERSION}`,
+    );
   if (other.clusterId !== own.clusterId)
     refuse(
       'WIRE_FOREIGN_CLUSTER',
@@ -46,7 +49,7 @@ function admitClient(link: TransportLink, own: PeerHello, other: PeerHello): voi
 }
 
 export interface ClientLinks {
-  on(method: string, handle: ClientHandler): void;
+  on(method: string, handle: WireClientRequestHandler): void;
   adopt(link: TransportLink): void;
   close(): void;
 }
@@ -59,7 +62,7 @@ export function createClientLinks(options: {
   isWithdrawn?: ((fingerprint: string) => boolean) | undefined;
 }): ClientLinks {
   const { clock, log, hello, isWithdrawn } = options;
-  const handlers = new Map<string, ClientHandler>();
+  const handlers = new Map<string, WireClientRequestHandler>();
   const links = new Set<PeerLink>();
   /** The links that connected before the first method was registered. */
   const early = new Map<TransportLink, Timer>();
@@ -138,7 +141,7 @@ export interface WireClient {
  * Connects to a node as a client. Faults: NETWORK_*; if the server rejects the hello, its reason is reported as a lost
  * link.
  */
-export async function connectClient(options: {
+export async function connectWireClient(options: {
   transport: Transport;
   clock: Clock;
   log: Log;
@@ -157,14 +160,14 @@ export async function connectClient(options: {
     kind: 'peer',
     identity,
     expectedCommonName: options.node,
-    frameBytesMax: FRAME_BYTES_MAX,
+    frameBytesMax: WIRE_FRAME_BYTES_MAX,
     timeoutMs: CONNECT_TIMEOUT_MS,
   });
   const peerLink = createPeerLink({
     link,
     clock,
     log,
-    hello: { protocol: PROTOCOL_VERSION, clusterId, node: name, incarnation, version: 'client' },
+    hello: { protocol: WIRE_PROTOCOL_VERSION, clusterId, node: name, incarnation, version: 'client' },
     admit: () => undefined, // The server's certificate has already identified it.
     onMessage: () => undefined, // Nodes send no requests to clients.
     onRequest: (method) => Promise.reject(new Fault('WIRE_NO_METHOD', `clients serve nothing, not ${method}`, 'never')),

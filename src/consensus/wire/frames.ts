@@ -12,10 +12,10 @@
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr';
 import { Fault } from '#src/base/fault.ts';
 
-export const PROTOCOL_VERSION = 1;
-export const FRAME_BYTES_MAX = 8 * 1024 * 1024;
+export const WIRE_PROTOCOL_VERSION = 1;
+export const WIRE_FRAME_BYTES_MAX = 8 * 1024 * 1024;
 /** The maximum number of messages in one frame. Further messages go into the next frame. */
-export const FRAME_MESSAGES_MAX = 4096;
+export const WIRE_FRAME_MESSAGES_MAX = 4096;
 /** The maximum length of the list of run ids in a hello, in characters. */
 const RUNS_LENGTH_MAX = 8192;
 
@@ -127,7 +127,7 @@ const BULK_SHAPES = new Map(Object.entries({ h: 'o', s: 'ns?', a: 'n', d: 'nb', 
 /** Decodes and validates a peer frame. Faults: WIRE_FRAME. */
 export function decodePeerFrame(frame: Uint8Array): PeerMessage[] {
   const messages = decode(frame);
-  if (!Array.isArray(messages) || messages.length > FRAME_MESSAGES_MAX) throw broken('not a list of messages');
+  if (!Array.isArray(messages) || messages.length > WIRE_FRAME_MESSAGES_MAX) throw broken('not a list of messages');
   for (const message of messages) if (!fits(message, PEER_SHAPES)) throw broken('an unknown message');
   return messages as PeerMessage[];
 }
@@ -140,7 +140,7 @@ export function decodeBulkFrame(frame: Uint8Array): BulkMessage {
 }
 
 /** Validates the fields of a hello. Faults: WIRE_FRAME. */
-export function checkHello(value: unknown): PeerHello {
+export function validatePeerHello(value: unknown): PeerHello {
   const hello = value as Partial<PeerHello>;
   const texts = [hello.clusterId, hello.node, hello.incarnation, hello.version];
   const isBoots = hello.boots === undefined || isA('n', hello.boots);

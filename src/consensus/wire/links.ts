@@ -8,16 +8,16 @@ import type { LinkKind, LinkTlsCredentials, Transport, TransportLink } from '#sr
 import { Fault, errorMessageOf, isFault } from '#src/base/fault.ts';
 import {
   admitPeer,
-  type ConnectingProcess,
+  type ConnectingPeerProcess,
   connectingProcessOf,
   type PeerAdmissionCheck,
-  refuseSecondProcess,
+  rejectDuplicatePeerProcess,
   type RelatedClusterProcess,
 } from './admission.ts';
 import { isAgentLink, isRequestAllowedOnLink, streamHandlerOf } from './agent-links.ts';
 import { createBulkLink, type BulkLink, type StreamHandler } from './bulk-link.ts';
 import { type ClientLinks, isClientLink } from './client-links.ts';
-import { FRAME_BYTES_MAX, type PeerHello } from './frames.ts';
+import { type PeerHello, WIRE_FRAME_BYTES_MAX } from './frames.ts';
 import { SILENT_LINK_REASON } from './heartbeat.ts';
 import { closeBulkLink, type KnownPeer, KnownPeers } from './known-peers.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
@@ -50,7 +50,7 @@ export interface PeerLinkSetOptions {
    */
   isKin?: (relative: RelatedClusterProcess) => boolean;
   /** Called when a process has been admitted. */
-  onAdmitted?: (name: NodeName, process: ConnectingProcess) => void;
+  onAdmitted?: (name: NodeName, process: ConnectingPeerProcess) => void;
   /**
    * If true, each peer name stands for a group of nodes that its leader represents, and `boots` is that leader's term.
    * A process with a newer term then replaces the connected process, instead of being rejected as a duplicate.
@@ -149,7 +149,7 @@ export class PeerLinkSet {
     const { clock, log, self, hello, refusal, isKin, onAdmitted, areGroups } = this.#options;
     admitPeer(link, other, { own: hello, refusal, isDialed, isKin });
     if (this.#closed) throw new Fault('WIRE_CLOSED', `${self} is stopping`, 'later');
-    refuseSecondProcess(peer, other, { log, established, areGroups });
+    rejectDuplicatePeerProcess(peer, other, { log, established, areGroups });
     onAdmitted?.(peer.name, connectingProcessOf(other));
     const current = peer.link;
     if (current && current !== established) current.close('replaced by a newer link of the same process');
@@ -207,7 +207,7 @@ export class PeerLinkSet {
       kind,
       identity: shown(),
       expectedCommonName: name,
-      frameBytesMax: FRAME_BYTES_MAX,
+      frameBytesMax: WIRE_FRAME_BYTES_MAX,
       timeoutMs: kind === 'peer' ? dialTimeoutMs : CONNECT_TIMEOUT_MS,
     });
   }
@@ -222,7 +222,7 @@ export class PeerLinkSet {
       log,
       admit: (other) => {
         admitPeer(link, other, { own: hello, refusal, isDialed, isKin });
-        refuseSecondProcess(this.peers.named(from), other, { log, areGroups });
+        rejectDuplicatePeerProcess(this.peers.named(from), other, { log, areGroups });
       },
       handlerOf(method) {
         const name = streamHandlerOf(link, method);

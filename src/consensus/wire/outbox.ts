@@ -1,16 +1,16 @@
 /** Gathers the messages of one turn of the event loop into frames. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
-import { encodeWireFrame, FRAME_MESSAGES_MAX, type PeerMessage } from './frames.ts';
+import { encodeWireFrame, type PeerMessage, WIRE_FRAME_MESSAGES_MAX } from './frames.ts';
 
 /** Estimates the encoded size of a value, so that messages can be split into frames without encoding them twice. */
-export function estimateBytes(value: unknown, depth = 0): number {
+export function estimateEncodedBytes(value: unknown, depth = 0): number {
   if (value instanceof Uint8Array) return value.length + 4;
   if (typeof value === 'string') return value.length + 4;
   if (typeof value !== 'object' || value === null || depth > 6) return 8;
   let size = 8;
-  if (Array.isArray(value)) for (const inner of value) size += estimateBytes(inner, depth + 1);
-  else for (const key in value) size += estimateBytes((value as Record<string, unknown>)[key], depth + 1);
+  if (Array.isArray(value)) for (const inner of value) size += estimateEncodedBytes(inner, depth + 1);
+  else for (const key in value) size += estimateEncodedBytes((value as Record<string, unknown>)[key], depth + 1);
   return size;
 }
 
@@ -52,7 +52,7 @@ export class FrameOutbox {
   /** Sends the message at the end of this event-loop turn. `bytes` is its estimated size. */
   post(message: PeerMessage, bytes: number): void {
     if (this.#isClosed) return;
-    const isFull = this.#messages.length >= FRAME_MESSAGES_MAX;
+    const isFull = this.#messages.length >= WIRE_FRAME_MESSAGES_MAX;
     if (isFull || (this.#messages.length > 0 && this.#bytes + bytes > FRAME_BYTES_TARGET)) this.#flush();
     this.#messages.push(message);
     this.#bytes += bytes;

@@ -5,9 +5,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createPeerRequestServer } from './request-server.ts';
-import { checkHello, decodePeerFrame, type PeerHello, type PeerMessage } from './frames.ts';
+import { decodePeerFrame, type PeerHello, type PeerMessage, validatePeerHello } from './frames.ts';
 import { LinkHeartbeat } from './heartbeat.ts';
-import { estimateBytes, FrameOutbox } from './outbox.ts';
+import { estimateEncodedBytes, FrameOutbox } from './outbox.ts';
 
 /** Fire-and-forget messages are dropped while the send buffer exceeds this size; the consensus layer resends them. */
 const SEND_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
@@ -72,7 +72,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
 
   function handle(message: PeerMessage): void {
     if (message[0] === 'h') {
-      const hello = checkHello(message[1]);
+      const hello = validatePeerHello(message[1]);
       options.admit(hello, self);
       other = hello;
       return;
@@ -118,7 +118,7 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
       return other;
     },
     send(message) {
-      if (link.bufferedBytes() <= SEND_BUFFER_BYTES_MAX) outbox.post(message, estimateBytes(message));
+      if (link.bufferedBytes() <= SEND_BUFFER_BYTES_MAX) outbox.post(message, estimateEncodedBytes(message));
     },
     request(method, payload, timeoutMs) {
       // A request on a closed link would wait forever.
@@ -130,7 +130,10 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
         const why = `${PEER_REQUESTS_MAX} requests to ${peer} wait for their answers`;
         return Promise.reject(new Fault('WIRE_OVERLOADED', why, 'later'));
       }
-      return calls.call((id) => outbox.post(['q', id, method, payload], estimateBytes(payload)), { method, timeoutMs });
+      return calls.call((id) => outbox.post(['q', id, method, payload], estimateEncodedBytes(payload)), {
+        method,
+        timeoutMs,
+      });
     },
     rttMs: () => heartbeat.rttMs,
     clockAheadMs: () => heartbeat.clockAheadMs,

@@ -2,7 +2,7 @@
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { estimateBytes, type FrameOutbox } from './outbox.ts';
+import { estimateEncodedBytes, type FrameOutbox } from './outbox.ts';
 
 const HANDLER_FAILS: ExpiringProblemKind = {
   part: 'links',
@@ -56,7 +56,7 @@ export function createPeerRequestServer({
     answer.then(
       (result) => {
         serving -= 1;
-        outbox.post(['r', id, result], estimateBytes(result));
+        outbox.post(['r', id, result], estimateEncodedBytes(result));
       },
       (error: unknown) => {
         serving -= 1;

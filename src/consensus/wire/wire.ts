@@ -13,13 +13,13 @@ import type { ByteStream, NodeName, Peers, PeerState } from '#src/base/ports/pee
 import type { LinkTlsCredentials, SharedPortServers } from '#src/base/ports/transport.ts';
 import { connectingProcessOf } from './admission.ts';
 import type { StreamHandler } from './bulk-link.ts';
-import { createStreamEnd } from './byte-stream.ts';
-import { type ClientHandler, createClientLinks } from './client-links.ts';
-import { type BulkMessage, FRAME_BYTES_MAX, type PeerHello, PROTOCOL_VERSION } from './frames.ts';
+import { createBulkStreamEndpoint } from './byte-stream.ts';
+import { createClientLinks, type WireClientRequestHandler } from './client-links.ts';
+import { type BulkMessage, type PeerHello, WIRE_FRAME_BYTES_MAX, WIRE_PROTOCOL_VERSION } from './frames.ts';
 import type { KnownPeer } from './known-peers.ts';
 import { PeerLinkSet, type PeerLinkSetOptions, WireHandlerRegistry } from './links.ts';
 
-export { COPIED_DIRECTORY_REASON, type ConnectingProcess, type RelatedClusterProcess } from './admission.ts';
+export { COPIED_DIRECTORY_REASON, type ConnectingPeerProcess, type RelatedClusterProcess } from './admission.ts';
 export { LINKS_PER_PEER_MAX } from './links.ts';
 
 export interface WireOptions extends PeerLinkSetOptions {
@@ -45,7 +45,7 @@ export interface WireOptions extends PeerLinkSetOptions {
 export interface Wire extends Peers {
   readonly port: number;
   /** Registers a method that clients (admission.ts) may call. Clients cannot call any other method. */
-  onClientRequest(method: string, handle: ClientHandler): void;
+  onClientRequest(method: string, handle: WireClientRequestHandler): void;
   /** While on, this node also dials the peers that would normally dial it, because they may not know its address. */
   reachOut(on: boolean): void;
   /** Changes the cluster id that new links announce. Open links stay open. */
@@ -61,7 +61,7 @@ export interface Wire extends Peers {
 }
 
 const helloOf = (options: WireOptions): PeerHello => ({
-  protocol: PROTOCOL_VERSION,
+  protocol: WIRE_PROTOCOL_VERSION,
   clusterId: options.clusterId,
   node: options.self,
   incarnation: options.incarnation,
@@ -100,7 +100,7 @@ export async function createWire(given: WireOptions): Promise<Wire> {
   const listener = await transport.listen({
     ...options.listen,
     identity,
-    frameBytesMax: FRAME_BYTES_MAX,
+    frameBytesMax: WIRE_FRAME_BYTES_MAX,
     accept: (link, kind) => links.accept(link, kind),
     guests: options.guests,
   });
@@ -187,12 +187,12 @@ function createSender(options: {
  */
 export function openLoopbackStream(clock: Clock, handle: StreamHandler, header: unknown): Promise<ByteStream> {
   const later = (deliver: () => void): void => clock.soon(deliver);
-  const near = createStreamEnd(
+  const near = createBulkStreamEndpoint(
     0,
     (message: BulkMessage) => later(() => far.receive(message)),
     () => undefined,
   );
-  const far = createStreamEnd(
+  const far = createBulkStreamEndpoint(
     0,
     (message: BulkMessage) => later(() => near.receive(message)),
     () => undefined,

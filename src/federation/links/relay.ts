@@ -3,7 +3,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeLengthPrefixedFrame, LengthPrefixedFrameReader } from '#src/base/length-frames.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
-import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
+import { WIRE_FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 
 /**
  * The limit on bytes buffered for a peer that does not read. The limit is safe because Raft retransmits, and streams
@@ -31,7 +31,7 @@ export function forwardLinkOverStream(link: TransportLink, stream: ByteStream): 
 
 /** Wraps a byte stream as a link. */
 export function linkFromStream(stream: ByteStream, address: string): TransportLink {
-  const reader = new LengthPrefixedFrameReader(FRAME_BYTES_MAX);
+  const reader = new LengthPrefixedFrameReader(WIRE_FRAME_BYTES_MAX);
   let handleFrame: ((frame: Uint8Array) => void) | undefined;
   let handleClose: ((reason: string) => void) | undefined;
   let handleDrain: (() => void) | undefined;

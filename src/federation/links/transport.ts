@@ -6,7 +6,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { LinkKind, LinkListener, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
+import { WIRE_FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 import type { PeerCluster } from '../own-records.ts';
 import type { LinkCredentials } from './credentials.ts';
 import { formatLinkName, type LinkName } from './names.ts';
@@ -126,7 +126,7 @@ export class InterClusterTransport implements Transport {
           kind,
           identity: { ...credentials, authorityPem: known.certificatePem },
           serverName: formatLinkName({ member: self, federationId, back }),
-          frameBytesMax: FRAME_BYTES_MAX,
+          frameBytesMax: WIRE_FRAME_BYTES_MAX,
           timeoutMs: CONNECT_MS,
         });
         return linkOf(link, member);

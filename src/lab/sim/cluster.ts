@@ -14,7 +14,7 @@ import type { NodeOptions } from '#src/node/options.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { SimAdminClient } from './api-client.ts';
 import { createSimWorld, type NodeClock, type SimWorld } from './clock.ts';
@@ -72,7 +72,7 @@ export interface SimClusterOptions {
   federationKinds?: readonly KubeObject[];
   /** Runs pending promise callbacks until none is left (test/support/virtual.ts). */
   settle: () => Promise<void>;
-  mutations?: readonly ReplicaMutation[];
+  mutations?: readonly ReplicaPlantedBug[];
   replica?: Partial<ReplicaSettings>;
   controllers?: NodeOptions['controllers'];
   /** Runs user-defined scheduling policies. */

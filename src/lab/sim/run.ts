@@ -6,7 +6,7 @@
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { ClusterFaultInjector, faultProfileSettings, type FaultProfile } from './faults.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
-import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { describeSimNodes, isSimNodeReady } from './node.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';
 import { checkClientHistory, type FinalNodeState, type SimViolation } from './history.ts';
@@ -23,7 +23,7 @@ export interface SimRunOptions {
    */
   writes?: number;
   leaderChanges?: number;
-  mutations?: readonly ReplicaMutation[];
+  mutations?: readonly ReplicaPlantedBug[];
   /** Adds a Deployment that is scaled continuously. By default this is done for one seed in four. */
   pods?: boolean;
   /** The number of nodes that join during the faults. The default is one node, for one seed in four. */

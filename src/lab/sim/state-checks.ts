@@ -6,9 +6,9 @@ import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { SimViolation } from './history.ts';
 import type { SimNode } from './node.ts';
-import { REPLICA_MARKS } from '#src/consensus/replica/parts.ts';
-import { STORE_MARKS } from '#src/consensus/store/marks.ts';
-import { WAL_MARKS } from '#src/consensus/wal/marks.ts';
+import { REPLICA_COVERAGE_MARKS } from '#src/consensus/replica/parts.ts';
+import { STORE_COVERAGE_MARKS } from '#src/consensus/store/marks.ts';
+import { WAL_COVERAGE_MARKS } from '#src/consensus/wal/marks.ts';
 
 interface Checked {
   readonly nodes: readonly SimNode[];
@@ -101,7 +101,12 @@ export function createEventTraceHash(): EventTraceHash {
 }
 
 /** All rare situations (marks) that a search should reach, collected from the modules that report them. */
-export const knownCoverageMarks: readonly string[] = [...RAFT_MARKS, ...STORE_MARKS, ...REPLICA_MARKS, ...WAL_MARKS];
+export const knownCoverageMarks: readonly string[] = [
+  ...RAFT_MARKS,
+  ...STORE_COVERAGE_MARKS,
+  ...REPLICA_COVERAGE_MARKS,
+  ...WAL_COVERAGE_MARKS,
+];
 
 /** Returns the known marks that were not reached. */
 export function missedCoverageMarks(met: Iterable<string>): string[] {

@@ -9,7 +9,7 @@ import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StoreEvent, StoreKey, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import type { ReadFreshness, StoreReader, StoreView, StoreWatch } from '#src/base/store/view.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import { QUOTA_COUNTERS_PREFIX } from '#src/server/registry/keys.ts';
 
@@ -136,7 +136,7 @@ export function createWorkerStateFeed(options: {
       const lot = events.slice(at, at + EVENTS_MAX);
       sequence += 1;
       const items = [{ session: SESSION, sequence, transactions: lot.map(transactionOf) }];
-      const command = encodeCommand({ version: 1, type: 'batch', items });
+      const command = encodeStoreCommand({ version: 1, type: 'batch', items });
       sendCounters();
       await give({ type: 'events', command, revision: lot.at(-1)!.revision });
     }
@@ -262,7 +262,7 @@ export class WorkerStoreReader implements StoreReader {
         this.#store.install(this.#snapshot!);
         this.#snapshot = undefined;
         for (const session of [SESSION, COUNTERS_SESSION])
-          this.#apply(encodeCommand({ version: 1, type: 'openSession', session }));
+          this.#apply(encodeStoreCommand({ version: 1, type: 'openSession', session }));
         this.#ready.resolve();
         return;
       case 'events':
@@ -373,7 +373,7 @@ export class WorkerStoreReader implements StoreReader {
   #compact(revision: number): void {
     const floors = this.#store.floorsThrough(revision);
     if (floors !== undefined) this.#changeCounters([floors]);
-    this.#apply(encodeCommand({ version: 1, type: 'compact', revision }));
+    this.#apply(encodeStoreCommand({ version: 1, type: 'compact', revision }));
   }
 
   #setCounters(values: readonly [StoreKey, number][]): void {
@@ -386,7 +386,7 @@ export class WorkerStoreReader implements StoreReader {
   #changeCounters(transactions: Transaction[]): void {
     this.#counterChanges += 1;
     const items = [{ session: COUNTERS_SESSION, sequence: this.#counterChanges, transactions }];
-    this.#apply(encodeCommand({ version: 1, type: 'batch', items }));
+    this.#apply(encodeStoreCommand({ version: 1, type: 'batch', items }));
   }
 
   #apply(data: Uint8Array): void {

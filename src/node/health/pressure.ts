@@ -14,7 +14,7 @@ import { listNodeRecords } from '#src/cluster/record-data.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { createEventLoopLoadMeter } from '#src/cluster/slow-leader.ts';
 import { clusterStoreQuotaOf, STORE_QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
-import type { LostLeader, RaftMembership } from '#src/consensus/replica/replica.ts';
+import type { LeaderLossEvent, RaftMembership } from '#src/consensus/replica/replica.ts';
 import { STORE_WARNING_FRACTION, type StoreLimit } from '#src/server/registry/store-quota.ts';
 import {
   findLargestStoreUsage,
@@ -68,7 +68,7 @@ export interface PressureWatch {
 export function createPressureWatch(options: {
   store: StoreView;
   membership: Pick<RaftMembership, 'status'>;
-  lostLeaders: () => readonly LostLeader[];
+  lostLeaders: () => readonly LeaderLossEvent[];
   records: Pick<ClusterRecords, 'forgetStoreNote' | 'resetStoreReserve'>;
   /** Returns the client that sends the most requests to this server. */
   culprit: () => string | undefined;
@@ -153,7 +153,7 @@ function shareText({ resource, namespace, bytes }: ResourceStoreUsage): string {
   return `${resource}${where} take the most, ${formatWholeMebibytes(bytes)}: '${command}' lists them`;
 }
 
-const CAUSES: Record<LostLeader['cause'], string> = {
+const CAUSES: Record<LeaderLossEvent['cause'], string> = {
   link: "its process ended or its link closed; look at that server's log, and for kills in 'dmesg'",
   disk: "its disk hung; 'kontiki doctor' measures it",
   busy: 'it was too busy to send heartbeats',
@@ -162,7 +162,7 @@ const CAUSES: Record<LostLeader['cause'], string> = {
 
 /** Describes the cause of frequent elections; undefined while elections are rare. */
 function electionsCause(
-  losses: readonly LostLeader[],
+  losses: readonly LeaderLossEvent[],
   nowMs: number,
   culprit: () => string | undefined,
 ): string | undefined {

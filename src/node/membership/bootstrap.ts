@@ -19,7 +19,7 @@ import {
 } from '#src/cluster/identity.ts';
 import { joinCluster } from '#src/cluster/join.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
-import { removeLog } from '#src/consensus/wal/repair.ts';
+import { removeWal } from '#src/consensus/wal/repair.ts';
 import { apiHostOf, CONSENSUS_DIRECTORY, type NodeConfig } from '../settings/config.ts';
 import { AWAITS_JOIN_FILE, MAY_BOOTSTRAP_FILE, requireBootstrapAllowed } from './founding.ts';
 import { type ClusterRanges, rangeConflicts } from '../settings/range-conflicts.ts';
@@ -277,7 +277,7 @@ async function joinAgain(
     // If the cluster abandoned the first join in the meantime, the node is now a different member, and its existing log
     // belongs to the former member.
     if (memberNameOf(own.identity) !== memberNameOf(known.identity))
-      await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
+      await removeWal({ disk, directory: CONSENSUS_DIRECTORY });
     return own;
   } catch (error) {
     log.info('this node resumes its interrupted join', { why: errorMessageOf(error) });

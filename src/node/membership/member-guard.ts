@@ -9,7 +9,7 @@ import { isSameOrLaterNodeStart, markDirectoryAsCopy } from '#src/cluster/identi
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import {
-  type ConnectingProcess,
+  type ConnectingPeerProcess,
   COPIED_DIRECTORY_REASON,
   type RelatedClusterProcess,
   type Wire,
@@ -26,7 +26,7 @@ const OLD_COPY_ADVICE =
   "restore the newest one, or remove this member and rejoin ('kontiki join --anew')";
 export interface MemberGuard {
   /** Returns the reason to reject a peer process, according to this node's local state; undefined if there is none. */
-  refusalOf(name: string, process: ConnectingProcess): string | undefined;
+  refusalOf(name: string, process: ConnectingPeerProcess): string | undefined;
   /**
    * Whether to accept a process of another cluster. Only agents of the cluster from which this one was restored are
    * accepted.
@@ -37,7 +37,7 @@ export interface MemberGuard {
    * other.
    */
   estranged(): string[];
-  admitted(name: string, process: ConnectingProcess): void;
+  admitted(name: string, process: ConnectingPeerProcess): void;
   /** Whether the client certificate with this fingerprint was revoked, according to this node's local state. */
   isWithdrawn(fingerprint: string): boolean;
   /** Stops this node if a peer reports that its data directory is a copy. */
@@ -74,7 +74,7 @@ export function createMemberGuard(options: {
     }
   }
 
-  function refusalOf(name: string, process: ConnectingProcess): string | undefined {
+  function refusalOf(name: string, process: ConnectingPeerProcess): string | undefined {
     const cluster = known();
     if (cluster === undefined) return undefined;
     const { replica, records } = cluster;

@@ -8,8 +8,12 @@ import {
   DEFAULT_REPLICA_SETTINGS,
   RETENTION_SAMPLE_INTERVAL_MS,
 } from '#src/consensus/replica/settings.ts';
-import { addRetentionSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import {
+  addRetentionSample,
+  compactionTarget,
+  type HistoryRetentionSample,
+} from '#src/consensus/replica/state/retention.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
 /** The only Raft term of an in-memory replica, which has no elections. */
@@ -19,7 +23,7 @@ const SESSION = 'memory';
 export class MemoryReplica implements Proposer, StoreReader {
   readonly #clock: Clock;
   readonly #store = createStore();
-  readonly #samples: RetentionSample[] = [];
+  readonly #samples: HistoryRetentionSample[] = [];
   #sequence = 0;
 
   constructor(clock: Clock) {
@@ -75,7 +79,7 @@ export class MemoryReplica implements Proposer, StoreReader {
     return this.#store.apply({
       index: this.#store.appliedIndex + 1,
       term: MEMORY_REPLICA_TERM,
-      data: encodeCommand(command),
+      data: encodeStoreCommand(command),
     });
   }
 }

@@ -35,7 +35,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { CLUSTER_KEY_STORE_KEY, type StoreOperation } from '#src/base/store/command.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
@@ -201,8 +201,8 @@ export function applyWithoutConsensus(
   session = 'rebuild',
 ): void {
   const commands = [
-    encodeCommand({ version: 1, type: 'openSession', session }),
-    encodeCommand({
+    encodeStoreCommand({ version: 1, type: 'openSession', session }),
+    encodeStoreCommand({
       version: 1,
       type: 'batch',
       items: [{ session, sequence: 1, transactions: [{ conditions: [], operations }] }],

@@ -9,7 +9,7 @@ import { beginDataDirectoryRebuild, memberNameOf, type StoredNodeIdentity } from
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { removeLog } from '#src/consensus/wal/repair.ts';
+import { removeWal } from '#src/consensus/wal/repair.ts';
 import {
   lastLogEntryIdOf,
   readStoppedNodeLog,
@@ -89,7 +89,7 @@ export async function recoverAsNewCluster(
 ): Promise<StoredNodeIdentity> {
   const { disk, identity, keys } = best.opened;
   await beginDataDirectoryRebuild(disk);
-  await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
+  await removeWal({ disk, directory: CONSENSUS_DIRECTORY });
   const peerAddress = identity.peers[memberNameOf(identity)] ?? PEER_ADDRESS;
   const host = peerAddress.slice(0, peerAddress.lastIndexOf(':'));
   return await rebuildDataDirectory({

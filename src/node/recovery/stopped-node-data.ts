@@ -9,13 +9,13 @@ import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
 import { readDivergenceMarker } from '#src/consensus/replica/state/refill.ts';
-import { decodeCommand, encodeCommand } from '#src/consensus/store/codec.ts';
+import { decodeStoreCommand, encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { type SnapshotDamage, SnapshotSalvage } from '#src/consensus/store/salvage.ts';
 import { createStore, type KeyValueStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
-import { recoverLog, type ReplayedWalState } from '#src/consensus/wal/recovery.ts';
-import { readRepairMarker } from '#src/consensus/wal/repair.ts';
+import { recoverWal, type ReplayedWalState } from '#src/consensus/wal/recovery.ts';
+import { readWalRepairMarker } from '#src/consensus/wal/repair.ts';
 import type { WalContext } from '#src/consensus/wal/safeguards.ts';
-import { salvageLog } from '#src/consensus/wal/salvage.ts';
+import { salvageWal } from '#src/consensus/wal/salvage.ts';
 import type { RecoveredWalContents } from '#src/consensus/wal/segments.ts';
 import { readSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 
@@ -52,11 +52,11 @@ export async function readStoppedNodeLog({ place, disk, path }: StoppedNodeDirec
   const names = await disk.list(place.directory);
   const diverged = await readDivergenceMarker(disk, place.directory);
   try {
-    const sound = await recoverLog(place, names);
+    const sound = await recoverWal(place, names);
     return { ...sound, sound, trouble, repairTo, configuration: configurationIn(sound), diverged };
   } catch (error) {
     if (!isFault(error, 'WAL_CORRUPT')) throw error;
-    const left = await salvageLog(place, names, { distrustSnapshots: false, lastCopy: true });
+    const left = await salvageWal(place, names, { distrustSnapshots: false, lastCopy: true });
     const { hardState, snapshot, entries, configuration } = left;
     return {
       hardState,
@@ -73,7 +73,7 @@ export async function readStoppedNodeLog({ place, disk, path }: StoppedNodeDirec
 
 async function earlierRepair(place: WalContext, path: string): Promise<Pick<StoppedNodeLog, 'repairTo' | 'trouble'>> {
   try {
-    const note = await readRepairMarker(place);
+    const note = await readWalRepairMarker(place);
     if (note === undefined) return { repairTo: undefined, trouble: undefined };
     if (note.stage === 'refilling')
       return {
@@ -171,11 +171,11 @@ export async function salvageDamagedStore(
     void store.apply({ index: store.appliedIndex + 1, term, data });
   for (const { type, term, data } of entries) {
     if (type !== 'command') continue;
-    const command = decodeCommand(data);
+    const command = decodeStoreCommand(data);
     const used = command.type === 'batch' ? command.items.map(({ session }) => session) : [];
     for (const session of used) {
       if (salvage.sessions.has(session)) continue;
-      apply(term, encodeCommand({ version: 1, type: 'openSession', session }));
+      apply(term, encodeStoreCommand({ version: 1, type: 'openSession', session }));
       salvage.sessions.add(session);
     }
     if (command.type === 'openSession') salvage.sessions.add(command.session);

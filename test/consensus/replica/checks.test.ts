@@ -1,14 +1,14 @@
 import test from 'ava';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { writeWalMarker } from '#src/consensus/wal/marker-files.ts';
-import { REFILL_METHOD } from '#src/consensus/replica/state/refill.ts';
+import { STATE_RESYNC_RPC } from '#src/consensus/replica/state/refill.ts';
 import { Cluster, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
 const SETTINGS = { checkMs: 1000, deepCheckMs: 2000 };
 
-async function ready(options: { voters?: string[]; mutations?: ReplicaMutation[] } = {}): Promise<Cluster> {
+async function ready(options: { voters?: string[]; mutations?: ReplicaPlantedBug[] } = {}): Promise<Cluster> {
   const cluster = await new Cluster({ settings: SETTINGS, ...options }).up();
   await cluster.until(() => [...cluster.members.values()].every(({ replica }) => replica.store.commandVersion >= 2));
   return cluster;
@@ -133,7 +133,7 @@ test('a diverged leader refuses to send its state to another member', async (t) 
   keepBusy(cluster, 8000);
   await cluster.until(() => leader.replica.members.status().diverged);
   t.is(leader.replica.members.status().role, 'leader', 'it has not handed over yet');
-  const stream = await other!.net.openStream(leader.id, REFILL_METHOD, { atLeast: 0 });
+  const stream = await other!.net.openStream(leader.id, STATE_RESYNC_RPC, { atLeast: 0 });
   await t.throwsAsync(cluster.settle(stream.read()), { message: /replacing its own state/ });
 });
 

@@ -3,13 +3,13 @@
  * links can be cut.
  */
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
-import type { CommandRange } from '#src/consensus/store/codec.ts';
+import type { CommandVersionRange } from '#src/consensus/store/codec.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import {
   createReplica,
   type Replica,
-  type ReplicaMutation,
+  type ReplicaPlantedBug,
   type ReplicaSettings,
 } from '#src/consensus/replica/replica.ts';
 import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
@@ -249,14 +249,14 @@ export class Cluster {
   readonly #prng;
   readonly #settings: Partial<ReplicaSettings>;
   readonly #diskBytes: number | undefined;
-  readonly #mutations: ReadonlySet<ReplicaMutation>;
+  readonly #mutations: ReadonlySet<ReplicaPlantedBug>;
   readonly #voters: NodeId[];
   readonly #rules: Partial<RaftRules> | undefined;
   /**
    * The command versions that each node's release supports at its next start. A node without an entry runs the current
    * release.
    */
-  readonly releases = new Map<NodeId, CommandRange>();
+  readonly releases = new Map<NodeId, CommandVersionRange>();
   /** How often each coverage mark was hit, by name. */
   readonly marks = new Map<string, number>();
 
@@ -265,7 +265,7 @@ export class Cluster {
       seed?: number;
       voters?: NodeId[];
       settings?: Partial<ReplicaSettings>;
-      mutations?: ReplicaMutation[];
+      mutations?: ReplicaPlantedBug[];
       rules?: Partial<RaftRules>;
       /** The size of each disk. If it is set, the write-ahead log chooses its own file size. */
       diskBytes?: number;

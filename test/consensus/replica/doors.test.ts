@@ -1,13 +1,17 @@
 import test from 'ava';
-import { addRetentionSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
+import {
+  addRetentionSample,
+  compactionTarget,
+  type HistoryRetentionSample,
+} from '#src/consensus/replica/state/retention.ts';
 import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
-import { QUEUE_CALLS_MAX } from '#src/consensus/replica/settings.ts';
+import { PROPOSAL_QUEUE_CALLS_MAX } from '#src/consensus/replica/settings.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
-import { encodeCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -58,7 +62,7 @@ function writer() {
     const commands =
       message.open === undefined
         ? [joinBatchItems(message.items)]
-        : [encodeCommand({ version: 1, type: 'openSession', session: message.open })];
+        : [encodeStoreCommand({ version: 1, type: 'openSession', session: message.open })];
     for (const data of commands) proposals.applied(store.apply({ index: ++index, term: 1, data }), index);
   };
   const open = async (): Promise<void> => {
@@ -157,7 +161,7 @@ test('a proposal that is too large or overflows the queue is rejected', async (t
   const { proposals } = writer();
   const big = [put('a', 3 * 1024 * 1024)];
   await t.throwsAsync(() => proposals.propose(big, { deadlineMs: 10 }), { code: 'REPLICA_TOO_LARGE' });
-  const many = Array.from({ length: QUEUE_CALLS_MAX }, () => proposals.propose([], { deadlineMs: 10 }));
+  const many = Array.from({ length: PROPOSAL_QUEUE_CALLS_MAX }, () => proposals.propose([], { deadlineMs: 10 }));
   await t.throwsAsync(() => proposals.propose([], { deadlineMs: 10 }), { code: 'REPLICA_OVERLOADED' });
   proposals.stop(new Fault('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
   const ended = await Promise.allSettled(many);
@@ -225,7 +229,7 @@ test('A3.5: linearizable reads share ReadIndex rounds that start after they arri
 });
 
 test('history is retained for five minutes or a byte limit, whichever is less, and never compacted below the floor', (t) => {
-  const samples: RetentionSample[] = [];
+  const samples: HistoryRetentionSample[] = [];
   for (const [atMs, revision, writtenBytes] of [
     [0, 10, 100],
     [1000, 20, 200],

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { Cluster, put, type Member } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
@@ -22,7 +22,7 @@ async function loseLastWrite(cluster: Cluster, { disk }: Member): Promise<void> 
 }
 
 /** Makes a write that only the leader and one follower have, and then kills all nodes. */
-async function killed(options: { doubtMs?: number; losers?: 'one' | 'all'; mutations?: ReplicaMutation[] }): Promise<{
+async function killed(options: { doubtMs?: number; losers?: 'one' | 'all'; mutations?: ReplicaPlantedBug[] }): Promise<{
   cluster: Cluster;
   leader: string;
   loser: string;
@@ -110,7 +110,7 @@ test('after a power cut, the members wait doubtMs for a missing machine before t
  * Returns whether an acknowledged entry survives when it is the first of two in a follower's lost last write, and the
  * leader has only that first entry on disk.
  */
-async function keepsFirstOfBatch(seed: number, mutations: ReplicaMutation[]): Promise<boolean> {
+async function keepsFirstOfBatch(seed: number, mutations: ReplicaPlantedBug[]): Promise<boolean> {
   const cluster = await new Cluster({ seed, mutations }).up();
   const leader = await cluster.leader();
   const [loser, third] = (await cluster.followers()) as [Member, Member];

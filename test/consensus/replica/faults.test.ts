@@ -1,6 +1,6 @@
 import test from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { isFault, type Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
@@ -24,7 +24,7 @@ const once = (key: string): Transaction => ({
 type Findings = { wrong: string[]; acknowledged: number; made: number };
 
 /** Performs one run from a seed. `wrong` in the result lists the violations. */
-async function simulate(seed: number, mutations: ReplicaMutation[] = []): Promise<Findings> {
+async function simulate(seed: number, mutations: ReplicaPlantedBug[] = []): Promise<Findings> {
   const prng = createPrng(seed);
   const cluster = await new Cluster({
     mutations,

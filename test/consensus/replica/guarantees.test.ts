@@ -3,7 +3,7 @@ import test from 'ava';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { recoverReplica, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import { recoverReplica, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -16,7 +16,7 @@ const WAIT = { deadlineMs: 5000 };
 const ALL = { from: '', to: '\uffff', queueBytesMax: 1024 * 1024 };
 
 /** Hangs the leader's disk during a write, and returns how long it remains leader, up to `ms`. */
-async function ledWithHungDisk(ms: number, mutations: ReplicaMutation[] = []): Promise<number> {
+async function ledWithHungDisk(ms: number, mutations: ReplicaPlantedBug[] = []): Promise<number> {
   const cluster = await new Cluster({ mutations }).up();
   const leader = await cluster.leader();
   const { term } = leader.replica.members.status();
@@ -134,7 +134,7 @@ test('A3.19: a leader keeps leading if the other members have no majority withou
  * Reads at a deposed leader that has not noticed yet, after a new leader has written. Returns the result or the error
  * code.
  */
-async function readAtOldLeader(mutations: ReplicaMutation[]): Promise<number | string> {
+async function readAtOldLeader(mutations: ReplicaPlantedBug[]): Promise<number | string> {
   const cluster = await new Cluster({ mutations }).up();
   const old = await cluster.leader();
   await cluster.settle(old.replica.writes.propose([put('a')], WAIT));
@@ -164,7 +164,7 @@ test('Raft §8: a linearizable read never misses an acknowledged write, except w
  * Proposes a membership change on an isolated leader, lets another entry overwrite it, and returns the reported
  * outcome.
  */
-async function changeLost(mutations: ReplicaMutation[]): Promise<string> {
+async function changeLost(mutations: ReplicaPlantedBug[]): Promise<string> {
   const cluster = await new Cluster({ mutations }).up();
   const old = await cluster.leader();
   await cluster.run(100);

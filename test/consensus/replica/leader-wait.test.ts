@@ -6,7 +6,7 @@ import test from 'ava';
 import {
   LEADERLESS_FAIL_AFTER_MS,
   LEADERLESS_WAIT_MS,
-  LeaderWait,
+  RaftLeaderWaiter,
 } from '#src/consensus/replica/consensus/leader-wait.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { Cluster } from './cluster.ts';
@@ -49,7 +49,13 @@ test('LeaderWait waits the full leaderWaitMs for an election while a majority is
   const { clock, move } = byHand();
   const voters = ['n1', 'n2', 'n3'];
   const isQuorum = (isThere: (id: string) => boolean) => voters.filter(isThere).length >= 2;
-  const leaderWait = new LeaderWait({ clock, self: 'n1', leaderWaitMs: 5000, electionMsMax: () => 500, isQuorum });
+  const leaderWait = new RaftLeaderWaiter({
+    clock,
+    self: 'n1',
+    leaderWaitMs: 5000,
+    electionMsMax: () => 500,
+    isQuorum,
+  });
   const isOver = () => leaderWait.isOver(0, clock.monotonicMs());
   leaderWait.changed(false);
   for (let ms = 0; ms < 4500; ms += 500) {
@@ -66,7 +72,13 @@ test('LeaderWait waits the full leaderWaitMs for an election while a majority is
 test('with long election timeouts, LeaderWait concludes that there is no majority after two timeouts without messages', (t) => {
   const { clock, move } = byHand();
   const isQuorum = (isThere: (id: string) => boolean) => ['n1', 'n2', 'n3'].filter(isThere).length >= 2;
-  const leaderWait = new LeaderWait({ clock, self: 'n1', leaderWaitMs: 60_000, electionMsMax: () => 3000, isQuorum });
+  const leaderWait = new RaftLeaderWaiter({
+    clock,
+    self: 'n1',
+    leaderWaitMs: 60_000,
+    electionMsMax: () => 3000,
+    isQuorum,
+  });
   const isOver = () => leaderWait.isOver(0, clock.monotonicMs());
   leaderWait.changed(false);
   move(5900);
@@ -80,7 +92,7 @@ test('with long election timeouts, LeaderWait concludes that there is no majorit
 
 test('LeaderWait honors a leaderWaitMs that is shorter than its default wait', (t) => {
   const { clock, move } = byHand();
-  const leaderWait = new LeaderWait({
+  const leaderWait = new RaftLeaderWaiter({
     clock,
     self: 'n1',
     leaderWaitMs: 1200,

@@ -1,9 +1,9 @@
 import test from 'ava';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreEvent, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { createStore } from '#src/consensus/store/store.ts';
-import { LeaseClock } from '#src/consensus/replica/state/state.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import { StoreLeaseExpirer } from '#src/consensus/replica/state/state.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKES_MAX } from '#src/consensus/replica/settings.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { runFor } from '#test/support/virtual.ts';
@@ -23,7 +23,7 @@ const put = (key: string, lease?: string): StoreOperation => ({
 const grant = (lease: string, ttlMs: number): StoreOperation => ({ type: 'grantLease', lease, ttlMs });
 const keepAlive = (lease: string): StoreOperation => ({ type: 'keepAlive', lease });
 
-async function ready(mutations: ReplicaMutation[] = []): Promise<{ cluster: Cluster; leader: Member }> {
+async function ready(mutations: ReplicaPlantedBug[] = []): Promise<{ cluster: Cluster; leader: Member }> {
   const cluster = await new Cluster({ mutations }).up();
   await cluster.until(() => [...cluster.members.values()].every(({ replica }) => replica.store.commandVersion >= 2));
   return { cluster, leader: await cluster.leader() };
@@ -108,13 +108,14 @@ test('leases that expire together are revoked in batches of LEASE_REVOKES_MAX', 
     { version: 2, type: 'setVersion', to: 2 },
     { version: 2, type: 'batch', items: [{ session: 's', sequence: 1, transactions }] },
   ];
-  for (const [at, command] of commands.entries()) store.apply({ index: at + 1, term: 1, data: encodeCommand(command) });
+  for (const [at, command] of commands.entries())
+    store.apply({ index: at + 1, term: 1, data: encodeStoreCommand(command) });
   const revoked: number[] = [];
   const propose = async (some: Transaction[]) => {
     revoked.push(some.length);
     return [];
   };
-  const clock = new LeaseClock(partsOf({ clock: world.clock(), store, writes: { propose } }));
+  const clock = new StoreLeaseExpirer(partsOf({ clock: world.clock(), store, writes: { propose } }));
   clock.leads(1);
   for (let looks = 0; revoked.length === 0 && looks < 100; looks += 1) {
     await runFor(world, LEASE_EXPIRY_CHECK_MS);
@@ -137,7 +138,7 @@ test('a lease and its attached keys survive a restart of all nodes', async (t) =
  * Isolates a leader as it proposes to revoke an expired lease, which is then kept alive through the new leader. Returns
  * whether the lease's key survives.
  */
-async function cutOff(mutations: ReplicaMutation[]): Promise<boolean> {
+async function cutOff(mutations: ReplicaPlantedBug[]): Promise<boolean> {
   const { cluster, leader } = await ready(mutations);
   const [other] = await cluster.followers();
   await run(cluster, leader, grant('l', 1000), put('a', 'l'));

@@ -3,10 +3,10 @@
  * still work.
  */
 import test from 'ava';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { Cluster, put } from './cluster.ts';
 
-async function loaded(lateMs: number, mutations: ReplicaMutation[] = []): Promise<Cluster> {
+async function loaded(lateMs: number, mutations: ReplicaPlantedBug[] = []): Promise<Cluster> {
   const cluster = await new Cluster({ seed: 3, mutations }).up();
   await cluster.leader();
   for (const { clock } of cluster.members.values()) clock.load(() => lateMs);

@@ -1,7 +1,7 @@
 /** Checks that a replica and its log keep working when another member sends invalid requests or responses. */
 import test from 'ava';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
-import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
+import { PROPOSER_SEQUENCE_MAX } from '#src/consensus/store/sessions.ts';
 import { Cluster, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 3000 };
@@ -19,7 +19,7 @@ test('a leader rejects an undecodable proposal before it enters the log', async 
     { items: [whole.with(whole.length - 12, 0xff)] },
     { items: [Buffer.concat([whole, Uint8Array.of(0)])] },
     { items: [encodeBatchItem({ session: 's', sequence: 1, transactions: [lease] })], version: 1 },
-    { items: [encodeBatchItem({ session: 's', sequence: SEQUENCES_MAX, transactions: [put('a')] })] },
+    { items: [encodeBatchItem({ session: 's', sequence: PROPOSER_SEQUENCE_MAX, transactions: [put('a')] })] },
   ];
   for (const message of messages) {
     await t.throwsAsync(cluster.settle(follower!.net.request(leader.id, 'replica.propose', message, TIMEOUT)), {

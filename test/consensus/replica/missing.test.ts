@@ -1,6 +1,6 @@
 /** Tests the Raft rule `completes` in real replicas, when a voter's entries arrive during a snapshot install. */
 import test from 'ava';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { Cluster, put, type Member } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
@@ -11,7 +11,7 @@ const hasSaved = ({ log }: Member): boolean => log.lines.some(({ message }) => m
  * Crashes the leader after it has sent its snapshot, while the other voter's log reaches further back. Returns the
  * receiver's fatal error, if any.
  */
-async function endOfReceiver(mutations: ReplicaMutation[]): Promise<string | undefined> {
+async function endOfReceiver(mutations: ReplicaPlantedBug[]): Promise<string | undefined> {
   const settings = { snapshotEntries: 150, trailingEntries: 45 };
   const cluster = await new Cluster({ seed: 2, settings, mutations, rules: { completes: () => true } }).up();
   const first = await cluster.leader();

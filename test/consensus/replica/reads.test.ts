@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
-import { READ_ROUNDS_MAX, RETRY_PAUSE_MS } from '#src/consensus/replica/settings.ts';
+import { READ_INDEX_ROUNDS_MAX, REPLICA_RETRY_DELAY_MS } from '#src/consensus/replica/settings.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createStore } from '#src/consensus/store/store.ts';
@@ -45,7 +45,7 @@ test('at most READ_ROUNDS_MAX ReadIndex rounds are in flight, however many reads
     reads.confirm({ type: 'linearizable' }, { deadlineMs: 60_000 }).catch(() => undefined);
     await runFor(world, 1);
   }
-  t.is(seen.rounds, READ_ROUNDS_MAX);
+  t.is(seen.rounds, READ_INDEX_ROUNDS_MAX);
 });
 
 test('a failed ReadIndex round is retried automatically', async (t) => {
@@ -54,7 +54,7 @@ test('a failed ReadIndex round is retried automatically', async (t) => {
   const waiting = reads.confirm({ type: 'linearizable' }, { deadlineMs: 5000 });
   await runFor(world, 1);
   route.readIndex = () => Promise.resolve(1);
-  await runFor(world, RETRY_PAUSE_MS);
+  await runFor(world, REPLICA_RETRY_DELAY_MS);
   reads.tick();
   t.truthy(await settle(world, waiting));
 });

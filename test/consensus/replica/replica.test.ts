@@ -1,5 +1,5 @@
 import test from 'ava';
-import { recoverLog } from '#src/consensus/wal/recovery.ts';
+import { recoverWal } from '#src/consensus/wal/recovery.ts';
 import { Cluster, create, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
@@ -275,7 +275,7 @@ test('after a clean stop the stored commit index covers every acknowledged write
   await cluster.settle(replica.stop({ transfer: true }));
   const { disk, log } = cluster.member('n1');
   const place = { disk, log, directory: 'raft', clusterId: 'c1', nodeId: 'n1' };
-  const { hardState } = await cluster.settle(disk.list('raft').then((names) => recoverLog(place, names)));
+  const { hardState } = await cluster.settle(disk.list('raft').then((names) => recoverWal(place, names)));
   t.is(hardState.commitIndex, lastIndex);
 });
 

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { validateRaftMessage } from '#src/consensus/replica/message-validation.ts';
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
-import { LeaderBatch } from '#src/consensus/replica/writes/leader-batch.ts';
+import { LeaderProposalBatcher } from '#src/consensus/replica/writes/leader-batch.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
@@ -13,7 +13,7 @@ test('A3.26: a leader that applies too slowly rejects proposals without logging 
   const world = createSimWorld();
   let index = 0;
   const consensus = { propose: () => ({ index: (index += 1), term: 1 }), awaits: () => undefined };
-  const batch = new LeaderBatch(partsOf({ clock: world.clock(), consensus }));
+  const batch = new LeaderProposalBatcher(partsOf({ clock: world.clock(), consensus }));
   const items = [new Uint8Array(1024 * 1024)];
   const offer = async (): Promise<string> => {
     const taken = batch.accept('n1', { items }).then(

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { ENCRYPTION_MARKER_KEY, type Transaction } from '#src/base/store/command.ts';
-import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Cluster, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
@@ -20,7 +20,7 @@ async function upTo(version: number, cluster: Cluster): Promise<void> {
 }
 
 /** Starts a cluster in which n3 runs the previous release, which supports only command version 1. */
-async function mixed(options: { settings?: Partial<ReplicaSettings>; mutations?: ReplicaMutation[] } = {}) {
+async function mixed(options: { settings?: Partial<ReplicaSettings>; mutations?: ReplicaPlantedBug[] } = {}) {
   const cluster = new Cluster(options);
   cluster.releases.set('n3', V1);
   await cluster.up();

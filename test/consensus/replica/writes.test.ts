@@ -4,18 +4,18 @@ import test from 'ava';
 import type { ProposalMessage } from '#src/consensus/replica/message-validation.ts';
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import {
-  IN_FLIGHT_ITEMS_MAX,
+  BATCH_ITEM_TRANSACTIONS_MAX,
+  IN_FLIGHT_BATCH_ITEMS_MAX,
   IN_FLIGHT_TRANSACTIONS_MAX,
-  ITEM_TRANSACTIONS_MAX,
-  QUEUE_BYTES_MAX,
-  QUEUE_CALLS_MAX,
-  RETRY_PAUSE_MS,
+  PROPOSAL_QUEUE_BYTES_MAX,
+  PROPOSAL_QUEUE_CALLS_MAX,
+  REPLICA_RETRY_DELAY_MS,
 } from '#src/consensus/replica/settings.ts';
 import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
-import type { AppliedItem } from '#src/consensus/store/store.ts';
+import type { AppliedBatchItem } from '#src/consensus/store/store.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { put } from './cluster.ts';
 import { partsOf } from './parts.ts';
@@ -56,7 +56,10 @@ async function open() {
   const session = sent.shift()?.open ?? '';
   const applied = (sequence: number, { of = session, revision = 7, count = 1 } = {}): void => {
     const results = Array.from({ length: count }, () => ({ ok: true, revisions: [revision], deleted: [] }));
-    proposals.applied([{ session: of, sequence, outcome: { type: 'done', results } }] as unknown as AppliedItem[], 0);
+    proposals.applied(
+      [{ session: of, sequence, outcome: { type: 'done', results } }] as unknown as AppliedBatchItem[],
+      0,
+    );
   };
   applied(0);
   await runFor(world, 1);
@@ -109,9 +112,9 @@ test('a write that an overloaded leader rejected is retried automatically after 
   await runFor(world, 1);
   leader.refuses = false;
   proposals.tick();
-  await runFor(world, RETRY_PAUSE_MS / 2);
+  await runFor(world, REPLICA_RETRY_DELAY_MS / 2);
   t.is(sent.length, 2, 'not at once');
-  await runFor(world, RETRY_PAUSE_MS);
+  await runFor(world, REPLICA_RETRY_DELAY_MS);
   proposals.tick();
   await runFor(world, 1);
   t.is(sent.length, 3);
@@ -125,7 +128,7 @@ test("completed writes no longer count against the writer's queue and in-flight 
   await call;
   const body = new Uint8Array(1024 * 1024);
   const count = 200;
-  const last = 2 + Math.max(QUEUE_BYTES_MAX / body.length, IN_FLIGHT_TRANSACTIONS_MAX / count);
+  const last = 2 + Math.max(PROPOSAL_QUEUE_BYTES_MAX / body.length, IN_FLIGHT_TRANSACTIONS_MAX / count);
   for (let sequence = 2; sequence <= last; sequence += 1) {
     const one = proposals.proposeEncoded(body, count, WAIT);
     await runFor(world, 1);
@@ -138,7 +141,7 @@ test("completed writes no longer count against the writer's queue and in-flight 
 const itemsOf = (sent: readonly ProposalMessage[]): number => sent.reduce((sum, { items }) => sum + items.length, 0);
 
 for (const [what, count, most] of [
-  ['items', 1, IN_FLIGHT_ITEMS_MAX],
+  ['items', 1, IN_FLIGHT_BATCH_ITEMS_MAX],
   ['transactions', 1000, Math.ceil(IN_FLIGHT_TRANSACTIONS_MAX / 1000)],
 ] as const) {
   test(`a writer limits the number of ${what} in flight`, async (t) => {
@@ -159,7 +162,7 @@ test('a writer rejects calls beyond QUEUE_CALLS_MAX with REPLICA_OVERLOADED', as
   applied(1);
   await call;
   const ask = () => proposals.proposeEncoded(new Uint8Array(1), 1, WAIT);
-  for (let at = 0; at < QUEUE_CALLS_MAX; at += 1) ask().catch(() => undefined);
+  for (let at = 0; at < PROPOSAL_QUEUE_CALLS_MAX; at += 1) ask().catch(() => undefined);
   await t.throwsAsync(ask(), { code: 'REPLICA_OVERLOADED' });
 });
 
@@ -169,7 +172,7 @@ test('a small write, such as a heartbeat, is accepted while large ones fill the 
   await call;
   const large = new Uint8Array(1024 * 1024);
   const ask = (body: Uint8Array) => proposals.proposeEncoded(body, 1, WAIT);
-  for (let bytes = 0; bytes < QUEUE_BYTES_MAX; bytes += large.length) ask(large).catch(() => undefined);
+  for (let bytes = 0; bytes < PROPOSAL_QUEUE_BYTES_MAX; bytes += large.length) ask(large).catch(() => undefined);
   await t.throwsAsync(ask(large), { code: 'REPLICA_OVERLOADED' });
   const small = ask(new Uint8Array(1000));
   proposals.stop(new Fault('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
@@ -181,7 +184,7 @@ test('the writes of one event-loop turn are sent as one batch, up to ITEM_TRANSA
   applied(1);
   await call;
   sent.length = 0;
-  for (const count of [10, ITEM_TRANSACTIONS_MAX - 10, 1])
+  for (const count of [10, BATCH_ITEM_TRANSACTIONS_MAX - 10, 1])
     proposals.proposeEncoded(new Uint8Array(10), count, WAIT).catch(() => undefined);
   await runFor(world, 1);
   t.is(itemsOf(sent), 2);

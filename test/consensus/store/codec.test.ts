@@ -9,10 +9,10 @@ import {
   commandVersionNeeded,
   decodeBatchItem,
   encodeBatchItem,
-  encodeCommand,
+  encodeStoreCommand,
 } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
-import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
+import { PROPOSER_SEQUENCE_MAX } from '#src/consensus/store/sessions.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
 const key = fc.constantFrom('', 'a', 'pods/ü', 'k'.repeat(200));
@@ -60,7 +60,7 @@ test('property: a corrupted proposal batch passes validation exactly when every 
       const item = bytes.subarray(0, bytes.length - cut);
       for (const version of [1, 2] as const) {
         const decodes = succeeds(() => decodeBatchItem(item, version));
-        const isLate = decodes && decodeBatchItem(item, version).sequence >= SEQUENCES_MAX;
+        const isLate = decodes && decodeBatchItem(item, version).sequence >= PROPOSER_SEQUENCE_MAX;
         t.is(
           succeeds(() => checkEncodedBatchItem(item, version)),
           decodes && !isLate,
@@ -79,12 +79,12 @@ test('property: every decodable command can be applied, and the resulting state 
     fc.property(fc.array(fc.tuple(transactions, fc.nat(2000)), { minLength: 1, maxLength: 12 }), (batches) => {
       const store = createStore();
       const entry = (data: Uint8Array): unknown => store.apply({ index: store.appliedIndex + 1, term: 1, data });
-      entry(encodeCommand({ version: 2, type: 'setVersion', to: 2 }));
-      entry(encodeCommand({ version: 1, type: 'openSession', session: 's' }));
+      entry(encodeStoreCommand({ version: 2, type: 'setVersion', to: 2 }));
+      entry(encodeStoreCommand({ version: 1, type: 'openSession', session: 's' }));
       for (const [list, sequence] of batches) {
         const items = [{ session: 's', sequence, transactions: list }];
-        entry(encodeCommand({ version: 2, type: 'batch', items }));
-        entry(encodeCommand({ version: 1, type: 'compact', revision: sequence }));
+        entry(encodeStoreCommand({ version: 2, type: 'batch', items }));
+        entry(encodeStoreCommand({ version: 1, type: 'compact', revision: sequence }));
       }
       const copy = createStore();
       copy.restore(store.snapshot().chunks());

@@ -4,10 +4,10 @@
  */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { COMPACTION_FLOORS_MAX, kindPrefixOf } from '#src/consensus/store/floors.ts';
-import { createStore, type KeyValueStore, REVISION_JUMP } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore, REVISION_JUMP_AFTER_RESTORE } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
@@ -24,7 +24,7 @@ class Subject {
   }
 
   entry(command: StoreCommand) {
-    return this.store.apply({ index: this.store.appliedIndex + 1, term: 1, data: encodeCommand(command) });
+    return this.store.apply({ index: this.store.appliedIndex + 1, term: 1, data: encodeStoreCommand(command) });
   }
 
   run(...operations: StoreOperation[]): boolean {
@@ -129,7 +129,7 @@ test("after a restore, the backup's revisions stay valid for watches of unchange
     t.is(await subject.watch('busy', written), undefined);
     t.deepEqual(await subject.watch('quiet', 1), []);
   }
-  t.true(subject.store.revision > 3 * REVISION_JUMP);
+  t.true(subject.store.revision > 3 * REVISION_JUMP_AFTER_RESTORE);
 });
 
 test('the store keeps at most COMPACTION_FLOORS_MAX per-kind floors, and drops those of the longest-unchanged kinds first', async (t) => {
@@ -172,7 +172,7 @@ test('property: a watch from any revision either is rejected or receives every l
         const { store } = subject;
         if (one === 'reload') subject.reload();
         else if (one === 'relive') {
-          lost.push({ from: store.revision, to: store.revision + REVISION_JUMP });
+          lost.push({ from: store.revision, to: store.revision + REVISION_JUMP_AFTER_RESTORE });
           subject.relive(store.revision);
         } else if ('compact' in one) {
           subject.compact(Math.max(0, store.revision - one.compact), one);

@@ -2,13 +2,13 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { type StoreWatch, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { commandVersionNeeded, encodeCommand } from '#src/consensus/store/codec.ts';
+import { commandVersionNeeded, encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreEvent, StoreOperation, Transaction } from '#src/base/store/command.ts';
-import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
-import { STORE_MARKS } from '#src/consensus/store/marks.ts';
-import { SESSION_RESULTS_MAX, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';
+import { KEYS_PER_STORE_LEASE_MAX, LEASE_TTL_MS_MIN, STORE_LEASES_MAX } from '#src/consensus/store/leases.ts';
+import { STORE_COVERAGE_MARKS } from '#src/consensus/store/marks.ts';
+import { PROPOSER_SESSIONS_MAX, SESSION_RESULTS_MAX } from '#src/consensus/store/sessions.ts';
 import { createStore } from '#src/consensus/store/store.ts';
-import type { KeyValueStore, StoreMutation } from '#src/consensus/store/store.ts';
+import type { KeyValueStore, StorePlantedBug } from '#src/consensus/store/store.ts';
 
 const ALL = { from: '', to: '\uffff', queueBytesMax: 1024 * 1024 };
 const put = (key: string, lease?: string): StoreOperation => ({
@@ -25,13 +25,13 @@ class Subject {
   index = 0;
   sequence = 0;
 
-  constructor(mutations: StoreMutation[] = [], store?: KeyValueStore) {
+  constructor(mutations: StorePlantedBug[] = [], store?: KeyValueStore) {
     this.store = store ?? createStore({ mutations: new Set(mutations) });
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
 
   entry(command: StoreCommand) {
-    return this.store.apply({ index: ++this.index, term: 1, data: encodeCommand(command) });
+    return this.store.apply({ index: ++this.index, term: 1, data: encodeStoreCommand(command) });
   }
 
   run(...operations: StoreOperation[]) {
@@ -111,7 +111,7 @@ const step = fc.oneof(
 /** Runs a client against two replicas, and returns the violations that it observed. */
 async function watched(
   steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[],
-  mutations: StoreMutation[] = [],
+  mutations: StorePlantedBug[] = [],
 ) {
   const replicas = [new Subject(mutations), new Subject(mutations)];
   const client = new Client();
@@ -171,7 +171,7 @@ test('watches are ordered, unique, atomic, reliable, resumable and bookmarkable 
 });
 
 test('etcd #15220: a bookmark does not overtake a queued event, except with the planted bug', async (t) => {
-  const progressOf = async (mutations: StoreMutation[]): Promise<number> => {
+  const progressOf = async (mutations: StorePlantedBug[]): Promise<number> => {
     const subject = new Subject(mutations);
     subject.run(put('a'));
     const watch = subject.store.watch({ ...ALL, afterRevision: 0 });
@@ -187,7 +187,7 @@ test('etcd #15220: a bookmark does not overtake a queued event, except with the 
 });
 
 test('etcd #18089: compaction keeps live keys and the tombstone at its revision, and the planted bug drops a key', (t) => {
-  const left = (mutations: StoreMutation[]): unknown => {
+  const left = (mutations: StorePlantedBug[]): unknown => {
     const subject = new Subject(mutations);
     subject.run(put('a'));
     subject.run(put('b'));
@@ -201,7 +201,7 @@ test('etcd #18089: compaction keeps live keys and the tombstone at its revision,
 });
 
 test('etcd #17780: no revision is reused after a snapshot install, compacted or not, except with the planted bug', (t) => {
-  const next = (mutations: StoreMutation[], floor: number): number => {
+  const next = (mutations: StorePlantedBug[], floor: number): number => {
     const source = new Subject();
     source.run(put('a'));
     source.run(put('b'));
@@ -245,7 +245,8 @@ test('a transaction of many keys reaches every watch in one batch, including a l
 test('beyond SESSIONS_MAX the least recently used session is dropped, and its repeated request is not executed', (t) => {
   const subject = new Subject();
   subject.run(put('a'));
-  for (let at = 0; at < SESSIONS_MAX; at++) subject.entry({ version: 1, type: 'openSession', session: `s${at}` });
+  for (let at = 0; at < PROPOSER_SESSIONS_MAX; at++)
+    subject.entry({ version: 1, type: 'openSession', session: `s${at}` });
   const again = subject.entry({
     version: 1,
     type: 'batch',
@@ -279,7 +280,7 @@ test('store leases enforce their limits, a key belongs to the lease of its last 
     ['a', 'b', 'c'],
   );
   t.false(subject.run({ type: 'keepAlive', lease: 'l' }).ok, 'not found');
-  t.true(LEASES_MAX <= 10_000 && LEASE_KEYS_MAX <= 10_000);
+  t.true(STORE_LEASES_MAX <= 10_000 && KEYS_PER_STORE_LEASE_MAX <= 10_000);
   const copy = createStore();
   copy.restore(subject.store.snapshot().chunks());
   t.deepEqual(
@@ -297,7 +298,7 @@ test('store leases enforce their limits, a key belongs to the lease of its last 
 test('a recently used session is not evicted, however long ago it was opened', (t) => {
   const subject = new Subject();
   const open = (session: string): unknown => subject.entry({ version: 1, type: 'openSession', session });
-  for (let at = 1; at < SESSIONS_MAX; at++) open(`s${at}`);
+  for (let at = 1; at < PROPOSER_SESSIONS_MAX; at++) open(`s${at}`);
   subject.run(put('a'));
   open('one more');
   t.true(subject.run(put('a')).ok);
@@ -398,5 +399,5 @@ test('every coverage mark of the store can be reached', async (t) => {
   store.restore(ahead.store.snapshot().chunks());
   await t.throwsAsync(overtaken.next(), { code: 'STORE_COMPACTED' });
 
-  t.deepEqual([...marks].toSorted(), STORE_MARKS.toSorted());
+  t.deepEqual([...marks].toSorted(), STORE_COVERAGE_MARKS.toSorted());
 });

@@ -2,7 +2,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreEvent } from '#src/base/store/command.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
@@ -45,7 +45,7 @@ class Pair {
   }
 
   command(command: StoreCommand): void {
-    const data = encodeCommand(command);
+    const data = encodeStoreCommand(command);
     this.entries.push(data);
     this.source.apply({ index: this.entries.length, term: 1, data });
   }

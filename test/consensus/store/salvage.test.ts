@@ -3,7 +3,7 @@
  */
 import test from 'ava';
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
@@ -16,7 +16,11 @@ const keyOf = (n: number): string => `/registry/configmaps/default/c${String(n).
 
 function apply(store: KeyValueStore, sequence: number, operations: StoreOperation[]): void {
   const items = [{ session: 's', sequence, transactions: [{ conditions: [], operations }] }];
-  store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeCommand({ version: 1, type: 'batch', items }) });
+  store.apply({
+    index: store.appliedIndex + 1,
+    term: 1,
+    data: encodeStoreCommand({ version: 1, type: 'batch', items }),
+  });
 }
 
 const put = (n: number, value: string): StoreOperation => ({
@@ -32,10 +36,10 @@ const put = (n: number, value: string): StoreOperation => ({
  */
 function filled(): KeyValueStore {
   const store = createStore();
-  store.apply({ index: 1, term: 1, data: encodeCommand({ version: 1, type: 'openSession', session: 's' }) });
+  store.apply({ index: 1, term: 1, data: encodeStoreCommand({ version: 1, type: 'openSession', session: 's' }) });
   let sequence = 0;
   for (let n = 0; n < OBJECTS; n += 1) apply(store, (sequence += 1), [put(n, 'first')]);
-  const data = encodeCommand({ version: 1, type: 'compact', revision: store.revision });
+  const data = encodeStoreCommand({ version: 1, type: 'compact', revision: store.revision });
   store.apply({ index: store.appliedIndex + 1, term: 1, data });
   for (let n = 0; n < OBJECTS; n += 4) apply(store, (sequence += 1), [put(n, 'second')]);
   for (let n = 0; n < OBJECTS; n += 40) apply(store, (sequence += 1), [{ type: 'delete', key: keyOf(n) }]);

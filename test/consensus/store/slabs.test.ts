@@ -1,8 +1,8 @@
 import test from 'ava';
 import { SLAB_BYTES } from '#src/consensus/store/slabs.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { isVersionIntact } from '#src/consensus/store/version.ts';
-import { captureSnapshot, StoreSnapshotReader } from '#src/consensus/store/snapshot.ts';
+import { isKeyVersionIntact } from '#src/consensus/store/version.ts';
+import { captureStoreSnapshot, StoreSnapshotReader } from '#src/consensus/store/snapshot.ts';
 import { emptyStoreState, type StoreState } from '#src/consensus/store/state.ts';
 
 const NONE = new Uint8Array(0);
@@ -26,7 +26,7 @@ test('a long-lived value does not pin the slab memory of the many short-lived va
   t.true(state.slabs.heldBytes < 3 * needed + 2 * SLAB_BYTES, `${state.slabs.heldBytes} held, ${needed} needed`);
   for (let round = 0; round < 150; round += 1) {
     const { latest } = state.index.get(`pods/${round}`)!;
-    t.true(isVersionIntact(latest) && latest.bytes[0] === round % 251 && latest.bytes.length >= 3000);
+    t.true(isKeyVersionIntact(latest) && latest.bytes[0] === round % 251 && latest.bytes.length >= 3000);
   }
 });
 
@@ -43,7 +43,7 @@ test('a small value does not pin the slab memory of rolled-back writes around it
   t.true(state.slabs.heldBytes < 4 * SLAB_BYTES, `${state.slabs.heldBytes} held for ${KEPT} values of 100 bytes`);
   for (let round = 0; round < KEPT; round += 1) {
     const { latest } = state.index.get(`roles/${round}`)!;
-    t.true(isVersionIntact(latest) && latest.bytes[99] === round);
+    t.true(isKeyVersionIntact(latest) && latest.bytes[99] === round);
   }
 });
 
@@ -74,7 +74,7 @@ test('values stay intact and slab memory stays bounded under random puts, delete
   state.index.scan('', undefined, ({ key, latest }) => {
     const written = model.get(key);
     t.is(latest.deleted, written === undefined);
-    t.true(isVersionIntact(latest));
+    t.true(isKeyVersionIntact(latest));
     if (written !== undefined) {
       const head = latest.bytes.subarray(0, written.bytes);
       t.true(head.length === written.bytes && head.every((byte) => byte === written.fill), key);
@@ -90,7 +90,7 @@ test("values that point into their snapshot's buffers stay intact, and do not pi
   const saved = emptyStoreState();
   for (let key = 0; key < 3000; key += 1)
     write(saved, `k${key}`, prng.below(prng.chance(0.02) ? 40_000 : 900), key % 251);
-  const bytesOf = (state: StoreState): Buffer => Buffer.concat([...captureSnapshot(state).chunks()]);
+  const bytesOf = (state: StoreState): Buffer => Buffer.concat([...captureStoreSnapshot(state).chunks()]);
   const snapshot = bytesOf(saved);
   const reader = new StoreSnapshotReader();
   for (let at = 0; at < snapshot.length;) {
@@ -109,7 +109,7 @@ test("values that point into their snapshot's buffers stay intact, and do not pi
   for (let more = 0; more < 2 * EVENTS_KEPT; more += 1) write(state, 'other', 10, 1);
   let needed = 0;
   state.index.scan('', undefined, ({ key, latest }) => {
-    t.true(isVersionIntact(latest), key);
+    t.true(isKeyVersionIntact(latest), key);
     for (let one: typeof latest | undefined = latest; one !== undefined; one = one.older) needed += one.bytes.length;
     return true;
   });

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { type StoreWatch, UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
-import { commandVersionNeeded, encodeCommand } from '#src/consensus/store/codec.ts';
+import { commandVersionNeeded, encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import type {
   StoreCommand,
   StoredValue,
@@ -13,8 +13,8 @@ import type {
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
 import { createStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
-import type { KeyValueStore, StoreMutation } from '#src/consensus/store/store.ts';
-import { WatchIndex } from '#src/consensus/store/watch-index.ts';
+import type { KeyValueStore, StorePlantedBug } from '#src/consensus/store/store.ts';
+import { WatchRangeIndex } from '#src/consensus/store/watch-index.ts';
 import { StoreModel } from '#src/lab/sim/search/store/model.ts';
 
 const QUEUE_BYTES = 1024 * 1024;
@@ -36,13 +36,13 @@ class Subject {
   index = 0;
   sequence = 0;
 
-  constructor(mutations: StoreMutation[] = []) {
+  constructor(mutations: StorePlantedBug[] = []) {
     this.store = createStore({ mutations: new Set(mutations) });
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
 
   entry(command: StoreCommand, term = 1) {
-    return this.store.apply({ index: ++this.index, term, data: encodeCommand(command) });
+    return this.store.apply({ index: ++this.index, term, data: encodeStoreCommand(command) });
   }
 
   batch(transactions: Transaction[], options: { sequence?: number; session?: string; term?: number } = {}) {
@@ -377,7 +377,7 @@ test("reading a list page at a past revision examines only the page's keys and l
 test('adding and removing a thousand ranges in a WatchIndex is not quadratic', (t) => {
   const RANGES = 1000;
   const looks = { count: 0 };
-  const index = new WatchIndex<{ from: string; to: string }>();
+  const index = new WatchRangeIndex<{ from: string; to: string }>();
   const name = (at: number): string => `c${String(at).padStart(4, '0')}`;
   const ranges = Array.from({ length: RANGES }, (_, at) => ({ from: name(at), to: counted(name(at + 1), looks) }));
   for (const range of ranges.toReversed()) index.add(range);
@@ -415,7 +415,7 @@ test('property: WatchIndex finds exactly the ranges that contain a key, as range
   const range = fc.record({ from: letter, to: letter, stays: fc.boolean() });
   fc.assert(
     fc.property(fc.array(range, { maxLength: 12 }), (ranges) => {
-      const index = new WatchIndex<(typeof ranges)[number]>();
+      const index = new WatchRangeIndex<(typeof ranges)[number]>();
       for (const one of ranges) index.add(one);
       for (const one of ranges) if (!one.stays) index.remove(one);
       for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {

@@ -1,6 +1,6 @@
 /** Tests the planted WAL bugs that show only on a disk that fails or corrupts data. crash.test.ts has the others. */
 import test from 'ava';
-import { WAL_MUTATIONS } from '#src/consensus/wal/mutations.ts';
+import { WAL_PLANTED_BUGS } from '#src/consensus/wal/mutations.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { createLab, entries } from '#test/support/wal-lab.ts';
 
@@ -76,5 +76,5 @@ test('A3.18: after a short idle time the WAL distinguishes damage in the newest 
 test('every bug that can be planted in the WAL is detected by a test', (t) => {
   const here = ['retry-failed-sync', 'damage-cut-like-torn-tail', 'note-not-synced'];
   const byHistories = ['rename-without-directory-sync', 'release-before-snapshot-durable', 'hard-state-not-written'];
-  t.deepEqual([...WAL_MUTATIONS].toSorted(), [...here, ...byHistories].toSorted());
+  t.deepEqual([...WAL_PLANTED_BUGS].toSorted(), [...here, ...byHistories].toSorted());
 });

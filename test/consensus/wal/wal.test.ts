@@ -15,9 +15,9 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import type { HardState } from '#src/consensus/raft/types.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
-import { encodeWalBatch, readWalRecordAt, segmentSeed } from '#src/consensus/wal/format.ts';
+import { encodeWalBatch, readWalRecordAt, walSegmentCrcSeed } from '#src/consensus/wal/format.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { mendSnapshotFile, verifySnapshotFile, writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
+import { repairSnapshotFile, verifySnapshotFile, writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
 import { createLab, type Lab, entries, metaAt, readAll, walOptions } from '#test/support/wal-lab.ts';
 import { runEvents, runFor } from '#test/support/virtual.ts';
@@ -415,7 +415,7 @@ test('mendSnapshotFile repairs a flipped bit in a block header of a snapshot fil
     // Flip at least one bit of each byte.
     for (let bit = 0; bit < 64; bit += isLong ? 1 : 7) {
       disk.flipBit('x', at + (bit >> 3), bit & 7);
-      t.true(await run(mendSnapshotFile(disk, 'x', facts)), `bit ${bit} in front of block ${block}`);
+      t.true(await run(repairSnapshotFile(disk, 'x', facts)), `bit ${bit} in front of block ${block}`);
     }
   }
   await run(verifySnapshotFile(disk, 'x', facts));
@@ -636,7 +636,7 @@ test('crc32c and sha256 match their published test vectors, also when computed i
 });
 
 test('old records in a recycled segment file never pass the checksum of the new segment, even when aligned', (t) => {
-  const [old, fresh] = [1, 2].map((segmentId) => segmentSeed({ segmentId, clusterId: 'c1', nodeId: 'n1' }));
+  const [old, fresh] = [1, 2].map((segmentId) => walSegmentCrcSeed({ segmentId, clusterId: 'c1', nodeId: 'n1' }));
   const records = entries(1, 2).map((entry) => ({ type: 'entry' as const, entry }));
   const batch = encodeWalBatch(records, { seed: old!, epoch: 1, previous: 0 });
   const segment = new Uint8Array(batch.chunks.flatMap((chunk) => [...chunk]));

@@ -1,11 +1,11 @@
 /** Tests of one end of a byte stream whose other end violates the protocol. */
 import test from 'ava';
-import { createStreamEnd, STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
+import { createBulkStreamEndpoint, STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import type { BulkMessage } from '#src/consensus/wire/frames.ts';
 
-function endOf(): { sent: BulkMessage[]; stream: ReturnType<typeof createStreamEnd>; bytes: () => number } {
+function endOf(): { sent: BulkMessage[]; stream: ReturnType<typeof createBulkStreamEndpoint>; bytes: () => number } {
   const sent: BulkMessage[] = [];
-  const stream = createStreamEnd(
+  const stream = createBulkStreamEndpoint(
     1,
     (message) => void sent.push(message),
     () => undefined,

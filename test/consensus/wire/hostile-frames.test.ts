@@ -6,12 +6,12 @@ import fc, { runs } from '#test/support/fast-check.ts';
 import { Packr } from 'msgpackr';
 import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createBulkLink } from '#src/consensus/wire/bulk-link.ts';
-import { encodeWireFrame, PROTOCOL_VERSION, type PeerHello } from '#src/consensus/wire/frames.ts';
+import { encodeWireFrame, WIRE_PROTOCOL_VERSION, type PeerHello } from '#src/consensus/wire/frames.ts';
 import { createPeerLink } from '#src/consensus/wire/peer-link.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
-const hello: PeerHello = { protocol: PROTOCOL_VERSION, clusterId: 'c', node: 'b', incarnation: 'i', version: 'v' };
+const hello: PeerHello = { protocol: WIRE_PROTOCOL_VERSION, clusterId: 'c', node: 'b', incarnation: 'i', version: 'v' };
 /** An encoder with all of msgpackr's features, including those that the protocol does not use. */
 const packr = new Packr({ structuredClone: true, moreTypes: true, useRecords: false });
 

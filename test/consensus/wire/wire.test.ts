@@ -1,6 +1,10 @@
 import test, { type ExecutionContext } from 'ava';
-import { AGENT_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
-import { CLIENT_ORGANIZATION, connectClient, type WireClient } from '#src/consensus/wire/client-links.ts';
+import { AGENT_CERTIFICATE_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
+import {
+  CLIENT_CERTIFICATE_ORGANIZATION,
+  connectWireClient,
+  type WireClient,
+} from '#src/consensus/wire/client-links.ts';
 import { LinkHeartbeat } from '#src/consensus/wire/heartbeat.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -160,12 +164,12 @@ test('both sides of a link measure the clock offset, and an older peer without t
 async function client(at: Wire, identity: LinkTlsCredentials, clusterId = 'c1'): Promise<WireClient> {
   const address = `127.0.0.1:${at.port}`;
   const own = { identity, clusterId, name: 'client:x', incarnation: 'x1', address, node: at.self };
-  return await connectClient({ transport: createTransport(), clock: createClock(), log, ...own });
+  return await connectWireClient({ transport: createTransport(), clock: createClock(), log, ...own });
 }
 
 test('a client that connects while a node is starting gets its response on the first link once the handler is registered', async (t) => {
   const a = await node(t, 'a');
-  const early = await client(a, await identityOf('client:x', authority, [CLIENT_ORGANIZATION]));
+  const early = await client(a, await identityOf('client:x', authority, [CLIENT_CERTIFICATE_ORGANIZATION]));
   const answered = early.request('add', [1, 2], PATIENCE_MS);
   // By the time another link is up, the client's request has arrived.
   introduce(a, await node(t, 'b'));
@@ -186,7 +190,7 @@ test('a client on the peer port can call only the methods registered for clients
   a.onClientRequest('throw', () => {
     throw new Fault('CLIENT_MALFORMED', 'not like this', 'never');
   });
-  const identity = await identityOf('client:x', authority, [CLIENT_ORGANIZATION]);
+  const identity = await identityOf('client:x', authority, [CLIENT_CERTIFICATE_ORGANIZATION]);
   const one = await client(a, identity);
   t.deepEqual(await one.request('add', [1, 2], PATIENCE_MS), ['client:x', 1, 2]);
   for (const [method, code] of [
@@ -374,7 +378,7 @@ for (const kind of ['peer', 'bulk'] as const) {
 }
 
 test('an agent can call only the server methods opened to agents, while servers can call every method of an agent', async (t) => {
-  const agent = await node(t, 'a', { identity: await identityOf('a', authority, [AGENT_ORGANIZATION]) });
+  const agent = await node(t, 'a', { identity: await identityOf('a', authority, [AGENT_CERTIFICATE_ORGANIZATION]) });
   const server = await node(t, 'b');
   const got: unknown[] = [];
   for (const wire of [agent, server]) {

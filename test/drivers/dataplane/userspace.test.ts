@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { createStreamEnd, type StreamEnd } from '#src/consensus/wire/byte-stream.ts';
+import { type BulkStreamEndpoint, createBulkStreamEndpoint } from '#src/consensus/wire/byte-stream.ts';
 import { listenUdp } from '#src/drivers/dataplane/userspace-udp.ts';
 import { createUserspaceDataplane } from '#src/drivers/dataplane/userspace.ts';
 import { createHostPorts } from '#src/drivers/host-ports/host-ports.ts';
@@ -182,8 +182,8 @@ test('the userspace proxy reaches a Pod on another machine over the link between
 test('a response from a Pod on another machine arrives complete, even if the client has already half-closed', async (t) => {
   const dataplane = await dataplaneOf(t, 'whole');
   const ignore = (): void => undefined;
-  const near: StreamEnd = createStreamEnd(1, (message) => far.receive(message), ignore);
-  const far: StreamEnd = createStreamEnd(1, (message) => near.receive(message), ignore);
+  const near: BulkStreamEndpoint = createBulkStreamEndpoint(1, (message) => far.receive(message), ignore);
+  const far: BulkStreamEndpoint = createBulkStreamEndpoint(1, (message) => near.receive(message), ignore);
   dataplane.useCarrier(() => Promise.resolve(near));
   const away = { node: 'b', namespace: 'default', pod: 'p', uid: 'u' };
   const endpoints = [{ ip: '127.78.9.9', port: 8085, away }];

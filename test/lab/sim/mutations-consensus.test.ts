@@ -7,7 +7,7 @@ import { runConsensusCase } from '#src/cli/sim/consensus.ts';
 import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import type { SimViolation } from '#src/lab/sim/history.ts';
-import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import { REPLICA_PLANTED_BUGS, type ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { isLong } from './seeds.ts';
 
 /** The most seeds tried per planted bug. All bugs but one appear in at least one seed out of 200. */
@@ -17,7 +17,7 @@ const safetyMs = 6000;
  * A planted bug with the violation, profile and seed that last exposed it. Any change to the simulation changes which
  * seeds expose a bug.
  */
-type Found = [ReplicaMutation, SimViolation['kind'], FaultProfile, number];
+type Found = [ReplicaPlantedBug, SimViolation['kind'], FaultProfile, number];
 /**
  * One planted bug per kind of violation, so that an ordinary test run exercises each checker. These seeds run quickly.
  */
@@ -80,7 +80,7 @@ const OTHERS: Found[] = [
  * Planted bugs that random runs are not known to find. The simulator's guided search finds them
  * (search/worlds.test.ts).
  */
-const NEVER: ReplicaMutation[] = [
+const NEVER: ReplicaPlantedBug[] = [
   ...(['leads-before-own-vote', 'candidate-takes-older-log', 'candidate-cuts-within-term', 'cut-raises-term'] as const),
   ...(['candidate-takes-own-term', 'missing-repeats-batch', 'missing-during-snapshot'] as const),
   ...(['doubt-ends-with-last-entry', 'doubt-ends-in-one-round', 'doubt-ends-without-a-voter'] as const),
@@ -89,7 +89,7 @@ const NEVER: ReplicaMutation[] = [
 
 test('every bug that can be planted in a replica is listed in this test file', (t) => {
   const here = [...[...EACH_KIND, ...OTHERS].map(([mutation]) => mutation), ...NEVER];
-  t.deepEqual(here.toSorted(), [...REPLICA_MUTATIONS].toSorted());
+  t.deepEqual(here.toSorted(), [...REPLICA_PLANTED_BUGS].toSorted());
 });
 
 const sound = new Map<string, boolean>();

@@ -4,7 +4,7 @@
  * checker.
  */
 import test from 'ava';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { SimViolation } from '#src/lab/sim/history.ts';
 import { NotPlayed, playSeed, type Script } from './script.ts';
 import { askedTwice, figureEight, forgottenVote } from './scripts.ts';
@@ -18,7 +18,7 @@ const found = (violations: SimViolation[], kinds: SimViolation['kind'][]): boole
  * Planted bugs that are found by random faults, as a real bug would be. The seed that last exposed each one is tried
  * first.
  */
-const DRAWN: [ReplicaMutation, 'flaky' | 'hostile', number, SimViolation['kind'][], number][] = [
+const DRAWN: [ReplicaPlantedBug, 'flaky' | 'hostile', number, SimViolation['kind'][], number][] = [
   ['lost-watch-event', 'flaky', 3, ['watch'], 1],
   ['ack-before-sync', 'hostile', 20, ['consensus', 'lost', 'diverged'], 11],
 ];
@@ -40,7 +40,7 @@ for (const [mutation, profile, seedsMax, kinds, known] of isLong ? DRAWN : []) {
  * Planted bugs that random faults expose so rarely that a script triggers them. The cluster and the checkers are the
  * same.
  */
-const SCRIPTED: [ReplicaMutation, string, Script, SimViolation['kind'][]][] = [
+const SCRIPTED: [ReplicaPlantedBug, string, Script, SimViolation['kind'][]][] = [
   ['vote-not-durable', 'a voter forgets its vote', forgottenVote, ['consensus']],
   ['commit-old-term-by-counting', 'Raft figure 8', figureEight, ['consensus']],
   ['no-dedup', 'a create is asked twice', askedTwice, ['doubled']],

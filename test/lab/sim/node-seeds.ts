@@ -1,6 +1,6 @@
 /** Helpers that run seeds with full nodes, for the test files that divide the seeds among them. */
 import type { TestFn } from 'ava';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { runSimulation, type SimResult } from '#src/lab/sim/run.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
@@ -11,7 +11,7 @@ const nodesOf = (seed: number): number => (seed % 5 === 0 ? 5 : 3);
 export function runSeed(
   seed: number,
   profile: FaultProfile,
-  options: { mutations?: ReplicaMutation[]; writes?: number } = {},
+  options: { mutations?: ReplicaPlantedBug[]; writes?: number } = {},
 ): Promise<SimResult> {
   return runSimulation({ seed, profile, ...options, nodes: nodesOf(seed), settle: waitForPromisesToSettle });
 }

@@ -13,7 +13,7 @@ import {
   type WriteOperation,
 } from '#src/lab/sim/history.ts';
 import { readFinalNodeStates } from '#src/lab/sim/run.ts';
-import type { Replica, ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
+import type { Replica, ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 
 /** Thrown when a script cannot run to its end with this seed. Another seed may work. */
@@ -155,7 +155,7 @@ export interface Script {
 export async function playSeed(
   script: Script,
   seed: number,
-  mutations: ReplicaMutation[],
+  mutations: ReplicaPlantedBug[],
 ): Promise<SimViolation[] | NotPlayed> {
   const { replica } = script;
   const cluster = createSimCluster({

@@ -9,7 +9,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import {
   createWorkerStateFeed,
@@ -35,8 +35,8 @@ class Server {
   confirmed: () => Promise<StoreView> = () => Promise.resolve(this.store);
 
   constructor() {
-    this.#apply(encodeCommand({ version: 1, type: 'openSession', session: 's' }));
-    this.#apply(encodeCommand({ version: 2, type: 'setVersion', to: 2 }));
+    this.#apply(encodeStoreCommand({ version: 1, type: 'openSession', session: 's' }));
+    this.#apply(encodeStoreCommand({ version: 2, type: 'setVersion', to: 2 }));
   }
 
   #apply(data: Uint8Array): void {
@@ -45,7 +45,7 @@ class Server {
 
   run(...operations: StoreOperation[]): void {
     const items = [{ session: 's', sequence: ++this.#sequence, transactions: [{ conditions: [], operations }] }];
-    this.#apply(encodeCommand({ version: 2, type: 'batch', items }));
+    this.#apply(encodeStoreCommand({ version: 2, type: 'batch', items }));
   }
 
   put(key: string, value: string): void {
@@ -56,7 +56,7 @@ class Server {
   compact(revision: number): void {
     const floors = this.store.floorsThrough(revision);
     if (floors !== undefined) this.run(...floors.operations);
-    this.#apply(encodeCommand({ version: 1, type: 'compact', revision }));
+    this.#apply(encodeStoreCommand({ version: 1, type: 'compact', revision }));
   }
 
   /** Connects a worker's reader. Messages arrive as they do between processes: copied, and asynchronously. */

@@ -1,6 +1,6 @@
 /** Tests of the store requests that clients send over the peer links, and that no malformed request does harm. */
 import test from 'ava';
-import type { ClientHandler } from '#src/consensus/wire/client-links.ts';
+import type { WireClientRequestHandler } from '#src/consensus/wire/client-links.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
@@ -15,8 +15,10 @@ import { Cluster, create, put } from '#test/consensus/replica/cluster.ts';
 async function door(): Promise<{ cluster: Cluster; ask: (method: string, payload: unknown) => Promise<unknown> }> {
   const cluster = await new Cluster().up();
   const [follower] = await cluster.followers();
-  const handlers = new Map<string, ClientHandler>();
-  const wire = { onClientRequest: (method: string, handle: ClientHandler) => void handlers.set(method, handle) };
+  const handlers = new Map<string, WireClientRequestHandler>();
+  const wire = {
+    onClientRequest: (method: string, handle: WireClientRequestHandler) => void handlers.set(method, handle),
+  };
   serveStoreClients(wire as Wire, follower!.replica);
   const ask = (method: string, payload: unknown): Promise<unknown> =>
     cluster.settle(Promise.resolve().then(() => handlers.get(method)!('client:x', payload)));

@@ -18,7 +18,7 @@ import {
   isRecoveryAmbiguous,
   mostCompleteDirectory,
 } from '#src/node/recovery/recover.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createLab, type Lab } from '#test/support/wal-lab.ts';
 
 const SEGMENT = 'wal/segment-0000000000000001';
@@ -44,7 +44,7 @@ async function written(options: { last: number; voters?: string[]; seed?: number
             index,
             term: 1,
             type: 'command',
-            data: encodeCommand(
+            data: encodeStoreCommand(
               index === 2
                 ? { version: 1, type: 'openSession', session: 's' }
                 : { version: 1, type: 'batch', items: [{ session: 's', sequence: index - 2, transactions }] },

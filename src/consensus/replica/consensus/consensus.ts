@@ -8,15 +8,15 @@ import { configurationMembers, hasQuorum } from '#src/consensus/raft/configurati
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
-import { isSetVersion } from '#src/consensus/store/codec.ts';
+import { isSetVersionCommand } from '#src/consensus/store/codec.ts';
 import type { ReplicaContext } from '../parts.ts';
 import { validateRaftMessage } from '../message-validation.ts';
 import { AdaptiveElectionTimeout } from './election-pace.ts';
-import { LeaderWait } from './leader-wait.ts';
-import { LogRepair, type StartupLogDamage } from './log-repair.ts';
-import { LoadMeter } from './load-meter.ts';
-import { LogTail } from './log-tail.ts';
-import { type LostLeader, LostLeaders } from './lost-leaders.ts';
+import { RaftLeaderWaiter } from './leader-wait.ts';
+import { RaftLogRepair, type StartupRaftLogDamage } from './log-repair.ts';
+import { ReplicaLoadMeter } from './load-meter.ts';
+import { RaftLogTail } from './log-tail.ts';
+import { type LeaderLossEvent, LeaderLossHistory } from './lost-leaders.ts';
 import { RAFT_CHANNEL, RaftMessageSender } from './outgoing.ts';
 import { StalledMembers } from './stalled-members.ts';
 import { RaftTicker } from './ticker.ts';
@@ -58,10 +58,10 @@ interface Parts extends ReplicaContext {
 
 export class RaftDriver {
   /** Decides how long calls wait for a leader. */
-  readonly leaderWait: LeaderWait;
-  readonly logTail: LogTail;
-  readonly logRepair: LogRepair;
-  readonly lostLeaders = new LostLeaders();
+  readonly leaderWait: RaftLeaderWaiter;
+  readonly logTail: RaftLogTail;
+  readonly logRepair: RaftLogRepair;
+  readonly lostLeaders = new LeaderLossHistory();
   readonly ticker: RaftTicker;
   readonly #parts: Parts;
   readonly #raft: Raft;
@@ -83,19 +83,19 @@ export class RaftDriver {
   /** The role, term and leader that were last reported to the other components. */
   #seen = { role: '', term: 0, leader: undefined as NodeId | undefined };
 
-  constructor(parts: Parts, damage: StartupLogDamage) {
+  constructor(parts: Parts, damage: StartupRaftLogDamage) {
     const { clock, peers, raft, settings } = parts;
     this.#parts = parts;
     this.#raft = raft;
-    this.leaderWait = new LeaderWait({
+    this.leaderWait = new RaftLeaderWaiter({
       clock,
       self: parts.self,
       leaderWaitMs: settings.leaderWaitMs,
       electionMsMax: () => raft.electionTicks * settings.tickMs * (1 + settings.electionSpread),
       isQuorum: (isThere) => hasQuorum(raft.configuration, isThere),
     });
-    this.logTail = new LogTail(parts);
-    this.logRepair = new LogRepair(parts, damage);
+    this.logTail = new RaftLogTail(parts);
+    this.logRepair = new RaftLogRepair(parts, damage);
     this.#logWrites = new RaftLogWriter(parts);
     this.#stalledMembers = new StalledMembers(raft);
     const deliver = (to: NodeId, message: RaftMessage): void => {
@@ -111,7 +111,7 @@ export class RaftDriver {
     });
     this.#outgoing = new RaftMessageSender({ clock, deliver, heartbeats: (all) => this.#readRoute.send(all) });
     this.#readRounds = new ReadRounds(clock);
-    this.#pace = new AdaptiveElectionTimeout(parts, new LoadMeter(parts));
+    this.#pace = new AdaptiveElectionTimeout(parts, new ReplicaLoadMeter(parts));
     this.ticker = new RaftTicker({
       clock,
       tickMs: settings.tickMs,
@@ -177,7 +177,7 @@ export class RaftDriver {
    */
   propose(command: Uint8Array): ProposedEntryId | undefined {
     // The only command allowed above the cluster's command version is the command that raises the version.
-    if (!isSetVersion(command) && command[0]! > this.#parts.members.versions.allowed()) {
+    if (!isSetVersionCommand(command) && command[0]! > this.#parts.members.versions.allowed()) {
       this.#parts.mark('replica: proposal of too high a command version refused');
       return undefined;
     }
@@ -323,7 +323,7 @@ export class RaftDriver {
    * Returns why the leader was lost, or undefined for a leadership transfer, in which the leader stays in contact to
    * the end.
    */
-  #causeOfLoss(leader: NodeId, nowMs: number): LostLeader['cause'] | undefined {
+  #causeOfLoss(leader: NodeId, nowMs: number): LeaderLossEvent['cause'] | undefined {
     const { self, settings } = this.#parts;
     const silence = this.#pace.loadTimeouts >= BUSY_TIMEOUTS ? 'busy' : 'silent';
     if (leader === self) return this.#isHandingOver ? undefined : this.#diskHangs ? 'disk' : silence;

@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
 import type { ReplicaSettings } from '../settings.ts';
-import type { LoadMeter } from './load-meter.ts';
+import type { ReplicaLoadMeter } from './load-meter.ts';
 
 /** The election timeout is at least this many times the slowest recent write. */
 const SYNCS_IN_ELECTION = 4;
@@ -31,7 +31,7 @@ export class AdaptiveElectionTimeout {
   readonly #clock: Clock;
   readonly #peers: Peers;
   readonly #settings: ReplicaSettings;
-  readonly #load: LoadMeter;
+  readonly #load: ReplicaLoadMeter;
   #loadTimeouts = 1;
   #ticks: number;
   /** The duration of the slowest recent write. It is halved periodically. */
@@ -43,7 +43,7 @@ export class AdaptiveElectionTimeout {
   #roundTripMs = 0;
   #roundTripSeenMs = 0;
 
-  constructor(options: { clock: Clock; peers: Peers; settings: ReplicaSettings }, load: LoadMeter) {
+  constructor(options: { clock: Clock; peers: Peers; settings: ReplicaSettings }, load: ReplicaLoadMeter) {
     this.#load = load;
     this.#clock = options.clock;
     this.#peers = options.peers;

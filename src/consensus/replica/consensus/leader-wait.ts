@@ -19,7 +19,7 @@ const ELECTIONS_MIN = 2;
  */
 export const LEADERLESS_WAIT_MS = 1000;
 
-export interface LeaderWaitSetup {
+export interface RaftLeaderWaiterSetup {
   clock: Clock;
   self: NodeId;
   /** Calls wait this long while a majority is in contact, which may still elect a leader. */
@@ -30,14 +30,14 @@ export interface LeaderWaitSetup {
   isQuorum: (isThere: (id: NodeId) => boolean) => boolean;
 }
 
-export class LeaderWait {
-  readonly #setup: LeaderWaitSetup;
+export class RaftLeaderWaiter {
+  readonly #setup: RaftLeaderWaiterSetup;
   /** The time since which there has been no leader, or undefined while there is one. */
   #leaderlessSinceMs: number | undefined;
   /** The time of each member's last message since the leader was lost. */
   readonly #heard = new Map<NodeId, number>();
 
-  constructor(setup: LeaderWaitSetup) {
+  constructor(setup: RaftLeaderWaiterSetup) {
     this.#setup = setup;
     this.#leaderlessSinceMs = setup.clock.monotonicMs();
   }

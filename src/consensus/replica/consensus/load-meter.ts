@@ -30,7 +30,7 @@ interface Parts {
   readonly raft: Pick<Raft, 'leader' | 'configuration'>;
 }
 
-export class LoadMeter {
+export class ReplicaLoadMeter {
   readonly #parts: Parts;
   #window: { beganMs: number; busyMs: number } | undefined;
   /** The highest recent load. */

@@ -3,30 +3,30 @@
  * reported as durable. The repair marker is removed from the disk once the leader has resent the entries, or once it is
  * known that the torn write held no committed entry that is missing.
  */
-import type { LogWriterDependencies } from './log-writes.ts';
+import type { RaftLogWriterDependencies } from './log-writes.ts';
 
 /** The log damage that was found at startup. */
-export interface StartupLogDamage {
+export interface StartupRaftLogDamage {
   /** The highest index that may have been acknowledged and lost, or undefined if there is nothing to repair. */
   repairTo?: number | undefined;
   /** The last entry of a torn write, which may have been acknowledged. */
   doubt?: { index: number; term: number } | undefined;
 }
 
-export class LogRepair {
-  readonly #parts: LogWriterDependencies;
+export class RaftLogRepair {
+  readonly #parts: RaftLogWriterDependencies;
   /** The index up to which the leader must resend entries. */
   #to: number | undefined;
   /** The index up to which entries are known to have been lost. */
   #lostTo: number;
-  #doubt: StartupLogDamage['doubt'];
+  #doubt: StartupRaftLogDamage['doubt'];
   /**
    * The last log index at the time when the torn last write was found to be harmless. The repair marker stays on disk
    * until the log is durable up to this index.
    */
   #settledAt: number | undefined;
 
-  constructor(parts: LogWriterDependencies, { repairTo, doubt }: StartupLogDamage) {
+  constructor(parts: RaftLogWriterDependencies, { repairTo, doubt }: StartupRaftLogDamage) {
     this.#parts = parts;
     this.#to = repairTo;
     this.#lostTo = repairTo ?? 0;

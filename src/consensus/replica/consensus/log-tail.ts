@@ -4,15 +4,15 @@
  */
 import { logNeededAfterIndex } from '#src/consensus/raft/progress.ts';
 import { UNREACHABLE_MEMBER_RETAIN_MS } from '../settings.ts';
-import type { LogWriterDependencies } from './log-writes.ts';
+import type { RaftLogWriterDependencies } from './log-writes.ts';
 
 /** The in-memory log is trimmed to its bounds once it exceeds them by this factor. */
 const TRIM_FROM = 1.25;
 
-export class LogTail {
-  readonly #parts: LogWriterDependencies;
+export class RaftLogTail {
+  readonly #parts: RaftLogWriterDependencies;
 
-  constructor(parts: LogWriterDependencies) {
+  constructor(parts: RaftLogWriterDependencies) {
     this.#parts = parts;
   }
 

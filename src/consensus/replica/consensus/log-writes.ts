@@ -9,7 +9,7 @@ import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { RaftEntry, RaftReady } from '#src/consensus/raft/types.ts';
 import type { ReplicaContext } from '../parts.ts';
 import { RAFT_CHANNEL } from './outgoing.ts';
-import { RunningTime, type RunningTimeSample } from './running-time.ts';
+import { ProcessRunningTime, type ProcessRunningTimeSample } from './running-time.ts';
 
 /** The delay before retrying a write on a full disk. */
 const DISK_FULL_PAUSE_MS = 200;
@@ -24,17 +24,17 @@ const PROMISES_MAX = 512;
  * The dependencies of the log writer: the Raft driver, and the state machine, which may be writing a snapshot into the
  * log.
  */
-export interface LogWriterDependencies extends ReplicaContext {
+export interface RaftLogWriterDependencies extends ReplicaContext {
   readonly consensus: { drive(act: (raft: Raft) => void): void; durable(readyId: number, tookMs: number): void };
   readonly state: { refusesAppends(term: number): boolean };
 }
 
 export class RaftLogWriter {
-  readonly #parts: LogWriterDependencies;
+  readonly #parts: RaftLogWriterDependencies;
   /** The clock for timing writes, which excludes the time in which this process was paused. */
-  readonly #time: RunningTime;
+  readonly #time: ProcessRunningTime;
   /** The start time of each write in flight, by `#time`, oldest first. */
-  #writes: RunningTimeSample[] = [];
+  #writes: ProcessRunningTimeSample[] = [];
   #lastWrite: Promise<boolean> = Promise.resolve(true);
   /** True from a write that found no space until all writes that waited are done. */
   #diskFull = false;
@@ -42,9 +42,9 @@ export class RaftLogWriter {
   #promises = 0;
   #stopped = false;
 
-  constructor(parts: LogWriterDependencies) {
+  constructor(parts: RaftLogWriterDependencies) {
     this.#parts = parts;
-    this.#time = new RunningTime(parts.clock, parts.settings.tickMs);
+    this.#time = new ProcessRunningTime(parts.clock, parts.settings.tickMs);
   }
 
   get underWay(): boolean {

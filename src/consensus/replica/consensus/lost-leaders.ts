@@ -7,7 +7,7 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 /** The number of most recent losses that are kept. */
 const LOSSES_MAX = 100;
 
-export interface LostLeader {
+export interface LeaderLossEvent {
   /** The time of the loss, on this member's monotonic clock. */
   atMs: number;
   leader: NodeId;
@@ -18,16 +18,16 @@ export interface LostLeader {
   cause: 'link' | 'disk' | 'busy' | 'silent';
 }
 
-export class LostLeaders {
-  readonly #losses: LostLeader[] = [];
+export class LeaderLossHistory {
+  readonly #losses: LeaderLossEvent[] = [];
   /** A loss of the leader that has not been followed by an election yet. */
-  #open: { loss: LostLeader; term: number } | undefined;
+  #open: { loss: LeaderLossEvent; term: number } | undefined;
 
-  get all(): readonly LostLeader[] {
+  get all(): readonly LeaderLossEvent[] {
     return this.#losses;
   }
 
-  lost(loss: LostLeader, term: number): void {
+  lost(loss: LeaderLossEvent, term: number): void {
     this.#open = { loss, term };
   }
 

@@ -14,14 +14,14 @@ const RUNNING_MS_MAX = 250;
 const POLLING_MS_MAX = 50;
 const POLLING_TICKS_MAX = 3;
 
-export interface RunningTimeSample {
+export interface ProcessRunningTimeSample {
   /** The elapsed time, excluding pauses of the process. */
   readonly runningMs: number;
   /** The elapsed time, also excluding long event-loop turns. A write needs several turns, however fast the disk is. */
   readonly pollingMs: number;
 }
 
-export class RunningTime {
+export class ProcessRunningTime {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #pollingMsMax: number;
   #runningMs = 0;
@@ -36,7 +36,7 @@ export class RunningTime {
   }
 
   /** Samples the elapsed times. They are exact as long as samples and wake-ups are frequent. */
-  look(): RunningTimeSample {
+  look(): ProcessRunningTimeSample {
     const nowMs = this.#clock.monotonicMs();
     this.#runningMs += Math.min(nowMs - this.#lookedMs, RUNNING_MS_MAX);
     this.#lookedMs = nowMs;

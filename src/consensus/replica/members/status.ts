@@ -2,7 +2,7 @@
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftConfiguration } from '#src/consensus/raft/types.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { confirmedAgoMs } from '../reads/reads.ts';
+import { msSinceQuorumConfirmed } from '../reads/reads.ts';
 
 export interface ReplicaStatus {
   self: NodeId;
@@ -127,7 +127,7 @@ export function buildReplicaStatus(options: {
     reason: configuration.reason,
     removed: [...(configuration.removed ?? [])],
     progress,
-    confirmedAgoMs: confirmedAgoMs(raft, tickMs),
+    confirmedAgoMs: msSinceQuorumConfirmed(raft, tickMs),
     alarms: [options.ownAlarm, options.stalled, options.withholds, options.alarm, doubt].filter(
       (one) => one !== undefined,
     ),

@@ -11,13 +11,13 @@
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
 import type { ProposedEntryId, RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { ReplicaStateMachine } from '../state/state.ts';
 import { type SupportedCommandVersions, validateSupportedVersions } from '../message-validation.ts';
-import { VERSION_POLL_INTERVAL_MS, VERSION_QUERY_TIMEOUT_MS } from '../settings.ts';
+import { COMMAND_VERSION_POLL_MS, COMMAND_VERSION_QUERY_TIMEOUT_MS } from '../settings.ts';
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 
 const RELEASE_METHOD = 'replica.release';
@@ -102,7 +102,7 @@ export class CommandVersionManager {
     const { commandVersion, commands } = this.#parts.store;
     if (this.#term === undefined || this.#polling || now < this.#pollAt) return;
     if (commandVersion >= Math.min(commands.max, this.#hold ?? Infinity)) return;
-    this.#pollAt = now + VERSION_POLL_INTERVAL_MS;
+    this.#pollAt = now + COMMAND_VERSION_POLL_MS;
     void this.#raise(this.#term, commandVersion + 1);
   }
 
@@ -158,7 +158,7 @@ export class CommandVersionManager {
   #propose(to: number): ProposedEntryId | undefined {
     this.#parts.mark('replica: command version proposed');
     this.#parts.log.info('propose the command version', { is: this.#parts.store.commandVersion, to });
-    return this.#parts.consensus.propose(encodeCommand({ version: 2, type: 'setVersion', to }));
+    return this.#parts.consensus.propose(encodeStoreCommand({ version: 2, type: 'setVersion', to }));
   }
 
   /**
@@ -182,7 +182,7 @@ export class CommandVersionManager {
     const { self, peers } = this.#parts;
     if (id === self) return this.release();
     return validateSupportedVersions(
-      await peers.request(id, RELEASE_METHOD, null, { timeoutMs: VERSION_QUERY_TIMEOUT_MS }),
+      await peers.request(id, RELEASE_METHOD, null, { timeoutMs: COMMAND_VERSION_QUERY_TIMEOUT_MS }),
     );
   }
 

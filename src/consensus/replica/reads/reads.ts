@@ -157,12 +157,12 @@ export class ReplicaReader implements StoreReader {
     if (this.#stopped !== undefined) return this.#stopped;
     const notReady = this.#parts.state.notReady();
     if (notReady !== undefined) return new Fault('REPLICA_NOT_READY', notReady, 'elsewhere');
-    if (this.#count < limits.READERS_MAX) return undefined;
+    if (this.#count < limits.PENDING_READS_MAX) return undefined;
     return new Fault('REPLICA_OVERLOADED', `${this.#count} reads wait on this node already; try again later`, 'later');
   }
 
   #roundLater(): void {
-    if (this.#scheduled || this.#rounds >= limits.READ_ROUNDS_MAX) return;
+    if (this.#scheduled || this.#rounds >= limits.READ_INDEX_ROUNDS_MAX) return;
     this.#scheduled = true;
     this.#parts.clock.endOfTurn(() => {
       this.#scheduled = false;
@@ -191,7 +191,7 @@ export class ReplicaReader implements StoreReader {
       this.#unasked = [...left, ...this.#unasked];
       // Retry immediately if there is a new leader, which has not been asked yet.
       if (leaderChanges !== this.#leaderChanges) this.#roundLater();
-      else this.#retryAt = this.#parts.clock.monotonicMs() + limits.RETRY_PAUSE_MS;
+      else this.#retryAt = this.#parts.clock.monotonicMs() + limits.REPLICA_RETRY_DELAY_MS;
     } else if (left.length > 0) {
       this.#byIndex.push({ index, readers: left });
       this.applied();
@@ -268,7 +268,7 @@ class Confirmation {
     const { raft, settings } = this.#parts;
     const { role, leader, silentTicks, configuration } = raft;
     const follows = role !== 'leader' && leader !== undefined;
-    const agoMs = follows ? silentTicks * settings.tickMs : confirmedAgoMs(raft, settings.tickMs);
+    const agoMs = follows ? silentTicks * settings.tickMs : msSinceQuorumConfirmed(raft, settings.tickMs);
     const isAlone = role === 'leader' && configuration.voters.length === 1;
     if (agoMs === undefined || (now - agoMs < this.#doubtedTo && !isAlone)) return;
     this.#at = Math.max(this.#at ?? -Infinity, now - agoMs);
@@ -279,7 +279,7 @@ class Confirmation {
  * Returns the ms since a quorum confirmed the state. On the leader, this is since the slowest member of the fastest
  * majority responded; on a follower, since the leader made contact.
  */
-export function confirmedAgoMs(raft: Raft, tickMs: number): number | undefined {
+export function msSinceQuorumConfirmed(raft: Raft, tickMs: number): number | undefined {
   if (raft.role !== 'leader') return raft.leader === undefined ? undefined : raft.silentTicks * tickMs;
   const { voters } = raft.configuration;
   const contacts = voters.map((id) =>

@@ -4,9 +4,9 @@
  */
 import { assert } from '#src/base/fault.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
-import type { AppliedItem } from '#src/consensus/store/store.ts';
-import { APPLY_SLICE_MS } from '../settings.ts';
-import type { StateCheckDependencies } from './checks.ts';
+import type { AppliedBatchItem } from '#src/consensus/store/store.ts';
+import { RAFT_APPLY_TIME_SLICE_MS } from '../settings.ts';
+import type { DivergenceCheckDependencies } from './checks.ts';
 
 /** The number of entries after which the clock is checked. */
 const ENTRIES_PER_LOOK = 8;
@@ -22,7 +22,7 @@ const BYTES_PER_LOOK = 64 * 1024;
 const SLICE_ENTRIES_MAX = 512;
 
 export class CommittedEntryApplier {
-  readonly #parts: StateCheckDependencies;
+  readonly #parts: DivergenceCheckDependencies;
   #queue: RaftEntry[] = [];
   #at = 0;
   #appliedIndex: number;
@@ -30,7 +30,7 @@ export class CommittedEntryApplier {
   #paused = false;
   #stopped = false;
 
-  constructor(parts: StateCheckDependencies, appliedIndex: number) {
+  constructor(parts: DivergenceCheckDependencies, appliedIndex: number) {
     this.#parts = parts;
     this.#appliedIndex = appliedIndex;
   }
@@ -89,7 +89,7 @@ export class CommittedEntryApplier {
     this.#running = false;
     if (this.#stopped || this.#paused || this.#at >= this.#queue.length) return;
     const started = this.#parts.clock.monotonicMs();
-    const items: AppliedItem[] = [];
+    const items: AppliedBatchItem[] = [];
     const first = this.#at;
     let unlooked = 0;
     let bytes = 0;
@@ -102,7 +102,7 @@ export class CommittedEntryApplier {
         unlooked++;
         bytes += Math.max(entry.data.length, this.#parts.store.writtenBytes - writtenBefore);
         if (unlooked < ENTRIES_PER_LOOK && bytes < BYTES_PER_LOOK) continue;
-        if (this.#parts.clock.monotonicMs() - started >= APPLY_SLICE_MS) break;
+        if (this.#parts.clock.monotonicMs() - started >= RAFT_APPLY_TIME_SLICE_MS) break;
         [unlooked, bytes] = [0, 0];
       }
     } catch (error) {
@@ -125,7 +125,7 @@ export class CommittedEntryApplier {
     this.#parts.state.applied({ items, entries });
   }
 
-  #apply(entry: RaftEntry, items: AppliedItem[]): void {
+  #apply(entry: RaftEntry, items: AppliedBatchItem[]): void {
     assert(
       entry.index === this.#appliedIndex + 1,
       'entry % is committed, % was applied',

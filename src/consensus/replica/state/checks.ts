@@ -12,25 +12,25 @@ import { type Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import type { NodeId, RaftEntry } from '#src/consensus/raft/types.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { DeepHash } from '#src/consensus/store/hash.ts';
-import type { AppliedItem, Checkpoint } from '#src/consensus/store/store.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
+import { FullStateHash } from '#src/consensus/store/hash.ts';
+import type { AppliedBatchItem, StateHashCheckpoint } from '#src/consensus/store/store.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
-import { type StateCheckMessage, validateStateCheckMessage } from '../message-validation.ts';
-import { DEEP_HASH_CHUNK_PAUSE_MS, STATE_CHECK_ROUNDS_MAX, STATE_CHECK_TIMEOUT_MS } from '../settings.ts';
+import { type DivergenceCheckMessage, validateDivergenceCheckMessage } from '../message-validation.ts';
+import { DIVERGENCE_CHECK_TIMEOUT_MS, DIVERGENCE_CHECKS_MAX, FULL_STATE_HASH_PAUSE_MS } from '../settings.ts';
 
-export const STATE_CHECK_CHANNEL = 'replica.check';
+export const DIVERGENCE_CHECK_CHANNEL = 'replica.check';
 
 /** The reports for one checkpoint. `isReported` is true once a difference has been logged. */
 type Round = { term: number; sinceMs: number; reports: Map<NodeId, string>; isReported: boolean };
 
 /** The dependencies of the state comparison. */
-export interface StateCheckDependencies extends ReplicaContext {
+export interface DivergenceCheckDependencies extends ReplicaContext {
   readonly consensus: RaftDriver;
   readonly state: {
     readonly refill: { begin(index: number, why: string): void };
-    applied(done: { items: AppliedItem[]; entries: readonly RaftEntry[] }): void;
+    applied(done: { items: AppliedBatchItem[]; entries: readonly RaftEntry[] }): void;
     rotten(fault: Fault): void;
   };
 }
@@ -38,7 +38,7 @@ export interface StateCheckDependencies extends ReplicaContext {
 export class StateDivergenceChecker {
   /** A description of the state differences that this leader knows of, or undefined if all states agree. */
   alarm: string | undefined;
-  readonly #parts: StateCheckDependencies;
+  readonly #parts: DivergenceCheckDependencies;
   #term: number | undefined;
   #checkedAt = 0;
   #checkedIndex = 0;
@@ -56,11 +56,11 @@ export class StateDivergenceChecker {
   #mine = new Map<number, { term: number; hash: string }>();
   #rounds = new Map<number, Round>();
 
-  constructor(parts: StateCheckDependencies) {
+  constructor(parts: DivergenceCheckDependencies) {
     this.#parts = parts;
     parts.store.onCheckpoint((checkpoint) => this.#reached(checkpoint));
-    parts.peers.onMessage(STATE_CHECK_CHANNEL, (from, message) =>
-      this.receive(from, validateStateCheckMessage(message)),
+    parts.peers.onMessage(DIVERGENCE_CHECK_CHANNEL, (from, message) =>
+      this.receive(from, validateDivergenceCheckMessage(message)),
     );
   }
 
@@ -88,7 +88,7 @@ export class StateDivergenceChecker {
     if (this.#term === undefined) return;
     const now = this.#parts.clock.monotonicMs();
     for (const [index, round] of this.#rounds)
-      if (now - round.sinceMs >= STATE_CHECK_TIMEOUT_MS) this.#close(index, round);
+      if (now - round.sinceMs >= DIVERGENCE_CHECK_TIMEOUT_MS) this.#close(index, round);
     const { checkMs, checkEntries, deepCheckMs } = this.#parts.settings;
     const { store, raft, consensus } = this.#parts;
     const news = store.appliedIndex - this.#checkedIndex;
@@ -98,10 +98,10 @@ export class StateDivergenceChecker {
     this.#checkedAt = now;
     this.#checkedIndex = this.#parts.store.appliedIndex;
     if (deep) this.#deepAt = now;
-    consensus.propose(encodeCommand({ version: 2, type: 'checkpoint', deep }));
+    consensus.propose(encodeStoreCommand({ version: 2, type: 'checkpoint', deep }));
   }
 
-  receive(from: NodeId, message: StateCheckMessage): void {
+  receive(from: NodeId, message: DivergenceCheckMessage): void {
     if (this.#stopped) return;
     if (message.type === 'report') {
       this.#reported(from, message);
@@ -116,7 +116,7 @@ export class StateDivergenceChecker {
     );
   }
 
-  #reached({ index, term, hash, deep }: Checkpoint): void {
+  #reached({ index, term, hash, deep }: StateHashCheckpoint): void {
     this.#checkedIndex = index;
     const running = hash.toString(16).padStart(8, '0');
     if (deep) void this.#reportDeep(index, term, running);
@@ -133,10 +133,10 @@ export class StateDivergenceChecker {
     const generation = this.#generation;
     const capture = this.#parts.store.snapshot();
     try {
-      const deep = new DeepHash();
+      const deep = new FullStateHash();
       for (const chunk of capture.chunks()) {
         deep.update(chunk);
-        await pause(this.#parts.clock, DEEP_HASH_CHUNK_PAUSE_MS);
+        await pause(this.#parts.clock, FULL_STATE_HASH_PAUSE_MS);
         if (this.#stopped || generation !== this.#generation) return;
       }
       this.#report(index, term, `${running}-${deep.digest()}`);
@@ -151,22 +151,22 @@ export class StateDivergenceChecker {
 
   #report(index: number, term: number, hash: string): void {
     this.#mine.set(index, { term, hash });
-    for (const old of this.#mine.keys()) if (this.#mine.size > STATE_CHECK_ROUNDS_MAX) this.#mine.delete(old);
+    for (const old of this.#mine.keys()) if (this.#mine.size > DIVERGENCE_CHECKS_MAX) this.#mine.delete(old);
     const { self, peers, consensus } = this.#parts;
     const { leader } = consensus;
     if (leader === undefined) return;
     const message = { type: 'report', index, term, hash } as const;
     if (leader.id === self) this.#reported(self, message);
-    else peers.send(leader.id, STATE_CHECK_CHANNEL, message);
+    else peers.send(leader.id, DIVERGENCE_CHECK_CHANNEL, message);
   }
 
-  #reported(from: NodeId, { index, term, hash }: StateCheckMessage & { type: 'report' }): void {
+  #reported(from: NodeId, { index, term, hash }: DivergenceCheckMessage & { type: 'report' }): void {
     if (this.#term === undefined || !configurationMembers(this.#parts.raft.configuration).includes(from)) return;
     let round = this.#rounds.get(index);
     if (round === undefined) {
       round = { term, sinceMs: this.#parts.clock.monotonicMs(), reports: new Map(), isReported: false };
       this.#rounds.set(index, round);
-      for (const old of this.#rounds.keys()) if (this.#rounds.size > STATE_CHECK_ROUNDS_MAX) this.#rounds.delete(old);
+      for (const old of this.#rounds.keys()) if (this.#rounds.size > DIVERGENCE_CHECKS_MAX) this.#rounds.delete(old);
     }
     if (round.term !== term) return;
     round.reports.set(from, hash);
@@ -202,7 +202,13 @@ export class StateDivergenceChecker {
       if (id === this.#parts.self)
         this.#parts.state.refill.begin(index, `hash ${hash} at index ${index}, a majority has ${expected}`);
       else
-        this.#parts.peers.send(id, STATE_CHECK_CHANNEL, { type: 'diverged', index, term: round.term, hash, expected });
+        this.#parts.peers.send(id, DIVERGENCE_CHECK_CHANNEL, {
+          type: 'diverged',
+          index,
+          term: round.term,
+          hash,
+          expected,
+        });
     }
   }
 

@@ -18,13 +18,13 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import { readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from '#src/consensus/wal/marker-files.ts';
 import type { ReplicaContext } from '../parts.ts';
-import { type RefillHeader, validateRefillHeader } from '../message-validation.ts';
-import { REFILL_RETRY_MS, REFILL_TIMEOUT_MS } from '../settings.ts';
+import { type StateResyncHeader, validateStateResyncHeader } from '../message-validation.ts';
+import { STATE_RESYNC_RETRY_MS, STATE_RESYNC_TIMEOUT_MS } from '../settings.ts';
 import type { CommittedEntryApplier } from './applier.ts';
 import { saveDivergedStateCopy } from './keep-aside.ts';
-import { acknowledgeSnapshot, receiveSnapshot, sendSnapshot } from './snapshot-stream.ts';
+import { acknowledgeRaftSnapshot, receiveRaftSnapshot, sendRaftSnapshot } from './snapshot-stream.ts';
 
-export const REFILL_METHOD = 'replica.refill';
+export const STATE_RESYNC_RPC = 'replica.refill';
 const NOTE = 'diverged';
 
 /**
@@ -62,7 +62,7 @@ export class DivergedStateRepair {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    parts.peers.onStream(REFILL_METHOD, (_from, header, stream) => this.#give(header, stream));
+    parts.peers.onStream(STATE_RESYNC_RPC, (_from, header, stream) => this.#give(header, stream));
   }
 
   /** The reason why this replica's state cannot be trusted, if any. */
@@ -120,7 +120,7 @@ export class DivergedStateRepair {
       } catch (error) {
         this.#parts.log.warn('the diverged state is not replaced yet', { why: errorMessageOf(error) });
       }
-      await pause(this.#parts.clock, REFILL_RETRY_MS);
+      await pause(this.#parts.clock, STATE_RESYNC_RETRY_MS);
     }
     if (this.#stopped) return;
     this.#reason = undefined;
@@ -129,16 +129,16 @@ export class DivergedStateRepair {
 
   async #take(leader: NodeId): Promise<void> {
     const stood = this.#parts.state.applier.appliedIndex;
-    const header: RefillHeader = { atLeast: stood };
-    const stream = await this.#parts.peers.openStream(leader, REFILL_METHOD, header);
+    const header: StateResyncHeader = { atLeast: stood };
+    const stream = await this.#parts.peers.openStream(leader, STATE_RESYNC_RPC, header);
     const reader = new StoreSnapshotReader({ commands: this.#parts.store.commands });
     let index: number;
     try {
-      for await (const chunk of receiveSnapshot(stream)) {
+      for await (const chunk of receiveRaftSnapshot(stream)) {
         if (this.#stopped) return;
         reader.push(chunk);
       }
-      await acknowledgeSnapshot(stream);
+      await acknowledgeRaftSnapshot(stream);
       // The leader had applied at least as much as this replica. So the entries between the last command in the
       // leader's state and this replica's applied index contain no commands, and can be skipped.
       index = Math.max(stood, reader.finish().appliedIndex);
@@ -146,17 +146,17 @@ export class DivergedStateRepair {
       stream.cancel(errorMessageOf(error));
       throw error;
     }
-    const deadlineAt = this.#parts.clock.monotonicMs() + REFILL_TIMEOUT_MS;
+    const deadlineAt = this.#parts.clock.monotonicMs() + STATE_RESYNC_TIMEOUT_MS;
     while (this.#parts.raft.handedIndex < index) {
       if (this.#stopped) return;
       if (this.#parts.clock.monotonicMs() >= deadlineAt) {
         throw new Fault(
           'REPLICA_REFILL',
-          `this log did not come to index ${index} in ${REFILL_TIMEOUT_MS} ms`,
+          `this log did not come to index ${index} in ${STATE_RESYNC_TIMEOUT_MS} ms`,
           'later',
         );
       }
-      await pause(this.#parts.clock, REFILL_RETRY_MS / 10);
+      await pause(this.#parts.clock, STATE_RESYNC_RETRY_MS / 10);
     }
     // Skip the installation if Raft has installed a snapshot in the meantime, since that also came from a leader.
     if (this.#parts.state.applier.appliedIndex === stood) this.#parts.state.refilled(reader, index);
@@ -167,7 +167,7 @@ export class DivergedStateRepair {
    * distrusted.
    */
   async #give(header: unknown, stream: ByteStream): Promise<void> {
-    const { atLeast } = validateRefillHeader(header);
+    const { atLeast } = validateStateResyncHeader(header);
     const applied = this.#parts.state.applier.appliedIndex;
     const refusal =
       this.#parts.raft.leader !== this.#parts.self
@@ -183,7 +183,7 @@ export class DivergedStateRepair {
     this.#sending = true;
     const capture = this.#parts.store.snapshot();
     try {
-      await sendSnapshot(stream, capture.chunks());
+      await sendRaftSnapshot(stream, capture.chunks());
     } catch (error) {
       stream.cancel(errorMessageOf(error));
       if (isFault(error, 'STATE_ROTTEN')) this.#parts.state.rotten(error);

@@ -3,11 +3,11 @@
  * decision becomes a `compact` command, so that all replicas agree.
  */
 import type { Transaction } from '#src/base/store/command.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import {
   COMPACTION_CHECK_FRACTION,
   COMPACTION_FLOORS_DEADLINE_MS,
-  RETAIN_BYTES_MIN,
+  RETAINED_HISTORY_BYTES_MIN,
   RETENTION_SAMPLE_INTERVAL_MS,
   RETENTION_SAMPLES_MAX,
   SMALL_DISK_HISTORY_FRACTION,
@@ -27,7 +27,7 @@ export interface RevisionAtTime {
   atMs: number;
 }
 
-export type RetentionSample = RevisionAtTime & {
+export type HistoryRetentionSample = RevisionAtTime & {
   /** The bytes of all events up to this revision. */
   writtenBytes: number;
 };
@@ -36,7 +36,7 @@ export type RetentionSample = RevisionAtTime & {
  * Adds a sample, unless nothing was written since the last sample. The oldest sample is dropped when there are too
  * many.
  */
-export function addRetentionSample(samples: RetentionSample[], sample: RetentionSample): void {
+export function addRetentionSample(samples: HistoryRetentionSample[], sample: HistoryRetentionSample): void {
   if (samples.at(-1)?.revision === sample.revision) return;
   samples.push(sample);
   if (samples.length > RETENTION_SAMPLES_MAX) samples.shift();
@@ -47,7 +47,7 @@ export function addRetentionSample(samples: RetentionSample[], sample: Retention
  * are kept if they are younger than `retainMs` and within the last `retainBytes`.
  */
 export function compactionTarget(options: {
-  samples: readonly RetentionSample[];
+  samples: readonly HistoryRetentionSample[];
   nowMs: number;
   writtenBytes: number;
   compactedRevision: number;
@@ -75,7 +75,7 @@ export class HistoryRetention {
   /** True while the per-kind compaction floors are being written. */
   #noting = false;
   #failures = 0;
-  #samples: RetentionSample[] = [];
+  #samples: HistoryRetentionSample[] = [];
   #sampleAt = 0;
   #compactAt = 0;
   /** The value of `store.writtenBytes` when the leader last checked whether to compact. */
@@ -84,7 +84,7 @@ export class HistoryRetention {
   constructor(parts: SnapshotterDependencies) {
     this.#parts = parts;
     const { scarceBytes = Infinity } = parts.wal;
-    const part = Math.max(RETAIN_BYTES_MIN, scarceBytes * SMALL_DISK_HISTORY_FRACTION);
+    const part = Math.max(RETAINED_HISTORY_BYTES_MIN, scarceBytes * SMALL_DISK_HISTORY_FRACTION);
     this.#retainBytes = Math.min(parts.settings.retainBytes, part);
   }
 
@@ -137,6 +137,6 @@ export class HistoryRetention {
       // Every kind is then treated as recently written, so watches that resume from a compacted revision expire.
       if (!isWritten && this.#failures < FLOOR_ATTEMPTS_MAX) return;
     }
-    this.#parts.consensus.propose(encodeCommand({ version: 1, type: 'compact', revision }));
+    this.#parts.consensus.propose(encodeStoreCommand({ version: 1, type: 'compact', revision }));
   }
 }

@@ -16,14 +16,14 @@ import {
   SNAPSHOT_STALL_MS,
   SNAPSHOT_RETRY_MS,
   SNAPSHOT_RETRY_MS_MAX,
-  SNAPSHOT_TURN_BYTES,
+  SNAPSHOT_BYTES_PER_LOOP_TURN,
 } from '../settings.ts';
 import type { NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import type { WalSnapshotReader } from '#src/consensus/wal/wal.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { StateSnapshotter } from './snapshots.ts';
-import { type SnapshotHeader, validateSnapshotHeader } from '../message-validation.ts';
+import { type RaftSnapshotHeader, validateRaftSnapshotHeader } from '../message-validation.ts';
 import { StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -39,7 +39,7 @@ const TRAILER_BYTES = 4;
 const RECEIVED = 1;
 
 /** Sends all chunks and waits for the receiver's acknowledgement. Rejects with the stream's fault. */
-export async function sendSnapshot(
+export async function sendRaftSnapshot(
   stream: ByteStream,
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): Promise<void> {
@@ -59,7 +59,7 @@ export async function sendSnapshot(
  * Yields the received chunks without the trailing checksum. It ends normally only if the checksum matches, and
  * otherwise throws REPLICA_SNAPSHOT_BROKEN, so that a corrupt snapshot is never made durable.
  */
-export async function* receiveSnapshot(stream: ByteStream): AsyncGenerator<Uint8Array, void, void> {
+export async function* receiveRaftSnapshot(stream: ByteStream): AsyncGenerator<Uint8Array, void, void> {
   let held: Uint8Array = new Uint8Array(0);
   let crc = 0;
   let total = 0;
@@ -84,7 +84,7 @@ export async function* receiveSnapshot(stream: ByteStream): AsyncGenerator<Uint8
 }
 
 /** Tells the sender that the snapshot is durable on this node. */
-export async function acknowledgeSnapshot(stream: ByteStream): Promise<void> {
+export async function acknowledgeRaftSnapshot(stream: ByteStream): Promise<void> {
   await stream.write(Uint8Array.of(RECEIVED));
   stream.end();
 }
@@ -187,7 +187,7 @@ interface Parts extends ReplicaContext {
   readonly consensus: RaftDriver;
   readonly state: {
     readonly snapshots: StateSnapshotter;
-    readonly snapshotReceiver: SnapshotReceiver;
+    readonly snapshotReceiver: RaftSnapshotReceiver;
     readonly isSaving: boolean;
     /** The reason why the state cannot be trusted, if any. */
     readonly alarm: string | undefined;
@@ -241,7 +241,7 @@ export class RaftSnapshotSender {
     try {
       const newest = await this.#newest(to);
       const { meta, bytes, sha256 } = newest;
-      const header: SnapshotHeader = { term, meta, bytes, sha256 };
+      const header: RaftSnapshotHeader = { term, meta, bytes, sha256 };
       const stream = await peers.openStream(to, SNAPSHOT_METHOD, header);
       try {
         const pace = { clock, bytesPerSecond: settings.snapshotBytesPerSecond };
@@ -298,7 +298,7 @@ const SNAPSHOT_METHOD = 'replica.snapshot';
  * that has acknowledged an index but has neither the snapshot nor the entries on disk. Appends are refused during the
  * transfer, because they would not follow the log on disk.
  */
-export class SnapshotReceiver {
+export class RaftSnapshotReceiver {
   readonly #parts: Parts;
   #installing: { from: NodeId; term: number; meta: SnapshotMeta; stream: ByteStream } | undefined;
   /** The last offered snapshot that this node has no space for or cannot read, with the reason. */
@@ -348,7 +348,7 @@ export class SnapshotReceiver {
   }
 
   async #receive(from: NodeId, header: unknown, stream: ByteStream): Promise<void> {
-    const offered = validateSnapshotHeader(header);
+    const offered = validateRaftSnapshotHeader(header);
     const { meta, term, bytes, sha256 } = offered;
     const { clock, log, mark, state, store, wal } = this.#parts;
     const refusal = this.#refuse(from, offered);
@@ -375,7 +375,7 @@ export class SnapshotReceiver {
         state.snapshots.installed(bytes);
         log.info('snapshot installed', { from, index: meta.index });
       }
-      await acknowledgeSnapshot(stream);
+      await acknowledgeRaftSnapshot(stream);
     } catch (error) {
       stream.cancel(errorMessageOf(error));
       log.warn('snapshot not installed', { from, index: meta.index, why: errorMessageOf(error) }, NOT_INSTALLED);
@@ -391,7 +391,7 @@ export class SnapshotReceiver {
     }
   }
 
-  #refuse(from: NodeId, { term, meta, bytes }: SnapshotHeader): Fault | undefined {
+  #refuse(from: NodeId, { term, meta, bytes }: RaftSnapshotHeader): Fault | undefined {
     if (this.#isStopped) return new Fault('REPLICA_STOPPED', 'this replica stopped', 'later');
     this.#giveUpBefore(term);
     if (this.#parts.state.isSaving) {
@@ -436,7 +436,7 @@ async function* fed(
     reader.push(chunk);
     yield chunk;
     taken += chunk.length;
-    if (taken < SNAPSHOT_TURN_BYTES) continue;
+    if (taken < SNAPSHOT_BYTES_PER_LOOP_TURN) continue;
     taken = 0;
     await new Promise<void>((resolve) => clock.soon(resolve));
   }

@@ -11,14 +11,14 @@ import type { ReplicaContext } from '../parts.ts';
 import {
   DISK_SPACE_CHECK_BYTES,
   DISK_SPACE_CHECK_FRACTION,
+  IDLE_REPLICA_WRITTEN_BYTES_MAX,
   LOG_DISK_SPACE_FRACTION,
   RAFT_LOG_BYTES_MAX,
   SNAPSHOT_CHUNK_PAUSE_MS,
   SNAPSHOT_IDLE_BYTES,
   SNAPSHOT_IDLE_CHUNK_PAUSE_MS,
+  SNAPSHOT_IDLE_FRACTION,
   SNAPSHOT_IDLE_MS,
-  SNAPSHOT_IDLE_PART,
-  SNAPSHOT_IDLE_WRITES,
 } from '../settings.ts';
 import type { CommittedEntryApplier } from './applier.ts';
 
@@ -159,8 +159,8 @@ export class StateSnapshotter {
     const written = this.#bytesSince - this.#lookedBytes;
     this.#lookedAt = nowMs;
     this.#lookedBytes = this.#bytesSince;
-    const worth = Math.max(SNAPSHOT_IDLE_BYTES, SNAPSHOT_IDLE_PART * this.#lastBytes);
-    if (written < 0 || written >= SNAPSHOT_IDLE_WRITES || this.#bytesSince < worth) return;
+    const worth = Math.max(SNAPSHOT_IDLE_BYTES, SNAPSHOT_IDLE_FRACTION * this.#lastBytes);
+    if (written < 0 || written >= IDLE_REPLICA_WRITTEN_BYTES_MAX || this.#bytesSince < worth) return;
     this.#earlier = undefined;
     void this.take(SNAPSHOT_IDLE_CHUNK_PAUSE_MS);
   }

@@ -7,7 +7,7 @@
 import { pause } from '#src/base/loop.ts';
 import type { NodeId, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { AppliedItem, StoreSnapshotReader } from '#src/consensus/store/store.ts';
+import type { AppliedBatchItem, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import { CommittedEntryApplier } from './applier.ts';
@@ -15,9 +15,9 @@ import { StateDivergenceChecker } from './checks.ts';
 import { DivergedStateRepair } from './refill.ts';
 import { HistoryRetention, type RevisionAtTime } from './retention.ts';
 import { StateSnapshotter } from './snapshots.ts';
-import { RaftSnapshotSender, SnapshotReceiver } from './snapshot-stream.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
+import { RaftSnapshotReceiver, RaftSnapshotSender } from './snapshot-stream.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
+import { PROPOSER_SEQUENCE_MAX } from '#src/consensus/store/sessions.ts';
 import type { LeaseId, Proposer, Transaction, TransactionBatchItem } from '#src/base/store/command.ts';
 import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } from '../settings.ts';
 
@@ -30,7 +30,7 @@ const PURGE_LOOK_MS = 100;
 interface Parts extends ReplicaContext {
   readonly consensus: RaftDriver;
   readonly state: ReplicaStateMachine;
-  readonly writes: Proposer & { applied(items: readonly AppliedItem[], index: number): void; installed(): void };
+  readonly writes: Proposer & { applied(items: readonly AppliedBatchItem[], index: number): void; installed(): void };
   readonly reads: { applied(): void };
   readonly members: {
     readonly versions: { installed(): void };
@@ -45,10 +45,10 @@ export class ReplicaStateMachine {
   readonly checks: StateDivergenceChecker;
   readonly refill: DivergedStateRepair;
   readonly snapshots: StateSnapshotter;
-  readonly snapshotReceiver: SnapshotReceiver;
+  readonly snapshotReceiver: RaftSnapshotReceiver;
   readonly #snapshotGiver: RaftSnapshotSender;
   readonly #retention: HistoryRetention;
-  readonly #leases: LeaseClock;
+  readonly #leases: StoreLeaseExpirer;
   readonly #sessions: SessionSweep;
   readonly #parts: Parts;
   /** True if a snapshot is needed for a reason other than the size of the log. */
@@ -60,10 +60,10 @@ export class ReplicaStateMachine {
     this.checks = new StateDivergenceChecker(parts);
     this.refill = new DivergedStateRepair(parts);
     this.snapshots = new StateSnapshotter(parts);
-    this.snapshotReceiver = new SnapshotReceiver(parts);
+    this.snapshotReceiver = new RaftSnapshotReceiver(parts);
     this.#snapshotGiver = new RaftSnapshotSender(parts);
     this.#retention = new HistoryRetention(parts);
-    this.#leases = new LeaseClock(parts);
+    this.#leases = new StoreLeaseExpirer(parts);
     this.#sessions = new SessionSweep(parts);
   }
 
@@ -116,7 +116,7 @@ export class ReplicaStateMachine {
   // ── what happens to it ──────────────────────────────────────────────────────────────────────
 
   /** Called after the applier has applied entries. `items` are the outcomes of the proposals in them. */
-  applied({ items, entries }: { items: AppliedItem[]; entries: readonly RaftEntry[] }): void {
+  applied({ items, entries }: { items: AppliedBatchItem[]; entries: readonly RaftEntry[] }): void {
     const { consensus, writes, reads, members } = this.#parts;
     const index = this.applier.appliedIndex;
     consensus.drive((raft) => raft.applied(index));
@@ -309,13 +309,13 @@ class SessionSweep {
       unused.set(session, { usedAt, sinceMs });
       if (now - sinceMs >= settings.sessionIdleMs) {
         // Use a sequence number that no writer can reach, or a writer could mistake this item's outcome for its own.
-        items.push({ session, sequence: low + SEQUENCES_MAX, transactions: [] });
+        items.push({ session, sequence: low + PROPOSER_SEQUENCE_MAX, transactions: [] });
       }
     }
     this.#unused = unused;
     if (items.length === 0) return;
     mark('replica: outcomes of a session that was left forgotten');
-    consensus.propose(encodeCommand({ version: 1, type: 'batch', items }));
+    consensus.propose(encodeStoreCommand({ version: 1, type: 'batch', items }));
   }
 }
 
@@ -330,7 +330,7 @@ type Watched = { renewedAt: number; expiresAt: number; ttlMs: number };
  * leader, and a former leader must not revoke a lease that its successor considers alive. The second is the renewal
  * that this leader saw, so that a keep-alive that reached the log first wins.
  */
-export class LeaseClock {
+export class StoreLeaseExpirer {
   readonly #parts: Parts;
   #term: number | undefined;
   #watched = new Map<LeaseId, Watched>();

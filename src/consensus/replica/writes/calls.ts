@@ -2,11 +2,11 @@
 import { Fault } from '#src/base/fault.ts';
 import type { StoreCommandVersion, TransactionResult } from '#src/base/store/command.ts';
 import {
-  ITEM_TRANSACTIONS_MAX,
+  BATCH_ITEM_TRANSACTIONS_MAX,
   LARGE_TRANSACTION_BYTES,
   PROPOSAL_BYTES_MAX,
-  QUEUE_BYTES_MAX,
-  QUEUE_CALLS_MAX,
+  PROPOSAL_QUEUE_BYTES_MAX,
+  PROPOSAL_QUEUE_CALLS_MAX,
 } from '../settings.ts';
 
 /**
@@ -50,16 +50,16 @@ export class PendingProposeCalls {
    * accepted.
    */
   refusalOf(body: Uint8Array, count: number): Fault | undefined {
-    if (count > ITEM_TRANSACTIONS_MAX) {
-      const message = `${count} transactions in one proposal, the limit is ${ITEM_TRANSACTIONS_MAX}; split it`;
+    if (count > BATCH_ITEM_TRANSACTIONS_MAX) {
+      const message = `${count} transactions in one proposal, the limit is ${BATCH_ITEM_TRANSACTIONS_MAX}; split it`;
       return new Fault('REPLICA_TOO_LARGE', message, 'never');
     }
     if (body.length > PROPOSAL_BYTES_MAX) {
       const message = `a proposal of ${body.length} bytes is above the limit of ${PROPOSAL_BYTES_MAX}; split it`;
       return new Fault('REPLICA_TOO_LARGE', message, 'never');
     }
-    const hasRoom = this.#bytes < QUEUE_BYTES_MAX || body.length <= SMALL_BYTES;
-    if (this.#count < QUEUE_CALLS_MAX && hasRoom) return undefined;
+    const hasRoom = this.#bytes < PROPOSAL_QUEUE_BYTES_MAX || body.length <= SMALL_BYTES;
+    if (this.#count < PROPOSAL_QUEUE_CALLS_MAX && hasRoom) return undefined;
     const message = `${this.#count} proposals of ${this.#bytes} bytes wait on this node already; try again later`;
     return new Fault('REPLICA_OVERLOADED', message, 'later');
   }

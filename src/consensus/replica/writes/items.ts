@@ -26,7 +26,7 @@ export type InFlightBatchItem = {
 };
 
 /** Tracks the batch items that have no outcome yet, and limits their number. */
-export class ItemsInFlight {
+export class InFlightBatchItems {
   /** The items in flight, keyed by sequence number in ascending order. */
   readonly #items = new Map<number, InFlightBatchItem>();
   #transactions = 0;
@@ -83,9 +83,9 @@ export class ItemsInFlight {
   hasRoom(): boolean {
     const oldest: number | undefined = this.#items.keys().next().value;
     return (
-      this.#items.size < limits.IN_FLIGHT_ITEMS_MAX &&
+      this.#items.size < limits.IN_FLIGHT_BATCH_ITEMS_MAX &&
       this.#transactions < limits.IN_FLIGHT_TRANSACTIONS_MAX &&
-      (oldest === undefined || this.#nextSequence - oldest < limits.IN_FLIGHT_SPAN_MAX)
+      (oldest === undefined || this.#nextSequence - oldest < limits.IN_FLIGHT_SEQUENCE_SPAN_MAX)
     );
   }
 
@@ -116,11 +116,11 @@ export class ItemsInFlight {
 /**
  * Groups items into messages of about one log entry in size, each with a single command version and at least one item.
  */
-export function groupItemsIntoMessages(items: readonly InFlightBatchItem[]): InFlightBatchItem[][] {
+export function groupBatchItemsIntoMessages(items: readonly InFlightBatchItem[]): InFlightBatchItem[][] {
   const groups: InFlightBatchItem[][] = [];
   let bytes = Infinity;
   for (const item of items) {
-    if (bytes + item.bytes.length > limits.ENTRY_BYTES_MAX || groups.at(-1)?.[0]?.version !== item.version) {
+    if (bytes + item.bytes.length > limits.RAFT_ENTRY_BYTES_MAX || groups.at(-1)?.[0]?.version !== item.version) {
       groups.push([]);
       bytes = 0;
     }
@@ -147,7 +147,7 @@ function firstItemOf(calls: readonly ProposeCall[], start: number): ProposeCall[
   for (let at = start; at < calls.length; at++) {
     const call = calls[at]!;
     const isFull =
-      bytes + call.body.length > limits.ENTRY_BYTES_MAX || count + call.count > limits.ITEM_TRANSACTIONS_MAX;
+      bytes + call.body.length > limits.RAFT_ENTRY_BYTES_MAX || count + call.count > limits.BATCH_ITEM_TRANSACTIONS_MAX;
     if (joined.length > 0 && (isFull || call.version !== joined[0]!.version)) break;
     joined.push(call);
     bytes += call.body.length;

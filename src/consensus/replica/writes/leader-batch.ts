@@ -5,13 +5,18 @@
 import { Fault } from '#src/base/fault.ts';
 import type { StoreCommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { BATCH_HEADER_BYTES, encodeCommand, ITEM_HEADER_BYTES, joinBatchItems } from '#src/consensus/store/codec.ts';
+import {
+  BATCH_HEADER_BYTES,
+  BATCH_ITEM_HEADER_BYTES,
+  encodeStoreCommand,
+  joinBatchItems,
+} from '#src/consensus/store/codec.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaContext } from '../parts.ts';
 import { type ProposalMessage, validateProposalMessage } from '../message-validation.ts';
-import { ENTRY_BYTES_MAX, UNAPPLIED_BYTES_MAX } from '../settings.ts';
+import { RAFT_ENTRY_BYTES_MAX, UNAPPLIED_BYTES_MAX } from '../settings.ts';
 
-export const PROPOSE_METHOD = 'replica.propose';
+export const RAFT_PROPOSE_RPC = 'replica.propose';
 
 type Taken = {
   from: NodeId;
@@ -25,7 +30,7 @@ interface Parts extends ReplicaContext {
   readonly consensus: RaftDriver;
 }
 
-export class LeaderBatch {
+export class LeaderProposalBatcher {
   readonly #parts: Parts;
   #waiting: Taken[] = [];
   /** The entries that this leader has proposed but not yet applied, in index order. */
@@ -34,7 +39,7 @@ export class LeaderBatch {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    parts.peers.onRequest(PROPOSE_METHOD, async (from, payload) => {
+    parts.peers.onRequest(RAFT_PROPOSE_RPC, async (from, payload) => {
       if (!parts.isRunning) throw parts.consensus.notLeader();
       const message = validateProposalMessage(payload);
       // Copy the items, because a received frame's bytes may be reused before the turn ends. (A Buffer's `slice` would
@@ -56,7 +61,7 @@ export class LeaderBatch {
       return Promise.reject(new Fault('REPLICA_OVERLOADED', why, 'later'));
     }
     if (message.open !== undefined) {
-      const data = encodeCommand({ version: 1, type: 'openSession', session: message.open });
+      const data = encodeStoreCommand({ version: 1, type: 'openSession', session: message.open });
       if (!this.#propose(data, [from])) return Promise.reject(this.#parts.consensus.notLeader());
     }
     if (message.items.length === 0) return Promise.resolve();
@@ -89,9 +94,9 @@ export class LeaderBatch {
     let group: Taken[] = [];
     let bytes = BATCH_HEADER_BYTES;
     for (const taken of waiting) {
-      const size = taken.items.reduce((sum, item) => sum + ITEM_HEADER_BYTES + item.length, 0);
+      const size = taken.items.reduce((sum, item) => sum + BATCH_ITEM_HEADER_BYTES + item.length, 0);
       // Keep command versions in separate entries, so that a version that has to wait blocks nothing else.
-      const fits = bytes + size <= ENTRY_BYTES_MAX && group[0]?.version === taken.version;
+      const fits = bytes + size <= RAFT_ENTRY_BYTES_MAX && group[0]?.version === taken.version;
       if (group.length > 0 && !fits) {
         this.#proposeGroup(group);
         group = [];

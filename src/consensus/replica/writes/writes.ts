@@ -22,15 +22,20 @@ import type {
   TransactionResult,
   Proposer,
 } from '#src/base/store/command.ts';
-import type { AppliedItem } from '#src/consensus/store/store.ts';
+import type { AppliedBatchItem } from '#src/consensus/store/store.ts';
 import type { ReplicaContext } from '../parts.ts';
 import type { RaftDriver } from '../consensus/consensus.ts';
 import type { ReplicaStateMachine } from '../state/state.ts';
 import * as limits from '../settings.ts';
 import { PendingProposeCalls, type ProposeCall, unknownOutcomeFault } from './calls.ts';
-import { buildProposalMessage, groupItemsIntoMessages, type InFlightBatchItem, ItemsInFlight } from './items.ts';
+import {
+  buildProposalMessage,
+  groupBatchItemsIntoMessages,
+  type InFlightBatchItem,
+  InFlightBatchItems,
+} from './items.ts';
 import type { ProposalMessage } from '../message-validation.ts';
-import { LeaderBatch, PROPOSE_METHOD } from './leader-batch.ts';
+import { LeaderProposalBatcher, RAFT_PROPOSE_RPC } from './leader-batch.ts';
 
 /** The fault codes after which the proposal is certainly not in the leader's log. After any other failure it may be. */
 const CERTAIN_REFUSALS = new Set(['REPLICA_NOT_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_MESSAGE', 'WIRE_UNREACHABLE']);
@@ -42,12 +47,12 @@ interface Parts extends ReplicaContext {
 
 export class ReplicaWriter implements Proposer {
   /** The component that accepts all members' items while this node is leader. */
-  readonly leaderBatch: LeaderBatch;
+  readonly leaderBatch: LeaderProposalBatcher;
   readonly #parts: Parts;
   readonly #calls = new PendingProposeCalls();
   /** The calls that have not been put into an item yet. */
   #waiting: ProposeCall[] = [];
-  readonly #items = new ItemsInFlight();
+  readonly #items = new InFlightBatchItems();
   #session: { id: string; isOpen: boolean } | undefined;
   #isFlushDue = false;
   /** The memory for the calls' encoded transactions until they are copied into an item. */
@@ -56,7 +61,7 @@ export class ReplicaWriter implements Proposer {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.leaderBatch = new LeaderBatch(parts);
+    this.leaderBatch = new LeaderProposalBatcher(parts);
   }
 
   propose(transactions: Transaction[], options: { deadlineMs: number }): Promise<TransactionResult[]> {
@@ -96,7 +101,7 @@ export class ReplicaWriter implements Proposer {
   // ── what the other parts tell ───────────────────────────────────────────────────────────────
 
   /** Called when this node has applied entries up to `index`; `items` are their outcomes. */
-  applied(items: readonly AppliedItem[], index: number): void {
+  applied(items: readonly AppliedBatchItem[], index: number): void {
     this.leaderBatch.applied(index);
     for (const { session, sequence, outcome } of items) {
       const item = this.#items.find(session, sequence);
@@ -132,7 +137,7 @@ export class ReplicaWriter implements Proposer {
    * uncommitted entries.
    */
   elected(): void {
-    if (this.#calls.bytes > limits.FIRST_WRITES_BYTES_MAX) return;
+    if (this.#calls.bytes > limits.NEW_LEADER_FIRST_BATCH_BYTES_MAX) return;
     this.leaderChanged();
     if (this.#stopped === undefined) this.#flush();
     this.leaderBatch.flush();
@@ -229,7 +234,7 @@ export class ReplicaWriter implements Proposer {
       item.uncertainAttempts++;
       due.push(item);
     }
-    for (const group of groupItemsIntoMessages(due)) void this.#send(leader.id, group);
+    for (const group of groupBatchItemsIntoMessages(due)) void this.#send(leader.id, group);
   }
 
   /**
@@ -271,7 +276,7 @@ export class ReplicaWriter implements Proposer {
     } catch (error) {
       // The item is resent whether it was definitely rejected or not. Only the error reported at the deadline differs.
       const isCertain = isFault(error) && CERTAIN_REFUSALS.has(error.code);
-      const notBefore = this.#parts.clock.monotonicMs() + limits.RETRY_PAUSE_MS;
+      const notBefore = this.#parts.clock.monotonicMs() + limits.REPLICA_RETRY_DELAY_MS;
       for (const [at, item] of items.entries()) {
         if (isCertain) item.uncertainAttempts--;
         if (item.progress === attempt[at]) item.progress = { state: 'unsent', notBefore };
@@ -283,7 +288,7 @@ export class ReplicaWriter implements Proposer {
   async #handOver(leader: NodeId, message: ProposalMessage): Promise<void> {
     const { self, peers } = this.#parts;
     if (leader === self) await this.leaderBatch.accept(self, message);
-    else await peers.request(leader, PROPOSE_METHOD, message, { timeoutMs: limits.FORWARD_TIMEOUT_MS });
+    else await peers.request(leader, RAFT_PROPOSE_RPC, message, { timeoutMs: limits.PROPOSAL_FORWARD_TIMEOUT_MS });
   }
 
   // ── the way back ────────────────────────────────────────────────────────────────────────────

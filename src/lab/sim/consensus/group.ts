@@ -13,7 +13,7 @@ import {
   recoverReplica,
   type RecoveredReplica,
   type Replica,
-  type ReplicaMutation,
+  type ReplicaPlantedBug,
 } from '#src/consensus/replica/replica.ts';
 import type { Raft, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -51,7 +51,7 @@ export interface SimGroupOptions {
   seed: number;
   knobs: ConsensusKnobs;
   host: SimHost;
-  mutations?: readonly ReplicaMutation[];
+  mutations?: readonly ReplicaPlantedBug[];
   /** Raft rule overrides for every member. Rules that are not given are those of this release. */
   rules?: Partial<RaftRules> | undefined;
   /**
@@ -436,7 +436,7 @@ function describeNode({ id, process, raft, retired, fatals }: GroupNode): string
  */
 interface PowerCutOptions {
   host: SimHost;
-  mutations: readonly ReplicaMutation[];
+  mutations: readonly ReplicaPlantedBug[];
   checks: Pick<RaftGroupChecks, 'recovered' | 'checkState'>;
 }
 

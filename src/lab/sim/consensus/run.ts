@@ -7,7 +7,7 @@
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { CoreMaker } from '../cores/core.ts';
@@ -25,7 +25,7 @@ export interface ConsensusCase {
   seed: number;
   profile: FaultProfile;
   knobs: ConsensusKnobs;
-  mutations: ReplicaMutation[];
+  mutations: ReplicaPlantedBug[];
   /** The faults to replay. If undefined, they are drawn from the seed during the run. */
   faults?: FaultRecord[];
   /**
@@ -123,7 +123,7 @@ export interface ConsensusCaseOptions {
   profile?: FaultProfile;
   nodes?: number | undefined;
   safetyMs?: number | undefined;
-  mutations?: readonly ReplicaMutation[];
+  mutations?: readonly ReplicaPlantedBug[];
 }
 
 export function drawConsensusCase({

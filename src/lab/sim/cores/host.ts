@@ -10,7 +10,7 @@ import type { Transaction, TransactionResult } from '#src/base/store/command.ts'
 import type { ReadFreshness, StoreView } from '#src/base/store/view.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import type { NodeClock } from '../clock.ts';
 import type { SimDisk } from '../disk.ts';
@@ -114,7 +114,11 @@ class CoreHost {
     this.#options = options;
     this.#journal = journal;
     this.#session = `${self}.${options.incarnation}`;
-    this.store.apply({ index: 1, term: 0, data: encodeCommand({ version: VERSION, type: 'setVersion', to: VERSION }) });
+    this.store.apply({
+      index: 1,
+      term: 0,
+      data: encodeStoreCommand({ version: VERSION, type: 'setVersion', to: VERSION }),
+    });
     const recovered = structuredClone(journal.found);
     this.#core = new CheckedCore(maker, { self, members, now: () => clock.monotonicMs(), recovered, random });
     this.raft = seenAsRaft(this, options);
@@ -231,7 +235,7 @@ class CoreHost {
     this.#options.onDecided(this.slot, command);
     const [session, sequence] = ownerOf(command);
     // A proposer's session is opened by its first command. Every member does this identically.
-    const opening = encodeCommand({ version: 1, type: 'openSession', session });
+    const opening = encodeStoreCommand({ version: 1, type: 'openSession', session });
     this.store.apply({ index: 2 * this.slot, term: 0, data: opening });
     const items = this.store.apply({ index: 2 * this.slot + 1, term: 0, data: contentOf(command) });
     if (session !== this.#session) return;
@@ -249,7 +253,7 @@ class CoreHost {
     this.#sequence += 1;
     const sequence = this.#sequence;
     const item = { session: this.#session, sequence, transactions };
-    const command = withOwner(item, encodeCommand({ version: VERSION, type: 'batch', items: [item] }));
+    const command = withOwner(item, encodeStoreCommand({ version: VERSION, type: 'batch', items: [item] }));
     this.#options.onProposed(command);
     return new Promise((done, failed) => {
       const untilMs = this.#options.clock.monotonicMs() + deadlineMs;

@@ -5,7 +5,7 @@
  */
 import { loadStateMachineOverrides } from '#actors/lifecycles.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import type { Outcome, Run, RunEnding } from '#src/lab/experiment.ts';
 import type { InjectedFaultKind } from '#src/lab/faults.ts';
@@ -146,7 +146,7 @@ function clusterFor(
     seed,
     nodes: world.members,
     policies,
-    mutations: variant.mutations as ReplicaMutation[],
+    mutations: variant.mutations as ReplicaPlantedBug[],
     ...options,
   });
   for (const { config } of cluster.nodes) {

@@ -7,7 +7,7 @@ import { drawTimedFaults, linkNoise, drawLoadRequests, type TimedFault } from '#
 import type { ExperimentWorld, Outcome, Run, RunEnding } from '#src/lab/experiment.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
-import type { ReplicaMutation, ReplicaSettings, Replica } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug, ReplicaSettings, Replica } from '#src/consensus/replica/replica.ts';
 import type { GroupProcess, RunningGroupNode } from '../consensus/group-state.ts';
 import { SimGroup } from '../consensus/group.ts';
 import type { ConsensusKnobs } from '../consensus/knobs.ts';
@@ -44,7 +44,7 @@ export async function runConsensusExperiment(
     seed,
     host,
     knobs: knobsOf(run),
-    mutations: variant.mutations as ReplicaMutation[],
+    mutations: variant.mutations as ReplicaPlantedBug[],
     rules: rules === undefined ? undefined : wrapDeterministically(rules, createDeterministicRunner(seed, nowMs)),
     core:
       core === undefined || core.isTrusted === true

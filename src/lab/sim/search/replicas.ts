@@ -7,7 +7,7 @@
 import { COMPLETES_MARKS } from '#src/consensus/raft/marks.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
 import { runDrill, DRILL_NAMES, type DrillName } from '../consensus/drills/drills.ts';
 import { GroupFaultGenerator } from '../consensus/fault-draw.ts';
@@ -48,7 +48,7 @@ export type ReplicasStep =
 export interface ReplicasCodeUnderTest {
   /** Creates a simulation host; each run gets its own. */
   createHost: () => SimHost & { close(): void };
-  mutations?: readonly ReplicaMutation[];
+  mutations?: readonly ReplicaPlantedBug[];
   rules?: Partial<RaftRules> | undefined;
   core?: CoreMaker | undefined;
 }

@@ -8,7 +8,7 @@
 import { FaultScheduler } from '../engine.ts';
 import type { FaultProfile } from '../faults.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { LinkLatency } from '../connection.ts';
 import type { SimViolation } from '../history.ts';
 import { describeSimNodes } from '../node.ts';
@@ -43,7 +43,7 @@ export interface SitesRunOptions {
   nodes?: number | undefined;
   /** The number of site faults, which are injected one after another. */
   rounds?: number;
-  mutations?: readonly ReplicaMutation[];
+  mutations?: readonly ReplicaPlantedBug[];
   mistake?: PlantedSiteBug | undefined;
   federationKinds: readonly KubeObject[];
   settle: () => Promise<void>;

@@ -7,7 +7,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
+import type { ReplicaPlantedBug } from '#src/consensus/replica/replica.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { FederationTimes } from '#src/federation/settings.ts';
 import { startWitness, type Witness } from '#src/federation/witness.ts';
@@ -51,7 +51,7 @@ export interface SimSitesOptions {
   quality: LinkLatency;
   times: Partial<NodeTimes>;
   federationKinds: readonly KubeObject[];
-  mutations?: readonly ReplicaMutation[];
+  mutations?: readonly ReplicaPlantedBug[];
   settle: () => Promise<void>;
 }
 

@@ -6,7 +6,7 @@ import { isFault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 import * as limits from '#src/consensus/replica/settings.ts';
-import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
+import { RAFT_PROPOSE_RPC } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
 import { GroupNetworkFaults, linksInBothDirections } from '../network-faults.ts';
 import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
@@ -101,7 +101,10 @@ export async function drillLeaseExpiry(operator: DrillOperator): Promise<void> {
 export async function drillBadInput(operator: DrillOperator): Promise<void> {
   const { group, leader } = operator;
   const id = operator.pick(operator.members);
-  const empty = Array.from({ length: limits.ITEM_TRANSACTIONS_MAX + 1 }, () => ({ conditions: [], operations: [] }));
+  const empty = Array.from({ length: limits.BATCH_ITEM_TRANSACTIONS_MAX + 1 }, () => ({
+    conditions: [],
+    operations: [],
+  }));
   for (const transactions of [empty, [operator.put('drill/large', limits.PROPOSAL_BYTES_MAX)]])
     await operator.refused(id, 'REPLICA_TOO_LARGE', ({ writes }) =>
       writes.propose(transactions, { deadlineMs: drillDeadlineMs }),
@@ -109,7 +112,7 @@ export async function drillBadInput(operator: DrillOperator): Promise<void> {
   const peersOf = (node: string) => group.network.place(node).peers!;
   const proposal = operator.pick([null, { items: [1] }, { items: [new Uint8Array()] }, { items: [Uint8Array.of(9)] }]);
   await operator.refused(id, 'REPLICA_MESSAGE', () =>
-    peersOf(id).request(leader, PROPOSE_METHOD, proposal, { timeoutMs: drillDeadlineMs }),
+    peersOf(id).request(leader, RAFT_PROPOSE_RPC, proposal, { timeoutMs: drillDeadlineMs }),
   );
   const message = operator.pick([null, 'vote', { type: 'toString' }, { type: 'timeoutNow', term: -1 }]);
   await operator.refused(id, 'REPLICA_MESSAGE', async () =>
@@ -186,11 +189,11 @@ export async function drillOverload(operator: DrillOperator): Promise<void> {
   const { id, heal } = await cutOff(operator);
   const kind = operator.pick(['bytes', 'bytes', 'writes', 'reads']);
   const small = encodeTransactions([operator.put('drill/lost')]);
-  const large = encodeTransactions([operator.put('drill/lost', limits.ENTRY_BYTES_MAX)]);
+  const large = encodeTransactions([operator.put('drill/lost', limits.RAFT_ENTRY_BYTES_MAX)]);
   const wanted = {
-    bytes: limits.QUEUE_BYTES_MAX / limits.ENTRY_BYTES_MAX + 1,
-    writes: limits.QUEUE_CALLS_MAX,
-    reads: limits.READERS_MAX,
+    bytes: limits.PROPOSAL_QUEUE_BYTES_MAX / limits.RAFT_ENTRY_BYTES_MAX + 1,
+    writes: limits.PROPOSAL_QUEUE_CALLS_MAX,
+    reads: limits.PENDING_READS_MAX,
   }[kind]!;
   const ends = await operator.call(
     id,

@@ -4,7 +4,7 @@
  */
 import { assert } from '#src/base/fault.ts';
 import type { StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 
 export type CommittedLogEntry = Parameters<KeyValueStore['apply']>[0];
@@ -59,7 +59,7 @@ export class CommittedLog {
   }
 
   #append(command: StoreCommand): ReturnType<KeyValueStore['apply']> {
-    this.entries.push({ index: this.entries.length + 1, term: this.term, data: encodeCommand(command) });
+    this.entries.push({ index: this.entries.length + 1, term: this.term, data: encodeStoreCommand(command) });
     return this.#newest.follow();
   }
 }

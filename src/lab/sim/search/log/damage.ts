@@ -1,6 +1,6 @@
 /** Damages one spot in the files of a closed log, and checks how the `kontiki recover` tools handle it. */
-import { isSnapshotFileName, segmentIdOf } from '#src/consensus/wal/names.ts';
-import { salvageLog } from '#src/consensus/wal/salvage.ts';
+import { isSnapshotFileName, walSegmentIdOf } from '#src/consensus/wal/names.ts';
+import { salvageWal } from '#src/consensus/wal/salvage.ts';
 import { measureSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import type { DiskMedium } from '../../disk.ts';
 import { simSectorBytes } from '../../inode.ts';
@@ -27,7 +27,7 @@ export function damageLogFile({ names }: DiskMedium, { snapshot }: ModelLogState
   const all = names
     .list(SIM_LOG_DIRECTORY)
     .filter((name) => (names.file(`${SIM_LOG_DIRECTORY}/${name}`)?.size ?? 0) > 0);
-  const segments = all.filter((name) => segmentIdOf(name) !== undefined);
+  const segments = all.filter((name) => walSegmentIdOf(name) !== undefined);
   const name =
     pickWithPrng(
       [segments.at(-1), pickWithPrng(segments, prng), all.find(isSnapshotFileName), pickWithPrng(all, prng)],
@@ -76,7 +76,7 @@ export async function checkLogSalvage(
 ): Promise<void> {
   const { place, disk } = machine;
   const names = await disk.list(SIM_LOG_DIRECTORY);
-  const found = await salvageLog(place, names, { distrustSnapshots: false, lastCopy: true });
+  const found = await salvageWal(place, names, { distrustSnapshots: false, lastCopy: true });
   if (done === undefined || isSnapshotFileName(done.name))
     assertEqualToModel(RULE, 'the salvaged log', {
       found: [

@@ -6,14 +6,14 @@
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { WAL_MARKS } from '#src/consensus/wal/marks.ts';
+import { WAL_COVERAGE_MARKS } from '#src/consensus/wal/marks.ts';
 import {
   isPartialSnapshotName,
   isSnapshotFileName,
-  isSpareFileName,
-  reserveFile,
-  snapshotName,
+  isSpareSegmentFileName,
+  raftSnapshotFileName,
   temporarySuffix,
+  walSpaceReserveFile,
 } from '#src/consensus/wal/names.ts';
 import { writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import type { RecoveredRaftState, Wal, WalOptions } from '#src/consensus/wal/wal.ts';
@@ -82,7 +82,7 @@ export const createLogSearchWorld = (
 ): SearchWorld<ModelledSetup<LogSizes>, ModelledStep<Kind>> =>
   createModelledWorld<Kind, LogSizes>({
     name: 'log',
-    marks: WAL_MARKS,
+    marks: WAL_COVERAGE_MARKS,
     weights: WEIGHTS,
     stepsPerWalk: 60,
     drawSizes: (prng) => ({
@@ -481,7 +481,9 @@ class LogUser implements ModelledComponent<Kind> {
     if (snapshot === undefined) return;
     const sound = machine.disk.afterPowerCut(prng);
     const others = generateSnapshotChunks(snapshot).map((chunk) => chunk.map((byte) => ~byte));
-    await machine.value(writeSnapshotFile(machine.disk, `${SIM_LOG_DIRECTORY}/${snapshotName(snapshot)}`, others));
+    await machine.value(
+      writeSnapshotFile(machine.disk, `${SIM_LOG_DIRECTORY}/${raftSnapshotFileName(snapshot)}`, others),
+    );
     const reader = await machine.value(wal.openSnapshot());
     const error = errorOf(await machine.finish(Array.fromAsync(reader!.read())));
     assertGuarantee(isFault(error, 'WAL_CORRUPT'), 'Snapshots', 'the file of another snapshot is read without a fault');
@@ -494,7 +496,8 @@ class LogUser implements ModelledComponent<Kind> {
     const wal = await this.#restartAndRest(prng);
     const { disk } = machine;
     const meta = this.#ownSnapshot(prng);
-    if (meta === undefined || !(await machine.value(disk.exists(`${SIM_LOG_DIRECTORY}/${reserveFile}`)))) return;
+    if (meta === undefined || !(await machine.value(disk.exists(`${SIM_LOG_DIRECTORY}/${walSpaceReserveFile}`))))
+      return;
     const filler = await machine.value(disk.open(FILLER, { create: true }));
     await machine.value(disk.freeBytes().then((bytes) => filler.truncate(bytes)));
     const error = errorOf(await machine.finish(wal.saveSnapshot(meta, generateSnapshotChunks(meta))));
@@ -525,11 +528,11 @@ class LogUser implements ModelledComponent<Kind> {
       count((name) => name.endsWith(temporarySuffix)) === 0 &&
       count(isSnapshotFileName) <= 1 &&
       count(isPartialSnapshotName) <= 1 &&
-      count(isSpareFileName) <= SPARES_MAX &&
+      count(isSpareSegmentFileName) <= SPARES_MAX &&
       count((name) => name.startsWith('segment-')) === this.#wal!.stats().segments;
     assertGuarantee(isTidy, 'Space', `a start leaves ${names.join(', ')}`);
     assertGuarantee(
-      names.includes(reserveFile) && count(isSpareFileName) > 0,
+      names.includes(walSpaceReserveFile) && count(isSpareSegmentFileName) > 0,
       'Space',
       'a start prepares no reserve or no spare',
     );

@@ -4,7 +4,12 @@
  */
 import { UNLIMITED_RANGE_READ } from '#src/base/store/view.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
-import { createStore, type KeyValueStore, REVISION_JUMP, StoreSnapshotReader } from '#src/consensus/store/store.ts';
+import {
+  createStore,
+  type KeyValueStore,
+  REVISION_JUMP_AFTER_RESTORE,
+  StoreSnapshotReader,
+} from '#src/consensus/store/store.ts';
 import type { Prng } from '../../random.ts';
 import { assertEqualToModel, assertGuarantee, pickWithPrng } from '../modelled.ts';
 import type { StoreModel } from './model.ts';
@@ -49,7 +54,7 @@ export function checkStoreRestore(store: KeyValueStore, model: StoreModel, prng:
   const rule = 'Restores';
   const known = prng.below(store.revision + 1);
   const next = restored(store.snapshotAfterJump({ known }).chunks());
-  const begins = store.revision + REVISION_JUMP;
+  const begins = store.revision + REVISION_JUMP_AFTER_RESTORE;
   assertEqualToModel(rule, 'revision, floor and sessions of a new life', {
     found: [next.revision, next.compactedRevision, [...next.sessions].length],
     wanted: [begins, begins, 0],

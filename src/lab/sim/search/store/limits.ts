@@ -1,8 +1,8 @@
 /** Fills a separate store up to one of its limits, which the model is too slow to reach. */
 import { FIRST_KEY_RANGE_READ } from '#src/base/store/view.ts';
 import type { StoreOperation, TransactionResult } from '#src/base/store/command.ts';
-import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
+import { encodeStoreCommand } from '#src/consensus/store/codec.ts';
+import { KEYS_PER_STORE_LEASE_MAX, LEASE_TTL_MS_MIN, STORE_LEASES_MAX } from '#src/consensus/store/leases.ts';
 import { SESSION_RESULTS_MAX } from '#src/consensus/store/sessions.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { DELETE_RANGE_KEYS_MAX } from '#src/consensus/store/transaction.ts';
@@ -20,8 +20,8 @@ const times = <T>(count: number, make: (name: string) => T): T[] =>
 
 export function checkStoreLimit(prng: Prng): void {
   const store = createStore();
-  const apply = (command: Parameters<typeof encodeCommand>[0]) =>
-    store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeCommand(command) });
+  const apply = (command: Parameters<typeof encodeStoreCommand>[0]) =>
+    store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeStoreCommand(command) });
   apply({ version: 2, type: 'setVersion', to: 2 });
   apply({ version: 1, type: 'openSession', session: 's' });
   let sequence = 0;
@@ -40,7 +40,7 @@ export function checkStoreLimit(prng: Prng): void {
       const leased = (key: string): StoreOperation => ({ ...put(key), lease: 'l' });
       const found = successes(
         [grant('l')],
-        times(LEASE_KEYS_MAX, leased),
+        times(KEYS_PER_STORE_LEASE_MAX, leased),
         [leased('more')],
         [leased('0')],
         [put('more')],
@@ -54,7 +54,7 @@ export function checkStoreLimit(prng: Prng): void {
         wanted: [[true, true, false, true, true], [DELETE_RANGE_KEYS_MAX], 1, 2],
       };
     },
-    leases: () => ({ found: successes(times(LEASES_MAX, grant), [grant('more')]), wanted: [true, false] }),
+    leases: () => ({ found: successes(times(STORE_LEASES_MAX, grant), [grant('more')]), wanted: [true, false] }),
     'the results of a session'() {
       const kept = (): unknown[] => [1, 2, 3].map((one) => store.outcomeOf('s', one)?.type);
       for (const count of [SESSION_RESULTS_MAX - 1, 1]) execute(...times(count, () => []));

@@ -1,6 +1,6 @@
 /** A minimal reference model of the proposers' sessions. */
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
-import { SESSION_WINDOW_SEQUENCES, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';
+import { PROPOSER_SESSIONS_MAX, SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 
 export class SessionModel {
   readonly #sessions = new Map<string, { usedAt: number; newest: number; outcomes: Map<number, BatchItemOutcome> }>();
@@ -16,7 +16,7 @@ export class SessionModel {
 
   open(id: string, index: number): void {
     const known = this.#sessions.get(id);
-    if (known === undefined && this.#sessions.size === SESSIONS_MAX) {
+    if (known === undefined && this.#sessions.size === PROPOSER_SESSIONS_MAX) {
       const [oldest] = [...this.#sessions].reduce((a, b) => (b[1].usedAt < a[1].usedAt ? b : a));
       this.#sessions.delete(oldest);
     }

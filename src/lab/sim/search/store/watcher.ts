@@ -6,14 +6,14 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { StoreEvent } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import { eventBytes } from '#src/consensus/store/version.ts';
+import { storeEventMemoryBytes } from '#src/consensus/store/version.ts';
 import { assertGuarantee } from '../modelled.ts';
 import type { StoreModel, StoreModelEvent } from './model.ts';
 import { storeValueText } from './reads.ts';
 import type { DrawnKeyRange } from './transactions.ts';
 
 const RULE = 'Watches';
-const EVENT_OVERHEAD_BYTES = eventBytes({ key: '', value: { bytes: [] } } as unknown as StoreEvent);
+const EVENT_OVERHEAD_BYTES = storeEventMemoryBytes({ key: '', value: { bytes: [] } } as unknown as StoreEvent);
 
 export const modelEventBytes = (events: readonly StoreModelEvent[]): number =>
   events.reduce((sum, { key, text }) => sum + key.length + text.length + EVENT_OVERHEAD_BYTES, 0);

@@ -3,8 +3,8 @@
  * its kind.
  */
 import { isFault } from '#src/base/fault.ts';
-import { AGENT_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
-import { CLIENT_ORGANIZATION, connectClient } from '#src/consensus/wire/client-links.ts';
+import { AGENT_CERTIFICATE_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
+import { CLIENT_CERTIFICATE_ORGANIZATION, connectWireClient } from '#src/consensus/wire/client-links.ts';
 import type { WireOptions } from '#src/consensus/wire/wire.ts';
 import type { Prng } from '../../random.ts';
 import { assertEqualToModel, assertGuarantee, pickWithPrng } from '../modelled.ts';
@@ -81,7 +81,7 @@ export async function checkAgentAdmission(
 ): Promise<void> {
   const visitor = await visit(nodes, server, {
     self: 'agent',
-    identity: await nodes.identityOf('agent', [AGENT_ORGANIZATION]),
+    identity: await nodes.identityOf('agent', [AGENT_CERTIFICATE_ORGANIZATION]),
   });
   const { wire } = visitor;
   const found = await answersTo(nodes, [
@@ -110,9 +110,9 @@ export async function checkClientAdmission(
 ): Promise<void> {
   const flaw = pickWithPrng(['none', 'none', 'cluster', 'name', 'withdrawn'], prng);
   withdraw(flaw === 'withdrawn');
-  const connecting = connectClient({
+  const connecting = connectWireClient({
     ...nodes.boot('outside'),
-    identity: await nodes.identityOf('client', [CLIENT_ORGANIZATION]),
+    identity: await nodes.identityOf('client', [CLIENT_CERTIFICATE_ORGANIZATION]),
     clusterId: flaw === 'cluster' ? 'other' : WIRE_WORLD_CLUSTER_ID,
     name: flaw === 'name' ? 'somebody' : 'client',
     address: wireMachineAddress(server),

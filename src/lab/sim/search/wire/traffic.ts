@@ -1,7 +1,7 @@
 /** The messages and requests of the `wire` world, and checks of the guarantees that the Peers port gives for them. */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import { FRAME_MESSAGES_MAX } from '#src/consensus/wire/frames.ts';
+import { WIRE_FRAME_MESSAGES_MAX } from '#src/consensus/wire/frames.ts';
 import type { Prng } from '../../random.ts';
 import { pickWithPrng } from '../modelled.ts';
 import type { SimWireNodes, WireProcess } from './nodes.ts';
@@ -87,7 +87,7 @@ export class WireTrafficWorkload {
   }
 
   send(caller: WireProcess, to: string, prng: Prng): void {
-    const count = prng.chance(0.01) ? FRAME_MESSAGES_MAX + 10 : 1 + prng.below(5);
+    const count = prng.chance(0.01) ? WIRE_FRAME_MESSAGES_MAX + 10 : 1 + prng.below(5);
     for (let left = count; left > 0; left -= 1) {
       const number = (this.#count += 1);
       const bytes = bytesOf(number, count > 5 ? 0 : pickWithPrng([0, 10, 10, 2000, 150_000], prng));
