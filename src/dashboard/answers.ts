@@ -15,7 +15,7 @@ export interface ObjectIssue {
   sinceMs: number;
 }
 
-export interface RecentChange {
+export interface RecentClusterChange {
   atMs: number;
   kind: string;
   namespace?: string;
@@ -45,7 +45,7 @@ export interface OverviewResponse {
   /** Current issues, the most severe first. A workload with many failing Pods is listed once. */
   troubles: ObjectIssue[];
   /** The changes of the last hour, the newest first. */
-  changes: RecentChange[];
+  changes: RecentClusterChange[];
   /** Present only if the user may list all nodes and Pods. */
   room?: NodeCapacityUsage[];
   counts: { pods: number; running: number; nodes: number; workloads: number };
@@ -114,7 +114,7 @@ export interface MembersResponse {
 }
 
 /** The revisions at which lists can still be read (`resourceVersionMatch=Exact`), for the dashboard's 'Time' page. */
-export interface RevisionsResponse {
+export interface ReadableRevisionsResponse {
   /** The current time on the node's clock, which all times in this response use. */
   nowMs: number;
   /**
@@ -166,7 +166,7 @@ export interface HistoryDiffResponse {
 }
 
 /** Another cluster that the page can show. */
-export interface OtherCluster {
+export interface DashboardRemoteCluster {
   name: string;
   /** How the cluster is reached: as a member of the same federation, or through a kubeconfig stored in this cluster. */
   by: 'federation' | 'kubeconfig';

@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Gateway } from '#src/network/ingress/gateway/objects.ts';
-import type { ObjectIssue, RecentChange } from './answers.ts';
+import type { ObjectIssue, RecentClusterChange } from './answers.ts';
 
 /**
  * A certificate is reported this long before it expires. Renewal normally happens much earlier, and two weeks leave
@@ -141,7 +141,7 @@ export function findCertificateIssues(
 const dayOf = (ms: number): string => formatTime(ms).slice(0, 10);
 
 /** Lists expired certificates as changes, dated at their expiry. Callers drop those that are more than an hour old. */
-export const certificateChanges = (served: readonly ServedCertificate[], nowMs: number): RecentChange[] =>
+export const certificateExpiryChanges = (served: readonly ServedCertificate[], nowMs: number): RecentClusterChange[] =>
   served.flatMap(({ kind, namespace, name, secret, notAfterMs }) =>
     notAfterMs > nowMs
       ? []

@@ -12,7 +12,7 @@ import { sha256 } from '#src/base/sha256.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { ChartRepository } from './answers.ts';
-import { CHART_NAME, parseChartVersions } from '#src/dashboard/helm/repository.ts';
+import { CHART_NAME_PATTERN, parseChartVersions } from '#src/dashboard/helm/repository.ts';
 import { DASHBOARD_SERVER_IDENTITY } from './lists.ts';
 
 const REPOSITORIES_MAX = 10;
@@ -128,7 +128,7 @@ export function createChartFetcher(of: { registry: Registry; http: Pick<Http, 'f
 
   return {
     async versions(chart) {
-      if (!CHART_NAME.test(chart))
+      if (!CHART_NAME_PATTERN.test(chart))
         throw new ApiError(400, 'BadRequest', `'chart' is '${chart}'; it must be the name of a chart`);
       return await Promise.all(
         (await named()).map(async (repository) => {

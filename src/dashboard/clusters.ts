@@ -17,7 +17,7 @@ import { parseYamlBody } from '#src/server/apiserver/body.ts';
 import { withWebhookAuthorization } from '#src/server/apiserver/webhook-authorization.ts';
 import { filterForwardedHeaders, filterRemoteResponseHeaders } from '#src/server/apiserver/far-clusters.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { OtherCluster } from './answers.ts';
+import type { DashboardRemoteCluster } from './answers.ts';
 
 /**
  * Where kubeconfig Secrets are stored. Only administrators write to this namespace, so no other user can make a node
@@ -33,7 +33,7 @@ const FAR_GROUP = 'cluster.karmada.io';
 const PATH = /^\/clusters\/([a-z0-9][-.a-z0-9]{0,252})(\/[\x21-\x7e]*)$/;
 
 export interface ClusterProxy {
-  list(identity: Identity): Promise<OtherCluster[]>;
+  list(identity: Identity): Promise<DashboardRemoteCluster[]>;
   /** Splits a path below /ui into the cluster name and the API path in that cluster. */
   read(path: string): { name: string; path: string } | undefined;
   /** Forwards a request to the other cluster's API. @throws ApiError 403, 404, 422, 503. */
@@ -46,7 +46,7 @@ export function createClusterProxy({ registry, http }: { registry: Registry; htt
     return name === undefined || rest === undefined ? undefined : { name, path: rest };
   };
 
-  async function inFederation(identity: Identity): Promise<OtherCluster[]> {
+  async function inFederation(identity: Identity): Promise<DashboardRemoteCluster[]> {
     const kind = registry.kinds.all().find(({ group, resource }) => group === FAR_GROUP && resource === 'clusters');
     if (kind === undefined) return [];
     const { items } = await unless403(() =>
@@ -55,7 +55,7 @@ export function createClusterProxy({ registry, http }: { registry: Registry; htt
     return items.map(({ metadata }) => ({ name: metadata?.name ?? '', by: 'federation' }));
   }
 
-  async function byKubeconfig(identity: Identity): Promise<OtherCluster[]> {
+  async function byKubeconfig(identity: Identity): Promise<DashboardRemoteCluster[]> {
     const { namespace, type } = KUBECONFIG_SECRETS;
     const options = { namespace, fieldSelector: `type=${type}`, resourceVersion: '0' };
     const { items } = await unless403(() => registry.clientFor(identity).list<Secret>(SECRETS, options));

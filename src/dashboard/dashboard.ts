@@ -43,43 +43,43 @@ import {
 } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { countDependents, countNamespaceObjects } from './delete-preview.ts';
-import type { MembersResponse, ObjectSearchResult, RevisionsResponse } from './answers.ts';
+import type { MembersResponse, ObjectSearchResult, ReadableRevisionsResponse } from './answers.ts';
 import type { ChartFetcher } from './charts.ts';
 import type { ClusterProxy } from './clusters.ts';
 import type { BrowserPortForwards } from './port-forwards.ts';
 import type { NetworkInspector } from './network/network.ts';
 import type { OpenIdLogin } from './openid.ts';
-import type { OverviewSource } from './overview.ts';
+import type { DashboardOverviewSource } from './overview.ts';
 import type { ObjectHistory } from './past/past.ts';
 import { type DashboardSessions, readBearerToken } from './sessions.ts';
 import type { StorageSummarizer } from './storage/storage.ts';
 import { DashboardRequestLimiter } from './request-limiter.ts';
 
-export interface PageFile {
+export interface DashboardAsset {
   bytes: Uint8Array;
   /** Whether the bytes are compressed with Brotli. */
   isBrotli: boolean;
 }
 
 /** The files of the built page. After a change of the page's sources the first request may wait for the build. */
-export interface PageFiles {
+export interface DashboardAssets {
   /** Returns undefined if there is no such file. Faults: DASHBOARD_UNBUILT. */
-  read(name: string, options: { brotli: boolean }): Promise<PageFile | undefined>;
+  read(name: string, options: { brotli: boolean }): Promise<DashboardAsset | undefined>;
 }
 
 export interface DashboardOptions {
   registry: Registry;
   random: Random;
   /** The files of the dashboard's web page; undefined on a node without the page, as in the simulator. */
-  files: PageFiles | undefined;
+  files: DashboardAssets | undefined;
   sessions: DashboardSessions;
-  objects: OverviewSource;
+  objects: DashboardOverviewSource;
   find: (identity: Identity, query: string) => Promise<ObjectSearchResult[]>;
   namespaces: (identity: Identity, listed?: { group: string; resource: string }) => Promise<string[]>;
   members: () => Promise<MembersResponse>;
   network: NetworkInspector;
   storage: StorageSummarizer;
-  moments: () => RevisionsResponse;
+  moments: () => ReadableRevisionsResponse;
   doors: BrowserPortForwards;
   openid?: OpenIdLogin;
   clusters?: ClusterProxy;

@@ -7,7 +7,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { DeletePreview } from './answers.ts';
-import { createUserLister } from './lists.ts';
+import { createUserScopedLister } from './lists.ts';
 
 const NAMES_MAX = 5;
 /** The longest chain of owners that is followed; the usual one is CronJob, Job, Pod. */
@@ -22,7 +22,7 @@ export async function countDependents(
   identity: Identity,
   { uids, namespace }: { uids: readonly string[]; namespace: string },
 ): Promise<DeletePreview> {
-  const lists = createUserLister(registry, identity, namespace);
+  const lists = createUserScopedLister(registry, identity, namespace);
   const objects: KubeObject[] = [];
   for (const kind of ownedKinds(registry)) {
     if (namespace !== '' && !kind.namespaced) continue;

@@ -7,7 +7,7 @@ import type { Identity } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { createListChecker, listCheckerWithWebhook } from './listing.ts';
+import { createListPermissionCheck, listPermissionCheckWithWebhook } from './listing.ts';
 import { type ObjectSearchResult } from './answers.ts';
 
 const FOUND_MAX = 60;
@@ -50,8 +50,10 @@ export async function listReadableNamespaces(
   if (namespaces === undefined || kind === undefined) return [];
   const names = [...namesOf(namespaces, view())].map(([, name]) => name);
   if (registry.webhook !== undefined)
-    await Promise.all(names.slice(0, ASKED_MAX).map((name) => listCheckerWithWebhook(registry, identity, kind, name)));
-  const may = createListChecker(registry, identity, kind);
+    await Promise.all(
+      names.slice(0, ASKED_MAX).map((name) => listPermissionCheckWithWebhook(registry, identity, kind, name)),
+    );
+  const may = createListPermissionCheck(registry, identity, kind);
   if (listed !== undefined) return names.filter((name) => may(name));
   const found: string[] = [];
   for (const [at, name] of names.entries()) {
@@ -104,8 +106,8 @@ export function createObjectSearch(of: { registry: Registry; clock: Clock; view:
       // too many requests.
       const isAsked = FIRST.includes(kind.resource);
       const may = isAsked
-        ? await listCheckerWithWebhook(registry, identity, kind)
-        : createListChecker(registry, identity, kind);
+        ? await listPermissionCheckWithWebhook(registry, identity, kind)
+        : createListPermissionCheck(registry, identity, kind);
       for (const [namespace, name] of namesOf(kind, view())) {
         const rank = rankOf(kind, { namespace, name, words });
         if (rank === undefined || !may(namespace)) continue;

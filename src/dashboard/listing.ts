@@ -5,10 +5,10 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
 /**
- * Like `createListChecker`, but first queries the authorization webhook for all namespaces and, if that is denied, for
+ * Like `createListPermissionCheck`, but first queries the authorization webhook for all namespaces and, if that is denied, for
  * the given namespace.
  */
-export async function listCheckerWithWebhook(
+export async function listPermissionCheckWithWebhook(
   registry: Registry,
   identity: Identity,
   kind: ApiKind,
@@ -21,11 +21,11 @@ export async function listCheckerWithWebhook(
       () => false,
     );
   if (!(await ask({})) && namespace !== '' && kind.namespaced) await ask({ namespace });
-  return createListChecker(registry, identity, kind);
+  return createListPermissionCheck(registry, identity, kind);
 }
 
 /** Returns a function that tells whether the user may list this kind in a namespace, or in all of them if none is given. */
-export function createListChecker(
+export function createListPermissionCheck(
   registry: Registry,
   identity: Identity,
   kind: ApiKind,

@@ -9,7 +9,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
-export interface UserLister {
+export interface UserScopedLister {
   /**
    * Lists the objects in the chosen namespace, or in all namespaces. The result is empty for a kind that this cluster
    * does not have.
@@ -19,7 +19,7 @@ export interface UserLister {
   hidden: string[];
 }
 
-export function createUserLister(registry: Registry, identity: Identity, namespace: string): UserLister {
+export function createUserScopedLister(registry: Registry, identity: Identity, namespace: string): UserScopedLister {
   const client: Client = registry.clientFor(identity);
   const hidden: string[] = [];
   return {
@@ -52,8 +52,8 @@ export const DASHBOARD_SERVER_IDENTITY: Identity = {
   groups: ['system:masters', 'system:authenticated'],
 };
 
-export const createPrivilegedLister = (registry: Registry): UserLister =>
-  createUserLister(registry, DASHBOARD_SERVER_IDENTITY, '');
+export const createPrivilegedLister = (registry: Registry): UserScopedLister =>
+  createUserScopedLister(registry, DASHBOARD_SERVER_IDENTITY, '');
 
 /** The maximum number of rows per list in one response. If there are more, the user has to choose a namespace. */
 const ROWS_MAX = 500;

@@ -29,13 +29,13 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import {
   CERTIFICATE_EVENTS,
-  certificateChanges,
+  certificateExpiryChanges,
   createCertificateReader,
   type ServedCertificate,
 } from './certificates.ts';
-import { listCheckerWithWebhook } from './listing.ts';
+import { listPermissionCheckWithWebhook } from './listing.ts';
 import { createPrivilegedLister, DASHBOARD_SERVER_IDENTITY } from './lists.ts';
-import { type OverviewResponse, type NodeCapacityUsage, type RecentChange } from './answers.ts';
+import { type OverviewResponse, type NodeCapacityUsage, type RecentClusterChange } from './answers.ts';
 import {
   CORDONED_TAINT_KEY,
   findObjectIssues,
@@ -64,7 +64,7 @@ export function findRecentChanges(
   seen: OverviewObjects,
   nowMs: number,
   certificates: readonly ServedCertificate[] = [],
-): RecentChange[] {
+): RecentClusterChange[] {
   const isNew = (ms: number): boolean => nowMs - ms < LATELY_MS;
   const changes = [
     ...seen.replicaSets.flatMap(versionOf),
@@ -78,12 +78,12 @@ export function findRecentChanges(
     ...seen.nodes.flatMap(nodeChanges),
     ...scalesIn(seen),
     ...seen.events.flatMap(changesFromEvent),
-    ...certificateChanges(certificates, nowMs),
+    ...certificateExpiryChanges(certificates, nowMs),
   ];
   return changes.filter(({ atMs }) => isNew(atMs)).toSorted((a, b) => b.atMs - a.atMs);
 }
 
-function born(kind: string, objects: readonly KubeObject[], what: string): RecentChange[] {
+function born(kind: string, objects: readonly KubeObject[], what: string): RecentClusterChange[] {
   return objects
     .filter((object) => controllerOf(object) === undefined)
     .map(({ metadata: { creationTimestamp = '', namespace, name = '' } = {} }) => {
@@ -93,7 +93,7 @@ function born(kind: string, objects: readonly KubeObject[], what: string): Recen
 }
 
 /** The first revision is omitted, because its Deployment is already listed as a new object. */
-function versionOf(set: OverviewObjects['replicaSets'][number]): RecentChange[] {
+function versionOf(set: OverviewObjects['replicaSets'][number]): RecentClusterChange[] {
   const owner = controllerOf(set);
   const { annotations, namespace = '', creationTimestamp = '' } = set.metadata;
   const revision = annotations?.[REVISION] ?? '1';
@@ -103,7 +103,10 @@ function versionOf(set: OverviewObjects['replicaSets'][number]): RecentChange[] 
   return [{ atMs: Date.parse(creationTimestamp), kind: 'Deployment', namespace, name: owner.name, what }];
 }
 
-function endsOf({ metadata: { namespace = '', name = '' }, status }: OverviewObjects['pods'][number]): RecentChange[] {
+function endsOf({
+  metadata: { namespace = '', name = '' },
+  status,
+}: OverviewObjects['pods'][number]): RecentClusterChange[] {
   return (status?.containerStatuses ?? []).flatMap(({ name: container, lastState, restartCount }) => {
     const ended = lastState?.terminated;
     if (ended === undefined) return [];
@@ -113,7 +116,7 @@ function endsOf({ metadata: { namespace = '', name = '' }, status }: OverviewObj
   });
 }
 
-function untakenOf(pod: OverviewObjects['pods'][number]): RecentChange[] {
+function untakenOf(pod: OverviewObjects['pods'][number]): RecentClusterChange[] {
   const { metadata, spec, status } = pod;
   if (spec?.nodeName || metadata.deletionTimestamp !== undefined || status?.conditions?.length) return [];
   const { creationTimestamp = '', namespace = '', name = '' } = metadata;
@@ -131,7 +134,7 @@ function untakenOf(pod: OverviewObjects['pods'][number]): RecentChange[] {
 /** The time that a new node needs to become ready. */
 const BEGINNING_MS = 60_000;
 
-function nodeChanges({ metadata, spec, status }: Node): RecentChange[] {
+function nodeChanges({ metadata, spec, status }: Node): RecentClusterChange[] {
   const { name = '', creationTimestamp = '' } = metadata;
   const ready = findCondition(status?.conditions, 'Ready');
   const atMs = Date.parse(ready?.lastTransitionTime ?? '');
@@ -145,7 +148,7 @@ function nodeChanges({ metadata, spec, status }: Node): RecentChange[] {
   ];
 }
 
-function changesFromEvent({ reason, message = '', involvedObject, ...event }: Event): RecentChange[] {
+function changesFromEvent({ reason, message = '', involvedObject, ...event }: Event): RecentClusterChange[] {
   const { kind = '', namespace, name = '' } = involvedObject;
   const atMs = timeOf(event);
   if (reason === REMOVED) return [{ atMs, kind, name, what: 'was removed' }];
@@ -162,7 +165,7 @@ const SCALE = /^Scaled (?:up|down) replica set (\S+) from (\d+) to (\d+)$/;
  * Derives scaling changes from a Deployment's Events, which report each step by which one ReplicaSet grows and another
  * shrinks. The Deployment was scaled if the total number of Pods differs afterwards.
  */
-function scalesIn({ events, deployments }: OverviewObjects): RecentChange[] {
+function scalesIn({ events, deployments }: OverviewObjects): RecentClusterChange[] {
   const steps = events
     .filter(({ reason }) => reason === SCALED)
     .flatMap((event) => {
@@ -174,14 +177,14 @@ function scalesIn({ events, deployments }: OverviewObjects): RecentChange[] {
   const bornMs = new Map(
     deployments.map(({ metadata: { uid, creationTimestamp = '' } }) => [uid, Date.parse(creationTimestamp)]),
   );
-  return [...Map.groupBy(steps, ({ of }) => of.uid)].flatMap(([uid, own]): RecentChange[] => {
+  return [...Map.groupBy(steps, ({ of }) => of.uid)].flatMap(([uid, own]): RecentClusterChange[] => {
     const beganMs = bornMs.get(uid);
     if (beganMs === undefined) return [];
     const sizes = new Map<string, number>();
     for (const { set, from } of own) if (!sizes.has(set)) sizes.set(set, from);
     const sum = (): number => [...sizes.values()].reduce((all, one) => all + one, 0);
     let before = sum();
-    return own.flatMap(({ atMs, of, set, to }): RecentChange[] => {
+    return own.flatMap(({ atMs, of, set, to }): RecentClusterChange[] => {
       sizes.set(set, to);
       const after = sum();
       // While two ReplicaSets have Pods, a rollout is in progress and one is replacing the other.
@@ -225,7 +228,7 @@ const UNUSED_MS = 60_000;
 
 type Views = Record<keyof OverviewObjects, Informer<KubeObject>>;
 
-export interface OverviewSource {
+export interface DashboardOverviewSource {
   overview(identity: Identity): Promise<OverviewResponse>;
   /**
    * Returns the objects that the user may list. `hidden` names the resources that may be incomplete in this namespace,
@@ -244,7 +247,7 @@ export function createOverviewSource(of: {
   clock: Clock;
   crypto: Crypto;
   registry: Registry;
-}): OverviewSource {
+}): DashboardOverviewSource {
   const { cache, clock, registry } = of;
   const certificatesOf = createCertificateReader({ ...of, client: registry.clientFor(DASHBOARD_SERVER_IDENTITY) });
   const viewOf = (resource: ResourceRef): Informer<KubeObject> =>
@@ -285,7 +288,7 @@ export function createOverviewSource(of: {
       Object.entries(RESOURCES).map(async ([name, resource]) => {
         const kind = findKindByResource(resource);
         const may =
-          kind === undefined ? () => false : await listCheckerWithWebhook(registry, identity, kind, namespace);
+          kind === undefined ? () => false : await listPermissionCheckWithWebhook(registry, identity, kind, namespace);
         return { name, resource, may };
       }),
     );
@@ -308,7 +311,7 @@ export function createOverviewSource(of: {
       .all()
       .find(({ group, resource }) => group === GATEWAY_API_GROUP && resource === GATEWAYS.resource);
     if (kind === undefined) return [];
-    const may = await listCheckerWithWebhook(registry, identity, kind);
+    const may = await listPermissionCheckWithWebhook(registry, identity, kind);
     return (await createPrivilegedLister(registry).read<Gateway>(GATEWAYS)).filter(({ metadata }) =>
       may(metadata.namespace),
     );

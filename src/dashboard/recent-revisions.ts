@@ -1,6 +1,6 @@
 /** GET /ui/api/moments: the revisions of the last minutes with their times, as far as the store still has their objects. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { RevisionsResponse } from './answers.ts';
+import type { ReadableRevisionsResponse } from './answers.ts';
 
 /** The maximum number of revisions returned. A longer history is thinned out evenly. */
 const MOMENTS_MAX = 600;
@@ -13,7 +13,11 @@ export interface RecentRevisionSources {
   compactedRevision: () => number;
 }
 
-export function listRecentRevisions({ clock, moments, compactedRevision }: RecentRevisionSources): RevisionsResponse {
+export function listRecentRevisions({
+  clock,
+  moments,
+  compactedRevision,
+}: RecentRevisionSources): ReadableRevisionsResponse {
   const nowMs = clock.wallMs();
   const monotonicMs = clock.monotonicMs();
   const oldest = compactedRevision();

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { PageFiles } from '#src/dashboard/dashboard.ts';
+import type { DashboardAssets } from '#src/dashboard/dashboard.ts';
 
 export const INSTALL_ROOT_DIRECTORY = fileURLToPath(new URL('../../', import.meta.url));
 /** The folder of the prebuilt page, where .build/package.mjs puts it. */
@@ -25,7 +25,7 @@ const CHECK_MS = 2_000;
 const FILE_NAME = /^[\w-]+(\.[\w-]+)+$/;
 const COMPRESSED = '.br';
 
-export function createPageFiles(): PageFiles {
+export function createPageFiles(): DashboardAssets {
   let folder: Promise<string> | undefined;
   let lookedMs = -Infinity;
   /** The build folders that are private to this process, keyed by the hash of the sources. */

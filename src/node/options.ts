@@ -8,7 +8,7 @@ import type { Archives } from '#src/base/ports/volumes.ts';
 import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaPlantedBug, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import type { PageFiles } from '#src/dashboard/dashboard.ts';
+import type { DashboardAssets } from '#src/dashboard/dashboard.ts';
 import type { RegistryLogins } from '#src/kubelet/config.ts';
 import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
 import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
@@ -84,7 +84,7 @@ export interface HostInfo {
   /** The address ranges that the host already routes. */
   routes?: string[];
   /** The files of the dashboard. If absent, this node serves no dashboard. */
-  dashboard?: PageFiles;
+  dashboard?: DashboardAssets;
   system?: { os: string; architecture: string; kernel: string; image: string; machineId: string; bootId: string };
 }
 

@@ -9,11 +9,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { createChartFetcher, parseChartRepositories, type ChartFetcher } from '#src/dashboard/charts.ts';
-import { ChartProblem, readChart, applyChartValues, type ChartFields } from '#src/dashboard/helm/chart.ts';
+import { HelmChartError, readChart, applyChartValues, type HelmChartFields } from '#src/dashboard/helm/chart.ts';
 import { checkReleaseReproducible } from '#src/dashboard/helm/installed.ts';
 import { parseChartVersions } from '#src/dashboard/helm/repository.ts';
 import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.ts';
-import { type RenderedRelease } from '#src/dashboard/helm/manifest.ts';
+import { type RenderedHelmRelease } from '#src/dashboard/helm/manifest.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -23,7 +23,7 @@ const fixture = (name: string): string => readFileSync(new URL(`../fixtures/helm
 
 async function rendered(
   files: ChartFiles,
-  values: ChartFields = {},
+  values: HelmChartFields = {},
   lookup: HelmTargetCluster['lookup'] = async () => ({}),
 ) {
   const chart = await readChart(new Uint8Array(await archiveOf('any', files)));
@@ -38,7 +38,7 @@ async function rendered(
 }
 
 const CHART = { 'Chart.yaml': 'name: boat\nversion: 1.0.0\n' };
-const one = async (template: string, lookup?: HelmTargetCluster['lookup']): Promise<RenderedRelease> =>
+const one = async (template: string, lookup?: HelmTargetCluster['lookup']): Promise<RenderedHelmRelease> =>
   await rendered({ ...CHART, 'templates/a.yaml': template }, {}, lookup);
 
 test("a chart with subcharts, a library chart and most template functions renders to exactly Helm's manifest", async (t) => {
@@ -92,7 +92,7 @@ test('a Helm upgrade requires that the renderer reproduces the stored manifest, 
   await check('a: X-Y\nb: qwer\nc: 2025\nd: true');
   await check('a: X-Y\nb: qwer\nc: 2025\nd: false', 'Rollback to 2');
   await t.throwsAsync(check('a: X-y\nb: qwer\nc: 2025\nd: true'), {
-    instanceOf: ChartProblem,
+    instanceOf: HelmChartError,
     message: /cannot reproduce revision 1 .*a\.yaml differs at line 1, in a\)$/,
   });
   await t.throwsAsync(check('a: X-Y\nb: qwer\nc: 2025\nd: true\ne: 1'), { message: /differs at line 5/ });
@@ -112,13 +112,13 @@ const REFUSED: [title: string, template: string, why: RegExp][] = [
 ];
 for (const [title, template, why] of REFUSED)
   test(`the chart renderer rejects a template and names it in the error: ${title}`, async (t) => {
-    await t.throwsAsync(one(template), { instanceOf: ChartProblem, message: why });
+    await t.throwsAsync(one(template), { instanceOf: HelmChartError, message: why });
   });
 
 test('an archive that is not a valid chart is rejected, and so is a chart that lacks a subchart', async (t) => {
   const bytes = new Uint8Array(await archiveOf('boat', CHART));
   const why = async (archive: Uint8Array<ArrayBuffer>): Promise<string> =>
-    (await t.throwsAsync(readChart(archive), { instanceOf: ChartProblem }))?.message ?? '';
+    (await t.throwsAsync(readChart(archive), { instanceOf: HelmChartError }))?.message ?? '';
   t.regex(await why(new TextEncoder().encode('name: boat')), /not a chart archive; 'helm package'/);
   t.regex(await why(bytes.slice(0, 40)), /the archive is damaged/);
   t.regex(await why(new Uint8Array(await archiveOf('boat', { 'a.txt': '' }))), /no Chart\.yaml/);
@@ -128,7 +128,7 @@ test('an archive that is not a valid chart is rejected, and so is a chart that l
   );
   const lacking = { 'Chart.yaml': 'name: boat\nversion: 1.0.0\ndependencies: [{ name: sail, version: 1.0.0 }]\n' };
   const chart = await readChart(new Uint8Array(await archiveOf('boat', lacking)));
-  t.throws(() => applyChartValues(chart, {}), { instanceOf: ChartProblem, message: /lacks the chart sail/ });
+  t.throws(() => applyChartValues(chart, {}), { instanceOf: HelmChartError, message: /lacks the chart sail/ });
 });
 
 type Answers = Record<string, string | Uint8Array | { status: number; location?: string }>;

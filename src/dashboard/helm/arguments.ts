@@ -1,5 +1,5 @@
 /**
- * Argument checking for chart template functions. Go checks the number and types of arguments, and so does `typedFunction`.
+ * Argument checking for chart template functions. Go checks the number and types of arguments, and so does `typedTemplateFunction`.
  * Each reader accepts only the values for which test/dashboard/helm/functions.test.ts finds the same result as Helm;
  * all others are rejected.
  */
@@ -15,12 +15,12 @@ import {
 } from '#src/base/go-template/values.ts';
 import { GoByteSlice } from './bytes.ts';
 
-export type ValueMap = Record<string, TemplateValue>;
+export type TemplateValueMap = Record<string, TemplateValue>;
 type Reader<T> = (value: TemplateValue) => T;
 type Readers<T extends unknown[]> = { [At in keyof T]: Reader<T[At]> };
 
 /** Throws for a feature that Helm may support, but for which this renderer is not known to give the same result. */
-export function failUnsupported(what: string): never {
+export function failUnsupportedHelmFeature(what: string): never {
   throw new GoTemplateError(`the dashboard does not support ${what}`);
 }
 
@@ -31,7 +31,7 @@ export function failTemplate(message: string): never {
 const wrong = (expected: string, value: TemplateValue): never =>
   failTemplate(`expected ${expected}, got ${formatTemplateValue(value).slice(0, 80)}`);
 
-export const typedFunction =
+export const typedTemplateFunction =
   <T extends unknown[]>(readers: [...Readers<T>], call: (...values: T) => TemplateValue): TemplateFunction =>
   (_, ...values) => {
     if (values.length !== readers.length) failTemplate(`expected ${readers.length} arguments, got ${values.length}`);
@@ -39,7 +39,7 @@ export const typedFunction =
   };
 
 /** Defines a template function that takes at least `least` arguments, all of one type. */
-export const variadicFunction =
+export const variadicTemplateFunction =
   <T>(least: number, read: Reader<T>, call: (values: T[]) => TemplateValue): TemplateFunction =>
   (_, ...values) =>
     values.length < least
@@ -49,14 +49,16 @@ export const variadicFunction =
 export const anyArg: Reader<TemplateValue> = (value) => value;
 export const binaryArg: Reader<string> = (value) => (typeof value === 'string' ? value : wrong('a string', value));
 export const stringArg: Reader<string> = (value) =>
-  binaryArg(value).isWellFormed() ? binaryArg(value) : failUnsupported('binary data here');
+  binaryArg(value).isWellFormed() ? binaryArg(value) : failUnsupportedHelmFeature('binary data here');
 export const asciiArg: Reader<string> = (value) =>
-  /^\p{ASCII}*$/u.test(binaryArg(value)) ? binaryArg(value) : failUnsupported('characters outside of ASCII here');
+  /^\p{ASCII}*$/u.test(binaryArg(value))
+    ? binaryArg(value)
+    : failUnsupportedHelmFeature('characters outside of ASCII here');
 export const boolArg: Reader<boolean> = (value) => (typeof value === 'boolean' ? value : wrong('a boolean', value));
 export const intArg: Reader<number> = (value) =>
   typeof value === 'bigint' ? Number(value) : wrong('an integer', value);
-export const mapArg: Reader<ValueMap> = (value) =>
-  isTemplateMap(value) && !GO_TYPES.has(value) ? (value as ValueMap) : wrong('a map', value);
+export const mapArg: Reader<TemplateValueMap> = (value) =>
+  isTemplateMap(value) && !GO_COLLECTION_TYPES.has(value) ? (value as TemplateValueMap) : wrong('a map', value);
 export const listArg: Reader<readonly TemplateValue[]> = (value) => {
   const content = value instanceof GoByteSlice ? undefined : unwrapGoCollection(value);
   return isTemplateList(content) ? content : wrong('a list', value);
@@ -66,20 +68,20 @@ export const listArg: Reader<readonly TemplateValue[]> = (value) => {
  * The Go types of lists and maps whose elements all have one type, such as `[]string`. `isNil` marks the nil value of
  * that type.
  */
-export const GO_TYPES = new WeakMap<object, { type: string; isNil: boolean }>();
+export const GO_COLLECTION_TYPES = new WeakMap<object, { type: string; isNil: boolean }>();
 
 export function withGoType<T extends object>(type: string, value: T, isNil = false): T {
-  GO_TYPES.set(value, { type, isNil });
+  GO_COLLECTION_TYPES.set(value, { type, isNil });
   return value;
 }
 export const goStringSlice = (items: readonly string[]): TemplateValue => withGoType('[]string', [...items]);
 export const isNil = (value: TemplateValue): boolean =>
-  value === undefined || (typeof value === 'object' && GO_TYPES.get(value)?.isNil === true);
+  value === undefined || (typeof value === 'object' && GO_COLLECTION_TYPES.get(value)?.isNil === true);
 
 /** Accepts only a value that contains no Go structs, because Go prints and compares the private fields of a struct. */
 export function plainDataArg(value: TemplateValue): TemplateValue {
   if (value instanceof GoStruct)
-    return value.text === '' || value instanceof GoByteSlice ? failUnsupported('this object here') : value;
+    return value.text === '' || value instanceof GoByteSlice ? failUnsupportedHelmFeature('this object here') : value;
   if (typeof value === 'object') for (const item of Object.values(value)) plainDataArg(item);
   return value;
 }
@@ -89,9 +91,9 @@ export const stringifyArg: Reader<string> = (value) =>
   value instanceof GoByteSlice ? value.string : formatTemplateValue(plainDataArg(value));
 
 const ITEMS_MAX = 1_000_000;
-export const checkItemCount = (count: number): number =>
+export const checkTemplateItemCount = (count: number): number =>
   count > ITEMS_MAX
-    ? failUnsupported(`more than ${ITEMS_MAX} items`)
+    ? failUnsupportedHelmFeature(`more than ${ITEMS_MAX} items`)
     : count < 0
       ? failTemplate('the count is negative')
       : count;
@@ -104,11 +106,13 @@ export function castToInt64(value: TemplateValue): bigint {
   if (typeof value === 'bigint') return value;
   if (typeof value === 'boolean') return BigInt(value);
   if (typeof value === 'number')
-    return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : failUnsupported('this number');
+    return Math.abs(value) < 2 ** 63 ? BigInt(Math.trunc(value)) : failUnsupportedHelmFeature('this number');
   if (typeof value !== 'string') return 0n;
   const [, sign, digits] = /^([+-]?)(0|[1-9]\d{0,17}|0[0-7]{1,18}|0[xX][\da-fA-F]{1,15})(?:\.0+)?$/.exec(value) ?? [];
   if (digits !== undefined) return BigInt(digits.replace(/^0(?=\d)/, '0o')) * (sign === '-' ? -1n : 1n);
-  return /^[+-]?(0[bBoOxX][\w.]*|[\d_]{19,}|\d*_[\d_.]*)$/.test(value) ? failUnsupported(`the number '${value}'`) : 0n;
+  return /^[+-]?(0[bBoOxX][\w.]*|[\d_]{19,}|\d*_[\d_.]*)$/.test(value)
+    ? failUnsupportedHelmFeature(`the number '${value}'`)
+    : 0n;
 }
 
 /** Converts a value to a float as Go's `cast.ToFloat64` does. */
@@ -117,7 +121,7 @@ export function castToFloat64(value: TemplateValue): number {
   if (typeof value === 'bigint' || typeof value === 'boolean') return Number(value);
   if (typeof value !== 'string') return 0;
   if (/^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d\d?)?$/.test(value)) return Number(value);
-  return /^[+-]?(inf|nan|0x|[\d.]+[e_])/i.test(value) ? failUnsupported(`the number '${value}'`) : 0;
+  return /^[+-]?(inf|nan|0x|[\d.]+[e_])/i.test(value) ? failUnsupportedHelmFeature(`the number '${value}'`) : 0;
 }
 
 /** Compares strings in Go's order: by UTF-8 bytes, which equals the order of code points. */

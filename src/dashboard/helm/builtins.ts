@@ -19,20 +19,20 @@ import {
   binaryArg,
   compareGoStrings,
   failTemplate,
-  failUnsupported,
-  GO_TYPES,
+  failUnsupportedHelmFeature,
+  GO_COLLECTION_TYPES,
   intArg,
   plainDataArg,
   stringArg,
-  typedFunction,
-  variadicFunction,
+  typedTemplateFunction,
+  variadicTemplateFunction,
   withGoType,
 } from './arguments.ts';
 import { encodeGoString, GoByteSlice } from './bytes.ts';
 
 function isEqual(a: TemplateValue, b: TemplateValue): boolean {
   if (a === undefined || b === undefined)
-    return typeof (a ?? b) === 'object' ? failUnsupported('this comparison') : a === b;
+    return typeof (a ?? b) === 'object' ? failUnsupportedHelmFeature('this comparison') : a === b;
   return typeof a === typeof b && typeof a !== 'object' ? a === b : failTemplate('incompatible types for comparison');
 }
 
@@ -44,16 +44,16 @@ function order(a: TemplateValue, b: TemplateValue): number {
 }
 
 /** The value that a Go map returns for a missing key. */
-export const missingKeyValue = (container: object): TemplateValue =>
-  GO_TYPES.get(container)?.type === 'map[string]string' ? '' : undefined;
+export const goMapMissingKeyValue = (container: object): TemplateValue =>
+  GO_COLLECTION_TYPES.get(container)?.type === 'map[string]string' ? '' : undefined;
 
 function itemOf(container: TemplateValue, key: TemplateValue): TemplateValue {
   const content = unwrapGoCollection(container);
   if (isTemplateMap(content))
-    return Object.hasOwn(content, binaryArg(key)) ? content[binaryArg(key)] : missingKeyValue(content);
+    return Object.hasOwn(content, binaryArg(key)) ? content[binaryArg(key)] : goMapMissingKeyValue(content);
   if (!isTemplateList(content))
     return typeof content === 'string'
-      ? failUnsupported('an index into a string')
+      ? failUnsupportedHelmFeature('an index into a string')
       : failTemplate(`cannot index ${formatTemplateValue(content)}`);
   return intArg(key) >= 0 && intArg(key) < content.length
     ? content[intArg(key)]
@@ -67,7 +67,7 @@ function slice([all, from = 0n, to]: TemplateValue[]): TemplateValue {
   const start = intArg(from);
   const end = to === undefined ? all.length : intArg(to);
   if (start < 0 || start > end || end > all.length) failTemplate('slice index out of range');
-  const type = GO_TYPES.get(all)?.type;
+  const type = GO_COLLECTION_TYPES.get(all)?.type;
   return type === undefined ? all.slice(start, end) : withGoType(type, all.slice(start, end));
 }
 
@@ -92,7 +92,7 @@ function directiveText([whole, flag, width, places, verb]: RegExpExecArray, valu
   const isKnown =
     isPadded || isRounded || (places === undefined && (isHex || (verb !== '' && (verbs ?? '').includes(verb ?? ' '))));
   if (!isKnown || (typeof value === 'number' && Math.abs(value) >= 1e21))
-    failUnsupported(`${whole} for ${formatTemplateValue(value).slice(0, 80)}`);
+    failUnsupportedHelmFeature(`${whole} for ${formatTemplateValue(value).slice(0, 80)}`);
   return sprintf(whole, [typeof value === 'string' ? stringArg(value) : value]);
 }
 
@@ -106,9 +106,11 @@ function printf([format, ...values]: TemplateValue[]): string {
     if (found[0] === '%%') result += '%';
     else
       result +=
-        values.length === 0 ? failUnsupported('a format with too few arguments') : directiveText(found, values.shift());
+        values.length === 0
+          ? failUnsupportedHelmFeature('a format with too few arguments')
+          : directiveText(found, values.shift());
   }
-  return values.length > 0 ? failUnsupported('a format with too many arguments') : result + text.slice(at);
+  return values.length > 0 ? failUnsupportedHelmFeature('a format with too many arguments') : result + text.slice(at);
 }
 
 const passed =
@@ -119,26 +121,28 @@ const passed =
 export const GO_TEMPLATE_BUILTINS: TemplateFunctions = {
   print: passed('print', plainDataArg),
   println: passed('println', plainDataArg),
-  printf: variadicFunction(1, anyArg, printf),
-  html: passed('html', (value) => (stringArg(value).includes('\0') ? failUnsupported('a NUL character') : value)),
-  urlquery: variadicFunction(0, stringArg, (parts) =>
+  printf: variadicTemplateFunction(1, anyArg, printf),
+  html: passed('html', (value) =>
+    stringArg(value).includes('\0') ? failUnsupportedHelmFeature('a NUL character') : value,
+  ),
+  urlquery: variadicTemplateFunction(0, stringArg, (parts) =>
     encodeURIComponent(parts.join(''))
       .replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
       .replaceAll('%20', '+'),
   ),
-  len: typedFunction([unwrapGoCollection], (value) => {
+  len: typedTemplateFunction([unwrapGoCollection], (value) => {
     if (typeof value === 'string') return BigInt(encodeGoString(value).length);
     return isTemplateList(value) || isTemplateMap(value)
       ? BigInt(Object.keys(value).length)
       : failTemplate(`${formatTemplateValue(value)} has no length`);
   }),
-  index: variadicFunction(2, anyArg, ([value, ...keys]) => keys.reduce(itemOf, value)),
-  slice: variadicFunction(1, anyArg, slice),
-  not: typedFunction([anyArg], (value) => !isTemplateTruthy(value)),
-  eq: variadicFunction(2, anyArg, ([first, ...others]) => others.some((other) => isEqual(first, other))),
-  ne: typedFunction([anyArg, anyArg], (a, b) => !isEqual(a, b)),
-  lt: typedFunction([anyArg, anyArg], (a, b) => order(a, b) < 0),
-  le: typedFunction([anyArg, anyArg], (a, b) => order(a, b) <= 0),
-  gt: typedFunction([anyArg, anyArg], (a, b) => order(a, b) > 0),
-  ge: typedFunction([anyArg, anyArg], (a, b) => order(a, b) >= 0),
+  index: variadicTemplateFunction(2, anyArg, ([value, ...keys]) => keys.reduce(itemOf, value)),
+  slice: variadicTemplateFunction(1, anyArg, slice),
+  not: typedTemplateFunction([anyArg], (value) => !isTemplateTruthy(value)),
+  eq: variadicTemplateFunction(2, anyArg, ([first, ...others]) => others.some((other) => isEqual(first, other))),
+  ne: typedTemplateFunction([anyArg, anyArg], (a, b) => !isEqual(a, b)),
+  lt: typedTemplateFunction([anyArg, anyArg], (a, b) => order(a, b) < 0),
+  le: typedTemplateFunction([anyArg, anyArg], (a, b) => order(a, b) <= 0),
+  gt: typedTemplateFunction([anyArg, anyArg], (a, b) => order(a, b) > 0),
+  ge: typedTemplateFunction([anyArg, anyArg], (a, b) => order(a, b) >= 0),
 };

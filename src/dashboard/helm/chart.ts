@@ -9,26 +9,26 @@ import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { decodeGoString } from './bytes.ts';
 import { satisfiesSemverRange } from './semver.ts';
 
-export type ChartFields = Record<string, unknown>;
+export type HelmChartFields = Record<string, unknown>;
 
 export interface ChartFile {
   name: string;
   data: Uint8Array<ArrayBuffer>;
 }
 
-export interface Chart {
-  metadata: ChartFields & { name: string; version: string };
-  values: ChartFields;
+export interface HelmChart {
+  metadata: HelmChartFields & { name: string; version: string };
+  values: HelmChartFields;
   /** All files below templates/. */
   templates: ChartFile[];
   /** All other files of the chart, which templates may read. */
   files: ChartFile[];
   schema?: ChartFile;
-  lock?: ChartFields;
-  dependencies: Chart[];
+  lock?: HelmChartFields;
+  dependencies: HelmChart[];
 }
 
-export class ChartProblem extends Error {}
+export class HelmChartError extends Error {}
 
 /** The size limit of an unpacked chart. Helm has the same limit. */
 const BYTES_MAX = 100 * 1024 * 1024;
@@ -36,8 +36,8 @@ const DEPTH_MAX = 10;
 const BLOCK = 512;
 
 /** Reads a chart from its archive. @throws ChartProblem if the archive contains no chart. */
-export async function readChart(archive: Uint8Array<ArrayBuffer>, depth = 0): Promise<Chart> {
-  if (depth > DEPTH_MAX) throw new ChartProblem(`more than ${DEPTH_MAX} charts are inside each other`);
+export async function readChart(archive: Uint8Array<ArrayBuffer>, depth = 0): Promise<HelmChart> {
+  if (depth > DEPTH_MAX) throw new HelmChartError(`more than ${DEPTH_MAX} charts are inside each other`);
   const files = filesIn(await unpacked(archive)).map(({ name, data }) => ({
     name: name.replace(/^[^/]*\//, ''),
     // Helm drops a byte order mark from every file.
@@ -48,7 +48,7 @@ export async function readChart(archive: Uint8Array<ArrayBuffer>, depth = 0): Pr
 
 async function unpacked(archive: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer>> {
   if (archive[0] !== 0x1f || archive[1] !== 0x8b)
-    throw new ChartProblem("the file is not a chart archive; 'helm package' creates one");
+    throw new HelmChartError("the file is not a chart archive; 'helm package' creates one");
   const chunks: Uint8Array<ArrayBuffer>[] = [];
   let length = 0;
   try {
@@ -58,9 +58,9 @@ async function unpacked(archive: Uint8Array<ArrayBuffer>): Promise<Uint8Array<Ar
       chunks.push(chunk as Uint8Array<ArrayBuffer>);
     }
   } catch {
-    throw new ChartProblem('the archive is damaged: it cannot be unpacked');
+    throw new HelmChartError('the archive is damaged: it cannot be unpacked');
   }
-  if (length > BYTES_MAX) throw new ChartProblem(`the chart has more than ${BYTES_MAX >> 20} MB`);
+  if (length > BYTES_MAX) throw new HelmChartError(`the chart has more than ${BYTES_MAX >> 20} MB`);
   return new Uint8Array(await new Blob(chunks).arrayBuffer());
 }
 
@@ -77,7 +77,7 @@ function filesIn(tar: Uint8Array<ArrayBuffer>): ChartFile[] {
     const length = Number.parseInt(text(at + 124, 12).trim() || '0', 8);
     const type = text(at + 156, 1);
     const from = at + BLOCK;
-    if (!(length >= 0) || from + length > tar.length) throw new ChartProblem('the archive ends too early');
+    if (!(length >= 0) || from + length > tar.length) throw new HelmChartError('the archive ends too early');
     const data = tar.slice(from, from + length);
     if (type === 'L') longName = decoder.decode(data).replace(/\0+$/, '');
     else if (type === 'x') longName = /(?:^|\n)\d+ path=([^\n]*)\n/.exec(decoder.decode(data))?.[1];
@@ -92,21 +92,21 @@ function filesIn(tar: Uint8Array<ArrayBuffer>): ChartFile[] {
   return files;
 }
 
-async function chartOf(all: readonly ChartFile[], depth: number): Promise<Chart> {
+async function chartOf(all: readonly ChartFile[], depth: number): Promise<HelmChart> {
   const find = (name: string): ChartFile | undefined => all.find((one) => one.name === name);
-  const fieldsIn = (name: string): ChartFields | undefined => {
+  const fieldsIn = (name: string): HelmChartFields | undefined => {
     const file = find(name);
     return file && parseChartYaml(chartFileText(file), name);
   };
   const metadata = metadataIn(fieldsIn('Chart.yaml'), fieldsIn('requirements.yaml'));
-  if (typeof metadata['name'] !== 'string') throw new ChartProblem('the archive has no Chart.yaml with a name');
+  if (typeof metadata['name'] !== 'string') throw new HelmChartError('the archive has no Chart.yaml with a name');
   const schema = find('values.schema.json');
   const lock = fieldsIn('Chart.lock') ?? fieldsIn('requirements.lock');
   const special = ['Chart.yaml', 'Chart.lock', 'values.yaml', 'values.schema.json'];
   if (metadata['apiVersion'] !== 'v1') special.push('requirements.yaml', 'requirements.lock');
   const below = (folder: string): ChartFile[] => all.filter(({ name }) => name.startsWith(folder));
   return {
-    metadata: metadata as Chart['metadata'],
+    metadata: metadata as HelmChart['metadata'],
     values: fieldsIn('values.yaml') ?? {},
     templates: below('templates/'),
     files: all.filter(({ name }) => !special.includes(name) && !/^(templates|charts)\//.test(name)),
@@ -117,15 +117,15 @@ async function chartOf(all: readonly ChartFile[], depth: number): Promise<Chart>
 }
 
 /** Charts of apiVersion v1 list their dependencies in a separate file. */
-function metadataIn(chart: ChartFields = {}, requirements: ChartFields = {}): ChartFields {
+function metadataIn(chart: HelmChartFields = {}, requirements: HelmChartFields = {}): HelmChartFields {
   const { deprecated, dependencies, ...metadata } = {
     ...chart,
     ...(requirements['dependencies'] ? { dependencies: requirements['dependencies'] } : {}),
-  } as ChartFields;
-  const parts = Array.isArray(dependencies) ? (dependencies as ChartFields[]) : undefined;
+  } as HelmChartFields;
+  const parts = Array.isArray(dependencies) ? (dependencies as HelmChartFields[]) : undefined;
   return {
     apiVersion: 'v1',
-    ...(asStrings(metadata) as ChartFields),
+    ...(asStrings(metadata) as HelmChartFields),
     ...(deprecated === true && { deprecated }),
     ...(parts && { dependencies: parts.map(({ enabled: _enabled, ...part }) => asStrings(part)) }),
   };
@@ -139,13 +139,13 @@ function asStrings(value: unknown): unknown {
       Object.entries(value).flatMap(([name, one]) => (one === null ? [] : [[name, asStrings(one)]])),
     );
   if (typeof value === 'number' && !Number.isInteger(value) && String(value).length > 7)
-    throw new ChartProblem(`Chart.yaml has the number ${value} where a string belongs; put it in quotes`);
+    throw new HelmChartError(`Chart.yaml has the number ${value} where a string belongs; put it in quotes`);
   return String(value);
 }
 
 /** Reads the subcharts, each of which is a folder or an archive. */
-async function dependenciesIn(files: readonly ChartFile[], depth: number): Promise<Chart[]> {
-  const charts: Chart[] = [];
+async function dependenciesIn(files: readonly ChartFile[], depth: number): Promise<HelmChart[]> {
+  const charts: HelmChart[] = [];
   const byFolder = Map.groupBy(files, ({ name }) => name.split('/')[1] ?? '');
   for (const [folder, own] of byFolder) {
     if (/^[_.]/.test(folder)) continue;
@@ -166,22 +166,22 @@ async function dependenciesIn(files: readonly ChartFile[], depth: number): Promi
 }
 
 /** Reads YAML as Helm does; the documents of one text are merged. @throws ChartProblem for a text that is not a map. */
-export function parseChartYaml(text: string, name: string): ChartFields {
+export function parseChartYaml(text: string, name: string): HelmChartFields {
   let documents: unknown[];
   try {
     documents = readYamlDocuments(text).map((one) => one ?? {});
   } catch (error) {
-    throw new ChartProblem(`${name} cannot be read: ${errorMessageOf(error)}`, { cause: error });
+    throw new HelmChartError(`${name} cannot be read: ${errorMessageOf(error)}`, { cause: error });
   }
-  if (!documents.every(isRecord)) throw new ChartProblem(`${name} is not a map of names and values`);
+  if (!documents.every(isRecord)) throw new HelmChartError(`${name} is not a map of names and values`);
   // Helm represents all numbers as floats.
   const plain = JSON.stringify(documents, (_, one: unknown) => (typeof one === 'bigint' ? Number(one) : one));
-  return (JSON.parse(plain) as ChartFields[]).reduce((base, next) => over(next, base, true), {});
+  return (JSON.parse(plain) as HelmChartFields[]).reduce((base, next) => over(next, base, true), {});
 }
 
 /** Merges `own` over `base` into a new map. A null in `own` removes the value from the base. */
-function over(own: ChartFields, base: ChartFields, keepsNull = false): ChartFields {
-  const all: ChartFields = { ...own };
+function over(own: HelmChartFields, base: HelmChartFields, keepsNull = false): HelmChartFields {
+  const all: HelmChartFields = { ...own };
   for (const [name, value] of Object.entries(base)) {
     const mine = own[name];
     if (!Object.hasOwn(own, name)) all[name] = value;
@@ -192,14 +192,17 @@ function over(own: ChartFields, base: ChartFields, keepsNull = false): ChartFiel
 }
 
 /** Returns the chart without the subcharts that the values disable, and the values of all of its charts. @throws ChartProblem. */
-export function applyChartValues(chart: Chart, own: ChartFields): { chart: Chart; values: ChartFields } {
+export function applyChartValues(
+  chart: HelmChart,
+  own: HelmChartFields,
+): { chart: HelmChart; values: HelmChartFields } {
   const needed = withDefaults(enabled(chart, own, ''));
   return { chart: needed, values: structuredClone(coalesced(needed, own, false)) };
 }
 
 const GLOBAL = 'global';
 
-function coalesced(chart: Chart, own: ChartFields, keepsNull: boolean): ChartFields {
+function coalesced(chart: HelmChart, own: HelmChartFields, keepsNull: boolean): HelmChartFields {
   const values = { ...chart.values, ...own };
   for (const [name, its] of Object.entries(chart.values)) {
     const mine = own[name];
@@ -211,14 +214,14 @@ function coalesced(chart: Chart, own: ChartFields, keepsNull: boolean): ChartFie
   for (const part of chart.dependencies) {
     const { name } = part.metadata;
     const given = Object.hasOwn(values, name) ? values[name] : {};
-    if (!isRecord(given)) throw new ChartProblem(`the value ${name} must be a map, because a subchart has that name`);
+    if (!isRecord(given)) throw new HelmChartError(`the value ${name} must be a map, because a subchart has that name`);
     values[name] = coalesced(part, withGlobals(given, values), keepsNull);
   }
   // The values are deep-copied because templates can modify maps, so no two charts may share a map.
-  return JSON.parse(JSON.stringify(values)) as ChartFields;
+  return JSON.parse(JSON.stringify(values)) as HelmChartFields;
 }
 
-function withGlobals(own: ChartFields, parent: ChartFields): ChartFields {
+function withGlobals(own: HelmChartFields, parent: HelmChartFields): HelmChartFields {
   const { [GLOBAL]: inner = {} } = own;
   const { [GLOBAL]: outer = {} } = parent;
   if (!isRecord(inner) || !isRecord(outer)) return own;
@@ -230,12 +233,12 @@ function withGlobals(own: ChartFields, parent: ChartFields): ChartFields {
 }
 
 /** Adds the default values of subcharts to the defaults of a chart that lists dependencies, as Helm does. */
-function withDefaults(chart: Chart): Chart {
+function withDefaults(chart: HelmChart): HelmChart {
   const whole = { ...chart, dependencies: chart.dependencies.map(withDefaults) };
   return dependenciesOf(chart).length === 0 ? whole : { ...whole, values: coalesced(whole, {}, true) };
 }
 
-const dependenciesOf = ({ metadata }: Chart): Dependency[] => (metadata['dependencies'] ?? []) as Dependency[];
+const dependenciesOf = ({ metadata }: HelmChart): Dependency[] => (metadata['dependencies'] ?? []) as Dependency[];
 
 interface Dependency {
   name?: string;
@@ -246,11 +249,13 @@ interface Dependency {
   'import-values'?: unknown[];
 }
 
-function enabled(chart: Chart, given: ChartFields, path: string): Chart {
+function enabled(chart: HelmChart, given: HelmChartFields, path: string): HelmChart {
   const wanted = dependenciesOf(chart);
   if (chart.metadata['dependencies'] === undefined) return chart;
   if (wanted.some((one) => (one['import-values'] ?? []).length > 0))
-    throw new ChartProblem(`the chart ${chart.metadata.name} uses import-values, which the dashboard does not support`);
+    throw new HelmChartError(
+      `the chart ${chart.metadata.name} uses import-values, which the dashboard does not support`,
+    );
   const others = chart.dependencies.filter(({ metadata }) => !wanted.some(({ name }) => name === metadata.name));
   const all = [...others, ...wanted.map((one) => subchartFor(one, chart))];
   const values = coalesced({ ...chart, dependencies: all }, given, false);
@@ -267,22 +272,22 @@ function enabled(chart: Chart, given: ChartFields, path: string): Chart {
   };
 }
 
-function subchartFor({ name, alias, version = '' }: Dependency, { dependencies }: Chart): Chart {
-  const fits = ({ metadata }: Chart): boolean => {
+function subchartFor({ name, alias, version = '' }: Dependency, { dependencies }: HelmChart): HelmChart {
+  const fits = ({ metadata }: HelmChart): boolean => {
     try {
       // Helm ignores the alias of a dependency that has no version.
       return metadata.name === name && (version === '' ? !alias : satisfiesSemverRange(version, metadata.version));
     } catch (error) {
-      throw new ChartProblem(`the dependency ${name}: ${errorMessageOf(error)}`, { cause: error });
+      throw new HelmChartError(`the dependency ${name}: ${errorMessageOf(error)}`, { cause: error });
     }
   };
   const found = dependencies.find(fits);
   if (found === undefined)
-    throw new ChartProblem(`the archive lacks the chart ${name} ${version}; run 'helm dependency build'`);
+    throw new HelmChartError(`the archive lacks the chart ${name} ${version}; run 'helm dependency build'`);
   return alias ? { ...found, metadata: { ...found.metadata, name: alias } } : found;
 }
 
-function isWanted({ condition = '', tags = [] }: Dependency, values: ChartFields, path: string): boolean {
+function isWanted({ condition = '', tags = [] }: Dependency, values: HelmChartFields, path: string): boolean {
   for (const one of condition.trim().split(',')) {
     const found = `${path}${one}`
       .split('.')

@@ -11,7 +11,7 @@ import {
   anyArg,
   compareGoStrings,
   failTemplate,
-  GO_TYPES,
+  GO_COLLECTION_TYPES,
   intArg,
   isNil,
   listArg,
@@ -20,19 +20,19 @@ import {
   stringArg,
   stringifyArg,
   goStringSlice,
-  typedFunction,
-  failUnsupported,
-  variadicFunction,
-  type ValueMap,
+  typedTemplateFunction,
+  failUnsupportedHelmFeature,
+  variadicTemplateFunction,
+  type TemplateValueMap,
 } from './arguments.ts';
 
 /** Compares two values as Go's `reflect.DeepEqual` does: the integer 1 and the float 1.0 differ. */
 export function isGoDeepEqual(a: TemplateValue, b: TemplateValue): boolean {
   if (typeof a !== 'object' || typeof b !== 'object') return a === b;
-  if (a instanceof GoStruct || b instanceof GoStruct) return failUnsupported('this comparison');
+  if (a instanceof GoStruct || b instanceof GoStruct) return failUnsupportedHelmFeature('this comparison');
   if (
     isTemplateList(a) !== isTemplateList(b) ||
-    GO_TYPES.get(a)?.type !== GO_TYPES.get(b)?.type ||
+    GO_COLLECTION_TYPES.get(a)?.type !== GO_COLLECTION_TYPES.get(b)?.type ||
     isNil(a) !== isNil(b)
   )
     return false;
@@ -48,20 +48,20 @@ function copied(value: TemplateValue): TemplateValue {
   const copy = isTemplateList(value)
     ? value.map(copied)
     : Object.fromEntries(Object.entries(value).map(([key, one]) => [key, copied(one)]));
-  const known = GO_TYPES.get(value);
+  const known = GO_COLLECTION_TYPES.get(value);
   return known === undefined ? copy : withGoType(known.type, copy, known.isNil);
 }
 
-function put(target: ValueMap, key: string, value: TemplateValue): ValueMap {
-  if (key === '__proto__') failUnsupported(`the key ${key}`);
+function put(target: TemplateValueMap, key: string, value: TemplateValue): TemplateValueMap {
+  if (key === '__proto__') failUnsupportedHelmFeature(`the key ${key}`);
   target[key] = value;
   return target;
 }
 
-const own = (from: ValueMap, key: string): TemplateValue => (Object.hasOwn(from, key) ? from[key] : undefined);
+const own = (from: TemplateValueMap, key: string): TemplateValue => (Object.hasOwn(from, key) ? from[key] : undefined);
 
 /** Merges `source` into `target`. Source: the behaviour of dario.cat/mergo 1. */
-function mergeInto(target: ValueMap, source: ValueMap, overwrites: boolean): ValueMap {
+function mergeInto(target: TemplateValueMap, source: TemplateValueMap, overwrites: boolean): TemplateValueMap {
   for (const [key, value] of Object.entries(source)) {
     const known = own(target, key);
     if (isTemplateMap(known) && isTemplateMap(value)) {
@@ -74,86 +74,88 @@ function mergeInto(target: ValueMap, source: ValueMap, overwrites: boolean): Val
       !(isTemplateList(value) && isTemplateList(known)) &&
       known !== value
     )
-      failUnsupported(`a merge of different types at the key '${key}'`);
+      failUnsupportedHelmFeature(`a merge of different types at the key '${key}'`);
     if (overwrites || (value !== undefined && !isTemplateTruthy(known))) put(target, key, value);
   }
   return target;
 }
 
 const merging = (overwrites: boolean) =>
-  variadicFunction(1, mapArg, (maps) => maps.reduce((target, source) => mergeInto(target, source, overwrites)));
+  variadicTemplateFunction(1, mapArg, (maps) => maps.reduce((target, source) => mergeInto(target, source, overwrites)));
 
 const selecting = (isKept: boolean) =>
-  variadicFunction(1, anyArg, ([from, ...names]) => {
+  variadicTemplateFunction(1, anyArg, ([from, ...names]) => {
     const keys = new Set(names.map(stringArg));
     return Object.fromEntries(Object.entries(mapArg(from)).filter(([key]) => keys.has(key) === isKept));
   });
 
-const sortedKeys = (from: ValueMap): string[] => Object.keys(from).toSorted(compareGoStrings);
+const sortedKeys = (from: TemplateValueMap): string[] => Object.keys(from).toSorted(compareGoStrings);
 const nilList = (): TemplateValue => withGoType('[]interface {}', [], true);
-const append = typedFunction([listArg, anyArg], (all, one) => [...all, one]);
+const append = typedTemplateFunction([listArg, anyArg], (all, one) => [...all, one]);
 
 export const SPRIG_COLLECTION_FUNCTIONS: TemplateFunctions = {
   list: (_, ...values) => values,
   tuple: (_, ...values) => values,
-  first: typedFunction([listArg], (all) => all[0]),
-  last: typedFunction([listArg], (all) => all.at(-1)),
-  rest: typedFunction([listArg], (all) => (all.length === 0 ? nilList() : all.slice(1))),
-  initial: typedFunction([listArg], (all) => (all.length === 0 ? nilList() : all.slice(0, -1))),
+  first: typedTemplateFunction([listArg], (all) => all[0]),
+  last: typedTemplateFunction([listArg], (all) => all.at(-1)),
+  rest: typedTemplateFunction([listArg], (all) => (all.length === 0 ? nilList() : all.slice(1))),
+  initial: typedTemplateFunction([listArg], (all) => (all.length === 0 ? nilList() : all.slice(0, -1))),
   append,
   push: append,
-  prepend: typedFunction([listArg, anyArg], (all, one) => [one, ...all]),
-  concat: variadicFunction(0, listArg, (lists) =>
+  prepend: typedTemplateFunction([listArg, anyArg], (all, one) => [one, ...all]),
+  concat: variadicTemplateFunction(0, listArg, (lists) =>
     lists.every(({ length }) => length === 0) ? nilList() : lists.flatMap((one) => [...one]),
   ),
-  reverse: typedFunction([listArg], (all) => all.toReversed()),
-  uniq: typedFunction([listArg], (all) =>
+  reverse: typedTemplateFunction([listArg], (all) => all.toReversed()),
+  uniq: typedTemplateFunction([listArg], (all) =>
     all.filter((one, at) => all.findIndex((other) => isGoDeepEqual(one, other)) === at),
   ),
-  without: variadicFunction(1, anyArg, ([all, ...others]) =>
+  without: variadicTemplateFunction(1, anyArg, ([all, ...others]) =>
     listArg(all).filter((one) => !others.some((other) => isGoDeepEqual(one, other))),
   ),
-  has: typedFunction(
+  has: typedTemplateFunction(
     [anyArg, anyArg],
     (one, all) => all !== undefined && listArg(all).some((other) => isGoDeepEqual(one, other)),
   ),
-  compact: typedFunction([listArg], (all) => all.filter(isTemplateTruthy)),
-  chunk: typedFunction([intArg, listArg], (size, all) => {
-    if (size < 1 || all.length === 0) failUnsupported('an empty chunk');
+  compact: typedTemplateFunction([listArg], (all) => all.filter(isTemplateTruthy)),
+  chunk: typedTemplateFunction([intArg, listArg], (size, all) => {
+    if (size < 1 || all.length === 0) failUnsupportedHelmFeature('an empty chunk');
     return withGoType(
       '[][]interface {}',
       Array.from({ length: Math.ceil(all.length / size) }, (_, at) => all.slice(at * size, (at + 1) * size)),
     );
   }),
   dict: (_, ...pairs) => {
-    const made: ValueMap = {};
+    const made: TemplateValueMap = {};
     for (let at = 0; at < pairs.length; at += 2)
       put(made, stringifyArg(pairs[at]), at + 1 < pairs.length ? pairs[at + 1] : '');
     return made;
   },
-  get: typedFunction([mapArg, stringArg], (from, key) => (Object.hasOwn(from, key) ? from[key] : '')),
-  set: typedFunction([mapArg, stringArg, anyArg], put),
-  unset: typedFunction([mapArg, stringArg], (from, key) => {
+  get: typedTemplateFunction([mapArg, stringArg], (from, key) => (Object.hasOwn(from, key) ? from[key] : '')),
+  set: typedTemplateFunction([mapArg, stringArg, anyArg], put),
+  unset: typedTemplateFunction([mapArg, stringArg], (from, key) => {
     delete from[key];
     return from;
   }),
-  hasKey: typedFunction([mapArg, stringArg], Object.hasOwn),
-  pluck: variadicFunction(1, anyArg, ([key, ...maps]) =>
+  hasKey: typedTemplateFunction([mapArg, stringArg], Object.hasOwn),
+  pluck: variadicTemplateFunction(1, anyArg, ([key, ...maps]) =>
     maps
       .map(mapArg)
       .filter((one) => Object.hasOwn(one, stringArg(key)))
       .map((one) => one[stringArg(key)]),
   ),
   // Go returns `keys` and `values` in random order, so sorted order is a valid result.
-  keys: variadicFunction(0, mapArg, (maps) => goStringSlice(maps.flatMap(sortedKeys))),
-  values: typedFunction([mapArg], (from) => sortedKeys(from).map((key) => from[key])),
+  keys: variadicTemplateFunction(0, mapArg, (maps) => goStringSlice(maps.flatMap(sortedKeys))),
+  values: typedTemplateFunction([mapArg], (from) => sortedKeys(from).map((key) => from[key])),
   pick: selecting(true),
   omit: selecting(false),
   merge: merging(false),
   mergeOverwrite: merging(true),
-  deepCopy: typedFunction([anyArg], (value) => (value === undefined ? failTemplate('cannot copy nil') : copied(value))),
-  deepEqual: typedFunction([anyArg, anyArg], isGoDeepEqual),
-  dig: variadicFunction(3, anyArg, (given) => {
+  deepCopy: typedTemplateFunction([anyArg], (value) =>
+    value === undefined ? failTemplate('cannot copy nil') : copied(value),
+  ),
+  deepEqual: typedTemplateFunction([anyArg, anyArg], isGoDeepEqual),
+  dig: variadicTemplateFunction(3, anyArg, (given) => {
     const keys = given.slice(0, -2).map(stringArg);
     let value = given.at(-1);
     for (const key of keys) {

@@ -18,16 +18,16 @@ import {
   anyArg,
   binaryArg,
   boolArg,
-  checkItemCount,
+  checkTemplateItemCount,
   compareGoStrings,
   failTemplate,
-  failUnsupported,
-  GO_TYPES,
+  failUnsupportedHelmFeature,
+  GO_COLLECTION_TYPES,
   intArg,
   isNil,
   stringArg,
-  typedFunction,
-  variadicFunction,
+  typedTemplateFunction,
+  variadicTemplateFunction,
 } from './arguments.ts';
 import { GO_TEMPLATE_BUILTINS } from './builtins.ts';
 import { SPRIG_COLLECTION_FUNCTIONS } from './collections.ts';
@@ -54,7 +54,7 @@ export function toTemplateValue(value: unknown, integers = false): TemplateValue
  */
 function jsonOf(value: TemplateValue, how: { isRaw?: boolean; indent?: string }): string {
   if (isNil(value)) return 'null';
-  if (value instanceof GoStruct) return failUnsupported('this object in JSON');
+  if (value instanceof GoStruct) return failUnsupportedHelmFeature('this object in JSON');
   if (typeof value === 'string') {
     const escaped = how.isRaw ? /[\u2028\u2029]/g : /[<>&\u2028\u2029]/g;
     return JSON.stringify(stringArg(value)).replaceAll(
@@ -80,8 +80,8 @@ const DIGITS = '0123456789';
 /** Builds the template functions that need randomness. `numbers` returns random integers below 2^32. */
 export function createSprigRandomFunctions(numbers: (count: number) => Uint32Array): TemplateFunctions {
   const from = (letters: string): TemplateFunction =>
-    typedFunction([intArg], (count) =>
-      Array.from(numbers(checkItemCount(count)), (one) => letters[one % letters.length]).join(''),
+    typedTemplateFunction([intArg], (count) =>
+      Array.from(numbers(checkTemplateItemCount(count)), (one) => letters[one % letters.length]).join(''),
     );
   return {
     randAlphaNum: from(LETTERS + DIGITS),
@@ -100,17 +100,17 @@ export function createSprigRandomFunctions(numbers: (count: number) => Uint32Arr
 function typeOf(value: TemplateValue): string {
   if (value === undefined) return '<nil>';
   if (typeof value === 'bigint' || value instanceof GoStruct)
-    return failUnsupported('the type of an integer or a struct');
+    return failUnsupportedHelmFeature('the type of an integer or a struct');
   if (typeof value !== 'object')
     return { number: 'float64', boolean: 'bool', string: 'string' }[typeof value as 'number'];
-  return GO_TYPES.get(value)?.type ?? (isTemplateList(value) ? '[]interface {}' : 'map[string]interface {}');
+  return GO_COLLECTION_TYPES.get(value)?.type ?? (isTemplateList(value) ? '[]interface {}' : 'map[string]interface {}');
 }
 
 const kindOf = (value: TemplateValue): string =>
   value === undefined ? 'invalid' : isTemplateList(value) ? 'slice' : isTemplateMap(value) ? 'map' : typeOf(value);
 
 const comparing = (nameOf: (value: TemplateValue) => string): TemplateFunction =>
-  typedFunction([stringArg, anyArg], (name, value) =>
+  typedTemplateFunction([stringArg, anyArg], (name, value) =>
     typeof value === 'bigint' && !name.startsWith('int') ? false : nameOf(value) === name,
   );
 
@@ -119,7 +119,7 @@ const comparing = (nameOf: (value: TemplateValue) => string): TemplateFunction =
  * and throws instead.
  */
 const reading = (read: (text: string) => unknown, wantsList: boolean): TemplateFunction =>
-  typedFunction([stringArg], (text) => {
+  typedTemplateFunction([stringArg], (text) => {
     try {
       const value = toTemplateValue(read(text));
       if (value === undefined && read === readYaml) return wantsList ? [] : {};
@@ -127,12 +127,12 @@ const reading = (read: (text: string) => unknown, wantsList: boolean): TemplateF
     } catch (error) {
       if (!(error instanceof SyntaxError || error instanceof YamlParseError)) throw error;
     }
-    return failUnsupported(`reading a text that is not a valid ${wantsList ? 'list' : 'map'}`);
+    return failUnsupportedHelmFeature(`reading a text that is not a valid ${wantsList ? 'list' : 'map'}`);
   });
 /** Go's parser rejects control characters, and tabs where indentation counts. */
 const readYaml = (text: string): unknown =>
   /[^\P{Cc}\t\n\r]|\r(?!\n)|^[ -]*\t/mu.test(text)
-    ? failUnsupported('control characters in YAML')
+    ? failUnsupportedHelmFeature('control characters in YAML')
     : readYamlDocuments(text)[0];
 
 /** The supported parts of Go's time layouts. Other parts, such as the day of the year, are rejected. */
@@ -144,35 +144,35 @@ function dated(layout: string, time: TemplateValue): TemplateValue {
   const format = moment instanceof GoStruct ? moment.fields['Format'] : undefined;
   return typeof format === 'function' && LAYOUT.test(layout) && !/\.0/.test(layout.replaceAll(/\.0[1-6]/g, ''))
     ? format(layout)
-    : failUnsupported('this date');
+    : failUnsupportedHelmFeature('this date');
 }
 
 const OTHERS: TemplateFunctions = {
-  default: variadicFunction(1, anyArg, ([otherwise, one]) => (isTemplateTruthy(one) ? one : otherwise)),
-  empty: typedFunction([anyArg], (one) => !isTemplateTruthy(one)),
+  default: variadicTemplateFunction(1, anyArg, ([otherwise, one]) => (isTemplateTruthy(one) ? one : otherwise)),
+  empty: typedTemplateFunction([anyArg], (one) => !isTemplateTruthy(one)),
   coalesce: (_, ...values) => values.find(isTemplateTruthy),
   all: (_, ...values) => values.every(isTemplateTruthy),
   any: (_, ...values) => values.some(isTemplateTruthy),
-  ternary: typedFunction([anyArg, anyArg, boolArg], (yes, no, isYes) => (isYes ? yes : no)),
-  required: typedFunction([stringArg, anyArg], (why, one) =>
+  ternary: typedTemplateFunction([anyArg, anyArg, boolArg], (yes, no, isYes) => (isYes ? yes : no)),
+  required: typedTemplateFunction([stringArg, anyArg], (why, one) =>
     one === undefined || one === '' ? failTemplate(why) : one,
   ),
-  fail: typedFunction([stringArg], failTemplate),
-  include: (around, ...given) => typedFunction([binaryArg, anyArg], around.run)(around, ...given),
-  toYaml: typedFunction([anyArg], toYaml),
-  toJson: typedFunction([anyArg], (one) => jsonOf(one, {})),
-  toRawJson: typedFunction([anyArg], (one) => jsonOf(one, { isRaw: true })),
-  toPrettyJson: typedFunction([anyArg], (one) => jsonOf(one, { indent: '\n' })),
+  fail: typedTemplateFunction([stringArg], failTemplate),
+  include: (around, ...given) => typedTemplateFunction([binaryArg, anyArg], around.run)(around, ...given),
+  toYaml: typedTemplateFunction([anyArg], toYaml),
+  toJson: typedTemplateFunction([anyArg], (one) => jsonOf(one, {})),
+  toRawJson: typedTemplateFunction([anyArg], (one) => jsonOf(one, { isRaw: true })),
+  toPrettyJson: typedTemplateFunction([anyArg], (one) => jsonOf(one, { indent: '\n' })),
   fromYaml: reading(readYaml, false),
   fromJson: reading(JSON.parse, false),
   fromYamlArray: reading(readYaml, true),
   fromJsonArray: reading(JSON.parse, true),
-  kindOf: typedFunction([anyArg], kindOf),
+  kindOf: typedTemplateFunction([anyArg], kindOf),
   kindIs: comparing(kindOf),
-  typeOf: typedFunction([anyArg], typeOf),
+  typeOf: typedTemplateFunction([anyArg], typeOf),
   typeIs: comparing(typeOf),
   typeIsLike: comparing(typeOf),
-  semver: typedFunction([stringArg], (text) => {
+  semver: typedTemplateFunction([stringArg], (text) => {
     const { major, minor, patch, pre } = parseChartSemver(text);
     const [, metadata = ''] = text.split('+');
     return new GoStruct(
@@ -187,20 +187,20 @@ const OTHERS: TemplateFunctions = {
       `${major}.${minor}.${patch}${pre && `-${pre}`}${metadata && `+${metadata}`}`,
     );
   }),
-  semverCompare: typedFunction([stringArg, stringArg], satisfiesSemverRange),
-  now: (around, ...given) => typedFunction([], () => goTimeFromSeconds(around.nowMs / 1000))(around, ...given),
+  semverCompare: typedTemplateFunction([stringArg, stringArg], satisfiesSemverRange),
+  now: (around, ...given) => typedTemplateFunction([], () => goTimeFromSeconds(around.nowMs / 1000))(around, ...given),
   // Helm uses the time zone of its machine; here it is UTC.
-  date: typedFunction([stringArg, anyArg], dated),
-  dateInZone: typedFunction([stringArg, anyArg, stringArg], (layout, time, zone) =>
-    zone === 'UTC' ? dated(layout, time) : failUnsupported(`the time zone ${zone}`),
+  date: typedTemplateFunction([stringArg, anyArg], dated),
+  dateInZone: typedTemplateFunction([stringArg, anyArg, stringArg], (layout, time, zone) =>
+    zone === 'UTC' ? dated(layout, time) : failUnsupportedHelmFeature(`the time zone ${zone}`),
   ),
-  htmlDate: typedFunction([anyArg], (time) => dated('2006-01-02', time)),
-  unixEpoch: typedFunction([anyArg], (time) => {
+  htmlDate: typedTemplateFunction([anyArg], (time) => dated('2006-01-02', time)),
+  unixEpoch: typedTemplateFunction([anyArg], (time) => {
     const seconds = time instanceof GoStruct ? time.fields['Unix'] : undefined;
     return typeof seconds === 'function' ? String(seconds() as bigint) : failTemplate('expected a time');
   }),
   // By default Helm does not resolve host names either.
-  getHostByName: typedFunction([stringArg], (_host: string) => ''),
+  getHostByName: typedTemplateFunction([stringArg], (_host: string) => ''),
 };
 
 const ALL: TemplateFunctions = {

@@ -2,13 +2,13 @@
  * Verifies the renderer before a Helm upgrade, by rendering the installed revision again from Helm's release record. If
  * the result differs from the manifest that Helm stored, this renderer cannot be trusted with the chart.
  */
-import { ChartProblem, applyChartValues, type Chart, type ChartFile, type ChartFields } from './chart.ts';
+import { HelmChartError, applyChartValues, type HelmChart, type ChartFile, type HelmChartFields } from './chart.ts';
 import { renderChart, type HelmTargetCluster } from './render.ts';
 
 type Packed = readonly { name: string; data?: string | null }[] | null;
 
 /** The parts of Helm's release record that rendering needs. */
-export interface InstalledRelease {
+export interface InstalledHelmRelease {
   name: string;
   namespace: string;
   version: number;
@@ -23,8 +23,8 @@ export interface InstalledRelease {
  * omit them. @throws ChartProblem with the first line that differs.
  */
 export async function checkReleaseReproducible(
-  installed: InstalledRelease,
-  next: Chart,
+  installed: InstalledHelmRelease,
+  next: HelmChart,
   cluster: HelmTargetCluster,
 ): Promise<void> {
   const { chart, isCompared } = chartOf(installed, next);
@@ -32,7 +32,7 @@ export async function checkReleaseReproducible(
   const { name, namespace, version } = installed;
   const render = async (isInstall: boolean, variant: number): Promise<Lines> => {
     const { manifest } = await renderChart({
-      ...applyChartValues(chart, (installed.config ?? {}) as ChartFields),
+      ...applyChartValues(chart, (installed.config ?? {}) as HelmChartFields),
       release: { name, namespace, revision: version + variant, isInstall },
       cluster,
       nowMs: variant * OTHER_TIME_MS,
@@ -50,10 +50,10 @@ export async function checkReleaseReproducible(
       if (difference === undefined) return;
     }
   } catch (error) {
-    if (!(error instanceof ChartProblem)) throw error;
+    if (!(error instanceof HelmChartError)) throw error;
     difference = error.message;
   }
-  throw new ChartProblem(
+  throw new HelmChartError(
     `the dashboard cannot reproduce revision ${version} as Helm rendered it, so it does not upgrade this release (${difference})`,
   );
 }
@@ -72,12 +72,12 @@ interface Dependency {
 }
 
 function chartOf(
-  { chart = {} }: InstalledRelease,
-  next: Chart,
-): { chart: Chart; isCompared: (source: string) => boolean } {
+  { chart = {} }: InstalledHelmRelease,
+  next: HelmChart,
+): { chart: HelmChart; isCompared: (source: string) => boolean } {
   const unpacked = (files: Packed = []): ChartFile[] =>
     (files ?? []).map(({ name, data }) => ({ name, data: Uint8Array.fromBase64(data ?? '') }));
-  const metadata = (chart.metadata ?? {}) as Chart['metadata'] & { dependencies?: Dependency[] };
+  const metadata = (chart.metadata ?? {}) as HelmChart['metadata'] & { dependencies?: Dependency[] };
   const locked = (chart.lock as { dependencies?: Dependency[] } | null | undefined)?.dependencies ?? [];
   const wanted = (next.metadata['dependencies'] ?? []) as Dependency[];
   const unchanged = new Set<string>();
@@ -94,7 +94,7 @@ function chartOf(
   return {
     chart: {
       metadata: { ...metadata, dependencies },
-      values: (chart.values ?? {}) as ChartFields,
+      values: (chart.values ?? {}) as HelmChartFields,
       templates: unpacked(chart.templates),
       files: unpacked(chart.files),
       dependencies: next.dependencies,

@@ -2,7 +2,7 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { compareGoStrings } from './arguments.ts';
-import { ChartProblem } from './chart.ts';
+import { HelmChartError } from './chart.ts';
 import { trimSpace } from './texts.ts';
 
 export interface HelmHook {
@@ -15,7 +15,7 @@ export interface HelmHook {
   delete_policies?: string[];
 }
 
-export interface RenderedRelease {
+export interface RenderedHelmRelease {
   manifest: string;
   hooks: HelmHook[];
   notes: string;
@@ -36,7 +36,9 @@ interface Document {
   metadata?: { name?: string; annotations?: Record<string, string> | null };
 }
 
-export function buildReleaseManifest(pages: ReadonlyMap<string, string>): Pick<RenderedRelease, 'manifest' | 'hooks'> {
+export function buildReleaseManifest(
+  pages: ReadonlyMap<string, string>,
+): Pick<RenderedHelmRelease, 'manifest' | 'hooks'> {
   const objects: { kind: string; text: string }[] = [];
   const hooks: HelmHook[] = [];
   for (const path of [...pages.keys()].toSorted()) {
@@ -73,7 +75,7 @@ function documentIn(text: string, path: string): Document {
     const [value] = readYamlDocuments(text);
     return isRecord(value) ? (value as Document) : {};
   } catch (error) {
-    throw new ChartProblem(
+    throw new HelmChartError(
       `${path} does not render to valid YAML: ${error instanceof Error ? error.message : String(error)}`,
     );
   }

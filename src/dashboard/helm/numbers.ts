@@ -3,14 +3,14 @@ import type { TemplateFunction, TemplateFunctions } from '#src/base/go-template/
 import {
   castToFloat64,
   castToInt64,
-  checkItemCount,
+  checkTemplateItemCount,
   failTemplate,
-  failUnsupported,
+  failUnsupportedHelmFeature,
   intArg,
   stringArg,
   stringifyArg,
-  typedFunction,
-  variadicFunction,
+  typedTemplateFunction,
+  variadicTemplateFunction,
   withGoType,
   wrapToInt64,
 } from './arguments.ts';
@@ -19,7 +19,9 @@ const divisor = (value: bigint): bigint => (value === 0n ? failTemplate('integer
 
 function until(from: number, to: number, step: number): bigint[] {
   if (step === 0 || (to - from) / step <= 0) return [];
-  return Array.from({ length: checkItemCount(Math.ceil((to - from) / step)) }, (_, at) => BigInt(from + at * step));
+  return Array.from({ length: checkTemplateItemCount(Math.ceil((to - from) / step)) }, (_, at) =>
+    BigInt(from + at * step),
+  );
 }
 
 /**
@@ -36,7 +38,7 @@ const ten = (power: number): bigint => 10n ** BigInt(power);
 function decimalOf(value: number): Decimal {
   const [, whole, fraction = ''] = /^(-?\d+)(?:\.(\d+))?$/.exec(String(value)) ?? [];
   return whole === undefined
-    ? failUnsupported(`the number ${value}`)
+    ? failUnsupportedHelmFeature(`the number ${value}`)
     : { digits: BigInt(whole + fraction), places: fraction.length };
 }
 
@@ -52,45 +54,51 @@ function quotient(a: Decimal, b: Decimal): Decimal {
 }
 
 const decimals = (join: (a: Decimal, b: Decimal) => Decimal): TemplateFunction =>
-  variadicFunction(1, castToFloat64, (values) => {
+  variadicTemplateFunction(1, castToFloat64, (values) => {
     const { digits, places } = values.map(decimalOf).reduce((a, b) => join(a, b));
     return Number(`${digits}e-${places}`);
   });
 
 export const SPRIG_NUMBER_FUNCTIONS: TemplateFunctions = {
-  int: typedFunction([castToInt64], (value) => value),
-  int64: typedFunction([castToInt64], (value) => value),
-  float64: typedFunction([castToFloat64], (value) => value),
-  atoi: typedFunction([stringArg], (text) =>
-    /^[+-]?\d{19}/.test(text) ? failUnsupported(`the number '${text}'`) : /^[+-]?\d+$/.test(text) ? BigInt(text) : 0n,
+  int: typedTemplateFunction([castToInt64], (value) => value),
+  int64: typedTemplateFunction([castToInt64], (value) => value),
+  float64: typedTemplateFunction([castToFloat64], (value) => value),
+  atoi: typedTemplateFunction([stringArg], (text) =>
+    /^[+-]?\d{19}/.test(text)
+      ? failUnsupportedHelmFeature(`the number '${text}'`)
+      : /^[+-]?\d+$/.test(text)
+        ? BigInt(text)
+        : 0n,
   ),
-  toDecimal: typedFunction([stringifyArg], (text) =>
-    /^[0-7]{1,20}$/.test(text) ? BigInt(`0o${text}`) : failUnsupported(`the number '${text}'`),
+  toDecimal: typedTemplateFunction([stringifyArg], (text) =>
+    /^[0-7]{1,20}$/.test(text) ? BigInt(`0o${text}`) : failUnsupportedHelmFeature(`the number '${text}'`),
   ),
-  add1: typedFunction([castToInt64], (value) => wrapToInt64(value + 1n)),
-  add: variadicFunction(0, castToInt64, (values) => wrapToInt64(values.reduce((a, b) => a + b, 0n))),
-  sub: typedFunction([castToInt64, castToInt64], (a, b) => wrapToInt64(a - b)),
-  mul: variadicFunction(1, castToInt64, (values) => wrapToInt64(values.reduce((a, b) => a * b))),
-  div: typedFunction([castToInt64, castToInt64], (a, b) => wrapToInt64(a / divisor(b))),
-  mod: typedFunction([castToInt64, castToInt64], (a, b) => a % divisor(b)),
-  max: variadicFunction(1, castToInt64, (values) => values.reduce((a, b) => (a > b ? a : b))),
-  min: variadicFunction(1, castToInt64, (values) => values.reduce((a, b) => (a < b ? a : b))),
+  add1: typedTemplateFunction([castToInt64], (value) => wrapToInt64(value + 1n)),
+  add: variadicTemplateFunction(0, castToInt64, (values) => wrapToInt64(values.reduce((a, b) => a + b, 0n))),
+  sub: typedTemplateFunction([castToInt64, castToInt64], (a, b) => wrapToInt64(a - b)),
+  mul: variadicTemplateFunction(1, castToInt64, (values) => wrapToInt64(values.reduce((a, b) => a * b))),
+  div: typedTemplateFunction([castToInt64, castToInt64], (a, b) => wrapToInt64(a / divisor(b))),
+  mod: typedTemplateFunction([castToInt64, castToInt64], (a, b) => a % divisor(b)),
+  max: variadicTemplateFunction(1, castToInt64, (values) => values.reduce((a, b) => (a > b ? a : b))),
+  min: variadicTemplateFunction(1, castToInt64, (values) => values.reduce((a, b) => (a < b ? a : b))),
   addf: decimals(sum),
   subf: decimals((a, b) => sum(a, b, -1n)),
   mulf: decimals((a, b) => ({ digits: a.digits * b.digits, places: a.places + b.places })),
   divf: decimals(quotient),
-  maxf: variadicFunction(1, castToFloat64, (values) => Math.max(...values)),
-  minf: variadicFunction(1, castToFloat64, (values) => Math.min(...values)),
-  floor: typedFunction([castToFloat64], Math.floor),
-  ceil: typedFunction([castToFloat64], Math.ceil),
-  round: typedFunction([castToFloat64, intArg], (value, places) => {
-    if (places < 0 || places > 15) failUnsupported(`${places} decimal places`);
+  maxf: variadicTemplateFunction(1, castToFloat64, (values) => Math.max(...values)),
+  minf: variadicTemplateFunction(1, castToFloat64, (values) => Math.min(...values)),
+  floor: typedTemplateFunction([castToFloat64], Math.floor),
+  ceil: typedTemplateFunction([castToFloat64], Math.ceil),
+  round: typedTemplateFunction([castToFloat64, intArg], (value, places) => {
+    if (places < 0 || places > 15) failUnsupportedHelmFeature(`${places} decimal places`);
     const scaled = value * 10 ** places;
     return (scaled % 1 >= 0.5 ? Math.ceil(scaled) : Math.floor(scaled)) / 10 ** places;
   }),
-  until: typedFunction([intArg], (to) => withGoType('[]int', until(0, to, to < 0 ? -1 : 1))),
-  untilStep: typedFunction([intArg, intArg, intArg], (from, to, step) => withGoType('[]int', until(from, to, step))),
-  seq: variadicFunction(1, intArg, (numbers) => {
+  until: typedTemplateFunction([intArg], (to) => withGoType('[]int', until(0, to, to < 0 ? -1 : 1))),
+  untilStep: typedTemplateFunction([intArg, intArg, intArg], (from, to, step) =>
+    withGoType('[]int', until(from, to, step)),
+  ),
+  seq: variadicTemplateFunction(1, intArg, (numbers) => {
     const from = numbers.length === 1 ? 1 : (numbers[0] ?? 0);
     const to = numbers.at(-1) ?? 0;
     const direction = from <= to ? 1 : -1;

@@ -16,20 +16,20 @@ import { RegexpError } from '#src/base/re2.ts';
 import {
   anyArg,
   compareGoStrings,
-  failUnsupported,
+  failUnsupportedHelmFeature,
   goStringSlice,
   stringArg,
-  typedFunction,
-  type ValueMap,
+  type TemplateValueMap,
+  typedTemplateFunction,
   withGoType,
 } from './arguments.ts';
-import { missingKeyValue } from './builtins.ts';
+import { goMapMissingKeyValue } from './builtins.ts';
 import { encodeGoString, GoByteSlice } from './bytes.ts';
-import { ChartProblem, chartFileText, type Chart, type ChartFile, type ChartFields } from './chart.ts';
+import { HelmChartError, chartFileText, type HelmChart, type ChartFile, type HelmChartFields } from './chart.ts';
 import { createSprigRandomFunctions, HELM_TEMPLATE_FUNCTIONS, toTemplateValue } from './functions.ts';
 import { satisfiesSemverRange } from './semver.ts';
 import { toYaml } from './to-yaml.ts';
-import { type RenderedRelease, buildReleaseManifest } from './manifest.ts';
+import { type RenderedHelmRelease, buildReleaseManifest } from './manifest.ts';
 
 export interface HelmTargetCluster {
   /** The Kubernetes version, such as v1.36.0. */
@@ -37,13 +37,13 @@ export interface HelmTargetCluster {
   /** The available APIs, in the forms 'apps/v1' and 'apps/v1/Deployment'. */
   apis: readonly string[];
   /** Reads one object, or a list if the name is empty. Returns {} if nothing is found. */
-  lookup: (apiVersion: string, kind: string, namespace: string, name: string) => Promise<ChartFields>;
+  lookup: (apiVersion: string, kind: string, namespace: string, name: string) => Promise<HelmChartFields>;
 }
 
 interface RenderRequest {
   /** The chart with the release's values applied; see `applyChartValues`. */
-  chart: Chart;
-  values: ChartFields;
+  chart: HelmChart;
+  values: HelmChartFields;
   release: { name: string; namespace: string; revision: number; isInstall?: boolean };
   cluster: HelmTargetCluster;
   nowMs: number;
@@ -57,7 +57,7 @@ const MANNER: GoTemplateRunOptions = {
   charactersMax: 50_000_000,
   depthMax: 200,
   stepsMax: 5_000_000,
-  lacking: missingKeyValue,
+  lacking: goMapMissingKeyValue,
   nothing: NO_VALUE,
   isStrict: true,
 };
@@ -78,14 +78,14 @@ class LookupNeeded extends Error {
 }
 
 /** Renders a chart's templates. @throws ChartProblem that names the template and the reason. */
-export async function renderChart(asked: RenderRequest): Promise<RenderedRelease> {
+export async function renderChart(asked: RenderRequest): Promise<RenderedHelmRelease> {
   const known = new Map<string, TemplateValue>();
   for (;;) {
     try {
       return rendered(asked, known);
     } catch (error) {
       if (!(error instanceof LookupNeeded)) throw error;
-      if (known.size === LOOKUPS_MAX) throw new ChartProblem(`the chart looks for more than ${LOOKUPS_MAX} objects`);
+      if (known.size === LOOKUPS_MAX) throw new HelmChartError(`the chart looks for more than ${LOOKUPS_MAX} objects`);
       known.set(error.question.join('|'), toTemplateValue(await asked.cluster.lookup(...error.question), true));
     }
   }
@@ -98,18 +98,18 @@ interface Template {
   data: { [name: string]: TemplateValue };
 }
 
-function rendered(asked: RenderRequest, known: ReadonlyMap<string, TemplateValue>): RenderedRelease {
+function rendered(asked: RenderRequest, known: ReadonlyMap<string, TemplateValue>): RenderedHelmRelease {
   const defined = new Map<string, GoTemplateNode[]>();
   const around = { nowMs: asked.nowMs, externalUrl: '', query: () => [] };
   const functions: TemplateFunctions = {
     ...HELM_TEMPLATE_FUNCTIONS,
     ...createSprigRandomFunctions(asked.random),
-    tpl: typedFunction([stringArg, anyArg], (text, data) => {
+    tpl: typedTemplateFunction([stringArg, anyArg], (text, data) => {
       const { nodes, defined: own } = parseGoTemplate(text, functions);
       const all = { nodes, defined: own.size === 0 ? defined : new Map([...defined, ...own]), functions };
       return executeGoTemplate(all, around, data, {}, MANNER).replaceAll(NO_VALUE, '');
     }),
-    lookup: typedFunction([stringArg, stringArg, stringArg, stringArg], (...question) => {
+    lookup: typedTemplateFunction([stringArg, stringArg, stringArg, stringArg], (...question) => {
       const key = question.join('|');
       if (!known.has(key)) throw new LookupNeeded(question);
       return known.get(key);
@@ -120,7 +120,9 @@ function rendered(asked: RenderRequest, known: ReadonlyMap<string, TemplateValue
     typeof kubeVersion === 'string' &&
     !named({ path: 'Chart.yaml' }, () => satisfiesSemverRange(kubeVersion, asked.cluster.version))
   )
-    throw new ChartProblem(`the chart requires Kubernetes ${kubeVersion}, and the cluster is ${asked.cluster.version}`);
+    throw new HelmChartError(
+      `the chart requires Kubernetes ${kubeVersion}, and the cluster is ${asked.cluster.version}`,
+    );
   const templates = templatesOf(asked);
   // Template definitions of a parent chart override those of its subcharts.
   const depth = ({ path }: Template): number => path.split('/').length;
@@ -152,9 +154,9 @@ function named<T>({ path }: Pick<Template, 'path'>, work: () => T): T {
     return work();
   } catch (error) {
     if (error instanceof LookupNeeded) throw error;
-    const isOurs = [GoTemplateError, RangeError, ChartProblem, RegexpError].some((type) => error instanceof type);
+    const isOurs = [GoTemplateError, RangeError, HelmChartError, RegexpError].some((type) => error instanceof type);
     if (!isOurs || !(error instanceof Error)) throw error;
-    throw new ChartProblem(`${path}: ${error.message}`, { cause: error });
+    throw new HelmChartError(`${path}: ${error.message}`, { cause: error });
   }
 }
 
@@ -183,7 +185,7 @@ function templatesOf({ chart, values, release, cluster }: RenderRequest): Templa
   };
   const all: Template[] = [];
   // A chart and its subcharts share their maps of values, so that a `set` in one chart is visible in the others.
-  const add = (one: Chart, own: ValueMap, path: string): { [name: string]: TemplateValue } => {
+  const add = (one: HelmChart, own: TemplateValueMap, path: string): { [name: string]: TemplateValue } => {
     const parts: { [name: string]: TemplateValue } = {};
     const data: { [name: string]: TemplateValue } = {
       ...common,
@@ -204,7 +206,7 @@ function templatesOf({ chart, values, release, cluster }: RenderRequest): Templa
     }
     return data;
   };
-  add(chart, toTemplateValue(values) as ValueMap, chart.metadata.name);
+  add(chart, toTemplateValue(values) as TemplateValueMap, chart.metadata.name);
   return all;
 }
 
@@ -223,8 +225,8 @@ const CHART_STRINGS = [
 ];
 
 /** The fields of Chart.yaml under their Go names. Missing fields are empty. */
-function chartData({ metadata }: Chart, isRoot: boolean): GoStruct {
-  const fieldsOf = (from: ChartFields, names: readonly string[]): ValueMap =>
+function chartData({ metadata }: HelmChart, isRoot: boolean): GoStruct {
+  const fieldsOf = (from: HelmChartFields, names: readonly string[]): TemplateValueMap =>
     Object.fromEntries(
       names.map((name) => [
         name,
@@ -232,7 +234,7 @@ function chartData({ metadata }: Chart, isRoot: boolean): GoStruct {
       ]),
     );
   const structs = (field: string, names: readonly string[]): TemplateValue =>
-    ((metadata[field] ?? []) as ChartFields[]).map((one) => new GoStruct(fieldsOf(one, names)));
+    ((metadata[field] ?? []) as HelmChartFields[]).map((one) => new GoStruct(fieldsOf(one, names)));
   const stringsIn = (field: string): TemplateValue =>
     withGoType('[]string', [...((metadata[field] ?? []) as string[])], metadata[field] === undefined);
   return new GoStruct({
@@ -243,7 +245,7 @@ function chartData({ metadata }: Chart, isRoot: boolean): GoStruct {
     Sources: stringsIn('sources'),
     Annotations: withGoType(
       'map[string]string',
-      { ...(metadata['annotations'] as ValueMap | undefined) },
+      { ...(metadata['annotations'] as TemplateValueMap | undefined) },
       metadata['annotations'] === undefined,
     ),
     Maintainers: structs('maintainers', ['Name', 'Email', 'URL']),
@@ -261,7 +263,7 @@ function filesData(files: readonly (readonly [name: string, content: GoByteSlice
     // If several files have the same name, Helm keeps a random file among them.
     return Object.keys(byName).length === files.length
       ? toYaml(byName)
-      : failUnsupported('files with the same name in one map');
+      : failUnsupportedHelmFeature('files with the same name in one map');
   }
   return new GoStruct(
     {

@@ -6,7 +6,7 @@ import { parse } from 'yaml';
 
 /** The maximum number of versions read for a chart. Helm lists the newest first. */
 const VERSIONS_MAX = 200;
-export const CHART_NAME = /^[A-Za-z0-9][\w.-]{0,249}$/;
+export const CHART_NAME_PATTERN = /^[A-Za-z0-9][\w.-]{0,249}$/;
 /** A version may not contain shell metacharacters, because the page shows it in a command. */
 const VERSION = /^\w[\w.+-]{0,99}$/;
 
@@ -26,7 +26,7 @@ const FIELDS = /^(?:version|appVersion|digest|urls):/;
  * because parsing a whole index would block the node for seconds. @throws Error if the text is not an index.
  */
 export function parseChartVersions(index: string, chart: string): Entry[] {
-  if (!CHART_NAME.test(chart)) return [];
+  if (!CHART_NAME_PATTERN.test(chart)) return [];
   if (/^\s*\{/.test(index)) {
     const { entries } = JSON.parse(index) as { entries?: Record<string, unknown> | null };
     const found = entries != null && Object.hasOwn(entries, chart) ? entries[chart] : [];

@@ -1,6 +1,6 @@
 /** Semantic versions and their ranges. Source: Masterminds/semver 3. */
 import { GoTemplateError } from '#src/base/go-template/values.ts';
-import { failUnsupported } from './arguments.ts';
+import { failUnsupportedHelmFeature } from './arguments.ts';
 
 interface Version {
   major: number;
@@ -46,11 +46,11 @@ export function satisfiesSemverRange(range: string, text: string): boolean {
   return range.split('||').some((all) => {
     const parts = [...all.replaceAll(/(\S+)\s+-\s+(\S+)/g, '>=$1 <=$2').matchAll(RANGE)];
     if (parts.length === 0 || !/^[\s,]*$/.test(all.replaceAll(' - ', ' ').replaceAll(RANGE, '')))
-      failUnsupported(`the range '${range}'`);
+      failUnsupportedHelmFeature(`the range '${range}'`);
     // A pre-release matches only a range that itself names a pre-release.
     const isExcluded = version.pre !== '' && parts.every((part) => part[5] === undefined);
     if (isExcluded && parts.some(([, sign]) => sign === '!='))
-      failUnsupported(`the range '${range}' for a pre-release`);
+      failUnsupportedHelmFeature(`the range '${range}' for a pre-release`);
     return parts.map((part) => fits(version, part)).every(Boolean) && !isExcluded;
   });
 }
@@ -76,7 +76,7 @@ function fits(version: Version, [, sign = '', ...given]: readonly (string | unde
     (sign.startsWith('~') && major + minor + patch === 0) ||
     numbers.slice(known).some((one) => one !== undefined)
   )
-    failUnsupported('this version range');
+    failUnsupportedHelmFeature('this version range');
   const isBelow = (end: Version): boolean => byAge(version, end) < 0;
   const isAlike = known === 0 || (known === 3 ? order === 0 : order >= 0 && isBelow(after(known - 1)));
   switch (sign) {

@@ -7,17 +7,17 @@ import {
   anyArg,
   asciiArg,
   binaryArg,
-  checkItemCount,
+  checkTemplateItemCount,
   compareGoStrings,
   failTemplate,
-  failUnsupported,
-  GO_TYPES,
+  failUnsupportedHelmFeature,
+  GO_COLLECTION_TYPES,
   goStringSlice,
   intArg,
   stringArg,
   stringifyArg,
-  typedFunction,
-  variadicFunction,
+  typedTemplateFunction,
+  variadicTemplateFunction,
   withGoType,
 } from './arguments.ts';
 import { decodeGoString, encodeGoString } from './bytes.ts';
@@ -32,12 +32,12 @@ const cased = (text: string, change: (one: string) => string): string =>
     (one < '\u0530' && change(one).length !== 1) || /[\u1F80-\u1FFF\uFB00-\uFB17]/.test(one)
       ? one === 'ß'
         ? one
-        : failUnsupported(`the case of '${one}'`)
+        : failUnsupportedHelmFeature(`the case of '${one}'`)
       : change(one),
   ).join('');
 
 const indented = (by: number, text: string): string => {
-  const blanks = ' '.repeat(checkItemCount(by));
+  const blanks = ' '.repeat(checkTemplateItemCount(by));
   return blanks + text.replaceAll('\n', `\n${blanks}`);
 };
 const bytesBetween = (text: string, from: number, to?: number): string =>
@@ -48,7 +48,11 @@ const numbered = (parts: readonly string[]): TemplateValue =>
 
 function stringsOf(value: TemplateValue): string[] {
   if (isTemplateList(value)) return value.filter((one) => one !== undefined).map(stringifyArg);
-  return value === undefined ? [] : typeof value === 'object' ? failUnsupported('a map here') : [stringifyArg(value)];
+  return value === undefined
+    ? []
+    : typeof value === 'object'
+      ? failUnsupportedHelmFeature('a map here')
+      : [stringifyArg(value)];
 }
 
 /**
@@ -56,7 +60,7 @@ function stringsOf(value: TemplateValue): string[] {
  * digits and punctuation are not reproduced.
  */
 function words(text: string): string[] {
-  if (!/^(?:[A-Za-z]+(?:[ _-][A-Za-z]+)*)?$/.test(text)) failUnsupported(`the case of '${text}'`);
+  if (!/^(?:[A-Za-z]+(?:[ _-][A-Za-z]+)*)?$/.test(text)) failUnsupportedHelmFeature(`the case of '${text}'`);
   return text
     .replaceAll(/([a-z])([A-Z])/g, '$1 $2')
     .replaceAll(/([A-Z])([A-Z][a-z])/g, '$1 $2')
@@ -97,7 +101,7 @@ function expanded(pattern: string, text: string, replacement: string, { start, e
         /\(\?P?</.test(pattern) ||
         (start > 0 && /(?<!\[)\^|\\[bBA]/.test(pattern))
       )
-        failUnsupported(`the groups of '${pattern}'`);
+        failUnsupportedHelmFeature(`the groups of '${pattern}'`);
       const name = braced ?? plain ?? '';
       return /^(0|[1-9]\d*)$/.test(name) ? (groups[Number(name)] ?? '') : '';
     },
@@ -131,115 +135,117 @@ function clean(path: string): string {
 const present = (values: TemplateValue[]): string[] => values.filter((one) => one !== undefined).map(stringifyArg);
 
 export const SPRIG_STRING_FUNCTIONS: TemplateFunctions = {
-  trim: typedFunction([stringArg], trimSpace),
-  trimAll: typedFunction([stringArg, stringArg], (cut, text) => {
+  trim: typedTemplateFunction([stringArg], trimSpace),
+  trimAll: typedTemplateFunction([stringArg, stringArg], (cut, text) => {
     const all = Array.from(text);
     const set = new Set(cut);
     const isKept = (one: string): boolean => !set.has(one);
     return all.slice(all.findIndex(isKept), all.findLastIndex(isKept) + 1).join('');
   }),
-  trimPrefix: typedFunction([stringArg, stringArg], (start, text) =>
+  trimPrefix: typedTemplateFunction([stringArg, stringArg], (start, text) =>
     text.startsWith(start) ? text.slice(start.length) : text,
   ),
-  trimSuffix: typedFunction([stringArg, stringArg], (end, text) =>
+  trimSuffix: typedTemplateFunction([stringArg, stringArg], (end, text) =>
     text.endsWith(end) ? text.slice(0, text.length - end.length) : text,
   ),
-  upper: typedFunction([stringArg], (text) => cased(text, (one) => one.toUpperCase())),
-  lower: typedFunction([stringArg], (text) => cased(text, (one) => one.toLowerCase())),
-  title: typedFunction([asciiArg], (text) => text.replaceAll(/\b[a-z]/g, (one) => one.toUpperCase())),
-  untitle: typedFunction([asciiArg], (text) => text.replaceAll(/(?<!\S)[A-Z]/g, (one) => one.toLowerCase())),
-  repeat: typedFunction([intArg, stringArg], (count, text) => text.repeat(checkItemCount(count))),
-  substr: typedFunction([intArg, intArg, stringArg], (from, to, text) => {
+  upper: typedTemplateFunction([stringArg], (text) => cased(text, (one) => one.toUpperCase())),
+  lower: typedTemplateFunction([stringArg], (text) => cased(text, (one) => one.toLowerCase())),
+  title: typedTemplateFunction([asciiArg], (text) => text.replaceAll(/\b[a-z]/g, (one) => one.toUpperCase())),
+  untitle: typedTemplateFunction([asciiArg], (text) => text.replaceAll(/(?<!\S)[A-Z]/g, (one) => one.toLowerCase())),
+  repeat: typedTemplateFunction([intArg, stringArg], (count, text) => text.repeat(checkTemplateItemCount(count))),
+  substr: typedTemplateFunction([intArg, intArg, stringArg], (from, to, text) => {
     const { length } = encodeGoString(text);
     const [start, end] = from < 0 ? [0, to] : [from, to < 0 || to > length ? length : to];
     return start > end || end > length ? failTemplate('slice bounds out of range') : bytesBetween(text, start, end);
   }),
-  nospace: typedFunction([asciiArg], (text) => text.replaceAll(/\s/g, '')),
-  trunc: typedFunction([intArg, stringArg], (count, text) =>
+  nospace: typedTemplateFunction([asciiArg], (text) => text.replaceAll(/\s/g, '')),
+  trunc: typedTemplateFunction([intArg, stringArg], (count, text) =>
     count < 0 ? bytesBetween(text, count) : bytesBetween(text, 0, count),
   ),
-  abbrev: typedFunction([intArg, asciiArg], (most, text) =>
+  abbrev: typedTemplateFunction([intArg, asciiArg], (most, text) =>
     text.length <= most || most < 4 ? text : `${text.slice(0, most - 3)}...`,
   ),
-  initials: typedFunction([asciiArg], (text) =>
+  initials: typedTemplateFunction([asciiArg], (text) =>
     text
       .split(/\s+/)
       .map((word) => word.charAt(0))
       .join(''),
   ),
-  contains: typedFunction([stringArg, stringArg], (part, text) => text.includes(part)),
-  hasPrefix: typedFunction([stringArg, stringArg], (start, text) => text.startsWith(start)),
-  hasSuffix: typedFunction([stringArg, stringArg], (end, text) => text.endsWith(end)),
-  replace: typedFunction([stringArg, stringArg, stringArg], (old, next, text) =>
+  contains: typedTemplateFunction([stringArg, stringArg], (part, text) => text.includes(part)),
+  hasPrefix: typedTemplateFunction([stringArg, stringArg], (start, text) => text.startsWith(start)),
+  hasSuffix: typedTemplateFunction([stringArg, stringArg], (end, text) => text.endsWith(end)),
+  replace: typedTemplateFunction([stringArg, stringArg, stringArg], (old, next, text) =>
     (old === '' ? ['', ...Array.from(text), ''] : text.split(old)).join(next),
   ),
-  plural: typedFunction([stringArg, stringArg, intArg], (one, many, count) => (count === 1 ? one : many)),
-  snakecase: typedFunction([stringArg], (text) => words(text).join('_').toLowerCase()),
-  kebabcase: typedFunction([stringArg], (text) => words(text).join('-').toLowerCase()),
-  camelcase: typedFunction([stringArg], (text) =>
-    /[A-Z]{2}/.test(text) ? failUnsupported(`the case of '${text}'`) : words(text).map(capitalizeWord).join(''),
+  plural: typedTemplateFunction([stringArg, stringArg, intArg], (one, many, count) => (count === 1 ? one : many)),
+  snakecase: typedTemplateFunction([stringArg], (text) => words(text).join('_').toLowerCase()),
+  kebabcase: typedTemplateFunction([stringArg], (text) => words(text).join('-').toLowerCase()),
+  camelcase: typedTemplateFunction([stringArg], (text) =>
+    /[A-Z]{2}/.test(text)
+      ? failUnsupportedHelmFeature(`the case of '${text}'`)
+      : words(text).map(capitalizeWord).join(''),
   ),
-  cat: variadicFunction(0, anyArg, (values) => present(values).join(' ')),
-  indent: typedFunction([intArg, stringArg], indented),
-  nindent: typedFunction([intArg, stringArg], (by, text) => `\n${indented(by, text)}`),
-  quote: variadicFunction(0, anyArg, (values) =>
+  cat: variadicTemplateFunction(0, anyArg, (values) => present(values).join(' ')),
+  indent: typedTemplateFunction([intArg, stringArg], indented),
+  nindent: typedTemplateFunction([intArg, stringArg], (by, text) => `\n${indented(by, text)}`),
+  quote: variadicTemplateFunction(0, anyArg, (values) =>
     present(values)
       .map((one) => goQuote(stringArg(one)))
       .join(' '),
   ),
-  squote: variadicFunction(0, anyArg, (values) =>
+  squote: variadicTemplateFunction(0, anyArg, (values) =>
     present(values)
       .map((one) => `'${one}'`)
       .join(' '),
   ),
-  toString: typedFunction([stringifyArg], (text) => text),
-  toStrings: typedFunction([stringsOf], (all) =>
-    all.length === 0 ? failUnsupported('an empty list here') : goStringSlice(all),
+  toString: typedTemplateFunction([stringifyArg], (text) => text),
+  toStrings: typedTemplateFunction([stringsOf], (all) =>
+    all.length === 0 ? failUnsupportedHelmFeature('an empty list here') : goStringSlice(all),
   ),
-  splitList: typedFunction([stringArg, stringArg], (by, text) => goStringSlice(split(by, text))),
-  split: typedFunction([stringArg, stringArg], (by, text) => numbered(split(by, text))),
-  splitn: typedFunction([stringArg, intArg, stringArg], (by, most, text) => {
+  splitList: typedTemplateFunction([stringArg, stringArg], (by, text) => goStringSlice(split(by, text))),
+  split: typedTemplateFunction([stringArg, stringArg], (by, text) => numbered(split(by, text))),
+  splitn: typedTemplateFunction([stringArg, intArg, stringArg], (by, most, text) => {
     const parts = most === 0 ? [] : split(by, text);
     return numbered(
       most < 0 || parts.length <= most ? parts : [...parts.slice(0, most - 1), parts.slice(most - 1).join(by)],
     );
   }),
-  join: typedFunction([stringArg, stringsOf], (by, all) => all.join(by)),
-  sortAlpha: typedFunction([anyArg], (all) => {
+  join: typedTemplateFunction([stringArg, stringsOf], (by, all) => all.join(by)),
+  sortAlpha: typedTemplateFunction([anyArg], (all) => {
     if (!isTemplateList(all)) return goStringSlice([stringifyArg(all)]);
     // Sprig sorts a []string in place.
-    return GO_TYPES.get(all)?.type === '[]string'
+    return GO_COLLECTION_TYPES.get(all)?.type === '[]string'
       ? (all as string[]).sort(compareGoStrings)
       : goStringSlice(stringsOf(all).toSorted(compareGoStrings));
   }),
-  regexMatch: typedFunction([stringArg, stringArg], (pattern, text) => compileRegexp(pattern).test(text)),
-  regexFind: typedFunction([stringArg, stringArg], (pattern, text) =>
+  regexMatch: typedTemplateFunction([stringArg, stringArg], (pattern, text) => compileRegexp(pattern).test(text)),
+  regexFind: typedTemplateFunction([stringArg, stringArg], (pattern, text) =>
     matches(pattern, text, 1)
       .map(({ start, end }) => text.slice(start, end))
       .join(''),
   ),
-  regexFindAll: typedFunction([stringArg, stringArg, intArg], (pattern, text, most) => {
+  regexFindAll: typedTemplateFunction([stringArg, stringArg, intArg], (pattern, text, most) => {
     const found = matches(pattern, text, most).map(({ start, end }) => text.slice(start, end));
     return withGoType('[]string', found, found.length === 0);
   }),
-  regexReplaceAll: typedFunction([stringArg, stringArg, stringArg], (pattern, text, next) =>
+  regexReplaceAll: typedTemplateFunction([stringArg, stringArg, stringArg], (pattern, text, next) =>
     replaced(pattern, text, (match) => expanded(pattern, text, next, match)),
   ),
-  regexReplaceAllLiteral: typedFunction([stringArg, stringArg, stringArg], (pattern, text, next) =>
+  regexReplaceAllLiteral: typedTemplateFunction([stringArg, stringArg, stringArg], (pattern, text, next) =>
     replaced(pattern, text, () => next),
   ),
-  regexSplit: typedFunction([stringArg, stringArg, intArg], regexSplit),
-  regexQuoteMeta: typedFunction([stringArg], (text) => text.replaceAll(/[\\.+*?()|[\]{}^$]/g, String.raw`\$&`)),
-  b64enc: typedFunction([binaryArg], (text) => encodeGoString(text).toBase64()),
-  b64dec: typedFunction([stringArg], (text) => {
+  regexSplit: typedTemplateFunction([stringArg, stringArg, intArg], regexSplit),
+  regexQuoteMeta: typedTemplateFunction([stringArg], (text) => text.replaceAll(/[\\.+*?()|[\]{}^$]/g, String.raw`\$&`)),
+  b64enc: typedTemplateFunction([binaryArg], (text) => encodeGoString(text).toBase64()),
+  b64dec: typedTemplateFunction([stringArg], (text) => {
     const code = text.replaceAll(/[\r\n]/g, '');
     const isValid = code.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(code);
-    return isValid ? decodeGoString(Uint8Array.fromBase64(code)) : failUnsupported('invalid base64');
+    return isValid ? decodeGoString(Uint8Array.fromBase64(code)) : failUnsupportedHelmFeature('invalid base64');
   }),
-  sha256sum: typedFunction([binaryArg], (text) => sha256(encodeGoString(text)).toHex()),
-  base: typedFunction([stringArg], (path) => (path === '' ? '.' : (path.split('/').findLast(Boolean) ?? '/'))),
-  dir: typedFunction([stringArg], (path) => clean(path.slice(0, path.lastIndexOf('/') + 1))),
-  clean: typedFunction([stringArg], clean),
-  ext: typedFunction([stringArg], (path) => /\.[^./]*$/.exec(path)?.[0] ?? ''),
-  isAbs: typedFunction([stringArg], (path) => path.startsWith('/')),
+  sha256sum: typedTemplateFunction([binaryArg], (text) => sha256(encodeGoString(text)).toHex()),
+  base: typedTemplateFunction([stringArg], (path) => (path === '' ? '.' : (path.split('/').findLast(Boolean) ?? '/'))),
+  dir: typedTemplateFunction([stringArg], (path) => clean(path.slice(0, path.lastIndexOf('/') + 1))),
+  clean: typedTemplateFunction([stringArg], clean),
+  ext: typedTemplateFunction([stringArg], (path) => /\.[^./]*$/.exec(path)?.[0] ?? ''),
+  isAbs: typedTemplateFunction([stringArg], (path) => path.startsWith('/')),
 };

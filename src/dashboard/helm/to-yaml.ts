@@ -12,7 +12,7 @@ import {
   type TemplateValue,
 } from '#src/base/go-template/values.ts';
 import { isPlainYamlString } from '#src/base/kubernetes-yaml.ts';
-import { failUnsupported, isNil, stringArg } from './arguments.ts';
+import { failUnsupportedHelmFeature, isNil, stringArg } from './arguments.ts';
 
 const WIDTH = 80;
 const KEY_BYTES_MAX = 128;
@@ -52,17 +52,17 @@ function block(value: TemplateValue, place: YamlPosition): string {
 
 function keyText(name: string): string {
   if (name.includes('\n') || name === '<<' || new TextEncoder().encode(name).length > KEY_BYTES_MAX)
-    failUnsupported(`the key '${name}' in YAML`);
+    failUnsupportedHelmFeature(`the key '${name}' in YAML`);
   return stringText(name, { column: -Infinity, indent: 0 }).slice(0, -1);
 }
 
 function scalar(value: TemplateValue, place: YamlPosition): string {
   if (isNil(value)) return 'null\n';
-  if (value instanceof GoStruct) return failUnsupported('this object in YAML');
+  if (value instanceof GoStruct) return failUnsupportedHelmFeature('this object in YAML');
   if (typeof value === 'object') return isTemplateList(value) ? '[]\n' : '{}\n';
   if (typeof value === 'string') return stringText(value, place);
   if (typeof value !== 'number') return `${String(value)}\n`;
-  if (!(Math.abs(value) < 2 ** 63) || Object.is(value, -0)) failUnsupported(`the number ${value} in YAML`);
+  if (!(Math.abs(value) < 2 ** 63) || Object.is(value, -0)) failUnsupportedHelmFeature(`the number ${value} in YAML`);
   return `${Number.isInteger(value) ? String(value) : formatGoFloat(value)}\n`;
 }
 
@@ -79,7 +79,8 @@ function isTimestamp(text: string): boolean {
   const [date = ''] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
   const isDay = !Number.isNaN(Date.parse(date)) && new Date(date).toISOString().startsWith(date);
   return (
-    (isDay && TIME.test(`2000-01-01${text.slice(date.length)}`)) || failUnsupported(`the string '${text}' in YAML`)
+    (isDay && TIME.test(`2000-01-01${text.slice(date.length)}`)) ||
+    failUnsupportedHelmFeature(`the string '${text}' in YAML`)
   );
 }
 
@@ -88,7 +89,7 @@ function stringText(text: string, place: YamlPosition): string {
     /[\u007F-\u009F\u2028\u2029\uFEFF\uFFFE\uFFFF]/.test(stringArg(text)) ||
     /^[-+]?[\d._]+[eE][-+]?\d{3,}$|^[-+]?0[xXbBoO]\w{16,}$/.test(text)
   )
-    failUnsupported(`the string ${JSON.stringify(text)} in YAML`);
+    failUnsupportedHelmFeature(`the string ${JSON.stringify(text)} in YAML`);
   const isSpecial = NOT_PRINTABLE.test(text);
   if (text.includes('\n')) return isSpecial || / \n| $/.test(text) ? doubleQuoted(text, place) : literal(text, place);
   if (isSpecial || (!isPlainYamlString(text) && text !== '<<') || BASE_60.test(text) || isTimestamp(text))

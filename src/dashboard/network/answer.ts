@@ -61,7 +61,7 @@ export interface AllowedTraffic {
   policy?: { namespace: string; name: string };
 }
 
-export interface NetworkResponse {
+export interface NetworkOverviewResponse {
   services: ServiceSummary[];
   ways: ExternalRoute[];
   /** The allowed traffic. Empty unless the request has `talks=true`. */

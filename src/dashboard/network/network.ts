@@ -10,14 +10,14 @@ import { ENDPOINT_SLICES, INGRESSES, NAMESPACES, NETWORK_POLICIES, SERVICES } fr
 import type { Identity } from '#src/client/client.ts';
 import { type AnyGatewayRoute, type Gateway, GATEWAY_API_GROUP } from '#src/network/ingress/gateway/objects.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { createPrivilegedLister, createUserLister, truncateLists } from '../lists.ts';
-import type { OverviewSource } from '../overview.ts';
+import { createPrivilegedLister, createUserScopedLister, truncateLists } from '../lists.ts';
+import type { DashboardOverviewSource } from '../overview.ts';
 import { createWorkloadFinder } from '../workloads.ts';
-import type { NetworkResponse, ReachabilityResponse } from './answer.ts';
+import type { NetworkOverviewResponse, ReachabilityResponse } from './answer.ts';
 import {
   authorizeReachabilityQuery,
   checkReachability,
-  parseReachabilityEnds,
+  parseReachabilityEndpoints,
   type ReachabilityQuery,
 } from './reach.ts';
 import { summarizeServices } from './services.ts';
@@ -31,7 +31,7 @@ export interface NetworkInspector {
    * Summarizes the network. `withTalks` adds the traffic that NetworkPolicies allow, which is the slowest part to
    * compute.
    */
-  now(identity: Identity, of: { namespace: string; withTalks: boolean }): Promise<NetworkResponse>;
+  now(identity: Identity, of: { namespace: string; withTalks: boolean }): Promise<NetworkOverviewResponse>;
   /** Checks whether one Pod can reach another Pod or a Service. @throws ApiError 400, 403. */
   reach(identity: Identity, question: ReachabilityQuery): Promise<ReachabilityResponse>;
 }
@@ -41,10 +41,10 @@ export interface NetworkInspector {
  * only the Gateways of the given namespace.
  */
 async function gatewaysFor(registry: Registry, identity: Identity, namespace: string): Promise<Gateway[]> {
-  const everywhere = createUserLister(registry, identity, '');
+  const everywhere = createUserScopedLister(registry, identity, '');
   const gateways = await everywhere.read<Gateway>(gatewayKind('gateways'));
   if (everywhere.hidden.length === 0 || namespace === '') return gateways;
-  return await createUserLister(registry, identity, namespace).read<Gateway>(gatewayKind('gateways'));
+  return await createUserScopedLister(registry, identity, namespace).read<Gateway>(gatewayKind('gateways'));
 }
 
 export function createNetworkInspector({
@@ -52,12 +52,12 @@ export function createNetworkInspector({
   objects,
 }: {
   registry: Registry;
-  objects: OverviewSource;
+  objects: DashboardOverviewSource;
 }): NetworkInspector {
   return {
     async now(identity, { namespace, withTalks }) {
       const { seen, hidden } = await objects.look(identity, namespace);
-      const own = createUserLister(registry, identity, namespace);
+      const own = createUserScopedLister(registry, identity, namespace);
       const [services, slices, ingresses, policies, namespaces, gateways, ...routes] = await Promise.all([
         own.read<Service>(SERVICES),
         own.read<EndpointSlice>(ENDPOINT_SLICES),
@@ -80,7 +80,7 @@ export function createNetworkInspector({
       return { ...truncateLists(lists), hidden: [...own.hidden, ...(isInPart ? ['pods'] : [])] };
     },
     async reach(identity, question) {
-      const ends = parseReachabilityEnds(question);
+      const ends = parseReachabilityEndpoints(question);
       authorizeReachabilityQuery(registry, identity, ends);
       const { pods, nodes, replicaSets } = await objects.all();
       const all = createPrivilegedLister(registry);

@@ -36,7 +36,7 @@ export interface ReachabilityQuery {
  * Parses the source and the destination of a query. @throws ApiError 400 for an invalid query, 403 if the user may not
  * see one of the sides.
  */
-export function parseReachabilityEnds(question: ReachabilityQuery): { from: End; to: End } {
+export function parseReachabilityEndpoints(question: ReachabilityQuery): { from: End; to: End } {
   return { from: endOf('from', question.from), to: endOf('to', question.to) };
 }
 

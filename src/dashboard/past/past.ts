@@ -30,7 +30,7 @@ import type {
   ObjectsAtTimeResponse,
   PreviousObjectVersion,
 } from '#src/telemetry/object-requests.ts';
-import { createListChecker, listCheckerWithWebhook } from '../listing.ts';
+import { createListPermissionCheck, listPermissionCheckWithWebhook } from '../listing.ts';
 import { type ChangedObject, type HistoryDiffResponse, type ChangedField } from '../answers.ts';
 import { redactSecretValues } from './recorder.ts';
 import type { NamespaceIncarnation } from '#src/server/registry/namespace-life.ts';
@@ -123,8 +123,8 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
       if (namespace !== '' && !kind.namespaced) continue;
       const isAsked = registry.webhook !== undefined && asked++ < ASKED_MAX;
       const may = await (isAsked
-        ? listCheckerWithWebhook(registry, identity, kind, namespace)
-        : createListChecker(registry, identity, kind));
+        ? listPermissionCheckWithWebhook(registry, identity, kind, namespace)
+        : createListPermissionCheck(registry, identity, kind));
       if (namespace !== '') {
         if (may(namespace)) ranges.push(objectRange(kind, namespace));
       } else if (may()) ranges.push(objectRange(kind, undefined));
@@ -142,7 +142,7 @@ export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistor
     const isUnlimited = new Map<ApiKind, boolean>();
     return (kind, namespace) => {
       if (!isUnlimited.has(kind))
-        isUnlimited.set(kind, !kind.namespaced || createListChecker(registry, identity, kind)());
+        isUnlimited.set(kind, !kind.namespaced || createListPermissionCheck(registry, identity, kind)());
       return isUnlimited.get(kind) === true ? undefined : registry.lifeOf(namespace);
     };
   }

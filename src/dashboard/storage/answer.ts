@@ -1,6 +1,6 @@
 /** The response type of GET /ui/api/storage, shared by the node and the web page. Imports nothing. */
 
-export interface ClaimSummary {
+export interface VolumeClaimSummary {
   namespace: string;
   name: string;
   /** The claim's state: Pending, Bound or Lost, or Terminating while it waits for its Pods to end. */
@@ -51,8 +51,8 @@ export interface StorageClassSummary {
   mayGrow: boolean;
 }
 
-export interface StorageResponse {
-  claims: ClaimSummary[];
+export interface StorageOverviewResponse {
+  claims: VolumeClaimSummary[];
   volumes: VolumeSummary[];
   classes: StorageClassSummary[];
   /** The resources that this user may not list here. */

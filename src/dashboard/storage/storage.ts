@@ -7,12 +7,12 @@ import { PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/res
 import { storageClassNameOf, volumeClaimNamesOf, waitsForFirstConsumer } from '#src/api/volume-binding.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { createUserLister, truncateLists } from '../lists.ts';
-import type { OverviewSource } from '../overview.ts';
+import { createUserScopedLister, truncateLists } from '../lists.ts';
+import type { DashboardOverviewSource } from '../overview.ts';
 import type {
-  ClaimSummary,
   StorageClassSummary,
-  StorageResponse,
+  StorageOverviewResponse,
+  VolumeClaimSummary,
   VolumeCopiesSummary,
   VolumeSummary,
 } from './answer.ts';
@@ -20,11 +20,11 @@ import type {
 const PODS_MAX = 5;
 const DEFAULT_CLASS = 'storageclass.kubernetes.io/is-default-class';
 
-export type StorageSummarizer = (identity: Identity, namespace: string) => Promise<StorageResponse>;
+export type StorageSummarizer = (identity: Identity, namespace: string) => Promise<StorageOverviewResponse>;
 
 export function createStorageSummarizer(options: {
   registry: Registry;
-  objects: OverviewSource;
+  objects: DashboardOverviewSource;
   /** Returns the state of a volume's copies, or undefined if the volume is not replicated. */
   copiesOf?: (volume: PersistentVolume) => VolumeCopiesSummary | undefined;
 }): StorageSummarizer {
@@ -35,7 +35,7 @@ export function createStorageSummarizer(options: {
   };
   return async (identity, namespace) => {
     const { seen, hidden } = await objects.look(identity, namespace);
-    const own = createUserLister(registry, identity, namespace);
+    const own = createUserScopedLister(registry, identity, namespace);
     const [claims, volumes, classes] = await Promise.all([
       own.read<PersistentVolumeClaim>(VOLUME_CLAIMS),
       own.read<PersistentVolume>(PERSISTENT_VOLUMES),
@@ -55,7 +55,7 @@ export function createStorageSummarizer(options: {
 const bytesOf = (quantity: string | undefined): number | undefined =>
   quantity === undefined ? undefined : quantityWholeValue(parseQuantity(quantity));
 
-export function summarizeClaims(claims: readonly PersistentVolumeClaim[], pods: readonly Pod[]): ClaimSummary[] {
+export function summarizeClaims(claims: readonly PersistentVolumeClaim[], pods: readonly Pod[]): VolumeClaimSummary[] {
   const users = new Map<string, string[]>();
   for (const pod of pods) {
     if (isPodTerminal(pod)) continue;

@@ -4,7 +4,13 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { ChartProblem, readChart, parseChartYaml, applyChartValues, type Chart } from '#src/dashboard/helm/chart.ts';
+import {
+  HelmChartError,
+  readChart,
+  parseChartYaml,
+  applyChartValues,
+  type HelmChart,
+} from '#src/dashboard/helm/chart.ts';
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import { checkReleaseReproducible } from '#src/dashboard/helm/installed.ts';
 import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.ts';
@@ -28,7 +34,7 @@ export function HelmUpgradeDialog(props: {
   close: () => void;
 }): JSX.Element {
   const { now, deployed, archive, named = archive.name, close } = props;
-  const [chart, setChart] = useState<Chart>();
+  const [chart, setChart] = useState<HelmChart>();
   const [text, setText] = useState(() =>
     Object.keys(now.config ?? {}).length === 0 ? '' : writeYamlDocument(now.config),
   );
@@ -49,12 +55,12 @@ export function HelmUpgradeDialog(props: {
     setProblem('');
     try {
       if (now.info.status.startsWith('pending'))
-        throw new ChartProblem(`another operation on this release is in progress (${now.info.status})`);
+        throw new HelmChartError(`another operation on this release is in progress (${now.info.status})`);
       const cluster = await clusterNow();
       const next = await nextOf(now, { chart, text, cluster });
       await checkReleaseReproducible(deployed[0] ?? now, chart, cluster);
       const { unknown } = helmReleaseObjects(next);
-      if (unknown.length > 0) throw new ChartProblem(`kinds unknown to this cluster: ${unknown.join(', ')}`);
+      if (unknown.length > 0) throw new HelmChartError(`kinds unknown to this cluster: ${unknown.join(', ')}`);
       setMade({ next, change: await planReleaseChange({ now, next, deployed }, Date.now()) });
     } catch (error) {
       setProblem(reasonOf(error));
@@ -120,14 +126,14 @@ export function HelmUpgradeDialog(props: {
 }
 
 const reasonOf = (error: unknown): string =>
-  error instanceof ChartProblem
+  error instanceof HelmChartError
     ? error.message.replace(/^./, (letter) => letter.toUpperCase())
     : requestErrorMessage(error);
 
-/** Renders the next revision with its objects. @throws `ChartProblem` */
+/** Renders the next revision with its objects. @throws `HelmChartError` */
 async function nextOf(
   now: HelmRelease,
-  { chart, text, cluster }: { chart: Chart; text: string; cluster: HelmTargetCluster },
+  { chart, text, cluster }: { chart: HelmChart; text: string; cluster: HelmTargetCluster },
 ): Promise<HelmRelease> {
   const config = parseChartYaml(text, 'the overrides');
   const { name, namespace, version } = now;
@@ -138,7 +144,7 @@ async function nextOf(
     nowMs: Date.now(),
     random: (count) => crypto.getRandomValues(new Uint32Array(count)),
   });
-  const packed = (files: Chart['files']) => files.map((one) => ({ name: one.name, data: one.data.toBase64() }));
+  const packed = (files: HelmChart['files']) => files.map((one) => ({ name: one.name, data: one.data.toBase64() }));
   const { metadata, values, templates, files, schema, lock } = chart;
   return {
     name,

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact';
 import type {
-  NetworkResponse,
+  NetworkOverviewResponse,
   TrafficPeer,
   AllowedTraffic,
   ExternalRoute,
@@ -26,7 +26,7 @@ interface Part {
   title: string;
   /** The resource that the user must be able to read for this tab to show anything. */
   needs: string;
-  show: (now: NetworkResponse, ns: string) => JSX.Element;
+  show: (now: NetworkOverviewResponse, ns: string) => JSX.Element;
 }
 
 const PARTS: readonly [Part, ...Part[]] = [
@@ -74,7 +74,7 @@ export function NetworkView(): JSX.Element {
  * request.
  */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
-  const { value, problem } = usePolled<NetworkResponse>(path, EVERY_MS);
+  const { value, problem } = usePolled<NetworkOverviewResponse>(path, EVERY_MS);
   return (
     <>
       {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}

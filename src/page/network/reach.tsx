@@ -1,7 +1,7 @@
 /** Checks whether one Pod may reach another Pod or a Service, and shows the deciding rule. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { NetworkResponse, ReachabilityResponse } from '#src/dashboard/network/answer.ts';
+import type { NetworkOverviewResponse, ReachabilityResponse } from '#src/dashboard/network/answer.ts';
 import { NoticeBox } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { StatusBadge } from '../parts/state.tsx';
@@ -10,7 +10,7 @@ import { currentPageRoute, navigateTo, viewHref } from '../route.ts';
 
 const EVERY_MS = 10_000;
 
-export function ReachabilityForm({ now, namespace }: { now: NetworkResponse; namespace: string }): JSX.Element {
+export function ReachabilityForm({ now, namespace }: { now: NetworkOverviewResponse; namespace: string }): JSX.Element {
   const { query } = useStore(currentPageRoute);
   const { from = '', to = '', port = '' } = query;
   const { senders, receivers } = useMemo(() => placesIn(now), [now]);
@@ -93,7 +93,7 @@ function Choices({ id, names }: { id: string; names: readonly string[] }): JSX.E
 const placeIn = (text: string, namespace: string): string =>
   text.includes('/') ? text : `${namespace || 'default'}/${text}`;
 
-function placesIn({ services, talks }: NetworkResponse): { senders: string[]; receivers: string[] } {
+function placesIn({ services, talks }: NetworkOverviewResponse): { senders: string[]; receivers: string[] } {
   const nameOf = ({ namespace, name }: { namespace: string; name: string }): string => `${namespace}/${name}`;
   const workloads = talks.flatMap(({ from, to }) => [...from.workloads, ...to.workloads].map(nameOf));
   const senders = [...new Set(workloads)].toSorted();

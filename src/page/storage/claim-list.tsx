@@ -1,6 +1,6 @@
 /** Each claim with its volume, the Pods that use it, and how full it is. */
 import type { JSX } from 'preact';
-import type { ClaimSummary, VolumeSummary } from '#src/dashboard/storage/answer.ts';
+import type { VolumeClaimSummary, VolumeSummary } from '#src/dashboard/storage/answer.ts';
 import { bytesText } from '../parts/amounts.ts';
 import { shortenStatusMessage } from '../parts/words.ts';
 import { ObjectLink } from '../parts/dialog.tsx';
@@ -20,7 +20,7 @@ const ASKED_MAX = 20;
 const LOCAL_PATH = 'local-path.kontiki';
 
 export function ClaimList(props: {
-  claims: readonly ClaimSummary[];
+  claims: readonly VolumeClaimSummary[];
   volumes: readonly VolumeSummary[];
   namespace: string;
 }): JSX.Element {
@@ -30,8 +30,8 @@ export function ClaimList(props: {
   const sources = new Map(volumes.map(({ name, source }) => [name, source]));
   const waiting = claims.filter(({ state }) => state !== 'Bound');
   const asked = new Set(waiting.slice(0, ASKED_MAX));
-  const spaceOf = ({ namespace: its, name }: ClaimSummary): Space | undefined => spaces.of.get(`${its}/${name}`);
-  const columns: DataTableColumn<ClaimSummary>[] = [
+  const spaceOf = ({ namespace: its, name }: VolumeClaimSummary): Space | undefined => spaces.of.get(`${its}/${name}`);
+  const columns: DataTableColumn<VolumeClaimSummary>[] = [
     {
       title: 'Claim',
       isName: true,
@@ -104,7 +104,7 @@ export function ClaimList(props: {
 }
 
 /** Shows what a claim is waiting for, as `kontiki why` does. */
-function WaitsFor({ claim: { namespace, name } }: { claim: ClaimSummary }): JSX.Element | null {
+function WaitsFor({ claim: { namespace, name } }: { claim: VolumeClaimSummary }): JSX.Element | null {
   const query = new URLSearchParams({ type: 'persistentvolumeclaims', namespace, name });
   const { value } = usePolled<WhyResponse>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
   const waits = value?.chain.findLast(({ waitsFor }) => waitsFor !== undefined);
@@ -141,7 +141,7 @@ function Free(props: { space: Space | undefined; isMeasurable: boolean; isShared
   );
 }
 
-function Users({ claim: { namespace, pods, podCount } }: { claim: ClaimSummary }): JSX.Element {
+function Users({ claim: { namespace, pods, podCount } }: { claim: VolumeClaimSummary }): JSX.Element {
   if (podCount === 0) return <span class="soft">no Pod</span>;
   return (
     <>

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import type {
   VolumeCopiesSummary,
-  StorageResponse,
+  StorageOverviewResponse,
   StorageClassSummary,
   VolumeSummary,
 } from '#src/dashboard/storage/answer.ts';
@@ -23,7 +23,7 @@ interface Part {
   id: string;
   title: string;
   needs: string;
-  show: (now: StorageResponse, ns: string) => JSX.Element;
+  show: (now: StorageOverviewResponse, ns: string) => JSX.Element;
 }
 
 const PARTS: readonly [Part, ...Part[]] = [
@@ -70,7 +70,7 @@ export function StoragePageView(): JSX.Element {
  * request.
  */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
-  const { value, problem } = usePolled<StorageResponse>(path, EVERY_MS);
+  const { value, problem } = usePolled<StorageOverviewResponse>(path, EVERY_MS);
   return (
     <>
       {problem !== '' && <NoticeBox tone="wait">{problem}</NoticeBox>}

@@ -1,6 +1,6 @@
 /** The point in time that the page shows, as given in its URL, and how far back each kind of history reaches. */
 import { useEffect, useState } from 'preact/hooks';
-import type { RevisionsResponse } from '#src/dashboard/answers.ts';
+import type { ReadableRevisionsResponse } from '#src/dashboard/answers.ts';
 import { navigateTo, viewHref } from '../route.ts';
 
 export interface HistoryTimeSpan {
@@ -46,7 +46,7 @@ export function updateTimeViewUrl(
 }
 
 /** Returns the newest revision that existed at the given time; undefined if the store no longer has it. */
-export function revisionAt({ moments }: RevisionsResponse, atMs: number): number | undefined {
+export function revisionAt({ moments }: ReadableRevisionsResponse, atMs: number): number | undefined {
   return moments.findLast((moment) => moment.atMs <= atMs)?.revision;
 }
 

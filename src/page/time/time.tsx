@@ -4,7 +4,7 @@
  * Read next: differs.tsx (what has changed), exact.tsx (objects), measured.tsx (from metrics).
  */
 import type { JSX } from 'preact';
-import type { RevisionsResponse } from '#src/dashboard/answers.ts';
+import type { ReadableRevisionsResponse } from '#src/dashboard/answers.ts';
 import { countText } from '../parts/amounts.ts';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
@@ -44,7 +44,7 @@ export function TimeView(): JSX.Element {
   const span = selectedTimeSpan(query);
   const atMs = selectedTimeMs(query);
   const settledMs = useDebouncedValue(atMs, REST_MS);
-  const { value: known } = usePolled<RevisionsResponse>('/ui/api/moments', EVERY_MS);
+  const { value: known } = usePolled<ReadableRevisionsResponse>('/ui/api/moments', EVERY_MS);
   const { ns = '' } = query;
   const course = useClusterTimeline(span, ns);
   // Revision times come from the node's clock, so its offset from the browser's clock is needed.

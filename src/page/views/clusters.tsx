@@ -1,7 +1,7 @@
 /** All clusters that this page can show: this one, those of its federation, and others by their kubeconfigs. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { OtherCluster, OverviewResponse } from '#src/dashboard/answers.ts';
+import type { DashboardRemoteCluster, OverviewResponse } from '#src/dashboard/answers.ts';
 import { discoveredKindOf } from '../cluster/kinds.ts';
 import { isActionAllowed, permissionsStore } from '../cluster/permissions.ts';
 import { waitOrReconnect } from '../cluster/live-table.ts';
@@ -28,11 +28,11 @@ interface ClusterSummary {
 }
 
 export function ClustersView(): JSX.Element {
-  const [others, setOthers] = useState<readonly OtherCluster[]>();
+  const [others, setOthers] = useState<readonly DashboardRemoteCluster[]>();
   const [problem, setProblem] = useState('');
   const [count, setCount] = useState(0);
   useEffect(() => {
-    fetchClusterJson<OtherCluster[]>('/ui/api/clusters', { isHome: true }).then(setOthers, (error: unknown) =>
+    fetchClusterJson<DashboardRemoteCluster[]>('/ui/api/clusters', { isHome: true }).then(setOthers, (error: unknown) =>
       setProblem(requestErrorMessage(error)),
     );
   }, [count]);
@@ -58,12 +58,14 @@ export function ClustersView(): JSX.Element {
 }
 
 /** A cluster to show; undefined for the cluster that serves this page. */
-type Shown = OtherCluster | undefined;
+type Shown = DashboardRemoteCluster | undefined;
 
 const keyOf = (cluster: Shown): string => (cluster === undefined ? '' : `${cluster.by}/${cluster.name}`);
 
 /** A hook that returns each cluster's summary, or the reason why it has none. */
-function useClusterSummaries(clusters: readonly OtherCluster[]): ReadonlyMap<string, ClusterSummary | string> {
+function useClusterSummaries(
+  clusters: readonly DashboardRemoteCluster[],
+): ReadonlyMap<string, ClusterSummary | string> {
   const [looks, setLooks] = useState<ReadonlyMap<string, ClusterSummary | string>>(new Map());
   useEffect(() => {
     const work = new AbortController();

@@ -5,7 +5,7 @@ import type {
   NodeCapacityUsage,
   ObjectIssue,
   OverviewResponse,
-  RecentChange,
+  RecentClusterChange,
   ResourceTotals,
 } from '#src/dashboard/answers.ts';
 import { bytesText, coresText, countText } from '../parts/amounts.ts';
@@ -173,7 +173,7 @@ function Alerts(): JSX.Element | null {
   );
 }
 
-function Changes({ changes }: { changes: readonly RecentChange[] }): JSX.Element {
+function Changes({ changes }: { changes: readonly RecentClusterChange[] }): JSX.Element {
   return (
     <section class="card">
       <h2>Changed in the last hour</h2>

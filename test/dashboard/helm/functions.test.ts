@@ -9,7 +9,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import { ChartProblem, readChart, applyChartValues, type Chart, type ChartFields } from '#src/dashboard/helm/chart.ts';
+import {
+  HelmChartError,
+  readChart,
+  applyChartValues,
+  type HelmChart,
+  type HelmChartFields,
+} from '#src/dashboard/helm/chart.ts';
 import { HELM_TEMPLATE_FUNCTIONS } from '#src/dashboard/helm/functions.ts';
 import { renderChart } from '#src/dashboard/helm/render.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -199,11 +205,11 @@ const FILES: ChartFiles = {
   'templates/_b.tpl': '{{ define "twice" }}b{{ end }}{{ define "blank" }}b{{ end }}',
 };
 
-const chartOf = async (files: ChartFiles): Promise<Chart> =>
+const chartOf = async (files: ChartFiles): Promise<HelmChart> =>
   await readChart(new Uint8Array(await archiveOf('c', files)));
 
 /** Renders a chart with the dashboard's renderer. Returns undefined if the renderer rejects it. */
-async function ours(chart: Chart, values: ChartFields = {}): Promise<string | undefined> {
+async function ours(chart: HelmChart, values: HelmChartFields = {}): Promise<string | undefined> {
   try {
     const { manifest } = await renderChart({
       ...applyChartValues(chart, values),
@@ -214,12 +220,12 @@ async function ours(chart: Chart, values: ChartFields = {}): Promise<string | un
     });
     return manifest;
   } catch (error) {
-    if (error instanceof ChartProblem) return undefined;
+    if (error instanceof HelmChartError) return undefined;
     throw error;
   }
 }
 
-async function helms(t: ExecutionContext, files: ChartFiles, values: ChartFields = {}): Promise<string> {
+async function helms(t: ExecutionContext, files: ChartFiles, values: HelmChartFields = {}): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'kontiki-chart-'));
   t.teardown(() => rm(folder, { recursive: true }));
   await writeFile(join(folder, 'c.tgz'), await archiveOf('c', files));
@@ -294,13 +300,13 @@ withHelm('template constructs, chart files and built-in objects render the same 
 withHelm('values, conditions, tags and aliases of subcharts render to the same manifest as in Helm', async (t) => {
   t.timeout(300_000);
   prng = createPrng(SEED);
-  const tree = (depth: number): ChartFields =>
+  const tree = (depth: number): HelmChartFields =>
     Object.fromEntries(
       some(3, () => [pick(['a', 'b']), depth > 0 && below(2) === 0 ? tree(depth - 1) : pick([1, 'x', null, []])]),
     );
-  const maybe = (name: string, make: () => unknown): ChartFields => (below(2) === 0 ? {} : { [name]: make() });
+  const maybe = (name: string, make: () => unknown): HelmChartFields => (below(2) === 0 ? {} : { [name]: make() });
   const flag = (): boolean => below(3) > 0;
-  const values = (...subcharts: string[]): ChartFields => ({
+  const values = (...subcharts: string[]): HelmChartFields => ({
     ...tree(2),
     ...maybe('enabled', flag),
     ...maybe('global', () => tree(1)),
@@ -309,7 +315,7 @@ withHelm('values, conditions, tags and aliases of subcharts render to the same m
       subcharts.flatMap((name) => Object.entries(maybe(name, () => (name === 'db' ? values('disk') : values())))),
     ),
   });
-  const filesOf = (path: string, name: string, dependencies: ChartFields[]): ChartFiles => {
+  const filesOf = (path: string, name: string, dependencies: HelmChartFields[]): ChartFiles => {
     const isOld = flag();
     const listed = dependencies.length > 0 ? { dependencies } : {};
     return {
@@ -324,7 +330,7 @@ withHelm('values, conditions, tags and aliases of subcharts render to the same m
       [`${path}templates/a.yaml`]: `kind: ${pick(['Secret', 'Job', 'Boat', 'Raft'])}\nvalues: {{ toJson .Values }}\n---\n\n# {{ .Chart.Name }}\n`,
     };
   };
-  const on = (name: string, alias?: string): ChartFields => ({
+  const on = (name: string, alias?: string): HelmChartFields => ({
     name,
     version: '1.x',
     ...(alias && { alias }),

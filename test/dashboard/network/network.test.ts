@@ -8,7 +8,7 @@ import { checkReachability } from '#src/dashboard/network/reach.ts';
 import { summarizeServices } from '#src/dashboard/network/services.ts';
 import { summarizeAllowedTraffic } from '#src/dashboard/network/policy-summaries.ts';
 import { listExternalRoutes } from '#src/dashboard/network/external-routes.ts';
-import type { OverviewSource } from '#src/dashboard/overview.ts';
+import type { DashboardOverviewSource } from '#src/dashboard/overview.ts';
 import { createWorkloadFinder } from '#src/dashboard/workloads.ts';
 import type { AnyGatewayRoute, Gateway } from '#src/network/ingress/gateway/objects.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -154,7 +154,7 @@ test('the Network page shows only objects that the user may list, and checks rea
   const objects = {
     look: () => Promise.resolve({ seen: none, hidden: ['pods'] }),
     all: () => Promise.resolve(none),
-  } as unknown as OverviewSource;
+  } as unknown as DashboardOverviewSource;
   const network = createNetworkInspector({ registry: f.registry, objects });
   const ann = { user: 'ann', groups: ['system:authenticated'] };
   const now = await f.run(network.now(ann, { namespace: 'default', withTalks: true }));

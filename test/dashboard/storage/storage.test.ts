@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import type { OverviewSource } from '#src/dashboard/overview.ts';
+import type { DashboardOverviewSource } from '#src/dashboard/overview.ts';
 import { createStorageSummarizer, summarizeClaims, summarizeVolume } from '#src/dashboard/storage/storage.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
@@ -62,12 +62,16 @@ test("a user who may not list PersistentVolumes sees their namespace's claims, a
   const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'claims' };
   const subjects = [{ kind: 'User', apiGroup: 'rbac.authorization.k8s.io', name: 'ann' }];
   await create('rolebindings', { metadata: { name: 'ann' }, roleRef, subjects }, 'default');
-  const objects = { look: () => Promise.resolve({ seen: { pods: [] }, hidden: [] }) } as unknown as OverviewSource;
+  const objects = {
+    look: () => Promise.resolve({ seen: { pods: [] }, hidden: [] }),
+  } as unknown as DashboardOverviewSource;
   const storage = createStorageSummarizer({ registry: f.registry, objects });
   const ann = { user: 'ann', groups: ['system:authenticated'] };
   const here = await f.run(storage(ann, 'default'));
   t.deepEqual([here.claims.map(({ name }) => name), here.hidden], [['goods'], ['persistentvolumes', 'storageclasses']]);
-  const blind = { look: () => Promise.resolve({ seen: { pods: [] }, hidden: ['pods'] }) } as unknown as OverviewSource;
+  const blind = {
+    look: () => Promise.resolve({ seen: { pods: [] }, hidden: ['pods'] }),
+  } as unknown as DashboardOverviewSource;
   const unsure = await f.run(createStorageSummarizer({ registry: f.registry, objects: blind })(ann, 'default'));
   t.true(unsure.hidden.includes('pods'), 'a claim may have users that she does not see');
   const everywhere = await f.run(storage(ann, ''));
