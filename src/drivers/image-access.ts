@@ -23,15 +23,15 @@ const LOGINS_MAX = 100;
 const IMAGES_MAX = 1000;
 
 /** A locally present image, and the name by which a Pod refers to it. */
-export interface PresentImage {
+export interface LocalImageRef {
   imageId: string;
   image: string;
   /** True if the image was loaded into the cluster under this name, regardless of who pulled it under another name. */
   isLoaded?: boolean;
 }
 
-export interface ImageAccess {
-  mayUse(present: PresentImage, logins: readonly RegistryCredentials[]): boolean;
+export interface ImageAccessControl {
+  mayUse(present: LocalImageRef, logins: readonly RegistryCredentials[]): boolean;
   /**
    * Runs `pull`, and records who may use the image: holders of the credentials that the registry accepted, or everyone
    * if none were needed. During the pull, and after a crash in it, every use is checked. `before` is the id of the
@@ -44,7 +44,7 @@ export interface ImageAccess {
     pull: () => Promise<T>,
   ): Promise<T>;
   /** Allows everyone to use an image, because the machine's owner has loaded it again. */
-  open(present: PresentImage): void;
+  open(present: LocalImageRef): void;
   /** Returns true if so many images are recorded that `keepOnly` should be called to drop the deleted ones. */
   isFull(): boolean;
   /** Forgets all images that the engine no longer has. */
@@ -102,10 +102,10 @@ const isAllowed = (image: string, allowlist: readonly string[] = []): boolean =>
  * Creates the image access records. `directory` is the node's `runtime` folder; without it the records are kept only in
  * memory.
  */
-export function createImageAccess(
+export function createImageAccessControl(
   directory: string | undefined,
   { policy, allowlist }: ImageVerification = { policy: 'NeverVerifyPreloadedImages' },
-): ImageAccess {
+): ImageAccessControl {
   const file = directory === undefined ? undefined : join(directory, FILE);
   const own = (file === undefined ? undefined : readNotes(file)) ?? {
     salt: randomBytes(16).toString('hex'),
@@ -139,7 +139,7 @@ export function createImageAccess(
     }
   };
 
-  function add({ imageId, image }: PresentImage, login: RegistryCredentials | undefined): void {
+  function add({ imageId, image }: LocalImageRef, login: RegistryCredentials | undefined): void {
     const known = ((own.images[imageId] ??= {})[imageRepositoryOf(image)] ??= { logins: [] });
     // The node's own credentials apply to all of its Pods.
     if (login?.holder === undefined) known.isForAll = true;
@@ -152,7 +152,7 @@ export function createImageAccess(
     saveIfPossible();
   }
 
-  const isBrought = (present: PresentImage): boolean =>
+  const isBrought = (present: LocalImageRef): boolean =>
     policy === 'NeverVerifyPreloadedImages' && (present.isLoaded === true || !isPulled(present, [own, ...others()]));
 
   return {
@@ -204,7 +204,7 @@ export function createImageAccess(
 }
 
 /** Returns true if a node has pulled the image. All other images were loaded by the machine's owner. */
-const isPulled = ({ imageId, image }: PresentImage, all: readonly Notes[]): boolean =>
+const isPulled = ({ imageId, image }: LocalImageRef, all: readonly Notes[]): boolean =>
   all.some(({ images, pulling }) => {
     const open = pulling[fullImageName(image)];
     return images[imageId] !== undefined || (open !== undefined && open !== imageId);

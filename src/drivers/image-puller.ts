@@ -13,7 +13,7 @@ import type {
   Runtime,
 } from '#src/base/ports/runtime.ts';
 import type { PulledImages } from './engines/pulled-images.ts';
-import type { ImageAccess } from './image-access.ts';
+import type { ImageAccessControl } from './image-access.ts';
 
 export interface ImageSource<Found extends EnsuredImage> {
   /** Finds a locally present image; undefined if it is missing. */
@@ -39,7 +39,7 @@ export function createImagePuller<Found extends EnsuredImage>(
     pulled,
     receipts,
     log,
-  }: { access: ImageAccess; pulled: PulledImages; receipts: InstalledImageRecords; log: Log },
+  }: { access: ImageAccessControl; pulled: PulledImages; receipts: InstalledImageRecords; log: Log },
 ): ImagePuller<Found> {
   /** The pulls in progress. Each resolves with the index of the credentials that worked, or -1 if none were needed. */
   const pulling = new Map<string, Promise<number>>();

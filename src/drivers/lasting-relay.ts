@@ -17,9 +17,9 @@ import type { RelayedPort, RestartSafeRelay } from '#src/base/ports/relay.ts';
 import { handoverSocketName, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
 import { LOW_MEMORY_V8_FLAGS, setNiceness } from './companions.ts';
 import { listenOn } from './http/listen.ts';
-import type { InheritedSide, StandInOrder } from './relay-stand-in.ts';
-import { createRelayServer, type RelayedSide, type RelayServer } from './relay.ts';
-import { descriptorOf, socketHandover } from './socket-handover.ts';
+import type { InheritedRelaySocket, TemporaryRelayConfig } from './relay-stand-in.ts';
+import { createRelayServer, type RelayedConnectionEnd, type RelayServer } from './relay.ts';
+import { socketDescriptorOf, socketHandover } from './socket-handover.ts';
 
 /** The first file descriptor after stdin, stdout and stderr. */
 const FIRST_DESCRIPTOR = 3;
@@ -31,7 +31,7 @@ interface OpenPort extends RelayedPort {
 }
 
 /** Creates the relay whose ports stay open while the node restarts. `directory` is the node's data directory. */
-export function createLastingRelay(directory: string): RestartSafeRelay {
+export function createRestartSafeRelay(directory: string): RestartSafeRelay {
   const handoverPath = resolve(directory, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE);
   return {
     async listen({ host, ports, targetsKnown }) {
@@ -76,12 +76,13 @@ async function startStandIn(open: readonly OpenPort[], handoverPath: string): Pr
   mkdirSync(dirname(handoverPath), { recursive: true, mode: 0o700 });
   const descriptors: number[] = [];
   const sockets: Socket[] = [];
-  const pass = (socket: Server | Socket): number => FIRST_DESCRIPTOR + descriptors.push(descriptorOf(socket)!) - 1;
-  const passSide = ({ socket, unsent }: RelayedSide): InheritedSide => {
+  const pass = (socket: Server | Socket): number =>
+    FIRST_DESCRIPTOR + descriptors.push(socketDescriptorOf(socket)!) - 1;
+  const passSide = ({ socket, unsent }: RelayedConnectionEnd): InheritedRelaySocket => {
     sockets.push(socket);
     return { fd: pass(socket), unsent: unsent.toString('base64') };
   };
-  const order: StandInOrder = {
+  const order: TemporaryRelayConfig = {
     handoverPath,
     nodePid: process.pid,
     ports: open.map(({ name, targets, relay }) => ({

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createRelayServer, type RelayedSide } from './relay.ts';
+import { createRelayServer, type RelayedConnectionEnd } from './relay.ts';
 import { socketHandover } from './socket-handover.ts';
 
 /**
@@ -19,7 +19,7 @@ const ALONE_MS_MAX = 120_000;
 const CONNECTIONS_MS_MAX = 3_600_000;
 const POLL_MS = 250;
 
-export interface InheritedSide {
+export interface InheritedRelaySocket {
   fd: number;
   /** The bytes that were read but not yet forwarded, in base64. */
   unsent: string;
@@ -29,14 +29,14 @@ export interface InheritedSide {
  * The JSON message that the node writes to the stand-in process's stdin. After an upgrade of the Debian package, the
  * reader is the next release.
  */
-export interface StandInOrder {
+export interface TemporaryRelayConfig {
   handoverPath: string;
   nodePid: number;
   ports: {
     name: string;
     fd: number;
     targets: readonly string[];
-    connections: { client: InheritedSide; server?: InheritedSide & { target: string } }[];
+    connections: { client: InheritedRelaySocket; server?: InheritedRelaySocket & { target: string } }[];
   }[];
 }
 
@@ -45,8 +45,8 @@ export interface StandInOrder {
  * `onReady` is called when a successor process can take over the ports. `unwanted` resolves when no successor will
  * come.
  */
-export async function runRelayStandIn(
-  { handoverPath, ports }: StandInOrder,
+export async function runTemporaryRelay(
+  { handoverPath, ports }: TemporaryRelayConfig,
   { onReady, unwanted }: { onReady: () => void; unwanted: Promise<void> },
 ): Promise<void> {
   const open = ports.map(({ name, fd, targets, connections }) => {
@@ -75,7 +75,7 @@ export async function runRelayStandIn(
   await waitWhile(isNeeded, CONNECTIONS_MS_MAX);
 }
 
-const sideOf = ({ fd, unsent }: InheritedSide): RelayedSide => ({
+const sideOf = ({ fd, unsent }: InheritedRelaySocket): RelayedConnectionEnd => ({
   socket: new Socket({ fd, readable: true, writable: true, allowHalfOpen: true }),
   unsent: Buffer.from(unsent, 'base64'),
 });

@@ -12,15 +12,15 @@ const KEEPALIVE_MS = 30_000;
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** One side of a connection, with the bytes that were read from it and have not been written to the other side. */
-export interface RelayedSide {
+export interface RelayedConnectionEnd {
   socket: Socket;
   unsent: Buffer;
 }
 
 export interface RelayedConnection {
-  client: RelayedSide;
+  client: RelayedConnectionEnd;
   /** The server side of the connection; absent while the targets are being dialled. */
-  server?: RelayedSide & { target: string };
+  server?: RelayedConnectionEnd & { target: string };
 }
 
 export interface RelayServer {

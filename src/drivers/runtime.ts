@@ -110,9 +110,9 @@ async function containerdRuntime(
     throw new Fault('RUNTIME_PERMISSION', 'runtime: containerd needs root; use docker or process', 'never');
   const { connectCri } = await import('./cri/client.ts');
   const { createCriRuntime } = await import('./cri/cri.ts');
-  const { prepareCri } = await import('./cri/prepare.ts');
+  const { prepareCriEngine } = await import('./cri/prepare.ts');
   const engine = connectCri();
-  const facts = await prepareCri(engine, log);
+  const facts = await prepareCriEngine(engine, log);
   if (facts.network === 'netns' && !routed)
     throw new Fault(
       'RUNTIME_UNSUPPORTED',
@@ -128,10 +128,10 @@ async function dockerRuntime(
   { log, isKept }: { log: Log; isKept: boolean },
 ): Promise<ContainerEngine> {
   // The driver is loaded lazily, so that nodes without Docker do not load its client.
-  const { connectEngine, createDockerRuntime, pingEngine } = await import('./docker/docker.ts');
-  const docker = connectEngine();
+  const { connectDockerEngine, createDockerRuntime, pingDockerEngine } = await import('./docker/docker.ts');
+  const docker = connectDockerEngine();
   try {
-    await pingEngine(docker, ENGINE_ANSWER_MS);
+    await pingDockerEngine(docker, ENGINE_ANSWER_MS);
   } catch (error) {
     // The node's containers keep running in the engine, so the node waits for it and is not ready in the meantime.
     if (!isKept) throw error;

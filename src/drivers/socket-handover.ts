@@ -37,7 +37,7 @@ const TEXT_AT = 2048;
 const TEXT_BYTES_MAX = 16_384;
 
 /** The file descriptor of a socket, read from an undocumented Node field. */
-export const descriptorOf = (socket: Server | Socket): number | undefined =>
+export const socketDescriptorOf = (socket: Server | Socket): number | undefined =>
   (socket as unknown as { _handle?: { fd?: number } | null })._handle?.fd;
 
 export const socketHandover: SocketHandover<Server> = {
@@ -80,7 +80,7 @@ export const socketHandover: SocketHandover<Server> = {
  * Makes the process that offers its sockets at `path` close them, and returns its pid. Undefined if there is no such
  * process or its pid is not visible.
  */
-export async function dismissSocketOffer(path: string): Promise<number | undefined> {
+export async function cancelSocketHandover(path: string): Promise<number | undefined> {
   const holder = await dial(path);
   if (holder === undefined) return undefined;
   const pid = peerPidOf(holder);
@@ -101,7 +101,7 @@ function peerPidOf(socket: Socket): number | undefined {
     const { ffi, library } = (libc ??= openLibc());
     const start = ffi.getRawPointer(block);
     const length = start + BigInt(UCRED_BYTES);
-    library.functions['getsockopt']!(descriptorOf(socket) ?? -1, SOL_SOCKET, SO_PEERCRED, start, length);
+    library.functions['getsockopt']!(socketDescriptorOf(socket) ?? -1, SOL_SOCKET, SO_PEERCRED, start, length);
   } catch {
     // This Node build cannot call libc.
   }
@@ -125,7 +125,7 @@ function send(to: Socket, sockets: ReadonlyMap<string, Server>): void {
   const { memory, call } = createMessage(open.length, Buffer.byteLength(text));
   memory.write(text, TEXT_AT);
   for (const [at, [, server]] of open.entries())
-    memory.writeInt32LE(descriptorOf(server) ?? -1, CONTROL.descriptors + 4 * at);
+    memory.writeInt32LE(socketDescriptorOf(server) ?? -1, CONTROL.descriptors + 4 * at);
   call('sendmsg', to, MSG_NOSIGNAL);
 }
 
@@ -174,6 +174,6 @@ function createMessage(count: number, textBytes: number): Message {
   return {
     memory,
     call: (name, socket, flags) =>
-      Number(library.functions[name]!(descriptorOf(socket) ?? -1, ffi.getRawPointer(block), flags)),
+      Number(library.functions[name]!(socketDescriptorOf(socket) ?? -1, ffi.getRawPointer(block), flags)),
   };
 }

@@ -5,7 +5,7 @@
 import { join, resolve } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
-import { createLastingRelay } from '#src/drivers/lasting-relay.ts';
+import { createRestartSafeRelay } from '#src/drivers/lasting-relay.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createTcpRelay } from '#src/drivers/relay.ts';
 import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
@@ -33,7 +33,7 @@ export async function runAgent(options: NodeProcessOptions): Promise<never> {
       ports: {
         ...ports,
         relay: createTcpRelay(),
-        lastingRelay: createLastingRelay(data),
+        lastingRelay: createRestartSafeRelay(data),
         companions: telemetry.companions,
       },
       host,

@@ -12,7 +12,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Transport } from '#src/base/ports/transport.ts';
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { withFaultyDisk } from '#src/drivers/experiment/faulty-disk.ts';
-import { FaultLeases } from '#src/drivers/experiment/leases.ts';
+import { InjectedFaultLeases } from '#src/drivers/experiment/leases.ts';
 import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import { loadRaftRules } from './rules-module.ts';
@@ -56,7 +56,7 @@ export async function experimentFor(data: string, log: Log): Promise<ExperimentO
     throw new Fault('CONFIG_INVALID', message, 'never', error);
   }
   log.warn('this node belongs to an experiment, and accepts injected faults');
-  const leases = new FaultLeases(data);
+  const leases = new InjectedFaultLeases(data);
   return {
     disk: (disk) => withFaultyDisk(disk, leases),
     transport: (transport) => withFaultyLinks(transport, leases),

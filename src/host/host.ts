@@ -10,7 +10,7 @@ import { resolve } from 'node:path';
 import { createAcme } from '#src/drivers/acme/acme.ts';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import { createPolicies } from '#src/drivers/policies/policies.ts';
+import { createUserPolicyRunner } from '#src/drivers/policies/policies.ts';
 import { apiAddressOf } from '#src/node/settings/config.ts';
 import { createKontikiNode, type KontikiNode } from '#src/node/node.ts';
 import { KUBELET_PORT } from '#src/server/apiserver/kubelet/kubelet-server.ts';
@@ -53,7 +53,7 @@ export async function runServerProcess(options: NodeProcessOptions): Promise<nev
       ports: {
         ...ports,
         acme: createAcme(ports.http),
-        policies: createPolicies(),
+        policies: createUserPolicyRunner(),
         companions: createHelperProcesses({ directory: resolve(data) }),
       },
       host: { ...host, kubeletPort: KUBELET_PORT, dashboard: createPageFiles() },

@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE } from '#src/base/ports/socket-handover.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { dismissSocketOffer } from '#src/drivers/socket-handover.ts';
+import { cancelSocketHandover } from '#src/drivers/socket-handover.ts';
 import { processStartTime, signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { pathExistsOrThrow, writeClusterFile } from './cluster-files.ts';
 
@@ -41,7 +41,7 @@ export async function announceSuccessor(data: string): Promise<void> {
  * there is none. Until then the proxy may write its access log into the data directory.
  */
 export async function dismissProxy(data: string): Promise<void> {
-  const pid = await dismissSocketOffer(resolve(data, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE));
+  const pid = await cancelSocketHandover(resolve(data, INGRESS_PROXY_FOLDER, SOCKET_HANDOVER_FILE));
   const started = pid === undefined ? undefined : processStartTime(pid);
   if (pid === undefined || started === undefined) return;
   const exitsWithin = async (ms: number): Promise<boolean> => {

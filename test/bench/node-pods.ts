@@ -2,7 +2,7 @@
 import { Agent, request } from 'node:https';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { DockerEngine } from '#src/drivers/docker/engine.ts';
-import { ENGINE_LABEL } from '#src/drivers/engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '#src/drivers/engines/security.ts';
 import { credentialsOf } from './credentials.ts';
 import { untilGone } from './engine-events.ts';
 
@@ -34,7 +34,7 @@ export function createPods(options: {
       await running.done;
     },
     async remove(names) {
-      const removed = await untilGone(engine, `${ENGINE_LABEL.directory}=${options.directory}`);
+      const removed = await untilGone(engine, `${RUNTIME_DRIVER_LABELS.directory}=${options.directory}`);
       const deleted = await api.until(names, (type) => type === 'DELETED');
       await Promise.all(names.map((name) => api.send('DELETE', `${PODS}/${name}?gracePeriodSeconds=0`)));
       await Promise.all([deleted.done, removed.done]);

@@ -10,9 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { ContainerInfo } from 'dockerode';
-import { connectEngine, pingEngine } from '#src/drivers/docker/engine.ts';
-import { engineImageReference } from '#src/drivers/engines/demo-image.ts';
-import { ENGINE_LABEL } from '#src/drivers/engines/security.ts';
+import { connectDockerEngine, pingDockerEngine } from '#src/drivers/docker/engine.ts';
+import { imageNameInContainerEngine } from '#src/drivers/engines/demo-image.ts';
+import { RUNTIME_DRIVER_LABELS } from '#src/drivers/engines/security.ts';
 import { untilStarted } from './engine-events.ts';
 import { median, row, titles } from './load.ts';
 import type { NodeTask } from './node.ts';
@@ -59,7 +59,7 @@ if (isOwn) {
   process.stdin.on('end', () => process.exit(1)).resume();
   await startEngine();
 }
-const engine = connectEngine();
+const engine = connectDockerEngine();
 const docker = engine.calls;
 
 interface World {
@@ -78,7 +78,7 @@ async function startEngine(): Promise<void> {
   const untilMs = performance.now() + ENGINE_WAIT_MS;
   for (;;) {
     try {
-      await pingEngine(connectEngine(), 1000);
+      await pingDockerEngine(connectDockerEngine(), 1000);
       return;
     } catch (error) {
       if (child.exitCode !== null || performance.now() > untilMs) throw error;
@@ -103,7 +103,7 @@ async function startWorld(): Promise<World> {
   await pods.start(['warm']);
   await pods.remove(['warm']);
   if (!isOwn || part === 'idle') return { pods, pid, swarm: undefined };
-  const { Id } = await docker.getImage(engineImageReference(IMAGE)).inspect();
+  const { Id } = await docker.getImage(imageNameInContainerEngine(IMAGE)).inspect();
   const swarm = await startSwarm(engine, { image: Id, command: COMMAND });
   await sleep(SWARM_SETTLE_MS);
   return { pods, pid, swarm };
@@ -139,7 +139,7 @@ const raw: Side = {
     const network = ['--network', hostNetwork ? 'host' : 'none'];
     const options = ['-d', '--label', RAW_LABEL, ...network, '--entrypoint', program];
     const one = (own: string): Promise<unknown> =>
-      run('docker', ['run', ...options, '--name', own, engineImageReference(IMAGE), ...args]);
+      run('docker', ['run', ...options, '--name', own, imageNameInContainerEngine(IMAGE), ...args]);
     return Promise.all(namesOf(name, count).map(one));
   },
   remove: (name, count) => run('docker', ['rm', '-f', ...namesOf(name, count)]),
@@ -198,8 +198,8 @@ async function restarts({ pods, swarm }: World): Promise<void> {
   titles(['', 'median, s', 'max, s']);
   await pods.start(names);
   const ours = await killEach(
-    [`${ENGINE_LABEL.directory}=${join(data, 'n1')}`, `${ENGINE_LABEL.kind}=container`],
-    ENGINE_LABEL.podUid,
+    [`${RUNTIME_DRIVER_LABELS.directory}=${join(data, 'n1')}`, `${RUNTIME_DRIVER_LABELS.kind}=container`],
+    RUNTIME_DRIVER_LABELS.podUid,
   );
   row(['Kontiki', verdict(median(ours), BARS.replacedSeconds), Math.max(...ours)]);
   await pods.remove(names);

@@ -9,7 +9,7 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { IndexedObjectCache } from '#src/client/object-copy.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCidrMatcher } from '#src/drivers/dataplane/family.ts';
-import { ServiceTable } from '#src/drivers/dataplane/service-table.ts';
+import { ServiceNftTable } from '#src/drivers/dataplane/service-table.ts';
 import { createRemotePodPortsBuilder, remotePodPorts, serviceRules } from '#src/network/service-rules.ts';
 import { indexByNamespace } from '#src/client/indices.ts';
 import { runInTimeSlices, runToCompletion, TimeSlicer } from '#src/base/slices.ts';
@@ -78,9 +78,9 @@ async function longestSlice(work: Iterator<unknown>): Promise<number> {
 async function table(services: Service[], slices: EndpointSlice[]): Promise<[number, number]> {
   const rules = serviceRules(services, slices, HOST);
   const isPod = createCidrMatcher('10.210.0.0/16');
-  const wholeMs = medianOf(() => new ServiceTable(rules, isPod));
+  const wholeMs = medianOf(() => new ServiceNftTable(rules, isPod));
   const sliced: number[] = [];
-  for (let round = 0; round < ROUNDS; round += 1) sliced.push(await longestSlice(ServiceTable.steps(rules, isPod)));
+  for (let round = 0; round < ROUNDS; round += 1) sliced.push(await longestSlice(ServiceNftTable.steps(rules, isPod)));
   return [wholeMs, median(sliced)];
 }
 

@@ -8,7 +8,7 @@ import type { ExecutionContext } from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
+import { clusterNetDevicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { clusterNftTableName } from '#src/drivers/dataplane/service-nftables.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { background, canMakeNetns, eventually, isRoot, kubectlPath, MAIN, type Lab } from '#test/support/lab.ts';
@@ -31,7 +31,7 @@ const clusterIdOf = (directory: string): string =>
 
 /** Counts the network links and nftables tables that a cluster has on the host. */
 async function tracesOf(lab: Lab, clusterId: string): Promise<{ links: number; tables: number }> {
-  const links = (await lab.exec('ip', '-o', 'link')).stdout.split(`: ${devicePrefix(clusterId)}`).length - 1;
+  const links = (await lab.exec('ip', '-o', 'link')).stdout.split(`: ${clusterNetDevicePrefix(clusterId)}`).length - 1;
   const tables =
     (await lab.exec(findProgram('nft') ?? '', 'list', 'tables')).stdout.split(clusterNftTableName(clusterId)).length -
     1;

@@ -11,7 +11,7 @@ import { parse } from 'yaml';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { clusterFileLayoutOf, readLocalTopology } from '#src/cli/local/layout.ts';
 import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
-import { connectEngine } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine } from '#src/drivers/docker/docker.ts';
 import type { KontikiNodeStatus } from '#src/node/node.ts';
 import { credentialsOf } from '#test/bench/credentials.ts';
 import { type ApiCaller, apiCaller, type Called } from '#test/support/api-caller.ts';
@@ -51,7 +51,7 @@ class SmallServers {
   }
 
   async start(): Promise<void> {
-    await makeImage(connectEngine(), IMAGE, {});
+    await makeImage(connectDockerEngine(), IMAGE, {});
     const layout = clusterFileLayoutOf(this.lab.data);
     const folder = dirname(this.lab.data);
     for (const [at, name] of this.names.entries()) {

@@ -14,10 +14,10 @@ import { fullImageName } from '#src/base/image-reference.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { EnsuredImage, RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import type { Client } from '#src/client/client.ts';
-import { createImageReceipts } from '#src/drivers/engines/image-receipts.ts';
+import { createInstalledImageRecords } from '#src/drivers/engines/image-receipts.ts';
 import { createPulledImages } from '#src/drivers/engines/pulled-images.ts';
 import { tarBytes } from '#src/drivers/engines/tar.ts';
-import { createImageAccess } from '#src/drivers/image-access.ts';
+import { createImageAccessControl } from '#src/drivers/image-access.ts';
 import { createImagePuller } from '#src/drivers/image-puller.ts';
 import { createImageExchange, fullName, isRegistryUnavailable } from '#src/kubelet/images.ts';
 import { type LoadedImage, withLoadedImages } from '#src/client/loaded-images.ts';
@@ -79,7 +79,7 @@ function engine(registry: { image?: TinyImage }) {
         digests: all.filter((one) => one.includes('@')),
       };
     });
-  const receipts = createImageReceipts(undefined);
+  const receipts = createInstalledImageRecords(undefined);
   const { ensure, load } = createImagePuller<EnsuredImage>(
     {
       list,
@@ -103,7 +103,7 @@ function engine(registry: { image?: TinyImage }) {
         return manifest.flatMap(({ RepoTags }) => RepoTags);
       },
     },
-    { access: createImageAccess(undefined), pulled: createPulledImages(), receipts, log: memoryLog() },
+    { access: createImageAccessControl(undefined), pulled: createPulledImages(), receipts, log: memoryLog() },
   );
   const calls: Partial<Runtime> = {
     listImages: list,

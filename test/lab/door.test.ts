@@ -10,8 +10,8 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { withFaultyDisk } from '#src/drivers/experiment/faulty-disk.ts';
 import {
   FAULT_LEASES_FILE,
-  type FaultLease,
-  FaultLeases,
+  type InjectedFaultLease,
+  InjectedFaultLeases,
   TRIGGERED_FAULTS_FILE,
 } from '#src/drivers/experiment/leases.ts';
 import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
@@ -28,8 +28,8 @@ async function until(holds: () => boolean): Promise<void> {
 function room(t: { teardown: (act: () => void) => void }) {
   const data = mkdtempSync(join(tmpdir(), 'kt-door-'));
   t.teardown(() => rmSync(data, { recursive: true, force: true }));
-  const leases = new FaultLeases(data);
-  const give = (lease: Omit<FaultLease, 'untilMs'>, lastsMs: number): void =>
+  const leases = new InjectedFaultLeases(data);
+  const give = (lease: Omit<InjectedFaultLease, 'untilMs'>, lastsMs: number): void =>
     writeFileSync(join(data, FAULT_LEASES_FILE), JSON.stringify([{ ...lease, untilMs: Date.now() + lastsMs }]));
   return { data, leases, give };
 }

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { NetworkPolicy, NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { policyRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
+import { networkPolicyNftRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
 import { connectedPods, type NetworkPolicyInputs, podPolicies } from '#src/network/policy-rules.ts';
 import type { PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 
@@ -122,9 +122,12 @@ test('in nftables, Pods with the same rules share a chain, rules with the same P
     namespaces,
     pods: connectedPods(pods),
   };
-  const text = policyRuleset(network, podPolicies(facts, facts.pods));
+  const text = networkPolicyNftRuleset(network, podPolicies(facts, facts.pods));
   t.is(text.match(/chain p/g)?.length, 1);
   t.is(text.match(/set s\w{12} /g)?.length, 1);
   t.true(text.includes('meta l4proto tcp th dport { 80-81 } return comment "default/p"'));
-  t.is(policyRuleset(network, []), 'table ip kontiki-abcdef01-10.1.0.0\ndelete table ip kontiki-abcdef01-10.1.0.0\n');
+  t.is(
+    networkPolicyNftRuleset(network, []),
+    'table ip kontiki-abcdef01-10.1.0.0\ndelete table ip kontiki-abcdef01-10.1.0.0\n',
+  );
 });

@@ -7,7 +7,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import { tunnelDeviceName } from '#src/drivers/dataplane/devices.ts';
 import { probePathMtu } from '#src/drivers/dataplane/paths.ts';
 import {
-  createRouteKeeper,
+  createPodRouteReconciler,
   normalizeIpv6Range,
   parseIpv4RouteTable,
   parseIpv6RouteTable,
@@ -125,7 +125,7 @@ test('a machine in the subnet gets its route even when the tunnel for other mach
   const ip = join(directory, 'ip');
   const script = `case "$*" in *"link add"*) exit 1;; -force*) cat > ${ip}.said;; *) echo "[]";; esac`;
   writeFileSync(ip, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-  const keeper = createRouteKeeper(
+  const keeper = createPodRouteReconciler(
     { ip, bridge: ip },
     { toAll: () => Promise.resolve(paths), forget: () => undefined },
   );
@@ -139,7 +139,7 @@ test('when WireGuard is missing, the earlier unencrypted routes are removed so t
   const ip = join(directory, 'ip');
   const script = `case "$*" in -force*) cat > ${ip}.said; exit 1;; *) echo '[{"dst":"10.1.2.0/24"}]';; esac`;
   writeFileSync(ip, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-  const keeper = createRouteKeeper(
+  const keeper = createPodRouteReconciler(
     { ip, bridge: ip },
     { toAll: () => Promise.resolve(paths), forget: () => undefined },
     {

@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { connectEngine, pingEngine } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine, pingDockerEngine } from '#src/drivers/docker/docker.ts';
 import type { DockerEngine } from '#src/drivers/docker/engine.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { hasContainerd } from './containerd.ts';
@@ -41,9 +41,9 @@ export async function startDockerd(
   const ended = new Promise<void>((resolve) => void child.once('close', () => resolve()));
   // Kill the child on exit, because AVA runs no hooks for a test file in which no test was selected.
   process.once('exit', () => child.kill());
-  const engine = connectEngine({ where: options.host, socketPath: at('s') });
+  const engine = connectDockerEngine({ where: options.host, socketPath: at('s') });
   for (const end = Date.now() + START_MS; ;) {
-    const isThere = await pingEngine(engine, 1000).then(
+    const isThere = await pingDockerEngine(engine, 1000).then(
       () => true,
       () => false,
     );

@@ -7,7 +7,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { createPolicies } from '#src/drivers/policies/policies.ts';
+import { createUserPolicyRunner } from '#src/drivers/policies/policies.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { startIdleGc } from '#src/host/idle-gc.ts';
 import type { ToControllerProcess } from '#src/node/controller-process/messages.ts';
@@ -25,7 +25,7 @@ export async function controllerProcessCommand(): Promise<number> {
       crypto: createCrypto(),
       http: createHttp(),
       webKeys: createWebKeys(),
-      policies: createPolicies(),
+      policies: createUserPolicyRunner(),
     },
     send(message) {
       // Ignore send errors, because the server may be exiting.

@@ -1,18 +1,18 @@
 /** `kontiki ingress-relay`: keeps an agent's Ingress ports open while the agent restarts (src/drivers/lasting-relay.ts). */
 import { fstatSync } from 'node:fs';
 import { json } from 'node:stream/consumers';
-import { runRelayStandIn, type StandInOrder } from '#src/drivers/relay-stand-in.ts';
+import { runTemporaryRelay, type TemporaryRelayConfig } from '#src/drivers/relay-stand-in.ts';
 import { untilOtherHolder } from '#src/host/waiting-proxy.ts';
 import { UsageError } from '../usage.ts';
 
 export async function ingressRelayCommand(): Promise<number> {
   // Node connects a child's standard input with a socket.
   const order = fstatSync(0).isSocket()
-    ? ((await json(process.stdin).catch(() => undefined)) as StandInOrder)
+    ? ((await json(process.stdin).catch(() => undefined)) as TemporaryRelayConfig)
     : undefined;
   if (order === undefined) throw new UsageError('agents start this command themselves, when they stop');
   process.stdout.on('error', () => undefined); // The agent may have exited without waiting.
-  await runRelayStandIn(order, {
+  await runTemporaryRelay(order, {
     onReady: () => process.stdout.write('ready\n'),
     unwanted: untilOtherHolder(order.handoverPath, order.nodePid),
   });

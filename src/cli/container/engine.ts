@@ -4,7 +4,7 @@
  */
 import { release } from 'node:os';
 import { DEFAULT_DOCKER_SOCKET, resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
-import { callEngine, connectEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
+import { callDockerEngine, connectDockerEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' };
 
@@ -30,8 +30,8 @@ export interface ContainerEngineInfo {
 /** Connects to the container engine and detects its properties. Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
 export async function connectToContainerEngine(): Promise<InspectedContainerEngine> {
   const address = resolveDockerEngineAddress();
-  const engine = { ...connectEngine(address), isRequired: true };
-  const info = (await callEngine(engine, 'info', engine.calls.info())) as ContainerEngineInfo;
+  const engine = { ...connectDockerEngine(address), isRequired: true };
+  const info = (await callDockerEngine(engine, 'info', engine.calls.info())) as ContainerEngineInfo;
   return { ...engine, ...detectContainerEngineProperties(info, { kernel: release(), socketPath: address.socketPath }) };
 }
 

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import { Fault } from '#src/base/fault.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
-import { callEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
+import { callDockerEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
 import { startDockerExec } from '#src/drivers/docker/sessions.ts';
 import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 
@@ -69,5 +69,9 @@ export async function copyFilesToContainer(
   entries: TarEntry[],
 ): Promise<void> {
   const archive = Readable.from(tarStream(entries), { objectMode: false });
-  await callEngine(engine, 'copy files', engine.streams.getContainer(container).putArchive(archive, { path: '/' }));
+  await callDockerEngine(
+    engine,
+    'copy files',
+    engine.streams.getContainer(container).putArchive(archive, { path: '/' }),
+  );
 }

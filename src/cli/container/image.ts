@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { awaitEngineStream, callEngine, callEngineOrDefault } from '#src/drivers/docker/engine.ts';
-import { ENGINE_LOCK_WORK_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
+import { awaitDockerStream, callDockerEngine, callDockerOrDefault } from '#src/drivers/docker/engine.ts';
+import { DOCKER_LOCK_HOLD_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
 import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
 import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
@@ -45,7 +45,7 @@ export function nodeContainerImage(engine: InspectedContainerEngine): NodeContai
   const sources = entries.map((entry) => (entry.type === 'copy' ? fileFingerprint(entry.source) : entry));
   const name = `kontiki/nodes:${tagOf([base.image, findProgramCommit(), currentBundleFolder(), sources])}`;
   const has = async (image: string): Promise<boolean> =>
-    (await callEngineOrDefault(engine, image, engine.calls.getImage(image).inspect(), undefined)) !== undefined;
+    (await callDockerOrDefault(engine, image, engine.calls.getImage(image).inspect(), undefined)) !== undefined;
   return {
     name,
     async ensure(say) {
@@ -82,7 +82,7 @@ async function importImage(engine: InspectedContainerEngine, image: string, entr
   const content = Readable.from(tarStream(entries), { objectMode: false });
   const changes = [`LABEL ${MADE_BY}=${tagOf(PROGRAM_ROOT)}`];
   const importing = engine.streams.importImage(content, { repo: image, changes });
-  await drainProgressStream(await awaitEngineStream(engine, 'import', importing, ENGINE_LOCK_WORK_MS_MAX), image);
+  await drainProgressStream(await awaitDockerStream(engine, 'import', importing, DOCKER_LOCK_HOLD_MS_MAX), image);
 }
 
 /**
@@ -92,7 +92,7 @@ async function importImage(engine: InspectedContainerEngine, image: string, entr
 function publicBase(engine: InspectedContainerEngine, why: string): Base {
   const image = `kontiki/base:${tagOf([PUBLIC_BASE, INSTALL])}`;
   async function install(id: string): Promise<void> {
-    await callEngine(engine, 'start', engine.calls.getContainer(id).start());
+    await callDockerEngine(engine, 'start', engine.calls.getContainer(id).start());
     // Pass the proxy settings only to this command. The container's settings become part of the image, and a proxy
     // address may contain a password.
     const env = [...proxyEnvironment(), 'DEBIAN_FRONTEND=noninteractive'];
@@ -100,7 +100,7 @@ function publicBase(engine: InspectedContainerEngine, why: string): Base {
   }
   async function make(): Promise<void> {
     try {
-      const present = await callEngineOrDefault(
+      const present = await callDockerOrDefault(
         engine,
         PUBLIC_BASE,
         engine.calls.getImage(PUBLIC_BASE).inspect(),
@@ -126,13 +126,13 @@ async function derive(
   { from, image }: { from: string; image: string },
   change: (containerId: string) => Promise<void>,
 ): Promise<void> {
-  const { id } = await callEngine(
+  const { id } = await callDockerEngine(
     engine,
     `a container of ${from}`,
     engine.calls.createContainer({
       Image: from,
       // The container exits by itself if this command is killed.
-      Entrypoint: ['sleep', String(ENGINE_LOCK_WORK_MS_MAX / 1000)],
+      Entrypoint: ['sleep', String(DOCKER_LOCK_HOLD_MS_MAX / 1000)],
       Labels: { [MADE_BY]: tagOf(PROGRAM_ROOT) },
     }),
   );
@@ -140,16 +140,16 @@ async function derive(
   try {
     await change(id);
     const [repo, tag] = image.split(':');
-    await callEngine(engine, `commit ${image}`, container.commit({ repo, tag }));
+    await callDockerEngine(engine, `commit ${image}`, container.commit({ repo, tag }));
   } finally {
-    await callEngineOrDefault(engine, 'remove', container.remove({ force: true }), undefined);
+    await callDockerOrDefault(engine, 'remove', container.remove({ force: true }), undefined);
   }
 }
 
 /** Removes the images that were built from earlier versions of this program's sources. */
 async function removeOutdated(engine: InspectedContainerEngine, current: readonly string[]): Promise<void> {
   const filters = { label: [`${MADE_BY}=${tagOf(PROGRAM_ROOT)}`] };
-  const images = await callEngine(engine, 'images', engine.calls.listImages({ filters }));
+  const images = await callDockerEngine(engine, 'images', engine.calls.listImages({ filters }));
   // Compare by suffix, because Podman prefixes each image name with a registry.
   const outdated = images
     .flatMap(({ RepoTags }) => RepoTags ?? [])

@@ -9,10 +9,10 @@ import { posix } from 'node:path';
 import { getCACertificates } from 'node:tls';
 import type { ContainerCreateOptions, MountSettings } from 'dockerode';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { callEngine, callEngineOrDefault, engineErrorStatus } from '#src/drivers/docker/engine.ts';
-import { ENGINE_LABEL, hasSysResource } from '#src/drivers/engines/security.ts';
+import { callDockerEngine, callDockerOrDefault, dockerErrorStatus } from '#src/drivers/docker/engine.ts';
+import { hasCapSysResource, RUNTIME_DRIVER_LABELS } from '#src/drivers/engines/security.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
-import { ENGINE_ROOT, NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
+import { CONTAINER_ENGINE_FS_ROOT, NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { ClusterFileLayout, ClusterTopology, NodeContainerInfo } from '../local/layout.ts';
 import type { InspectedContainerEngine } from './engine.ts';
@@ -31,7 +31,7 @@ const STOP_SECONDS = 60;
  * belongs to the engine.
  */
 const MAIN = [
-  `ln -sfn /proc/$PPID/root ${ENGINE_ROOT}`,
+  `ln -sfn /proc/$PPID/root ${CONTAINER_ENGINE_FS_ROOT}`,
   `trap 'kontiki down --data "$1"; exit' TERM INT`,
   'while :; do sleep 86400 & wait $!; done',
 ].join('\n');
@@ -73,7 +73,7 @@ export async function createClusterDataVolume(
   layout: ClusterFileLayout,
 ): Promise<void> {
   const volume = { Name: name, Labels: { [DATA_LABEL]: layout.directory } };
-  await callEngine(engine, `volume ${name}`, engine.calls.createVolume(volume));
+  await callDockerEngine(engine, `volume ${name}`, engine.calls.createVolume(volume));
 }
 
 /** Looks up the cluster's volume and returns the description of its container. Faults: CLI_NO_VOLUME. */
@@ -82,7 +82,7 @@ export async function findNodeContainer(
   layout: ClusterFileLayout,
   { name, shape, engine: firstEngine }: NodeContainerInfo,
 ): Promise<NodeContainer> {
-  const found = await callEngineOrDefault(engine, `volume ${name}`, engine.calls.getVolume(name).inspect(), undefined);
+  const found = await callDockerOrDefault(engine, `volume ${name}`, engine.calls.getVolume(name).inspect(), undefined);
   if (found !== undefined) {
     const volume = found.Mountpoint;
     return { engine, name, layout, volume, directory: posix.join(volume, 'cluster'), podPorts: podPortsOf(shape) };
@@ -106,7 +106,7 @@ export async function runningNodeContainerImage({
   engine,
   name,
 }: Pick<NodeContainer, 'engine' | 'name'>): Promise<string | undefined> {
-  const found = await callEngineOrDefault(engine, name, engine.calls.getContainer(name).inspect(), undefined);
+  const found = await callDockerOrDefault(engine, name, engine.calls.getContainer(name).inspect(), undefined);
   return found?.State.Running === true ? found.Config.Image : undefined;
 }
 
@@ -116,7 +116,7 @@ export async function runningNodeContainerImage({
  */
 export async function startNodeContainer(container: NodeContainer, image: string): Promise<void> {
   // Privileged Pods need SYS_RESOURCE. An engine that itself runs in a restricted container may be unable to grant it.
-  const canRaiseLimits = !container.engine.isLocal || hasSysResource();
+  const canRaiseLimits = !container.engine.isLocal || hasCapSysResource();
   try {
     await startWithMostRights(container, { image, canRaiseLimits });
   } catch (error) {
@@ -130,7 +130,7 @@ export async function startNodeContainer(container: NodeContainer, image: string
  * that another command is starting the same container.
  */
 const isRefusal = (error: unknown): boolean =>
-  isFault(error, 'RUNTIME_REFUSED') && engineErrorStatus(error.cause) !== 409;
+  isFault(error, 'RUNTIME_REFUSED') && dockerErrorStatus(error.cause) !== 409;
 
 async function startWithMostRights(
   container: NodeContainer,
@@ -141,12 +141,12 @@ async function startWithMostRights(
   const attempts: Rights[] = engine.isRootless ? ['mounts', 'none'] : ['devices', 'mounts', 'none'];
   for (const rights of attempts) {
     // Do not force the removal, because another command may have just started the container.
-    await callEngineOrDefault(engine, `remove ${name}`, engine.calls.getContainer(name).remove(), undefined);
+    await callDockerOrDefault(engine, `remove ${name}`, engine.calls.getContainer(name).remove(), undefined);
     try {
       const options = containerOptions(container, { ...wanted, rights, refusal });
-      const made = await callEngine(engine, `create ${name}`, engine.calls.createContainer(options));
+      const made = await callDockerEngine(engine, `create ${name}`, engine.calls.createContainer(options));
       await copyFilesToContainer(engine, made.id, [authoritiesOfMachine()]);
-      await callEngine(engine, `start ${name}`, made.start());
+      await callDockerEngine(engine, `start ${name}`, made.start());
       if (rights === 'none' || (await mountsReachEngine(container))) return;
       await killNodeContainer(container);
       refusal ??= "the engine does not see the container's mounts";
@@ -163,9 +163,9 @@ async function startWithMostRights(
  */
 async function mountsReachEngine({ engine, name, volume }: NodeContainer): Promise<boolean> {
   const script = [
-    `[ -L ${ENGINE_ROOT} ] || sleep 1`,
+    `[ -L ${CONTAINER_ENGINE_FS_ROOT} ] || sleep 1`,
     'mkdir -p "$0" && mount -t tmpfs tmpfs "$0" || exit 0',
-    `mkdir -p "$0/mark"; [ ! -d "${ENGINE_ROOT}$0/mark" ] || echo seen`,
+    `mkdir -p "$0/mark"; [ ! -d "${CONTAINER_ENGINE_FS_ROOT}$0/mark" ] || echo seen`,
     'umount "$0"',
   ].join('\n');
   const said = await execAndCaptureOutput(engine, name, {
@@ -233,12 +233,12 @@ function containerOptions(
 
 /** Whether the engine has containers of this cluster's Pods. */
 export async function hasPodContainers({ engine, directory }: NodeContainer): Promise<boolean> {
-  const all = await callEngine(
+  const all = await callDockerEngine(
     engine,
     'list',
-    engine.calls.listContainers({ all: true, filters: { label: [ENGINE_LABEL.directory] } }),
+    engine.calls.listContainers({ all: true, filters: { label: [RUNTIME_DRIVER_LABELS.directory] } }),
   );
-  return all.some(({ Labels }) => Labels[ENGINE_LABEL.directory]?.startsWith(`${directory}/`));
+  return all.some(({ Labels }) => Labels[RUNTIME_DRIVER_LABELS.directory]?.startsWith(`${directory}/`));
 }
 
 /** Stops the nodes and removes their Pods, without output. The container must run. */
@@ -251,20 +251,20 @@ export async function stopNodesAndRemovePods({ engine, name, directory }: NodeCo
 export async function killNodeContainer({ engine, name }: NodeContainer): Promise<void> {
   const container = engine.calls.getContainer(name);
   try {
-    await callEngine(engine, `kill ${name}`, container.kill());
+    await callDockerEngine(engine, `kill ${name}`, container.kill());
   } catch (error) {
     if ((await runningNodeContainerImage({ engine, name })) !== undefined) throw error;
   }
-  await callEngineOrDefault(engine, `wait for ${name}`, container.wait(), undefined);
+  await callDockerOrDefault(engine, `wait for ${name}`, container.wait(), undefined);
 }
 
 /** Removes the container, and the volume with all data of the cluster. */
 export async function removeContainerAndVolume({ engine, name }: NodeContainer): Promise<void> {
-  await callEngineOrDefault(
+  await callDockerOrDefault(
     engine,
     `remove ${name}`,
     engine.calls.getContainer(name).remove({ force: true }),
     undefined,
   );
-  await callEngineOrDefault(engine, `remove volume ${name}`, engine.streams.getVolume(name).remove(), undefined);
+  await callDockerOrDefault(engine, `remove volume ${name}`, engine.streams.getVolume(name).remove(), undefined);
 }

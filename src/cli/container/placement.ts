@@ -26,9 +26,9 @@ const THIS_MACHINE: HostCapabilityChecks = {
   engineAnswers: async () => (await detectContainerEngine()).version !== undefined,
   async canConnectPods() {
     if (process.getuid?.() !== 0) return false;
-    const { whyNotRouted } = await import('#src/drivers/dataplane/dataplane.ts');
+    const { routedModeUnavailableReason } = await import('#src/drivers/dataplane/dataplane.ts');
     const { connectToContainerEngine } = await import('./engine.ts');
-    const [reason, engine] = await Promise.all([whyNotRouted(), connectToContainerEngine()]);
+    const [reason, engine] = await Promise.all([routedModeUnavailableReason(), connectToContainerEngine()]);
     return reason === '' && engine.isLocal && !engine.isRootless;
   },
 };

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
 import { posix } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { callEngineOrDefault } from '#src/drivers/docker/engine.ts';
+import { callDockerOrDefault } from '#src/drivers/docker/engine.ts';
 import {
   isNonEmptyFile,
   makeClusterDirectory,
@@ -180,7 +180,7 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
  */
 export async function containerEngineSubnets(): Promise<string[]> {
   const engine = await connectToContainerEngine();
-  const network = await callEngineOrDefault(
+  const network = await callDockerOrDefault(
     engine,
     'network bridge',
     engine.calls.getNetwork('bridge').inspect(),

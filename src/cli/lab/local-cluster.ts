@@ -12,7 +12,7 @@ import {
   TRIGGERED_FAULTS_FILE,
   FAULT_LEASE_MS_MAX,
   FAULT_LEASES_FILE,
-  type FaultLease,
+  type InjectedFaultLease,
 } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
 import type { TimedFault } from '#src/lab/chance.ts';
@@ -64,7 +64,7 @@ export class LocalLabCluster {
   readonly #tried: string;
   readonly #environment: NodeJS.ProcessEnv;
   /** The leases of the injected faults, keyed by node name. */
-  readonly #leases = new Map<string, FaultLease[]>();
+  readonly #leases = new Map<string, InjectedFaultLease[]>();
   /** The number of faults so far, which gives each fault its id. */
   #faults = 0;
   /** The ids of faults that have killed a process. */
@@ -142,7 +142,7 @@ export class LocalLabCluster {
     const id = (this.#faults += 1);
     const untilMs = Date.now() + Math.min(lastsMs, FAULT_LEASE_MS_MAX);
     const all = this.shape.nodes.map(({ name }) => name);
-    const give = (node: string, lease: Omit<FaultLease, 'id' | 'untilMs'>): void =>
+    const give = (node: string, lease: Omit<InjectedFaultLease, 'id' | 'untilMs'>): void =>
       void this.#leases.set(node, [...(this.#leases.get(node) ?? []), { ...lease, id, untilMs }]);
     for (const node of nodes) {
       const others = all.filter((name) => name !== node);

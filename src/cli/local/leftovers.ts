@@ -12,7 +12,7 @@ import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { createContainerLogs } from '#src/drivers/container-logs.ts';
 import { unlinkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
 import { unmountBelow } from '#src/drivers/plugins/unmount.ts';
-import { removeSecretMemory } from '#src/drivers/volumes/secret-memory.ts';
+import { removeSecretTmpfs } from '#src/drivers/volumes/secret-memory.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
 import { RELAY_FOLDER, RELAY_HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
@@ -67,7 +67,7 @@ export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHel
       left.podCidrs.push(podCidr);
       endRelay(node.directory);
       hideFromHost(resolve(node.directory));
-      await removeSecretMemory(resolve(node.directory, 'runtime/volumes')).catch((error: unknown) =>
+      await removeSecretTmpfs(resolve(node.directory, 'runtime/volumes')).catch((error: unknown) =>
         warn('the memory for Secret volumes was not freed', error),
       );
       await unmountBelow(resolve(node.directory, 'kubelet')).catch((error: unknown) =>

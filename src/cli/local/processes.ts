@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { releaseStartReserve } from '#src/drivers/disk/start-reserve.ts';
+import { releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettings } from '../joined.ts';
@@ -120,7 +120,7 @@ export const AGENT_V8_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size
 export async function spawnServer(layout: ClusterFileLayout, node: string): Promise<number> {
   const running = runningNodePid(layout, node);
   if (running !== undefined) return running;
-  releaseStartReserve(layout.data(node));
+  releaseStartupDiskReserve(layout.data(node));
   const log = openSync(layout.log(node), 'a', 0o600);
   const isAgent = isAgentSettings(layout.settings(node));
   const child = spawn(

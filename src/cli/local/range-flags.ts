@@ -96,8 +96,8 @@ export async function addressRangeSettingsOnHost(
 ): Promise<{ ranges?: GivenAddressRanges }> {
   const settings = addressRangeSettings(...args);
   if (settings.ranges === undefined) return settings;
-  const { whyNotRouted } = await import('#src/drivers/dataplane/dataplane.ts');
-  requireUsableAddressRanges(settings.ranges, { isRouted: (await whyNotRouted()) === '' });
+  const { routedModeUnavailableReason } = await import('#src/drivers/dataplane/dataplane.ts');
+  requireUsableAddressRanges(settings.ranges, { isRouted: (await routedModeUnavailableReason()) === '' });
   return settings;
 }
 

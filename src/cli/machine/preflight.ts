@@ -9,7 +9,7 @@ import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { checkReachableFromCluster } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { whyNotRouted } from '#src/drivers/dataplane/dataplane.ts';
+import { routedModeUnavailableReason } from '#src/drivers/dataplane/dataplane.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { examineMachine } from '#src/host/examination/examination.ts';
@@ -41,7 +41,7 @@ export async function diagnoseThisHost(
   runtime: NodeConfig['runtime'] = 'auto',
 ): Promise<DiagnosticFinding[]> {
   const config = { runtime, tunnel: 'auto', electionMs: KUBERNETES_TIMES.electionMinMs };
-  return await examineMachine({ data, config, limited: await whyNotRouted() });
+  return await examineMachine({ data, config, limited: await routedModeUnavailableReason() });
 }
 
 /**

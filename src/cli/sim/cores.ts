@@ -10,7 +10,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { formatUserValue } from '#src/base/shape.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
+import { CpuWaitExcludingClock } from '#src/drivers/system/unloaded-clock.ts';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
 import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
@@ -195,7 +195,7 @@ class Line {
 
   ask(question: string): string {
     const wait = {
-      clock: new UnloadedClock(() => this.#pids, LOOK_MS + SLOW_NAP_MS),
+      clock: new CpuWaitExcludingClock(() => this.#pids, LOOK_MS + SLOW_NAP_MS),
       lookAtMs: performance.now() + LOOK_MS,
     };
     let waiting = Buffer.from(`${question}\n`);
@@ -226,7 +226,7 @@ class Line {
     return this.#process.pid === undefined ? [] : [this.#process.pid];
   }
 
-  #try(wait: { clock: UnloadedClock; lookAtMs: number }, act: () => number): number {
+  #try(wait: { clock: CpuWaitExcludingClock; lookAtMs: number }, act: () => number): number {
     for (let napMs = NAP_MS, napMsMax = NAP_MS_MAX; ; napMs = Math.min(napMsMax, napMs * 1.2)) {
       try {
         return act();

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { DEFAULT_CNI_DIRECTORIES, installedCniPluginFiles } from '#src/drivers/cri/cni.ts';
-import { connectEngine } from '#src/drivers/docker/engine.ts';
+import { connectDockerEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { controlSystemdUnit, reloadUnits } from '#src/host/supervisor.ts';
 import { listMountPoints } from '#src/volumes/process/device.ts';
@@ -153,7 +153,7 @@ async function removeUnit(name: string): Promise<void> {
 /** Finds the images that nodes built themselves. Workload images belong to the engine and are left alone. */
 async function imagePart(): Promise<UninstallItem[]> {
   if ((await detectContainerEngine()).version === undefined) return [];
-  const { calls } = connectEngine();
+  const { calls } = connectDockerEngine();
   const images = await calls.listImages({ filters: { reference: ['kontiki/*'] } });
   const names = images
     .flatMap(({ RepoTags }) => RepoTags ?? [])

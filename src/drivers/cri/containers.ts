@@ -4,19 +4,19 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { ContainerMount, ContainerSpec, Runtime, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isCgroupV2, limitProcesses, rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
+import { isCgroupV2, rejectMemoryLimitBelowUsage, setContainerPidsLimit } from '../engines/cgroup.ts';
 import { isContainerProcess } from '../engines/container-processes.ts';
 import { isDemoImage } from '../engines/demo-name.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
-import { mountedFiles, rejectRecursiveReadOnly } from '../engines/mounts.ts';
-import { hasSysResource } from '../engines/security.ts';
+import { nodeProvidedFileMounts, rejectRecursiveReadOnly } from '../engines/mounts.ts';
+import { hasCapSysResource } from '../engines/security.ts';
 import { makeMountPoints } from '../volumes/mount-points.ts';
-import type { SubPaths } from '../volumes/sub-path-mounts.ts';
+import type { SubPathMounts } from '../volumes/sub-path-mounts.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
 import type { CriEngine } from './client.ts';
 import type { CriImages, LocalCriImage } from './images.ts';
 import { type CriContainerReader, readContainerCgroupUsage } from './readings.ts';
-import { freeNameOnConflict, ignoreCriNotFound } from './states.ts';
+import { freeCriNameOnConflict, ignoreCriNotFound } from './states.ts';
 import type { CriEngineInfo } from './prepare.ts';
 import { buildCriContainerConfig, toCriResources, buildCriSandboxConfig, type CriOwnerNode } from './specs.ts';
 
@@ -42,7 +42,7 @@ export interface CriContainerOptions {
   owner: CriOwnerNode;
   facts: CriEngineInfo;
   images: CriImages;
-  subPaths: SubPaths;
+  subPaths: SubPathMounts;
   readings: CriContainerReader;
 }
 
@@ -70,7 +70,7 @@ export function createCriContainers(options: CriContainerOptions): CriContainers
           config: await configOf(home, spec, opened, options),
           sandboxConfig: buildCriSandboxConfig(home.spec, owner, join(home.place, 'logs'), spec.privileged),
         });
-        const { containerId } = await freeNameOnConflict(creating, remove);
+        const { containerId } = await freeCriNameOnConflict(creating, remove);
         subPaths.keepFor(containerId, key);
         if (spec.processesMax !== undefined && !isCgroupV2()) processesMax.set(containerId, spec.processesMax);
         return { id: containerId };
@@ -83,7 +83,7 @@ export function createCriContainers(options: CriContainerOptions): CriContainers
       try {
         await engine.call('StartContainer', { containerId: id });
         const most = processesMax.get(id);
-        if (most !== undefined) limitProcesses((await readings.inspect(id)).pid, id, most);
+        if (most !== undefined) setContainerPidsLimit((await readings.inspect(id)).pid, id, most);
       } catch (error) {
         if (isFault(error, 'RUNTIME_UNAVAILABLE') || isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
         const { state } = await readings.inspect(id);
@@ -137,7 +137,7 @@ async function configOf(
 ): Promise<object> {
   const own = writeFiles(home, spec);
   const image = await images.present(spec.engineImage ?? spec.image);
-  const files = mountedFiles(own, spec);
+  const files = nodeProvidedFileMounts(own, spec);
   makeMountPoints({ mounts: spec.mounts, opened, files, folders: volumeFoldersOf(owner.directory, home.podUid) });
   // Host files keep their existing SELinux labels; only files in the node's own directory are relabelled.
   const isOwn = ({ hostPath = '' }: Partial<ContainerMount> = {}): boolean =>
@@ -158,7 +158,7 @@ async function configOf(
       files,
       message: own.message,
       logPath: `${spec.name}-${spec.attempt}.log`,
-      canSpare: hasSysResource(),
+      canSpare: hasCapSysResource(),
       isUnified: isCgroupV2(),
       canRecurse: canRecurse(home, facts),
     },

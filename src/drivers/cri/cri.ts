@@ -13,17 +13,17 @@ import type { ImageVerification, Runtime, RuntimeEvent, SandboxState } from '#sr
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
 import { dialSandbox, wrapConnectionInTls } from '../engines/dial.ts';
-import { hasSysResource } from '../engines/security.ts';
-import { commonVolumeCalls } from '../volumes/common-calls.ts';
-import { createSecretMemory } from '../volumes/secret-memory.ts';
-import { createSubPaths, type SubPaths } from '../volumes/sub-path-mounts.ts';
+import { hasCapSysResource } from '../engines/security.ts';
+import { commonVolumeMethods } from '../volumes/common-calls.ts';
+import { createSecretTmpfs } from '../volumes/secret-memory.ts';
+import { createSubPathMounts, type SubPathMounts } from '../volumes/sub-path-mounts.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
 import { openCriLogFile } from '../engines/log-files.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
 import type { CriEngine } from './client.ts';
 import { createCriContainers } from './containers.ts';
 import { execSyncWithTimeout } from './exec-sync.ts';
-import { mountImage, unmountImages } from './image-volumes.ts';
+import { mountImageVolume, unmountImageVolumes } from './image-volumes.ts';
 import { createCriImages, type CriImages } from './images.ts';
 import type { CriEngineInfo } from './prepare.ts';
 import { createCriContainerReader, type CriContainerReader } from './readings.ts';
@@ -31,8 +31,8 @@ import { createCriSandboxes, type CriSandboxes } from './sandboxes.ts';
 import {
   containerStateFromCriList,
   type CriContainerListItem,
+  type CriContainerStatus,
   type CriSandbox,
-  type CriStatus,
   sandboxStateFromCri,
 } from './states.ts';
 import { killExecCommand, openCriStreamSession } from './sessions.ts';
@@ -61,7 +61,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
   const { engine, log, node, directory, facts } = options;
   const owner = { node, directory, cgroupParent: facts.cgroupParent };
   const runtimeDirectory = join(directory, 'runtime');
-  const subPaths = createSubPaths(join(runtimeDirectory, 'sub-paths'), log);
+  const subPaths = createSubPathMounts(join(runtimeDirectory, 'sub-paths'), log);
   // If a CNI plug-in connects the Pods, it also provides the routes to them.
   const hostPorts = createHostPorts(log, facts.network === 'netns' ? options.hostPorts : undefined);
   const images = createCriImages(engine, log, runtimeDirectory, options.imageVerification);
@@ -105,7 +105,9 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
         idScheme: 'containerd',
         containers: 'isolated',
         network,
-        limits: hasSysResource() ? [] : ['this host lacks CAP_SYS_RESOURCE: privileged containers cannot be started'],
+        limits: hasCapSysResource()
+          ? []
+          : ['this host lacks CAP_SYS_RESOURCE: privileged containers cannot be started'],
       }),
     ping: async (timeoutMs) => void (await engine.call('Version', {}, timeoutMs)),
 
@@ -154,7 +156,7 @@ function sessionCalls(
 ): Pick<Runtime, 'logs' | 'exec' | 'attach' | 'dial'> {
   return {
     async logs(id, logOptions) {
-      const { status } = await engine.call<{ status: CriStatus }>('ContainerStatus', { containerId: id });
+      const { status } = await engine.call<{ status: CriContainerStatus }>('ContainerStatus', { containerId: id });
       let isOver = status.state !== 1;
       let off = (): void => undefined;
       if (logOptions.follow && !isOver) {
@@ -261,7 +263,7 @@ function createCriVolumes(options: {
   /** The socket of containerd. */
   socketPath: string;
   images: CriImages;
-  subPaths: SubPaths;
+  subPaths: SubPathMounts;
   log: Log;
   /** Called when the volumes of a Pod were removed. */
   removed: (podUid: string) => void;
@@ -270,9 +272,9 @@ function createCriVolumes(options: {
   const directory = join(options.directory, 'runtime/volumes');
   const files = createVolumeFiles(directory, join(options.directory, 'kubelet/pods'));
   const memory = createMemoryVolumes(options.log);
-  const secrets = createSecretMemory({ volumes: directory, isEngineApart: true, log: options.log });
+  const secrets = createSecretTmpfs({ volumes: directory, isEngineApart: true, log: options.log });
   return {
-    ...commonVolumeCalls(files),
+    ...commonVolumeMethods(files),
     async write(volume) {
       const written = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
       if (volume.fsGroup !== undefined) applyFsGroupSync(written.hostPath, volume.fsGroup, 'read');
@@ -287,12 +289,12 @@ function createCriVolumes(options: {
     async mountImage({ podUid, name, image }) {
       const hostPath = join(directory, podUid, name);
       const found = await images.present(image);
-      await mountImage(socketPath, found.name, hostPath);
+      await mountImageVolume(socketPath, found.name, hostPath);
       return { hostPath };
     },
     async remove(podUid) {
       await subPaths.clear(podUid);
-      await unmountImages(socketPath, join(directory, podUid));
+      await unmountImageVolumes(socketPath, join(directory, podUid));
       for (const folder of files.folders(podUid)) await memory.unmountBelow(folder);
       files.remove(podUid);
       options.removed(podUid);

@@ -23,7 +23,7 @@ const keep = async (socketPath: string, target: string): Promise<unknown> =>
  * Mounts an image at `target`. `image` is the full name of an image that is present. Idempotent. Faults:
  * RUNTIME_VOLUME.
  */
-export async function mountImage(socketPath: string, image: string, target: string): Promise<void> {
+export async function mountImageVolume(socketPath: string, image: string, target: string): Promise<void> {
   if (listMountsBelow(target).length > 0) {
     await keep(socketPath, target).catch(() => undefined); // The snapshot view may no longer exist, but the mounted files are still there.
     return;
@@ -55,7 +55,7 @@ export function parseMountedImageLayers(listing: string): Set<string> {
 }
 
 /** Unmounts the images below a directory before it is removed, because the mounted files belong to the engine. */
-export async function unmountImages(socketPath: string, directory: string): Promise<void> {
+export async function unmountImageVolumes(socketPath: string, directory: string): Promise<void> {
   for (const path of listMountsBelow(directory).toReversed())
     if (typeAt(path) !== 'tmpfs') await runCtr(socketPath, ['images', 'unmount', '--rm', path]);
 }

@@ -14,11 +14,11 @@ import type {
   Runtime,
 } from '#src/base/ports/runtime.ts';
 import { exportImage, importImages, runCtr } from '../engines/ctr.ts';
-import { engineImageReference } from '../engines/demo-image.ts';
+import { imageNameInContainerEngine } from '../engines/demo-image.ts';
 import { isDemoImage } from '../engines/demo-name.ts';
-import { createImageReceipts, hasImageReceipt } from '../engines/image-receipts.ts';
+import { createInstalledImageRecords, isImageInstalledFromCluster } from '../engines/image-receipts.ts';
 import { createPulledImages, IMAGE_UNUSED_MS_MIN, type PulledImages } from '../engines/pulled-images.ts';
-import { createImageAccess } from '../image-access.ts';
+import { createImageAccessControl } from '../image-access.ts';
 import { createImagePuller, type EnsureImage } from '../image-puller.ts';
 import { findProgram } from '../system/commands.ts';
 import type { CriEngine } from './client.ts';
@@ -78,7 +78,7 @@ export function createCriImages(
 ): CriImages {
   const { socketPath } = engine;
   const pulled = createPulledImages(directory === undefined ? undefined : join(directory, 'pulled-images.json'));
-  const receipts = createImageReceipts(directory);
+  const receipts = createInstalledImageRecords(directory);
   let making: Promise<void> | undefined;
 
   const findImage = (image: string): Promise<LocalCriImage | undefined> => lookUp(engine, image);
@@ -105,7 +105,7 @@ export function createCriImages(
     }));
   }
 
-  const access = createImageAccess(directory, verification);
+  const access = createImageAccessControl(directory, verification);
   const source = { look: findImage, pull, list, load: importImages.bind(undefined, socketPath) };
   const { ensure, load } = createImagePuller<LocalCriImage>(source, { access, pulled, receipts, log });
 
@@ -164,13 +164,13 @@ export function createCriImages(
 }
 
 async function lookUp(engine: CriEngine, image: string): Promise<LocalCriImage | undefined> {
-  const asked = { image: { image: engineImageReference(image) }, verbose: true };
+  const asked = { image: { image: imageNameInContainerEngine(image) }, verbose: true };
   const { image: found, info } = await engine.call<{ image: CriImage | null; info: Record<string, string> }>(
     'ImageStatus',
     asked,
   );
   if (!found) return undefined;
-  const named = fullImageName(engineImageReference(image));
+  const named = fullImageName(imageNameInContainerEngine(image));
   const user = found.uid ? String(found.uid.value) : found.username;
   const { imageSpec, chainID } = JSON.parse(info['info'] ?? '{}') as {
     imageSpec?: { config?: { StopSignal?: string; User?: string } };
@@ -219,7 +219,7 @@ async function removeUnused(
   const isUsed = await usesOf(engine);
   for (const image of unused) {
     const found = await lookUp(engine, image);
-    if (found && (isUsed(found) || hasImageReceipt(receipts, found.imageId))) continue;
+    if (found && (isUsed(found) || isImageInstalledFromCluster(receipts, found.imageId))) continue;
     pulled.forget(image);
     // Skip an image that is recorded by id but also has a name; it is removed when the pull record of that name is
     // processed.

@@ -8,7 +8,7 @@ export const CRI_LOG_BYTES_MAX = 10 * 1024 * 1024;
 const LOOK_MS = 10_000;
 
 /** Checks a running container's log periodically. */
-export function createLogRotation(
+export function createCriLogRotation(
   engine: CriEngine,
   bytesMax = CRI_LOG_BYTES_MAX,
   lookMs = LOOK_MS,

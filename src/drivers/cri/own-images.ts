@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Log } from '#src/base/ports/log.ts';
 import { importImages } from '../engines/ctr.ts';
-import { demoImageTarEntries, demoImageVersion, engineImageReference } from '../engines/demo-image.ts';
+import { demoImageTarEntries, demoImageVersion, imageNameInContainerEngine } from '../engines/demo-image.ts';
 import { ownArchitecture } from '../engines/elf.ts';
 import { buildPauseImage } from '../engines/pause-image.ts';
 import { tarStream } from '../engines/tar.ts';
@@ -57,7 +57,11 @@ async function* demoArchive(layer: string, diffId: string): AsyncGenerator<Buffe
     }),
   );
   const manifest = [
-    { Config: 'config.json', RepoTags: [`docker.io/${engineImageReference('kontiki/demo')}`], Layers: ['layer.tar'] },
+    {
+      Config: 'config.json',
+      RepoTags: [`docker.io/${imageNameInContainerEngine('kontiki/demo')}`],
+      Layers: ['layer.tar'],
+    },
   ];
   yield* tarStream([
     { path: 'config.json', type: 'file', content: config, mode: 0o644 },

@@ -3,7 +3,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { CriEngine } from './client.ts';
 import { type CniDirectories, DEFAULT_CNI_DIRECTORIES, hasOtherCniPlugin, installCniPlugin } from './cni.ts';
 import { createCriImages } from './images.ts';
-import { SYSTEMD_PARENT_SLICE } from './specs.ts';
+import { SYSTEMD_PARENT_CGROUP } from './specs.ts';
 
 const ANSWER_MS = 3000;
 
@@ -33,7 +33,7 @@ interface CriStatus {
 /**
  * Inspects the engine and installs what it needs to start sandboxes. Faults: RUNTIME_UNAVAILABLE, RUNTIME_UNSUPPORTED.
  */
-export async function prepareCri(engine: CriEngine, log: Log): Promise<CriEngineInfo> {
+export async function prepareCriEngine(engine: CriEngine, log: Log): Promise<CriEngineInfo> {
   const version = await engine.call<{ runtimeName: string; runtimeVersion: string }>('Version', {}, ANSWER_MS);
   const { info, runtimeHandlers = [] } = await engine.call<CriStatus>('Status', { verbose: true }, ANSWER_MS);
   const recursiveHandlers = runtimeHandlers.flatMap(({ name, features }) =>
@@ -58,6 +58,6 @@ export async function prepareCri(engine: CriEngine, log: Log): Promise<CriEngine
     network,
     ...(network === 'netns' ? { cni: places } : {}),
     ...(recursiveHandlers.length > 0 ? { recursiveHandlers } : {}),
-    ...(runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? { cgroupParent: SYSTEMD_PARENT_SLICE } : {}),
+    ...(runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? { cgroupParent: SYSTEMD_PARENT_CGROUP } : {}),
   };
 }

@@ -7,11 +7,11 @@ import { isInCgroupOf } from '../engines/container-processes.ts';
 import { openCriLogFile } from '../engines/log-files.ts';
 import { readTerminationMessageFile } from '../engines/message-files.ts';
 import { withOomKill } from '../engines/oom-kills.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import { fileBytes } from '../volumes/volumes.ts';
 import type { CriEngine } from './client.ts';
-import { createLogRotation } from './log-rotation.ts';
-import { containerStateFromCri, type CriStatus, ignoreCriNotFound } from './states.ts';
+import { createCriLogRotation } from './log-rotation.ts';
+import { containerStateFromCri, type CriContainerStatus, ignoreCriNotFound } from './states.ts';
 
 const LOG_LINES_MAX = 80;
 const LOG_BYTES_MAX = 2048;
@@ -28,12 +28,15 @@ interface Bytes {
 export const readContainerCgroupUsage = ({ id, pid = 0 }: RuntimeContainerState): ContainerUsage | undefined =>
   isInCgroupOf(pid, id) ? cgroupUsage(pid, id) : undefined;
 
-async function terminationMessageOf(status: CriStatus, state: RuntimeContainerState): Promise<{ message?: string }> {
+async function terminationMessageOf(
+  status: CriContainerStatus,
+  state: RuntimeContainerState,
+): Promise<{ message?: string }> {
   if (state.message !== undefined) return {};
-  const file = status.annotations[ENGINE_LABEL.message];
+  const file = status.annotations[RUNTIME_DRIVER_LABELS.message];
   const said = file === undefined ? '' : readTerminationMessageFile(file);
   if (said !== '') return { message: said };
-  if (status.annotations[ENGINE_LABEL.messageOrLogs] !== 'true' || state.exitCode === 0) return {};
+  if (status.annotations[RUNTIME_DRIVER_LABELS.messageOrLogs] !== 'true' || state.exitCode === 0) return {};
   let text = '';
   await openCriLogFile(status.logPath, { follow: false, timestamps: false, tailLines: LOG_LINES_MAX }, () => true).pump(
     (chunk) => void (text = (text + Buffer.from(chunk).toString()).slice(-LOG_BYTES_MAX)),
@@ -53,17 +56,20 @@ export interface CriContainerReader {
 }
 
 export function createCriContainerReader(engine: CriEngine, log: Log): CriContainerReader {
-  const rotateLog = createLogRotation(engine);
+  const rotateLog = createCriLogRotation(engine);
   /** The cached states of exited containers, which no longer change. */
   const over = new Map<string, RuntimeContainerState>();
 
   async function inspect(id: string): Promise<RuntimeContainerState> {
     const known = over.get(id);
     if (known) return known;
-    const { status, info } = await engine.call<{ status: CriStatus; info: Record<string, string> }>('ContainerStatus', {
-      containerId: id,
-      verbose: true,
-    });
+    const { status, info } = await engine.call<{ status: CriContainerStatus; info: Record<string, string> }>(
+      'ContainerStatus',
+      {
+        containerId: id,
+        verbose: true,
+      },
+    );
     const parsed = JSON.parse(info['info'] ?? '{}') as { sandboxID?: string; pid?: number };
     const state = containerStateFromCri(status, { sandboxId: parsed.sandboxID ?? '', pid: parsed.pid });
     if (state.state === 'running')
@@ -104,7 +110,7 @@ export function createCriContainerReader(engine: CriEngine, log: Log): CriContai
         'ContainerStats',
         { containerId: id },
       );
-      const { status } = await engine.call<{ status: CriStatus }>('ContainerStatus', { containerId: id });
+      const { status } = await engine.call<{ status: CriContainerStatus }>('ContainerStatus', { containerId: id });
       return { writtenBytes: stats.writableLayer?.usedBytes?.value ?? 0, logBytes: fileBytes(status.logPath) };
     },
     forget: (id) => void over.delete(id),

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
 import type { CriEngine } from './client.ts';
 import { type CniDirectories, hasOtherCniPlugin, installCniPlugin } from './cni.ts';
 import type { CriImages } from './images.ts';
 import { buildCriSandboxConfig, criOwnerLabels, type CriOwnerNode } from './specs.ts';
-import { type CriSandbox, freeNameOnConflict, ignoreCriNotFound, sandboxStateFromCri } from './states.ts';
+import { type CriSandbox, freeCriNameOnConflict, ignoreCriNotFound, sandboxStateFromCri } from './states.ts';
 
 interface Kept {
   spec: SandboxSpec;
@@ -55,7 +55,7 @@ export function createCriSandboxes(options: {
       info: Record<string, string>;
     }>('PodSandboxStatus', { podSandboxId: id, verbose: true });
     const { pid } = JSON.parse(info['info'] ?? '{}') as { pid?: number };
-    const ip = network === 'netns' ? status.annotations[ENGINE_LABEL.ip] : status.network?.ip;
+    const ip = network === 'netns' ? status.annotations[RUNTIME_DRIVER_LABELS.ip] : status.network?.ip;
     return {
       raw: status,
       state: sandboxStateFromCri(status, { pid: network === 'netns' ? pid : undefined, ip: ip || undefined }),
@@ -63,7 +63,7 @@ export function createCriSandboxes(options: {
   }
 
   async function openPorts({ annotations }: CriSandbox, state: SandboxState): Promise<string[]> {
-    const ports = JSON.parse(annotations[ENGINE_LABEL.hostPorts] ?? '[]') as HostPort[];
+    const ports = JSON.parse(annotations[RUNTIME_DRIVER_LABELS.hostPorts] ?? '[]') as HostPort[];
     if (ports.length === 0 || state.state !== 'ready' || state.ip === undefined) return [];
     return await hostPorts.open(state.id, { ip: state.ip, ports });
   }
@@ -115,7 +115,7 @@ export function createCriSandboxes(options: {
         await images.ensurePause(missing);
         return await run();
       });
-      const { podSandboxId } = await freeNameOnConflict(running, removeSandbox);
+      const { podSandboxId } = await freeCriNameOnConflict(running, removeSandbox);
       const { raw, state } = await sandboxAt(podSandboxId);
       writeFileSync(join(place, 'hosts.made'), buildHostsFile(spec, { ip: state.ip, host: textOf('/etc/hosts') }));
       if (spec.dns) writeFileSync(join(place, 'resolv.conf'), buildResolvConf(spec.dns, hostResolvConfForPod(spec)));

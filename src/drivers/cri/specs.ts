@@ -1,7 +1,7 @@
 /** Builds the CRI requests for sandboxes and containers. Pure. */
 import type { ContainerResources, ContainerSpec, SandboxSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 import type { BindMount } from '../engines/mounts.ts';
-import { ENGINE_LABEL, seccompPath } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS, seccompPath } from '../engines/security.ts';
 
 /** The CRI's NamespaceMode values, which say who owns a Linux namespace. */
 const NAMESPACE = { pod: 0, container: 1, node: 2, target: 3 } as const;
@@ -15,7 +15,7 @@ const CPU_SHARES_MIN = 2;
  * The parent cgroup when systemd manages cgroups. It must be a systemd slice, and Docker's containers use this same
  * slice.
  */
-export const SYSTEMD_PARENT_SLICE = 'system.slice';
+export const SYSTEMD_PARENT_CGROUP = 'system.slice';
 
 export interface CriOwnerNode {
   node: string;
@@ -25,8 +25,8 @@ export interface CriOwnerNode {
 }
 
 export const criOwnerLabels = ({ node, directory }: CriOwnerNode): Record<string, string> => ({
-  [ENGINE_LABEL.node]: node,
-  [ENGINE_LABEL.directory]: directory,
+  [RUNTIME_DRIVER_LABELS.node]: node,
+  [RUNTIME_DRIVER_LABELS.directory]: directory,
 });
 
 const namespacesOf = (spec: SandboxSpec): Record<'network' | 'pid' | 'ipc', number> => ({
@@ -50,9 +50,9 @@ export function buildCriSandboxConfig(
     logDirectory,
     labels: { ...spec.labels, ...criOwnerLabels(owner) },
     annotations: {
-      ...(spec.podIp === undefined || spec.hostNetwork ? {} : { [ENGINE_LABEL.ip]: spec.podIp }),
-      ...(spec.hostPorts ? { [ENGINE_LABEL.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
-      [ENGINE_LABEL.hostNetwork]: String(spec.hostNetwork),
+      ...(spec.podIp === undefined || spec.hostNetwork ? {} : { [RUNTIME_DRIVER_LABELS.ip]: spec.podIp }),
+      ...(spec.hostPorts ? { [RUNTIME_DRIVER_LABELS.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
+      [RUNTIME_DRIVER_LABELS.hostNetwork]: String(spec.hostNetwork),
     },
     linux: {
       cgroupParent: owner.cgroupParent ?? '',
@@ -137,10 +137,10 @@ export function buildCriContainerConfig(
     ...(spec.devices === undefined ? {} : { devices: spec.devices }),
     annotations: {
       ...spec.annotations,
-      [ENGINE_LABEL.podUid]: sandbox.spec.podUid,
-      [ENGINE_LABEL.image]: spec.image,
-      ...(from.message === undefined ? {} : { [ENGINE_LABEL.message]: from.message }),
-      ...(spec.terminationMessage?.orLogs ? { [ENGINE_LABEL.messageOrLogs]: 'true' } : {}),
+      [RUNTIME_DRIVER_LABELS.podUid]: sandbox.spec.podUid,
+      [RUNTIME_DRIVER_LABELS.image]: spec.image,
+      ...(from.message === undefined ? {} : { [RUNTIME_DRIVER_LABELS.message]: from.message }),
+      ...(spec.terminationMessage?.orLogs ? { [RUNTIME_DRIVER_LABELS.messageOrLogs]: 'true' } : {}),
       ...(spec.stopSignal === undefined ? {} : { [CRI_STOP_SIGNAL_KEY]: spec.stopSignal }),
     },
     logPath: from.logPath,

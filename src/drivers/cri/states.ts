@@ -1,7 +1,7 @@
 /** Converts containerd's status objects to the types of the Runtime port. Pure. */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import { CRI_STOP_SIGNAL_KEY } from './specs.ts';
 
 type Texts = Record<string, string>;
@@ -15,7 +15,7 @@ export interface CriSandbox {
   annotations: Texts;
 }
 
-export interface CriStatus {
+export interface CriContainerStatus {
   id: string;
   metadata: { name: string; attempt: number } | null;
   state: number;
@@ -43,14 +43,14 @@ const EXITED = 2;
 const STATES = ['created', 'running', 'exited', 'unknown'] as const;
 
 const callersLabels = (labels: Texts): Texts =>
-  Object.fromEntries(Object.entries(labels).filter(([key]) => key !== ENGINE_LABEL.directory));
+  Object.fromEntries(Object.entries(labels).filter(([key]) => key !== RUNTIME_DRIVER_LABELS.directory));
 
 export function sandboxStateFromCri(
   sandbox: CriSandbox,
   { pid, ip }: { pid: number | undefined; ip: string | undefined },
 ): SandboxState {
   const { annotations } = sandbox;
-  const hostNetwork = annotations[ENGINE_LABEL.hostNetwork] === 'true';
+  const hostNetwork = annotations[RUNTIME_DRIVER_LABELS.hostNetwork] === 'true';
   const isReady = sandbox.state === 0;
   return {
     id: sandbox.id,
@@ -67,7 +67,7 @@ export function sandboxStateFromCri(
 const msOf = (nanos: number): number | undefined => (nanos > 0 ? Math.round(nanos / 1e6) : undefined);
 
 export function containerStateFromCri(
-  status: CriStatus,
+  status: CriContainerStatus,
   { sandboxId, pid }: { sandboxId: string; pid: number | undefined },
 ): RuntimeContainerState {
   const { annotations } = status;
@@ -77,11 +77,11 @@ export function containerStateFromCri(
   const base: RuntimeContainerState = {
     id: status.id,
     sandboxId,
-    podUid: annotations[ENGINE_LABEL.podUid] ?? '',
+    podUid: annotations[RUNTIME_DRIVER_LABELS.podUid] ?? '',
     name: status.metadata?.name ?? '',
     attempt: status.metadata?.attempt ?? 0,
     state: STATES[status.state] ?? 'unknown',
-    image: annotations[ENGINE_LABEL.image] ?? '',
+    image: annotations[RUNTIME_DRIVER_LABELS.image] ?? '',
     imageId: status.imageRef,
     createdAtMs,
     labels: callersLabels(status.labels),
@@ -108,7 +108,7 @@ export const containerStateFromCriList = ({
   annotations,
 }: CriContainerListItem): Pick<RuntimeContainerState, 'id' | 'podUid' | 'sandboxId' | 'state'> => ({
   id,
-  podUid: annotations[ENGINE_LABEL.podUid] ?? '',
+  podUid: annotations[RUNTIME_DRIVER_LABELS.podUid] ?? '',
   sandboxId: podSandboxId,
   state: STATES[state] ?? 'unknown',
 });
@@ -123,7 +123,7 @@ export function ignoreCriNotFound(error: unknown): undefined {
  * uses the same attempt number and thus the same name. So the object that a late response or a later failure left
  * behind is removed, and the next try finds the name free.
  */
-export async function freeNameOnConflict<T>(making: Promise<T>, remove: (id: string) => Promise<void>): Promise<T> {
+export async function freeCriNameOnConflict<T>(making: Promise<T>, remove: (id: string) => Promise<void>): Promise<T> {
   try {
     return await making;
   } catch (error) {

@@ -25,7 +25,7 @@ const clockSkewMs = 5 * 60_000;
 const authorityUsage =
   x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign | x509.KeyUsageFlags.digitalSignature;
 
-export async function createAuthority(spec: {
+export async function createCertificateAuthority(spec: {
   commonName: string;
   validityDays: number;
   backdatedDays?: number;
@@ -60,7 +60,7 @@ export async function crossSignAuthority(authority: CertificateAuthority, certif
   });
 }
 
-export async function extendAuthority(
+export async function extendCaValidity(
   authority: CertificateAuthority,
   validityDays: number,
 ): Promise<CertificateAuthority> {

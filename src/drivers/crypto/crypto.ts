@@ -31,8 +31,8 @@ const keyBytes = 32;
 /** Creates the real implementation of the Crypto port. */
 export function createCrypto(): Crypto {
   return {
-    createAuthority: async (spec) => (await import('./certificates.ts')).createAuthority(spec),
-    extendAuthority: async (authority, days) => (await import('./certificates.ts')).extendAuthority(authority, days),
+    createAuthority: async (spec) => (await import('./certificates.ts')).createCertificateAuthority(spec),
+    extendAuthority: async (authority, days) => (await import('./certificates.ts')).extendCaValidity(authority, days),
     crossSign: async (authority, pem) => (await import('./certificates.ts')).crossSignAuthority(authority, pem),
     generateKeyPair: makeKeyPair,
     generateToolKeyPair: makeToolKeyPair,

@@ -3,7 +3,7 @@ import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
 import { Fault } from '#src/base/fault.ts';
-import { serveUdpBursts, type PacketServer, type PacketServerOptions } from './udp-bursts.ts';
+import { serveUdpBursts, type UdpPacketServer, type UdpPacketServerOptions } from './udp-bursts.ts';
 
 const TCP_CONNECTIONS_MAX = 256;
 const TCP_IDLE_MS = 10_000;
@@ -54,7 +54,7 @@ async function servePackets({
   receiveBytes,
   handle,
   ...options
-}: PacketServerOptions): Promise<PacketServer> {
+}: UdpPacketServerOptions): Promise<UdpPacketServer> {
   const udp = udpSocket(host, isShared);
   const port = await new Promise<number>((resolve, reject) => {
     udp.once('error', (error) => reject(listenFault(error, host, options.port)));

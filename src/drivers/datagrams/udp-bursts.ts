@@ -144,12 +144,12 @@ function loadKernel(): Kernel | undefined {
 /** The libc functions, which are loaded only once. */
 let kernel: Kernel | undefined | 'unknown' = 'unknown';
 
-export interface PacketServer {
+export interface UdpPacketServer {
   readonly port: number;
   close(): Promise<void>;
 }
 
-export interface PacketServerOptions {
+export interface UdpPacketServerOptions {
   host: string;
   port: number;
   isShared: boolean;
@@ -162,7 +162,7 @@ export interface PacketServerOptions {
  * Serves UDP packets in bursts. Returns undefined if that is not possible; the caller then uses Node's own socket,
  * which also reports any error.
  */
-export function serveUdpBursts(options: PacketServerOptions): PacketServer | undefined {
+export function serveUdpBursts(options: UdpPacketServerOptions): UdpPacketServer | undefined {
   const { handle } = options;
   if (!isIPv4(options.host)) return undefined;
   if (kernel === 'unknown') kernel = loadKernel();
@@ -259,7 +259,7 @@ export function serveUdpBursts(options: PacketServerOptions): PacketServer | und
  */
 function openSocket(
   functions: Kernel['functions'],
-  options: PacketServerOptions,
+  options: UdpPacketServerOptions,
 ): { fd: number; socket: Socket } | undefined {
   const fd = Number(functions.socket(AF_INET, DATAGRAMS, 0));
   if (fd < 0) return undefined;

@@ -13,7 +13,7 @@ import { clusterNftTableName } from './service-nftables.ts';
  * The lifetime of an announced address. After a node process dies, its machine keeps the address for this long,
  * alongside the machine that took over. Clients of both are served.
  */
-export const ANNOUNCED_ADDRESS_SECONDS = 10;
+export const ANNOUNCED_IP_LIFETIME_SECONDS = 10;
 
 export interface AddressAnnouncer {
   apply: (network: NodeNetwork, ips: readonly string[]) => Promise<void>;
@@ -74,7 +74,7 @@ export function createAddressAnnouncer(programs: { ip: string; nft: string }, lo
       // The rules are rewritten at every announcement, because reloading the machine's own firewall removes them.
       if (wanted.size + gone.length > 0) await guard(network, [...wanted.keys(), ...gone]);
       for (const [address, device] of wanted) {
-        const life = `valid_lft ${ANNOUNCED_ADDRESS_SECONDS} preferred_lft 0`;
+        const life = `valid_lft ${ANNOUNCED_IP_LIFETIME_SECONDS} preferred_lft 0`;
         await runSystemCommand(ip, `address replace ${address}/32 dev ${device} ${life}`.split(' ')).catch(
           (error: unknown) => {
             devices.delete(address); // The address may belong on a different link by now.

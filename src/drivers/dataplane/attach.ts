@@ -61,7 +61,7 @@ const hostSideIpv4 = ({ ip }: PodNetworkAttachment, { device, network }: HostSid
 ];
 
 /** The `ip` commands that configure the host end of an existing link. Pure. */
-export const hostLinkCommands = (pod: PodNetworkAttachment, link: HostSide): string[] => [
+export const hostVethSetupCommands = (pod: PodNetworkAttachment, link: HostSide): string[] => [
   ...hostSideIpv4(pod, link),
   ...secondFamily(pod, link).outside,
 ];
@@ -85,7 +85,7 @@ export interface PodLinkSpec {
 }
 
 /** Builds the shell script that connects a Pod, or repairs its existing link. Pure. */
-export function buildAttachScript(programs: Programs, pod: PodNetworkAttachment, link: PodLinkSpec): string {
+export function buildPodNetworkAttachScript(programs: Programs, pod: PodNetworkAttachment, link: PodLinkSpec): string {
   const { ip, nsenter } = programs;
   const { device, mtu } = link;
   const pid = /^\/proc\/(\d+)\/ns\/net$/.exec(pod.netnsPath)?.[1] ?? '';
@@ -146,5 +146,7 @@ export async function attachPodLink(
   pod: PodNetworkAttachment,
   link: PodLinkSpec,
 ): Promise<boolean> {
-  return !(await runSystemCommand('/bin/sh', ['-s'], buildAttachScript(programs, pod, link))).includes(NO_LOCALNET);
+  return !(await runSystemCommand('/bin/sh', ['-s'], buildPodNetworkAttachScript(programs, pod, link))).includes(
+    NO_LOCALNET,
+  );
 }

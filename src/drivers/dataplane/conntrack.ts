@@ -66,7 +66,9 @@ async function flowsTo(
  * Returns a function that takes the Services after each change of the rules, and removes stale flows if UDP Services have
  * changed.
  */
-export function createFlowCleaner(program: string): (services: readonly DataplaneServicePort[]) => Promise<void> {
+export function createConntrackFlowCleaner(
+  program: string,
+): (services: readonly DataplaneServicePort[]) => Promise<void> {
   let cleaned = '';
   return async (services) => {
     const udp = services.filter(({ protocol }) => protocol === 'UDP');

@@ -9,14 +9,14 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeNetwork, PodRoute, PodRouteEchoResult, PodRouteTestResult } from '#src/base/ports/dataplane.ts';
-import type { PathFinder } from './paths.ts';
+import type { NetworkPathFinder } from './paths.ts';
 import { planPodRoutes, routeMtu } from './routes.ts';
 import {
-  firstAddressOf,
-  lastAddressOf,
+  firstAddressOfCidr,
+  lastAddressOfCidr,
   SELF_TEST_ECHO_PORT,
-  type TestNamespace,
-  type TestSockets,
+  type SelfTestNetns,
+  type SelfTestSockets,
 } from './test-namespace.ts';
 
 /** A test packet consists of one of these prefixes, an id, and padding. */
@@ -47,10 +47,10 @@ interface Target {
 
 type Cross = (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<PodRouteTestResult[]>;
 
-export function createCrossNodeTest(parts: {
-  main: TestNamespace;
-  otherWay: TestNamespace;
-  paths: Pick<PathFinder, 'toAll' | 'uplinkMtu'>;
+export function createCrossNodeNetworkTest(parts: {
+  main: SelfTestNetns;
+  otherWay: SelfTestNetns;
+  paths: Pick<NetworkPathFinder, 'toAll' | 'uplinkMtu'>;
 }): Cross {
   const { paths } = parts;
   const askMain = createEchoes(parts.main);
@@ -64,10 +64,10 @@ export function createCrossNodeTest(parts: {
       ip,
       bytes: Math.min(linkMtu, routeMtu(plan, `${ip}/32`) ?? routeMtu(plan, range) ?? Infinity),
     });
-    const targets = routes.map(({ podCidr }) => targetOf(firstAddressOf(podCidr), podCidr));
+    const targets = routes.map(({ podCidr }) => targetOf(firstAddressOfCidr(podCidr), podCidr));
     const [echoes, otherEchoes] = await Promise.all([
       askMain(targets),
-      tried.length === 0 ? [] : askOtherWay(tried.map(({ podCidr }) => targetOf(lastAddressOf(podCidr), podCidr))),
+      tried.length === 0 ? [] : askOtherWay(tried.map(({ podCidr }) => targetOf(lastAddressOfCidr(podCidr), podCidr))),
     ]);
     return routes.map((route, at) => {
       const otherWay = otherEchoes[tried.indexOf(route)];
@@ -80,12 +80,12 @@ export function createCrossNodeTest(parts: {
  * Returns a function that sends echo requests from this namespace. From its first call on, the namespace also answers
  * the requests of other nodes.
  */
-function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) => Promise<PodRouteEchoResult[]> {
+function createEchoes(namespace: SelfTestNetns): (targets: readonly Target[]) => Promise<PodRouteEchoResult[]> {
   /** The packets of the running test that have no reply yet, keyed by id. */
   const unanswered = new Map<string, { ip: string; packet: Buffer }>();
-  let served: TestSockets | undefined;
+  let served: SelfTestSockets | undefined;
 
-  function serve({ listener, sender }: TestSockets): void {
+  function serve({ listener, sender }: SelfTestSockets): void {
     listener.on('message', (packet, { address }) => {
       if (packet.length < HEAD_BYTES) return;
       const kind = packet.toString('latin1', 0, REQUEST.length);
@@ -125,7 +125,7 @@ function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) =>
 
 const idOf = (packet: Buffer): string => packet.toString('hex', REQUEST.length, HEAD_BYTES);
 
-function send({ sender }: TestSockets, packet: Buffer, ip: string): void {
+function send({ sender }: SelfTestSockets, packet: Buffer, ip: string): void {
   try {
     sender.send(packet, SELF_TEST_ECHO_PORT, ip);
   } catch {

@@ -25,7 +25,7 @@ export interface DataplaneChoice {
  * Tests what routed mode needs on a temporary device, because root in a container may still lack the privileges.
  * Returns the reason why the mode is unavailable, or '' if it works.
  */
-export async function whyNotRouted(): Promise<string> {
+export async function routedModeUnavailableReason(): Promise<string> {
   if (process.getuid?.() !== 0)
     return 'not root: Pods have no network namespace of their own, Services go through a userspace proxy';
   const { tools, missing } = findNetworkTools();
@@ -47,7 +47,7 @@ export async function whyNotRouted(): Promise<string> {
 }
 
 export async function createDataplane(options: { log: Log }): Promise<DataplaneChoice> {
-  const reason = await whyNotRouted();
+  const reason = await routedModeUnavailableReason();
   const { tools } = findNetworkTools();
   if (reason === '' && tools) {
     const dataplane = createRoutedDataplane({ tools, log: options.log });

@@ -10,15 +10,15 @@ function hash(text: string, length: number): string {
 }
 
 /** The name prefix of all Pod links of a cluster, which is also the full name of its bridge. */
-export const devicePrefix = (clusterId: string): string => `kt${hash(clusterId, 4)}`;
+export const clusterNetDevicePrefix = (clusterId: string): string => `kt${hash(clusterId, 4)}`;
 
 /** The name of the host end of a Pod's veth pair. */
 export const podDeviceName = (clusterId: string, podUid: string): string =>
-  `${devicePrefix(clusterId)}${hash(podUid, 8)}`;
+  `${clusterNetDevicePrefix(clusterId)}${hash(podUid, 8)}`;
 
 /**
  * The name of the tunnel device that carries Pod traffic to machines in other subnets. It does not start with
- * `devicePrefix`, because it is not a Pod link.
+ * `clusterNetDevicePrefix`, because it is not a Pod link.
  */
 export const tunnelDeviceName = (clusterId: string): string => `kv${hash(clusterId, 4)}`;
 
@@ -26,7 +26,7 @@ export const tunnelDeviceName = (clusterId: string): string => `kv${hash(cluster
 export const wireguardDeviceName = (clusterId: string): string => `kw${hash(clusterId, 4)}`;
 
 /** The 24-bit id that distinguishes the tunnels of several clusters on one machine. */
-export const tunnelNumber = (clusterId: string): number => Number.parseInt(hash(clusterId, 6), 16);
+export const tunnelNetworkId = (clusterId: string): number => Number.parseInt(hash(clusterId, 6), 16);
 
 /** Enables IPv6 on a device. Some machines disable it for new links, which then reject IPv6 addresses. */
 export const enableDeviceIpv6 = (device: string): void =>

@@ -63,7 +63,7 @@ export const nftFamilyOfIp = (ip: string): NftFamily => (ip.includes(':') ? NFT_
  * The node's network with the given family's ranges in place of the IPv4 ones; undefined if the node has no ranges in
  * that family.
  */
-export function networkForFamily(network: NodeNetwork, family: NftFamily): NodeNetwork | undefined {
+export function nodeNetworkForIpFamily(network: NodeNetwork, family: NftFamily): NodeNetwork | undefined {
   return family === NFT_IPV4 ? network : network.ipv6 && { ...network, ...network.ipv6 };
 }
 

@@ -6,7 +6,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { reportOrClearProblem, runReportingProblem } from '#src/base/problems.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { describeFirewallBlocks, findFirewalldChain, parseNftChains } from './firewall.ts';
-import { openForwarding } from './forwarding-rules.ts';
+import { allowPodForwardingInFirewall } from './forwarding-rules.ts';
 
 const FIREWALL_UNREAD: ProblemKind = {
   part: 'firewall',
@@ -48,7 +48,8 @@ export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
       if (performance.now() - passedMs < PASS_MS) return;
       passedMs = performance.now();
       await runReportingProblem(log, FIREWALL_UNREAD, async () => {
-        if (await openForwarding(nft, network)) log.info('let Pod traffic pass the firewall of this host');
+        if (await allowPodForwardingInFirewall(nft, network))
+          log.info('let Pod traffic pass the firewall of this host');
       });
     },
     lookSoon() {

@@ -4,7 +4,7 @@
  * Read next: forwarding-rules.ts (what the node opens itself).
  */
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { devicePrefix } from './devices.ts';
+import { clusterNetDevicePrefix } from './devices.ts';
 import { normalizeIpv6Range } from './routes.ts';
 import { clusterNftTableName } from './service-nftables.ts';
 
@@ -74,7 +74,7 @@ export async function describeFirewallBlocks(
   ];
   for (const { table, name } of chains.filter((chain) => chain.hook === 'forward' && chain.drops)) {
     if (network.ipv6 === undefined && table.startsWith('ip6 ')) continue;
-    const links = `"${devicePrefix(clusterId)}*"`;
+    const links = `"${clusterNetDevicePrefix(clusterId)}*"`;
     if (own.includes(table) || (await list('chain', ...table.split(' '), name)).includes(links)) continue;
     const rule = (side: string): string => `nft 'insert rule ${table} ${name} ${side} ${links} accept'`;
     limits.push(

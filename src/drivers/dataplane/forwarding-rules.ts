@@ -10,7 +10,7 @@ import { readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
-import { devicePrefix } from './devices.ts';
+import { clusterNetDevicePrefix } from './devices.ts';
 import { nftFamiliesOfNetwork, type NftFamily } from './family.ts';
 import { type NftChain, parseNftChains } from './firewall.ts';
 import { FORWARDED_TRAFFIC_MARK } from './service-nftables.ts';
@@ -58,8 +58,8 @@ const legacyProgram = (): string | undefined => {
 const markRule = (prefix: string): string => `! -i ${prefix}+ -m mark --mark ${FORWARDED_TRAFFIC_MARK} -j ACCEPT`;
 
 /** Lets packets of our Pods pass the firewall. Returns true if rules were changed. */
-export async function openForwarding(nft: string, network: NodeNetwork): Promise<boolean> {
-  const prefix = devicePrefix(network.clusterId);
+export async function allowPodForwardingInFirewall(nft: string, network: NodeNetwork): Promise<boolean> {
+  const prefix = clusterNetDevicePrefix(network.clusterId);
   const chains = parseNftChains(await runSystemCommand(nft, ['list', 'chains']));
   const changes: boolean[] = [];
   for (const { ip: family } of nftFamiliesOfNetwork(network)) {
@@ -129,9 +129,9 @@ async function openLegacy(prefix: string): Promise<boolean> {
   return true;
 }
 
-/** Removes what `openForwarding` added. */
-export async function closeForwarding(nft: string, clusterId: string): Promise<void> {
-  const prefix = devicePrefix(clusterId);
+/** Removes what `allowPodForwardingInFirewall` added. */
+export async function removePodForwardingRules(nft: string, clusterId: string): Promise<void> {
+  const prefix = clusterNetDevicePrefix(clusterId);
   const chains = parseNftChains(await runSystemCommand(nft, ['list', 'chains']));
   for (const chain of [...forwardChains(chains, 'ip'), ...forwardChains(chains, 'ip6')]) {
     const listed = await listChain(nft, chain).catch(() => ''); // The chain no longer exists.

@@ -4,8 +4,8 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
-import { devicePrefix } from './devices.ts';
-import { reportRestored } from './restored.ts';
+import { clusterNetDevicePrefix } from './devices.ts';
+import { logRestoredNetworkState } from './restored.ts';
 import { normalizeIpv6Range, parseIpv4RouteTable, parseIpv6RouteTable } from './routes.ts';
 
 /** The kernel's IPv6 settings. A kernel without IPv6 lacks this directory. */
@@ -41,7 +41,7 @@ export async function runIpBatch(ip: string, lines: string[]): Promise<void> {
 
 /** Creates the cluster's bridge with its addresses and routes, and enables packet forwarding. */
 export async function prepareHostNetwork(ip: string, network: NodeNetwork): Promise<void> {
-  const device = devicePrefix(network.clusterId);
+  const device = clusterNetDevicePrefix(network.clusterId);
   if (!hasNetworkDevice(device)) {
     // Nodes on one host race to create the bridge; the loser finds that it already exists.
     await runSystemCommand(ip, ['link', 'add', device, 'type', 'bridge']).catch(async (error: unknown) => {
@@ -66,10 +66,10 @@ export async function prepareHostNetwork(ip: string, network: NodeNetwork): Prom
 
 /** Switches forwarding on again where another program has switched it off. Faults: DATAPLANE_SYSCTL. */
 export function ensureIpForwarding({ ipv6 }: NodeNetwork, log: Log): void {
-  if (set(IP_FORWARD, '1')) reportRestored(log, 'net.ipv4.ip_forward was set to 0');
+  if (set(IP_FORWARD, '1')) logRestoredNetworkState(log, 'net.ipv4.ip_forward was set to 0');
   if (ipv6 === undefined || readFileSync(`${IPV6_SETTINGS}/all/forwarding`, 'utf8').trim() === '1') return;
   forwardIpv6();
-  reportRestored(log, 'net.ipv6.conf.all.forwarding was set to 0');
+  logRestoredNetworkState(log, 'net.ipv6.conf.all.forwarding was set to 0');
 }
 
 /** Enables IPv4 forwarding on one link. Returns true if it was off. */
@@ -89,7 +89,7 @@ export function ensureLinkForwarding(device: string): boolean {
  */
 export async function ensureBridgeRoutes(ip: string, network: NodeNetwork, log: Log): Promise<void> {
   const { ipv6 } = network;
-  const device = devicePrefix(network.clusterId);
+  const device = clusterNetDevicePrefix(network.clusterId);
   const there = parseIpv4RouteTable(readFileSync('/proc/self/net/route', 'utf8'));
   const there6 = ipv6 && parseIpv6RouteTable(readIpv6ProcTable('self', 'ipv6_route'));
   const lost = [

@@ -11,14 +11,14 @@ import { hostPortAddressesOf, type HostPortAddresses } from '../host-ports/liste
 import { runSystemCommand } from '../system/commands.ts';
 import {
   nftFamiliesOfNetwork,
-  networkForFamily,
+  nodeNetworkForIpFamily,
   NFT_IPV4,
   NFT_IPV6,
   createCidrMatcher,
   type NftFamily,
 } from './family.ts';
-import { policyTableName } from './network-policy-nftables.ts';
-import { CLUSTER_DNS_PORT, clusterNftTableName, loopbackChains } from './service-nftables.ts';
+import { networkPolicyNftTableName } from './network-policy-nftables.ts';
+import { CLUSTER_DNS_PORT, clusterNftTableName, loopbackNftChains } from './service-nftables.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_APPLIED: ProblemKind = {
@@ -47,7 +47,7 @@ export interface HostPortRules {
 }
 
 /** The host port rules, with the methods through which the data plane keeps them up to date. */
-export interface HostPortProgram extends HostPortRules {
+export interface HostPortRuleWriter extends HostPortRules {
   prepare: (network: NodeNetwork) => void;
   /** Records a connected Pod, so that its IPv6 address gets rules too. */
   connected: (pod: PodNetworkAttachment) => Promise<void>;
@@ -60,7 +60,7 @@ export interface HostPortProgram extends HostPortRules {
 }
 
 export const hostPortTableName = (network: Pick<NodeNetwork, 'clusterId' | 'podCidr'>): string =>
-  `${policyTableName(network)}-ports`;
+  `${networkPolicyNftTableName(network)}-ports`;
 
 /** The wildcard addresses with which a server listens on all addresses of a family. */
 const EVERY: Record<NftFamily['ip'], readonly string[]> = { ip: ['', '0.0.0.0', '::'], ip6: ['', '::'] };
@@ -94,7 +94,7 @@ export function hostPortRuleset(
   family: NftFamily = NFT_IPV4,
 ): string {
   const { ip, address, loopback, localhost } = family;
-  const own = networkForFamily(network, family) ?? network;
+  const own = nodeNetworkForIpFamily(network, family) ?? network;
   const name = `${ip} ${hostPortTableName(network)}`;
   const fresh = `table ${name}\ndelete table ${name}\n`;
   const maps = { every: new Map<string, string>(), single: new Map<string, string>() };
@@ -121,7 +121,7 @@ export function hostPortRuleset(
   const fromHere = [
     // Only localhost itself is matched, because other servers, such as DNS resolvers, may use the port on other
     // loopback addresses.
-    ...loopbackChains(own, family, `${ip} daddr ${localhost} meta l4proto . th dport @open`),
+    ...loopbackNftChains(own, family, `${ip} daddr ${localhost} meta l4proto . th dport @open`),
     ['chain outputsingle', ['type nat hook output priority -99; policy accept', onlyLocalhost, ...toSingle]] as const,
     ['chain output', ['type nat hook output priority -98; policy accept', onlyLocalhost, ...toEvery]] as const,
   ];
@@ -151,11 +151,11 @@ export function hostPortRuleset(
   ].join('');
 }
 
-export function createHostPortProgram(options: {
+export function createHostPortRuleWriter(options: {
   nft: string;
   conntrack: string | undefined;
   log: Log;
-}): HostPortProgram {
+}): HostPortRuleWriter {
   const { nft, conntrack, log } = options;
   let network: NodeNetwork | undefined;
   /**

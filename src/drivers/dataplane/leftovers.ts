@@ -6,11 +6,11 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runSystemCommand } from '../system/commands.ts';
-import { devicePrefix, podDeviceName, tunnelDeviceName, wireguardDeviceName } from './devices.ts';
-import { closeForwarding } from './forwarding-rules.ts';
+import { clusterNetDevicePrefix, podDeviceName, tunnelDeviceName, wireguardDeviceName } from './devices.ts';
+import { removePodForwardingRules } from './forwarding-rules.ts';
 import { hostPortTableName } from './host-port-rules.ts';
 import { createDataplaneLock } from './ownership.ts';
-import { policyTableName } from './network-policy-nftables.ts';
+import { networkPolicyNftTableName } from './network-policy-nftables.ts';
 import { removeClusterRoutes } from './routes.ts';
 import { clusterNftTableName } from './service-nftables.ts';
 
@@ -32,7 +32,7 @@ export async function removeClusterNetwork({ ip, nft }: Programs, clusterId: str
   await removeClusterRoutes(ip, clusterId);
   await removeLink(ip, tunnelDeviceName(clusterId));
   await removeLink(ip, wireguardDeviceName(clusterId));
-  await closeForwarding(nft, clusterId);
+  await removePodForwardingRules(nft, clusterId);
   for (const name of await linksOf(ip, clusterId)) await removeLink(ip, name);
 }
 
@@ -43,7 +43,7 @@ const IPV6_LINKS = '/proc/sys/net/ipv6/conf';
  */
 export async function removeClusterIpv6({ nft }: Programs, clusterId: string): Promise<void> {
   await removeTables(nft, clusterId, ['ip6']);
-  const bridge = devicePrefix(clusterId);
+  const bridge = clusterNetDevicePrefix(clusterId);
   const tunnels = [tunnelDeviceName(clusterId), wireguardDeviceName(clusterId)];
   const links = readdirSync(IPV6_LINKS).filter((name) => name.startsWith(bridge) || tunnels.includes(name));
   // The bridge comes last, because `hasIpv6Entries` uses its routes to detect that cleanup is still needed.
@@ -84,7 +84,7 @@ export async function removeNodeNetwork(
   // A node that rejoins under the same name gets the same range again, possibly on another machine, and these rules
   // must not apply to its Pods.
   for (const podCidr of podCidrs) {
-    const tables = [policyTableName({ clusterId, podCidr }), hostPortTableName({ clusterId, podCidr })];
+    const tables = [networkPolicyNftTableName({ clusterId, podCidr }), hostPortTableName({ clusterId, podCidr })];
     for (const table of tables)
       for (const family of ['ip', 'ip6'])
         await runSystemCommand(programs.nft, ['delete', 'table', family, table]).catch(() => undefined); // The node had no such table.
@@ -92,7 +92,7 @@ export async function removeNodeNetwork(
   const ownership = createDataplaneLock(clusterId);
   try {
     if (!(await ownership.isAlone())) return;
-    const bridge = devicePrefix(clusterId);
+    const bridge = clusterNetDevicePrefix(clusterId);
     const endMs = performance.now() + LINKS_GONE_MS;
     // Remaining links belong to the Pods of a node that is only stopped, not taken down.
     while ((await linksOf(programs.ip, clusterId)).some((name) => name !== bridge)) {
@@ -119,7 +119,7 @@ async function removeTables(nft: string, clusterId: string, families: readonly s
 async function linksOf(ip: string, clusterId: string): Promise<string[]> {
   const listed = await runSystemCommand(ip, ['-o', 'link', 'show']);
   const names = [...listed.matchAll(/^\d+: ([^:@]+)/gm)].map(([, name = '']) => name);
-  return names.filter((name) => name.startsWith(devicePrefix(clusterId)));
+  return names.filter((name) => name.startsWith(clusterNetDevicePrefix(clusterId)));
 }
 
 async function removeLink(ip: string, name: string): Promise<void> {

@@ -16,13 +16,13 @@ import type {
   NodeNetwork,
   PodNetworkPolicy,
 } from '#src/base/ports/dataplane.ts';
-import { networkForFamily, NFT_IPV4, type NftFamily } from './family.ts';
+import { NFT_IPV4, type NftFamily, nodeNetworkForIpFamily } from './family.ts';
 import { antiSpoofingRules, CLUSTER_DNS_PORT, clusterNftTableName } from './service-nftables.ts';
 
 const COMMENT_CHARACTERS_MAX = 120;
 
 /** The name of a node's NetworkPolicy table, which is derived from its Pod CIDR. */
-export function policyTableName({ clusterId, podCidr }: Pick<NodeNetwork, 'clusterId' | 'podCidr'>): string {
+export function networkPolicyNftTableName({ clusterId, podCidr }: Pick<NodeNetwork, 'clusterId' | 'podCidr'>): string {
   return `${clusterNftTableName(clusterId)}-${podCidr.split('/')[0] ?? ''}`;
 }
 
@@ -100,10 +100,14 @@ const elements = (all: readonly string[]): string[] => (all.length === 0 ? [] : 
  * Builds the nftables table of NetworkPolicies, which replaces the previous table in one transaction. Without any
  * policy there is no table.
  */
-export function policyRuleset(network: NodeNetwork, policies: readonly PodNetworkPolicy[], family = NFT_IPV4): string {
+export function networkPolicyNftRuleset(
+  network: NodeNetwork,
+  policies: readonly PodNetworkPolicy[],
+  family = NFT_IPV4,
+): string {
   const { ip, address } = family;
-  const { serviceCidr, nodeIp } = networkForFamily(network, family) ?? network;
-  const name = `${ip} ${policyTableName(network)}`;
+  const { serviceCidr, nodeIp } = nodeNetworkForIpFamily(network, family) ?? network;
+  const name = `${ip} ${networkPolicyNftTableName(network)}`;
   const fresh = `table ${name}\ndelete table ${name}\n`;
   if (policies.length === 0) return fresh;
   const table = new Table(family);

@@ -24,7 +24,7 @@ export interface NetworkPath {
   mtu: number;
 }
 
-export interface PathFinder {
+export interface NetworkPathFinder {
   /** The path to an address; undefined if the address belongs to this machine or has no route. */
   to: (ip: string) => Promise<NetworkPath | undefined>;
   /** The paths to all given addresses that have one, found with a single `ip` process. */
@@ -43,7 +43,7 @@ interface RouteAnswer {
   metrics?: { mtu?: number }[];
 }
 
-export function createPathFinder(ip: string, nowMs: () => number = () => performance.now()): PathFinder {
+export function createNetworkPathFinder(ip: string, nowMs: () => number = () => performance.now()): NetworkPathFinder {
   const known = new Map<string, { path: NetworkPath; atMs: number }>();
   const deviceMtus = new Map<string, { mtu: number; atMs: number }>();
   let uplink: { mtu: Promise<number>; atMs: number } | undefined;

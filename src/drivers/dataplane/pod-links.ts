@@ -8,14 +8,14 @@ import type { NodeNetwork, PodNetworkAttachment } from '#src/base/ports/dataplan
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import { runSystemCommand } from '../system/commands.ts';
-import { attachPodLink, hostLinkCommands } from './attach.ts';
+import { attachPodLink, hostVethSetupCommands } from './attach.ts';
 import { podDeviceName } from './devices.ts';
 import { ensureLinkForwarding, hasNetworkDevice, readIpv6ProcTable, runIpBatch } from './host-network.ts';
 import { hasIpv6Entries } from './leftovers.ts';
-import { reportRestored } from './restored.ts';
+import { logRestoredNetworkState } from './restored.ts';
 import { parseIpv4RouteTable } from './routes.ts';
 
-export interface PodLinks {
+export interface PodNetworkLinks {
   /** Connects a Pod. Idempotent. */
   attach(pod: PodNetworkAttachment, network: NodeNetwork): Promise<void>;
   detach(podUid: string, network: NodeNetwork): Promise<void>;
@@ -23,11 +23,11 @@ export interface PodLinks {
   repair(network: NodeNetwork): Promise<void>;
 }
 
-export function createPodLinks(options: {
+export function createPodNetworkLinks(options: {
   tools: { ip: string; nsenter: string };
   uplinkMtu: () => Promise<number>;
   log: Log;
-}): PodLinks {
+}): PodNetworkLinks {
   const { tools, log } = options;
   /**
    * The attached Pods, each with the identity of its network namespace, because a PID may be reused after the Pod
@@ -50,9 +50,9 @@ export function createPodLinks(options: {
     if (routed().has(`${pod.ip}/32`)) return;
     const device = podDeviceName(network.clusterId, podUid);
     // If the link still exists, only the host end is repaired; the Pod's end is left to the Pod.
-    if (hasNetworkDevice(device)) await runIpBatch(tools.ip, hostLinkCommands(pod, { device, network }));
+    if (hasNetworkDevice(device)) await runIpBatch(tools.ip, hostVethSetupCommands(pod, { device, network }));
     else await connect(pod, network);
-    reportRestored(log, `the link or route of the Pod at ${pod.ip} was removed`);
+    logRestoredNetworkState(log, `the link or route of the Pod at ${pod.ip} was removed`);
   }
 
   return {
@@ -70,7 +70,7 @@ export function createPodLinks(options: {
         if (!there.has(`${pod.ip}/32`))
           await inSequence(podUid, () => repairOne(podUid, network)).catch((error: unknown) => failures.push(error));
         else if (ensureLinkForwarding(podDeviceName(network.clusterId, podUid)))
-          reportRestored(log, `forwarding on the link of the Pod at ${pod.ip} was switched off`);
+          logRestoredNetworkState(log, `forwarding on the link of the Pod at ${pod.ip} was switched off`);
       }
       if (failures.length > 0) throw failures[0];
     },

@@ -3,9 +3,9 @@ import type { NodeNetwork, PodNetworkPolicy } from '#src/base/ports/dataplane.ts
 import type { Log } from '#src/base/ports/log.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { nftFamiliesOfNetwork, nftFamilyOfIp } from './family.ts';
-import type { HostPortProgram } from './host-port-rules.ts';
-import { policyRuleset, policyTableName } from './network-policy-nftables.ts';
-import { reportRestored } from './restored.ts';
+import type { HostPortRuleWriter } from './host-port-rules.ts';
+import { networkPolicyNftRuleset, networkPolicyNftTableName } from './network-policy-nftables.ts';
+import { logRestoredNetworkState } from './restored.ts';
 import { isNftObjectMissing } from './service-nftables.ts';
 
 interface PolicyProgram {
@@ -18,7 +18,7 @@ interface PolicyProgram {
 const rulesetOf = (network: NodeNetwork, policies: readonly PodNetworkPolicy[]): string =>
   nftFamiliesOfNetwork(network)
     .map((family) =>
-      policyRuleset(
+      networkPolicyNftRuleset(
         network,
         policies.filter(({ ip }) => nftFamilyOfIp(ip) === family),
         family,
@@ -26,14 +26,14 @@ const rulesetOf = (network: NodeNetwork, policies: readonly PodNetworkPolicy[]):
     )
     .join('');
 
-export function createPolicyTableWriter(nft: string, hostPorts: HostPortProgram, log: Log): PolicyProgram {
+export function createNetworkPolicyNftWriter(nft: string, hostPorts: HostPortRuleWriter, log: Log): PolicyProgram {
   /** The rules that are currently loaded in the kernel. */
   let loaded: { policies?: readonly PodNetworkPolicy[]; network?: NodeNetwork; text: string } = { text: '' };
   let isEnded = false;
 
   /** Checks that the rules still exist, because reloading the machine's own firewall removes them. */
   async function isIntact(network: NodeNetwork): Promise<boolean> {
-    const table = policyTableName(network);
+    const table = networkPolicyNftTableName(network);
     const all = nftFamiliesOfNetwork(network).map(({ ip }) =>
       runSystemCommand(nft, ['list', 'chain', ip, table, 'forward']),
     );
@@ -55,7 +55,7 @@ export function createPolicyTableWriter(nft: string, hostPorts: HostPortProgram,
       }
       if (isEnded) return;
       await runSystemCommand(nft, ['-f', '-'], text);
-      if (text === loaded.text) reportRestored(log, 'the rules of NetworkPolicies were removed');
+      if (text === loaded.text) logRestoredNetworkState(log, 'the rules of NetworkPolicies were removed');
       loaded = { policies, network, text };
     },
     end() {

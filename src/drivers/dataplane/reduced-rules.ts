@@ -8,13 +8,13 @@ import type { ServiceTableVariant } from './service-nftables.ts';
 /** The limit on checks, each of which starts nft. Finding one rejected Service among 10,000 takes about 30. */
 const CHECKS_MAX = 100;
 
-export interface TableReduction {
+export interface NftTableReduction {
   form: ServiceTableVariant;
   /** The replacement in the table for each rejected Service; undefined means that the Service is omitted. */
   substitutes: ReadonlyMap<DataplaneServicePort, DataplaneServicePort | undefined>;
 }
 
-export type TableAcceptanceCheck = (
+export type NftTableAcceptanceCheck = (
   services: readonly DataplaneServicePort[],
   form: ServiceTableVariant,
 ) => Promise<boolean>;
@@ -23,7 +23,7 @@ export type TableAcceptanceCheck = (
  * Returns the Service without its rarely used features. An address that is restricted to source ranges is then closed,
  * rather than opened to all clients.
  */
-export function withoutRareFeatures(service: DataplaneServicePort): DataplaneServicePort {
+export function serviceWithoutRareFeatures(service: DataplaneServicePort): DataplaneServicePort {
   const { sessionAffinity, internal, restricted, externalIps = [], ...rest } = service;
   if (!sessionAffinity && restricted === undefined && (internal?.pods.length ?? 0) === 0) return service;
   return {
@@ -34,39 +34,42 @@ export function withoutRareFeatures(service: DataplaneServicePort): DataplaneSer
   };
 }
 
-export const applyTableReduction = (
+export const applyNftTableReduction = (
   services: readonly DataplaneServicePort[],
-  { form, substitutes }: TableReduction,
+  { form, substitutes }: NftTableReduction,
 ): DataplaneServicePort[] =>
   services.flatMap((one) =>
-    substitutes.has(one) ? (substitutes.get(one) ?? []) : form === 'basic' ? withoutRareFeatures(one) : one,
+    substitutes.has(one) ? (substitutes.get(one) ?? []) : form === 'basic' ? serviceWithoutRareFeatures(one) : one,
   );
 
 /**
  * Searches for a reduced table that the kernel accepts. Returns undefined if no useful table is accepted, or too many
  * Services are rejected.
  */
-export async function findTableReduction(
+export async function findNftTableReduction(
   services: readonly DataplaneServicePort[],
-  accepts: TableAcceptanceCheck,
-): Promise<TableReduction | undefined> {
+  accepts: NftTableAcceptanceCheck,
+): Promise<NftTableReduction | undefined> {
   for (const form of ['full', 'basic'] as const) {
     if (!(await accepts([], form))) continue;
     const substitutes = new Map<DataplaneServicePort, DataplaneServicePort | undefined>();
     let checks = 0;
     const bisect = async (some: readonly DataplaneServicePort[]): Promise<void> => {
       checks += 1;
-      if (checks > CHECKS_MAX || (await accepts(applyTableReduction(some, { form, substitutes }), form))) return;
+      if (checks > CHECKS_MAX || (await accepts(applyNftTableReduction(some, { form, substitutes }), form))) return;
       if (some.length > 1) {
         await bisect(some.slice(0, some.length >> 1));
         await bisect(some.slice(some.length >> 1));
         return;
       }
       for (const one of some)
-        substitutes.set(one, (await accepts([withoutRareFeatures(one)], form)) ? withoutRareFeatures(one) : undefined);
+        substitutes.set(
+          one,
+          (await accepts([serviceWithoutRareFeatures(one)], form)) ? serviceWithoutRareFeatures(one) : undefined,
+        );
     };
     await bisect(services);
-    const servesAny = applyTableReduction(services, { form, substitutes }).some(
+    const servesAny = applyNftTableReduction(services, { form, substitutes }).some(
       ({ endpoints }) => endpoints.length > 0,
     );
     if (checks <= CHECKS_MAX && servesAny) return { form, substitutes };

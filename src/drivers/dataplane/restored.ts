@@ -11,6 +11,6 @@ const RESTORED: ExpiringProblemKind = {
 };
 
 /** Logs a restoration. `what` describes the damage, such as `the rules of Services were removed`. */
-export function reportRestored(log: Log, what: string): void {
+export function logRestoredNetworkState(log: Log, what: string): void {
   log.warn(`${what} by another program; restored`, {}, RESTORED);
 }

@@ -9,16 +9,16 @@ import type { Dataplane, NetworkCheckResult, NodeNetwork } from '#src/base/ports
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createAddressAnnouncer } from './announcer.ts';
-import { createFlowCleaner } from './conntrack.ts';
+import { createConntrackFlowCleaner } from './conntrack.ts';
 import { createHealthCheckServers } from './health-checks.ts';
 import { createDataplaneLock, type DataplaneLock } from './ownership.ts';
-import { createPathFinder } from './paths.ts';
-import { createPodLinks, type PodLinks } from './pod-links.ts';
-import { reportRestored } from './restored.ts';
+import { createNetworkPathFinder } from './paths.ts';
+import { createPodNetworkLinks, type PodNetworkLinks } from './pod-links.ts';
+import { logRestoredNetworkState } from './restored.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
-import { devicePrefix } from './devices.ts';
+import { clusterNetDevicePrefix } from './devices.ts';
 import { nftFamilyOfIp } from './family.ts';
-import { createHostPortProgram, type HostPortRules } from './host-port-rules.ts';
+import { createHostPortRuleWriter, type HostPortRules } from './host-port-rules.ts';
 import {
   ensureBridgeRoutes,
   ensureIpForwarding,
@@ -28,15 +28,15 @@ import {
   runIpBatch,
 } from './host-network.ts';
 import { removeClusterNetwork } from './leftovers.ts';
-import { createRouteKeeper } from './routes.ts';
+import { createPodRouteReconciler } from './routes.ts';
 import { createWireguard, type Wireguard } from './wireguard.ts';
-import { createServiceFamilies } from './service-families.ts';
-import { createPolicyTableWriter } from './policy-program.ts';
+import { createDualStackServiceRules } from './service-families.ts';
+import { createNetworkPolicyNftWriter } from './policy-program.ts';
 import { createFirewallWatch } from './firewall-watch.ts';
 import { clusterNftTableName } from './service-nftables.ts';
 import { selfTestService, testNetworkFromPod } from './self-test.ts';
-import { createTestNamespace, firstAddressOf, lastAddressOf, type TestNamespace } from './test-namespace.ts';
-import { createCrossNodeTest } from './crossing.ts';
+import { createSelfTestNetns, firstAddressOfCidr, lastAddressOfCidr, type SelfTestNetns } from './test-namespace.ts';
+import { createCrossNodeNetworkTest } from './crossing.ts';
 import { reportOrClearProblem, runReportingProblem } from '#src/base/problems.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 
@@ -127,30 +127,30 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   /** True once the data plane has been removed; this process then creates nothing again. */
   let ended = false;
   const conntrack = findProgram('conntrack');
-  const forgetFlows = conntrack === undefined ? undefined : createFlowCleaner(conntrack);
-  const paths = createPathFinder(tools.ip);
+  const forgetFlows = conntrack === undefined ? undefined : createConntrackFlowCleaner(conntrack);
+  const paths = createNetworkPathFinder(tools.ip);
   const wireguard = createWireguard(tools.ip);
-  const routes = createRouteKeeper({ ip: tools.ip, bridge: findProgram('bridge') }, paths, wireguard);
+  const routes = createPodRouteReconciler({ ip: tools.ip, bridge: findProgram('bridge') }, paths, wireguard);
   const firewalls = createFirewallWatch(tools.nft, log);
   const owns = (): boolean => ownership?.owns() ?? false;
-  const services = createServiceFamilies(tools, log, owns);
+  const services = createDualStackServiceRules(tools, log, owns);
   const announcer = createAddressAnnouncer(tools, log);
   const health = createHealthCheckServers(log);
-  const hostPorts = createHostPortProgram({ nft: tools.nft, conntrack, log });
-  const policies = createPolicyTableWriter(tools.nft, hostPorts, log);
-  const linksOf = (): PodLinks => createPodLinks({ tools, log, uplinkMtu: () => paths.uplinkMtu() });
+  const hostPorts = createHostPortRuleWriter({ nft: tools.nft, conntrack, log });
+  const policies = createNetworkPolicyNftWriter(tools.nft, hostPorts, log);
+  const linksOf = (): PodNetworkLinks => createPodNetworkLinks({ tools, log, uplinkMtu: () => paths.uplinkMtu() });
   // The self-tests' links are tracked separately, because the self-tests replace them on their own.
   const links = linksOf();
   const ownLinks = linksOf();
-  const namespaceAt = (addressOf: (range: string) => string): TestNamespace =>
-    createTestNamespace({
+  const namespaceAt = (addressOf: (range: string) => string): SelfTestNetns =>
+    createSelfTestNetns({
       nsenter: tools.nsenter,
       ip: () => addressOf(known().podCidr),
       attach: (pod) => ownLinks.attach(pod, known()),
     });
-  const testNamespace = namespaceAt(firstAddressOf);
-  const otherWayNamespace = namespaceAt(lastAddressOf);
-  const crossings = createCrossNodeTest({ main: testNamespace, otherWay: otherWayNamespace, paths });
+  const testNamespace = namespaceAt(firstAddressOfCidr);
+  const otherWayNamespace = namespaceAt(lastAddressOfCidr);
+  const crossings = createCrossNodeNetworkTest({ main: testNamespace, otherWay: otherWayNamespace, paths });
   const closeTests = (): void => {
     testNamespace.close();
     otherWayNamespace.close();
@@ -165,11 +165,11 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
 
   /** Restores the parts of this node's network that other programs have removed. */
   async function repair(): Promise<void> {
-    const bridge = devicePrefix(known().clusterId);
+    const bridge = clusterNetDevicePrefix(known().clusterId);
     const isGone = !hasNetworkDevice(bridge);
     // After a failed self-test the bridge may also be down, or lack its address.
     if (isGone || hasFailed) await prepareHostNetwork(tools.ip, known());
-    if (isGone) reportRestored(log, `the link ${bridge} was removed`);
+    if (isGone) logRestoredNetworkState(log, `the link ${bridge} was removed`);
     await links.repair(known());
   }
 
@@ -212,7 +212,9 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     },
     owns,
     claimAddress: (ip) =>
-      runIpBatch(tools.ip, [`address replace ${ip}/${nftFamilyOfIp(ip).bits} dev ${devicePrefix(known().clusterId)}`]),
+      runIpBatch(tools.ip, [
+        `address replace ${ip}/${nftFamilyOfIp(ip).bits} dev ${clusterNetDevicePrefix(known().clusterId)}`,
+      ]),
     useCarrier: () => false,
     async attachPod(pod) {
       try {

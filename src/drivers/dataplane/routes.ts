@@ -9,19 +9,25 @@
  * A network may also drop Pod packets within a subnet. The self-test detects that (network/pod-paths.ts), and the route
  * then uses the tunnel. IPv6 packets always use the tunnel, because there may be no IPv6 between the machines.
  *
- * `planPodRoutes` is pure; `RouteKeeper` applies the differences and removes obsolete routes.
+ * `planPodRoutes` is pure; `PodRouteReconciler` applies the differences and removes obsolete routes.
  */
 import { readFileSync } from 'node:fs';
 import { formatIpv6, ipv4ToBigInt, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
 import { runSystemCommand } from '../system/commands.ts';
-import { devicePrefix, enableDeviceIpv6, tunnelDeviceName, tunnelNumber, wireguardDeviceName } from './devices.ts';
-import type { NetworkPath, PathFinder } from './paths.ts';
-import { lastAddressOf } from './test-namespace.ts';
-import { createWireguard, type EncryptedPeer, WIREGUARD_OVERHEAD_BYTES, WIREGUARD_PORT } from './wireguard.ts';
+import {
+  clusterNetDevicePrefix,
+  enableDeviceIpv6,
+  tunnelDeviceName,
+  tunnelNetworkId,
+  wireguardDeviceName,
+} from './devices.ts';
+import type { NetworkPath, NetworkPathFinder } from './paths.ts';
+import { lastAddressOfCidr } from './test-namespace.ts';
+import { createWireguard, WIREGUARD_OVERHEAD_BYTES, WIREGUARD_PORT, type WireguardPeer } from './wireguard.ts';
 
 /** The protocol number that marks Kontiki's routes in the machine's routing table (`ip route show proto 75`). */
-export const ROUTE_PROTOCOL = '75';
+export const KERNEL_ROUTE_PROTOCOL_ID = '75';
 /** The port that IANA has assigned to VXLAN. */
 export const VXLAN_PORT = 4789;
 /** The VXLAN overhead: the Ethernet, IPv4, UDP and VXLAN headers. */
@@ -44,7 +50,7 @@ export interface PodRoutePlan {
   forwarding: string[];
   tunnelMtu: number | undefined;
   /** The peers of the WireGuard device, if the tunnel setting is `wireguard`. */
-  encrypted: EncryptedPeer[];
+  encrypted: WireguardPeer[];
   /** Machines that have not published their key yet; nothing is sent to them unencrypted. */
   keyless: string[];
 }
@@ -89,7 +95,7 @@ export function planPodRoutes(
       const hasChoice = path.isDirect && network.tunnel !== 'always' && !isIpv6;
       const [way, otherWay] = hasChoice && !route.isTunnelled ? [direct, tunnelled] : [tunnelled, direct];
       plan.routes.set(podCidr, way());
-      if (hasChoice && route.triesOtherWay) plan.routes.set(`${lastAddressOf(podCidr)}/32`, otherWay());
+      if (hasChoice && route.triesOtherWay) plan.routes.set(`${lastAddressOfCidr(podCidr)}/32`, otherWay());
     }
   }
   return plan;
@@ -175,17 +181,17 @@ export function parseIpv4RouteTable(table: string): Map<string, string> {
   return ranges;
 }
 
-export interface RouteKeeper {
+export interface PodRouteReconciler {
   apply: (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<void>;
   /** The reasons why Pods of other machines cannot be reached, in sentences. */
   limits: () => string[];
 }
 
-export function createRouteKeeper(
+export function createPodRouteReconciler(
   programs: { ip: string; bridge: string | undefined },
-  paths: Pick<PathFinder, 'toAll' | 'forget'>,
+  paths: Pick<NetworkPathFinder, 'toAll' | 'forget'>,
   wireguard = createWireguard(programs.ip),
-): RouteKeeper {
+): PodRouteReconciler {
   const { ip, bridge } = programs;
   /**
    * The routes of the last `apply`, and the kernel's tables at the time when they were last verified to contain them.
@@ -211,7 +217,7 @@ export function createRouteKeeper(
       return;
     }
     if (!isThere) {
-      const type = `type vxlan id ${tunnelNumber(clusterId)} local ${hostIp} dstport ${VXLAN_PORT} nolearning`;
+      const type = `type vxlan id ${tunnelNetworkId(clusterId)} local ${hostIp} dstport ${VXLAN_PORT} nolearning`;
       await runSystemCommand(ip, ['link', 'add', device, 'address', tunnelMac(hostIp), ...type.split(' ')]);
     }
     if (network.ipv6) enableDeviceIpv6(device);
@@ -259,10 +265,10 @@ export function createRouteKeeper(
         // Traffic that should be encrypted must not continue over the old unencrypted route if the new route cannot be
         // created.
         const isLeft = how !== undefined && (network.tunnel !== 'wireguard' || isThere([range, how]));
-        if (!isLeft) lines.push(`route del ${range} proto ${ROUTE_PROTOCOL}\n`);
+        if (!isLeft) lines.push(`route del ${range} proto ${KERNEL_ROUTE_PROTOCOL_ID}\n`);
       }
       for (const [range, how] of plan.routes)
-        if (!kept?.has(range)) lines.push(`route replace ${range} ${how} proto ${ROUTE_PROTOCOL}\n`);
+        if (!kept?.has(range)) lines.push(`route replace ${range} ${how} proto ${KERNEL_ROUTE_PROTOCOL_ID}\n`);
       try {
         // With `-force`, a rejected line does not prevent the other lines from being applied.
         if (lines.length > 0) await runSystemCommand(ip, ['-force', '-batch', '-'], lines.join(''));
@@ -285,7 +291,16 @@ export function createRouteKeeper(
 
 async function ownRanges(ip: string, within: string): Promise<string[]> {
   const family = within.includes(':') ? '-6' : '-4';
-  const listed = await runSystemCommand(ip, [family, '-j', 'route', 'show', 'root', within, 'proto', ROUTE_PROTOCOL]);
+  const listed = await runSystemCommand(ip, [
+    family,
+    '-j',
+    'route',
+    'show',
+    'root',
+    within,
+    'proto',
+    KERNEL_ROUTE_PROTOCOL_ID,
+  ]);
   return (JSON.parse(listed || '[]') as { dst: string }[]).map(({ dst }) =>
     // `ip` omits the prefix length of a single address.
     dst.includes('/') || dst.includes(':') ? dst : `${dst}/32`,
@@ -298,11 +313,16 @@ async function ownRanges(ip: string, within: string): Promise<string[]> {
  */
 export async function removeClusterRoutes(ip: string, clusterId: string): Promise<void> {
   for (const family of ['-4', '-6']) {
-    const onBridge = await runSystemCommand(ip, [family, '-j', 'route', 'show', 'dev', devicePrefix(clusterId)]).catch(
-      () => '',
-    ); // The bridge no longer exists.
+    const onBridge = await runSystemCommand(ip, [
+      family,
+      '-j',
+      'route',
+      'show',
+      'dev',
+      clusterNetDevicePrefix(clusterId),
+    ]).catch(() => ''); // The bridge no longer exists.
     for (const { dst } of JSON.parse(onBridge || '[]') as { dst: string }[])
       if (dst.includes('/'))
-        await runSystemCommand(ip, [family, 'route', 'flush', 'root', dst, 'proto', ROUTE_PROTOCOL]);
+        await runSystemCommand(ip, [family, 'route', 'flush', 'root', dst, 'proto', KERNEL_ROUTE_PROTOCOL_ID]);
   }
 }

@@ -19,7 +19,7 @@ import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { setPauseTolerantTimeout } from '../system/fair-wait.ts';
 import { dottedQuadToNumber } from './family.ts';
 import { HIGH_PORT_OFFSET } from './service-listeners.ts';
-import { firstAddressOf, type TestNamespace } from './test-namespace.ts';
+import { firstAddressOfCidr, type SelfTestNetns } from './test-namespace.ts';
 
 const ANSWER_MS = 2000;
 /** The first port for self-test Services, below the node port range. Each node of a machine uses a different port. */
@@ -31,12 +31,12 @@ const PORTS = 10_000;
  * Service gets.
  */
 export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): DataplaneServicePort {
-  const ip = firstAddressOf(podCidr);
+  const ip = firstAddressOfCidr(podCidr);
   const port = FIRST_PORT + (Math.floor(dottedQuadToNumber(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
   return {
     id: `self-test:${ip}`,
     protocol: 'TCP',
-    clusterIps: [firstAddressOf(serviceCidr)],
+    clusterIps: [firstAddressOfCidr(serviceCidr)],
     port,
     sessionAffinity: false,
     endpoints: [{ ip, port }],
@@ -71,7 +71,7 @@ Promise.all([service, server ? resolve().catch((error) => error.code) : null]).t
 
 /** Tests Services and DNS from the test namespace. Faults: DATAPLANE_COMMAND if the test itself cannot run. */
 export async function testNetworkFromPod(
-  namespace: TestNamespace,
+  namespace: SelfTestNetns,
   network: NodeNetwork,
   request: NetworkSelfTest,
 ): Promise<NetworkSelfTestResults> {

@@ -24,7 +24,7 @@ const mapsOf = (type: string, prefix: string, address: string): Container[] => [
 ];
 
 /** All maps and sets that hold elements. */
-export function serviceTableContainers({ address }: NftFamily): readonly Container[] {
+export function serviceNftMapsAndSets({ address }: NftFamily): readonly Container[] {
   const key = `${address} . inet_proto . inet_service`;
   return [
     ...mapsOf(key, '', address),
@@ -39,7 +39,7 @@ export function serviceTableContainers({ address }: NftFamily): readonly Contain
   ];
 }
 
-export interface AddressClaim {
+export interface ServiceAddressClaim {
   /**
    * The priority of a Service's claim on an address. The lowest rank wins, so an external IP can never take over a
    * ClusterIP.
@@ -56,7 +56,7 @@ type EmitElement = (container: string, element: string) => void;
  * The addresses that a Service port claims, keyed by the address and port that only one Service port can own. They are
  * recomputed and not cached, because their strings would make up most of the table's memory.
  */
-export type AddressClaims = ReadonlyMap<string, AddressClaim>;
+export type ServiceAddressClaims = ReadonlyMap<string, ServiceAddressClaim>;
 
 interface Way {
   target: EndpointPool;
@@ -66,14 +66,17 @@ interface Way {
 
 export type PodIpPredicate = (ip: string) => boolean;
 
-export function computeAddressClaims(service: DataplaneServicePort, isPod: PodIpPredicate): AddressClaims {
+export function computeServiceAddressClaims(
+  service: DataplaneServicePort,
+  isPod: PodIpPredicate,
+): ServiceAddressClaims {
   const targets = computeEndpointPools(service);
   const { port, nodePort, clusterIps, externalIps = [], restricted } = service;
   const protocol = PROTOCOL[service.protocol];
   const keyOf = (ip: string): string => `${ip}. ${protocol}. ${port}`;
   const inner: Way = { target: targets.host ?? targets.all, pods: targets.pods, outside: undefined };
   const outer: Way = { target: targets.all, pods: [], outside: targets.outside };
-  const claims = new Map<string, AddressClaim>();
+  const claims = new Map<string, ServiceAddressClaim>();
   if (nodePort !== undefined) {
     const key = `${protocol}. ${nodePort}`;
     claims.set(`n${key}`, addressClaim(key, outer, 'n', 1));
@@ -99,7 +102,7 @@ export function computeAddressClaims(service: DataplaneServicePort, isPod: PodIp
   return claims;
 }
 
-function addressClaim(key: string, way: Way, prefix: '' | 'n', rank: 0 | 1): AddressClaim {
+function addressClaim(key: string, way: Way, prefix: '' | 'n', rank: 0 | 1): ServiceAddressClaim {
   const chains = targetsIn(way).flatMap(({ chain }) => (chain ? [`${prefix}${chain}`] : []));
   return { rank, elements: (emit) => emitElements(key, way, prefix, emit), chains };
 }

@@ -7,8 +7,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { runSystemCommand } from '../system/commands.ts';
-import { devicePrefix } from './devices.ts';
-import { withoutRareFeatures } from './reduced-rules.ts';
+import { clusterNetDevicePrefix } from './devices.ts';
+import { serviceWithoutRareFeatures } from './reduced-rules.ts';
 import { isNftObjectMissing, renderServiceTableDisable } from './service-nftables.ts';
 import { createServiceListeners } from './service-listeners.ts';
 
@@ -50,7 +50,7 @@ export function createServiceFallback(
    */
   let state: 'unknown' | 'off' | 'on' = 'unknown';
   const route = (verb: 'replace' | 'del', { serviceCidr, clusterId }: NodeNetwork): Promise<string> =>
-    runSystemCommand(tools.ip, ['route', verb, 'local', serviceCidr, 'dev', devicePrefix(clusterId)]);
+    runSystemCommand(tools.ip, ['route', verb, 'local', serviceCidr, 'dev', clusterNetDevicePrefix(clusterId)]);
 
   return {
     async serve(network, { services, nodeIps }, cause) {
@@ -58,7 +58,7 @@ export function createServiceFallback(
       state = 'on';
       await route('replace', network);
       await listeners.apply(
-        services.map(withoutRareFeatures),
+        services.map(serviceWithoutRareFeatures),
         ['127.0.0.1', network.hostIp ?? network.nodeIp, ...nodeIps],
         owns,
       );

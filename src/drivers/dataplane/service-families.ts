@@ -7,8 +7,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { runReportingProblem } from '#src/base/problems.ts';
-import { devicePrefix } from './devices.ts';
-import { networkForFamily, NFT_IPV4, NFT_IPV6 } from './family.ts';
+import { clusterNetDevicePrefix } from './devices.ts';
+import { NFT_IPV4, NFT_IPV6, nodeNetworkForIpFamily } from './family.ts';
 import { readIpv6ProcTable } from './host-network.ts';
 import { hasIpv6Entries, removeClusterIpv6 } from './leftovers.ts';
 import { selfTestService } from './self-test.ts';
@@ -33,7 +33,7 @@ interface ServiceFamilies {
   release(network: NodeNetwork | undefined): Promise<void>;
 }
 
-export function createServiceFamilies(
+export function createDualStackServiceRules(
   tools: { ip: string; nft: string },
   log: Log,
   owns: () => boolean,
@@ -54,7 +54,7 @@ export function createServiceFamilies(
   /** Removes the IPv6 rules after IPv6 was removed from the settings. */
   async function endIpv6({ clusterId }: NodeNetwork): Promise<void> {
     if (isIpv6Over) return;
-    if (hasIpv6Entries(readIpv6ProcTable('self', 'ipv6_route'), devicePrefix(clusterId))) {
+    if (hasIpv6Entries(readIpv6ProcTable('self', 'ipv6_route'), clusterNetDevicePrefix(clusterId))) {
       await removeClusterIpv6(tools, clusterId);
       log.info('IPv6 is off: removed what Pods and Services had of it');
     }
@@ -71,7 +71,7 @@ export function createServiceFamilies(
         ...services.filter(({ family }) => family !== 6),
         ...podCidrs.map((range) => selfTests.get(range)!),
       ];
-      const second = networkForFamily(network, NFT_IPV6);
+      const second = nodeNetworkForIpFamily(network, NFT_IPV6);
       const applied = runReportingProblem(log, NO_IPV6_RULES, () =>
         second === undefined
           ? endIpv6(network)

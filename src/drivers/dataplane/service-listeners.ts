@@ -5,7 +5,7 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { ServiceAddress } from './service-address.ts';
-import { listenTcp, type TcpListener, type TcpOptions } from './userspace-tcp.ts';
+import { listenServiceTcp, type ServiceTcpProxyOptions, type TcpListener } from './userspace-tcp.ts';
 import { listenServiceUdp, type UdpListener } from './userspace-udp.ts';
 
 const CONNECT_TIMEOUT_MS = 2000;
@@ -33,7 +33,7 @@ interface ServiceListeners {
 }
 
 export function createServiceListeners(
-  given: Omit<TcpOptions, 'connectTimeoutMs'> & { connectTimeoutMs?: number | undefined },
+  given: Omit<ServiceTcpProxyOptions, 'connectTimeoutMs'> & { connectTimeoutMs?: number | undefined },
 ): ServiceListeners {
   const options = { ...given, connectTimeoutMs: given.connectTimeoutMs ?? CONNECT_TIMEOUT_MS };
   const { log } = options;
@@ -43,7 +43,7 @@ export function createServiceListeners(
   const failed = new Set<string>();
 
   const listenAt = (address: ServiceAddress, port: number, protocol: string): Promise<Listener['server']> =>
-    protocol === 'TCP' ? listenTcp(address, port, options) : listenServiceUdp(address, port);
+    protocol === 'TCP' ? listenServiceTcp(address, port, options) : listenServiceUdp(address, port);
 
   function forgetFailure(key: string): void {
     failed.delete(key);

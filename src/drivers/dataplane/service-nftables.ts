@@ -1,6 +1,6 @@
 /**
  * Builds the text of a cluster's nftables table: element maps plus one chain per endpoint count, so that a change of
- * endpoints only changes elements. Pure, except that `loopbackChains` checks what the kernel allows.
+ * endpoints only changes elements. Pure, except that `loopbackNftChains` checks what the kernel allows.
  *
  *   prerouting/output ─ cnt: (ip, proto, port) → chain r<N> | h<N>t<seconds>
  *   r3: mark = random mod 3, dnat to ep[(ip, proto, port, mark)]
@@ -10,11 +10,11 @@
  */
 import type { DataplaneServicePort, NodeNetwork, ServiceRuleContext } from '#src/base/ports/dataplane.ts';
 import { isInUserNamespace } from '../system/user-namespace.ts';
-import { devicePrefix } from './devices.ts';
+import { clusterNetDevicePrefix } from './devices.ts';
 import { NFT_IPV4, createCidrMatcher, type NftFamily } from './family.ts';
-import { serviceTableContainers } from './service-elements.ts';
-import { affinityMap, endpointSelectionRules, needsAffinityMap } from './targets.ts';
-import { ServiceTable, type ServiceTableChange } from './service-table.ts';
+import { serviceNftMapsAndSets } from './service-elements.ts';
+import { endpointSelectionRules, needsSessionAffinityMap, sessionAffinityNftMap } from './targets.ts';
+import { ServiceNftTable, type ServiceNftTableChange } from './service-table.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 
 const keyOf = ({ ip }: NftFamily): string => `${ip} daddr . meta l4proto . th dport`;
@@ -60,7 +60,7 @@ function block(head: string, lines: string[]): string[] {
 
 /** A Pod may send only from its own address: the route back to the source must be the link it arrived on. */
 export function antiSpoofingRules(clusterId: string, { ip }: NftFamily): string[] {
-  const fromPod = `iifname "${devicePrefix(clusterId)}*"`;
+  const fromPod = `iifname "${clusterNetDevicePrefix(clusterId)}*"`;
   const others = `${fromPod} fib saddr . iif oif missing drop`;
   // Link-local sources are dropped, because no policy covers that address. It is not needed, since all neighbour
   // entries are permanent.
@@ -72,7 +72,7 @@ export function antiSpoofingRules(clusterId: string, { ip }: NftFamily): string[
  * if the address is translated later. So a loopback client whose destination matches `ports` gets the node's address as
  * its source from the start, before conntrack records the connection.
  */
-export function loopbackChains(
+export function loopbackNftChains(
   { nodeIp }: NodeNetwork,
   { ip, loopback, localhost }: NftFamily,
   ports: string,
@@ -104,7 +104,7 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
   const pods = network.clusterPodCidr;
   const { needPodSource = [] } = network;
   const fromOutside = `${ip} saddr != ${pods} fib saddr type != local`;
-  const links = `"${devicePrefix(network.clusterId)}*"`;
+  const links = `"${clusterNetDevicePrefix(network.clusterId)}*"`;
   // Matches packets without a conntrack entry. Such a reply, for example a late one, would not be translated back to
   // the Service's address, and the client would reset the connection. All packets of these Pods pass through here, so
   // every valid packet has an entry.
@@ -130,7 +130,9 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
       `iifname != "lo" ${ip} daddr ${loopback} drop`,
       ...antiSpoofingRules(network.clusterId, family),
     ]),
-    ...ifFull(...loopbackChains(network, family, `${NODE_KEY} @nport`).flatMap(([head, lines]) => block(head, lines))),
+    ...ifFull(
+      ...loopbackNftChains(network, family, `${NODE_KEY} @nport`).flatMap(([head, lines]) => block(head, lines)),
+    ),
     ...block('chain restrict', [
       'type filter hook prerouting priority -110; policy accept;',
       stray('iifname'),
@@ -182,7 +184,7 @@ function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: Serv
       ...refuse,
       // No link leads to this address, so the Pod is gone. (A local packet still has the device from before its address was
       // changed.)
-      `oifname "${devicePrefix(network.clusterId)}" reject with ${family.unreachable}`,
+      `oifname "${clusterNetDevicePrefix(network.clusterId)}" reject with ${family.unreachable}`,
     ]),
     ...block('chain local', [
       'type filter hook output priority 0; policy accept;',
@@ -204,12 +206,12 @@ const elementLines = (verb: 'add' | 'delete', table: string, all: ReadonlyMap<st
  */
 export function renderServiceTableChange(
   { clusterId }: NodeNetwork,
-  change: ServiceTableChange,
+  change: ServiceNftTableChange,
   family = NFT_IPV4,
 ): string {
   const table = `${family.ip} ${clusterNftTableName(clusterId)}`;
-  const affinity = change.newChains.some(needsAffinityMap)
-    ? [`add map ${table} aff { ${affinityMap(family.ip).join('; ')}; }`]
+  const affinity = change.newChains.some(needsSessionAffinityMap)
+    ? [`add map ${table} aff { ${sessionAffinityNftMap(family.ip).join('; ')}; }`]
     : [];
   const lines = [
     ...elementLines('delete', table, change.removed),
@@ -258,7 +260,7 @@ function rulesOf(chain: string, family: NftFamily): string[] {
  */
 export function renderServiceTable(
   network: ServiceTableNetwork,
-  services: DataplaneServicePort[] | ServiceTable,
+  services: DataplaneServicePort[] | ServiceNftTable,
   {
     how = 'replace',
     family = NFT_IPV4,
@@ -266,11 +268,13 @@ export function renderServiceTable(
   }: { how?: 'replace' | 'renew'; family?: NftFamily; form?: ServiceTableVariant } = {},
 ): string {
   const table = `${family.ip} ${clusterNftTableName(network.clusterId)}`;
-  const containers = serviceTableContainers(family).filter(
+  const containers = serviceNftMapsAndSets(family).filter(
     ([, , type]) => form === 'full' || !type.includes('interval'),
   );
   const state =
-    services instanceof ServiceTable ? services : new ServiceTable(services, createCidrMatcher(network.clusterPodCidr));
+    services instanceof ServiceNftTable
+      ? services
+      : new ServiceNftTable(services, createCidrMatcher(network.clusterPodCidr));
   const chains = state.chains();
   const flush = [`flush table ${table}`, ...containers.map(([kind, name]) => `flush ${kind} ${table} ${name}`)];
   return [
@@ -280,7 +284,7 @@ export function renderServiceTable(
     '}',
     ...(how === 'renew' ? flush : []),
     `table ${table} {`,
-    ...(chains.some(needsAffinityMap) ? block('map aff', affinityMap(family.ip)) : []),
+    ...(chains.some(needsSessionAffinityMap) ? block('map aff', sessionAffinityNftMap(family.ip)) : []),
     ...chains.flatMap((name) => block(`chain ${name}`, rulesOf(name, family))),
     ...fixedChains(network, family, form),
     '}',

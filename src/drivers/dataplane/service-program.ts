@@ -11,8 +11,8 @@ import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { runSystemCommand } from '../system/commands.ts';
 import { NFT_IPV4, createCidrMatcher, type NftFamily } from './family.ts';
-import { applyTableReduction, findTableReduction, type TableReduction } from './reduced-rules.ts';
-import { reportRestored } from './restored.ts';
+import { applyNftTableReduction, findNftTableReduction, type NftTableReduction } from './reduced-rules.ts';
+import { logRestoredNetworkState } from './restored.ts';
 import {
   renderServiceTableChange,
   isNftObjectMissing,
@@ -22,7 +22,7 @@ import {
   type ServiceTableVariant,
   type ServiceTableNetwork,
 } from './service-nftables.ts';
-import { ServiceTable } from './service-table.ts';
+import { ServiceNftTable } from './service-table.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 
@@ -51,12 +51,12 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
   const clock = createClock();
   const sliced = <T>(work: Iterator<unknown, T>): Promise<T> => runInTimeSlices(work, new TimeSlicer(clock, Infinity));
   /** The table that is loaded in the kernel; undefined if unknown. */
-  let table: ServiceTable | undefined;
+  let table: ServiceNftTable | undefined;
   let wroteAllMs = -Infinity;
   /** The last written `needPodSource` ranges. They are part of the fixed chains, which only a full write changes. */
   let needPodSource = '';
   /** The parts omitted from the table; undefined if the kernel has the full desired table. */
-  let reduction: TableReduction | undefined;
+  let reduction: NftTableReduction | undefined;
   const partial = partialKinds();
 
   /** Whether the table still has this process's stamp; undefined if nft fails for another reason. */
@@ -67,8 +67,8 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
     );
   }
 
-  const load = (network: ServiceTableNetwork, services: readonly DataplaneServicePort[]): Promise<ServiceTable> =>
-    sliced(ServiceTable.steps(services, createCidrMatcher(network.clusterPodCidr)));
+  const load = (network: ServiceTableNetwork, services: readonly DataplaneServicePort[]): Promise<ServiceNftTable> =>
+    sliced(ServiceNftTable.steps(services, createCidrMatcher(network.clusterPodCidr)));
 
   /** Writes the whole table, keeping the clients' affinity entries where possible. */
   async function writeTable(
@@ -113,12 +113,12 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
       // Do not search again for a reduced table that the kernel accepts while the last search result is still valid.
       const isSame = before !== undefined && [...before.substitutes.keys()].every((one) => services.includes(one));
       reduction =
-        isSame && (await accepts(applyTableReduction(services, before), before.form))
+        isSame && (await accepts(applyNftTableReduction(services, before), before.form))
           ? before
-          : await findTableReduction(services, accepts);
+          : await findNftTableReduction(services, accepts);
       partial.report(log, reduction, errorMessageOf(refusal));
       if (reduction === undefined) throw refusal;
-      await writeTable(network, applyTableReduction(services, reduction), reduction.form);
+      await writeTable(network, applyNftTableReduction(services, reduction), reduction.form);
     }
   }
 
@@ -132,7 +132,7 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
       // The content of the kernel's table is unknown until the write has ended.
       table = undefined;
       try {
-        const wanted = reduction === undefined ? services : applyTableReduction(services, reduction);
+        const wanted = reduction === undefined ? services : applyNftTableReduction(services, reduction);
         const text = renderServiceTableChange(network, await sliced(known.updateSteps(wanted)), family);
         if (text !== '') await write(text);
         const isRenewed = services.length <= SMALL_TABLE_MAX && performance.now() - wroteAllMs > SOON_RENEW_MS;
@@ -145,13 +145,13 @@ export function createServiceTableWriter(options: { nft: string; log: Log; famil
       }
       const wasRemoved = (await isIntact(network)) === false;
       await writeAll(network, services);
-      if (wasRemoved) reportRestored(log, 'the rules of Services were removed');
+      if (wasRemoved) logRestoredNetworkState(log, 'the rules of Services were removed');
     },
   };
 }
 
 /** Reports the problems of a table with omitted parts. Each IP family has its own problem kinds. */
-function partialKinds(): { report(log: Log, reduction: TableReduction | undefined, cause: string): void } {
+function partialKinds(): { report(log: Log, reduction: NftTableReduction | undefined, cause: string): void } {
   const kindOf = (effect: string): ProblemKind => ({
     part: 'service-rules',
     effect: `${effect} All other Services work.`,

@@ -6,13 +6,13 @@
 import type { DataplaneServicePort, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 import { runToCompletion } from '#src/base/slices.ts';
 import {
-  type AddressClaim,
-  type AddressClaims,
-  computeAddressClaims,
+  computeServiceAddressClaims,
   type PodIpPredicate,
+  type ServiceAddressClaim,
+  type ServiceAddressClaims,
 } from './service-elements.ts';
 
-export interface ServiceTableChange {
+export interface ServiceNftTableChange {
   /** The removed and added elements, keyed by map or set. */
   removed: Map<string, string[]>;
   added: Map<string, string[]>;
@@ -23,7 +23,7 @@ export interface ServiceTableChange {
 /** A Service that claims an address, with the rank of its claim. */
 interface Claimant {
   service: DataplaneServicePort;
-  rank: AddressClaim['rank'];
+  rank: ServiceAddressClaim['rank'];
 }
 
 /**
@@ -34,7 +34,7 @@ const JOINED = 100;
 /** Matches the keys of elements that are identical for all Services with the same Pods. */
 const SHARED = /^(?:hairpin|host) /;
 
-export class ServiceTable {
+export class ServiceNftTable {
   /** The Services by id, as they were given. */
   readonly #services = new Map<string, DataplaneServicePort>();
   /** The Services whose endpoints were reordered to keep their earlier positions, keyed by id. */
@@ -46,20 +46,23 @@ export class ServiceTable {
   readonly #chains = new Map<string, number>();
   /** The elements of the initial Services, kept until they are first read. */
   #first: Map<string, string[]> | undefined;
-  readonly #claimsOf: (service: DataplaneServicePort) => AddressClaims;
+  readonly #claimsOf: (service: DataplaneServicePort) => ServiceAddressClaims;
 
   /**
    * Starts with these Services, without computing a difference. `isPod` checks whether an address is in the Pod range.
    */
   constructor(services: readonly DataplaneServicePort[] = [], isPod: PodIpPredicate = () => true) {
-    this.#claimsOf = (service) => computeAddressClaims(service, isPod);
+    this.#claimsOf = (service) => computeServiceAddressClaims(service, isPod);
     this.#before = services;
     runToCompletion(this.#load(services));
   }
 
   /** Builds a table one Service per step, so that the caller can do other work in between. */
-  static *steps(services: readonly DataplaneServicePort[], isPod: PodIpPredicate): Generator<undefined, ServiceTable> {
-    const table = new ServiceTable([], isPod);
+  static *steps(
+    services: readonly DataplaneServicePort[],
+    isPod: PodIpPredicate,
+  ): Generator<undefined, ServiceNftTable> {
+    const table = new ServiceNftTable([], isPod);
     table.#before = services;
     yield* table.#load(services);
     return table;
@@ -73,7 +76,7 @@ export class ServiceTable {
       const list = few.get(container)!;
       if (list.length === JOINED) put(first, container, list.splice(0).join());
     };
-    const take = (claim: AddressClaim): void => {
+    const take = (claim: ServiceAddressClaim): void => {
       claim.elements(emit);
       for (const chain of claim.chains) this.#chains.set(chain, (this.#chains.get(chain) ?? 0) + 1);
     };
@@ -100,21 +103,21 @@ export class ServiceTable {
   }
 
   /** Computes the change to `services`. Unchanged Services must be the same objects as before. */
-  update(services: readonly DataplaneServicePort[]): ServiceTableChange {
+  update(services: readonly DataplaneServicePort[]): ServiceNftTableChange {
     return runToCompletion(this.updateSteps(services));
   }
 
   /**
    * Like `update`, but processes one Service per step. Until all steps are done, the table is in an intermediate state.
    */
-  *updateSteps(services: readonly DataplaneServicePort[]): Generator<undefined, ServiceTableChange> {
+  *updateSteps(services: readonly DataplaneServicePort[]): Generator<undefined, ServiceNftTableChange> {
     const before = new Map<string, Claimant | undefined>();
-    const touch = (claims: AddressClaims): void => {
+    const touch = (claims: ServiceAddressClaims): void => {
       for (const key of claims.keys()) if (!before.has(key)) before.set(key, this.#holder(key));
     };
     /** Memoize each Service's address claims, because with thousands of endpoints they take milliseconds to compute. */
-    const known = new Map<DataplaneServicePort, AddressClaims>();
-    const claimsOf = (service: DataplaneServicePort): AddressClaims => {
+    const known = new Map<DataplaneServicePort, ServiceAddressClaims>();
+    const claimsOf = (service: DataplaneServicePort): ServiceAddressClaims => {
       const claims = known.get(service) ?? this.#claimsOf(service);
       known.set(service, claims);
       return claims;
@@ -178,7 +181,7 @@ export class ServiceTable {
     return [...this.#chains.keys()].toSorted();
   }
 
-  *#eachHeld(visit: (claim: AddressClaim) => void): Generator<undefined, void> {
+  *#eachHeld(visit: (claim: ServiceAddressClaim) => void): Generator<undefined, void> {
     for (const [id, given] of this.#services) {
       const service = this.#arranged.get(id) ?? given;
       for (const [key, claim] of this.#claimsOf(service)) if (this.#holder(key)?.service === service) visit(claim);
@@ -186,7 +189,7 @@ export class ServiceTable {
     }
   }
 
-  #add(service: DataplaneServicePort, claims: AddressClaims): void {
+  #add(service: DataplaneServicePort, claims: ServiceAddressClaims): void {
     for (const [key, { rank }] of claims) {
       const others = this.#claims.get(key);
       if (others) others.push({ service, rank });
@@ -194,7 +197,7 @@ export class ServiceTable {
     }
   }
 
-  #remove(service: DataplaneServicePort, claims: AddressClaims): void {
+  #remove(service: DataplaneServicePort, claims: ServiceAddressClaims): void {
     for (const key of claims.keys()) {
       const others = (this.#claims.get(key) ?? []).filter((one) => one.service !== service);
       if (others.length === 0) this.#claims.delete(key);
@@ -214,14 +217,14 @@ export class ServiceTable {
 
   *#changeSince(
     before: ReadonlyMap<string, Claimant | undefined>,
-    claimsOf: (service: DataplaneServicePort) => AddressClaims,
-  ): Generator<undefined, ServiceTableChange> {
-    const change: ServiceTableChange = { removed: new Map(), added: new Map(), newChains: [], unusedChains: [] };
+    claimsOf: (service: DataplaneServicePort) => ServiceAddressClaims,
+  ): Generator<undefined, ServiceNftTableChange> {
+    const change: ServiceNftTableChange = { removed: new Map(), added: new Map(), newChains: [], unusedChains: [] };
     const uses = new Map<string, number>();
-    const use = (claim: AddressClaim | undefined, by: number): void => {
+    const use = (claim: ServiceAddressClaim | undefined, by: number): void => {
       for (const chain of claim?.chains ?? []) uses.set(chain, (uses.get(chain) ?? 0) + by);
     };
-    const claimOf = (key: string, by: Claimant | undefined): AddressClaim | undefined =>
+    const claimOf = (key: string, by: Claimant | undefined): ServiceAddressClaim | undefined =>
       by && claimsOf(by.service).get(key);
     for (const [key, then] of before) {
       const holder = this.#holder(key);
@@ -273,7 +276,7 @@ function inPlace(old: readonly ServiceEndpoint[], now: ServiceEndpoint[]): Servi
   return kept.flatMap((one) => one ?? others.next().value ?? []);
 }
 
-function elementsOf(claim: AddressClaim | undefined): Map<string, string[]> {
+function elementsOf(claim: ServiceAddressClaim | undefined): Map<string, string[]> {
   const all = new Map<string, string[]>();
   claim?.elements((container, element) => put(all, container, element));
   return all;

@@ -74,12 +74,12 @@ const CLIENT = {
 const AFFINITY_CLIENTS_MAX = 65_536;
 
 /** The map `aff`, which the chains of Services with ClientIP affinity need. */
-export const affinityMap = (ip: keyof typeof CLIENT): string[] => [
+export const sessionAffinityNftMap = (ip: keyof typeof CLIENT): string[] => [
   ip === 'ip' ? 'type ipv4_addr . ipv4_addr . inet_proto . inet_service : mark' : `typeof ${CLIENT.ip6} : meta mark`,
   `size ${AFFINITY_CLIENTS_MAX}`,
   'flags dynamic,timeout',
 ];
-export const needsAffinityMap = (chain: string): boolean => /^n?h/.test(chain);
+export const needsSessionAffinityMap = (chain: string): boolean => /^n?h/.test(chain);
 
 /**
  * The rules of a chain named by `chainOf`. `key` is the expression that matches the address; `prefix` is the name

@@ -23,39 +23,39 @@ for (const [name, port] of [['listener', ${SELF_TEST_ECHO_PORT}], ['sender', 0]]
 process.on('disconnect', () => process.exit());
 `;
 
-export interface TestSockets {
+export interface SelfTestSockets {
   /** The socket that is bound to `SELF_TEST_ECHO_PORT`. */
   listener: UdpSocket;
   sender: UdpSocket;
 }
 
-export interface TestNamespace {
+export interface SelfTestNetns {
   /**
    * Returns the command that runs a program inside the test namespace. The first call creates the namespace.
    * Faults: DATAPLANE_ATTACH when it cannot be connected, DATAPLANE_COMMAND when it cannot be created.
    */
   enter(): Promise<[string, ...string[]]>;
   /** The namespace's sockets; the same object is returned until the namespace is closed. Faults: as for `enter`. */
-  sockets(): Promise<TestSockets>;
+  sockets(): Promise<SelfTestSockets>;
   /** Closes the test namespace. The next use creates and connects a new namespace. */
   close(): void;
 }
 
-export const firstAddressOf = (range: string): string => range.split('/')[0] ?? '';
+export const firstAddressOfCidr = (range: string): string => range.split('/')[0] ?? '';
 
 /** The last address of a node's Pod CIDR. The range must lie within the last octet. */
-export function lastAddressOf(range: string): string {
-  const parts = firstAddressOf(range).split('.');
+export function lastAddressOfCidr(range: string): string {
+  const parts = firstAddressOfCidr(range).split('.');
   return [...parts.slice(0, 3), Number(parts[3]) + 2 ** (32 - Number(range.split('/')[1])) - 1].join('.');
 }
 
-export function createTestNamespace(options: {
+export function createSelfTestNetns(options: {
   nsenter: string;
   ip: () => string;
   attach: (pod: PodNetworkAttachment) => Promise<void>;
-}): TestNamespace {
+}): SelfTestNetns {
   let holder: Promise<ChildProcess> | undefined;
-  let sockets: Promise<TestSockets> | undefined;
+  let sockets: Promise<SelfTestSockets> | undefined;
 
   function close(): void {
     // Errors are ignored here; the callers that await these promises receive them.
@@ -111,7 +111,7 @@ function isConnected(child: ChildProcess): boolean {
   }
 }
 
-function closeSockets({ listener, sender }: Partial<TestSockets>): void {
+function closeSockets({ listener, sender }: Partial<SelfTestSockets>): void {
   listener?.close();
   sender?.close();
 }
@@ -141,19 +141,19 @@ async function startHolder(): Promise<ChildProcess> {
   return child;
 }
 
-async function openSockets([nsenter, ...inside]: readonly [string, ...string[]]): Promise<TestSockets> {
+async function openSockets([nsenter, ...inside]: readonly [string, ...string[]]): Promise<SelfTestSockets> {
   const child = spawn(nsenter, [...inside, process.execPath, '-'], { stdio: ['pipe', 'ignore', 'pipe', 'ipc'] });
   child.stdin?.on('error', () => undefined).end(SOCKETS_PROGRAM); // A program that exits early is reported below.
-  const opened: Partial<TestSockets> = {};
+  const opened: Partial<SelfTestSockets> = {};
   try {
     await untilReady(child, nsenter, (ready) =>
-      child.on('message', (name: keyof TestSockets, socket: UdpSocket) => {
+      child.on('message', (name: keyof SelfTestSockets, socket: UdpSocket) => {
         // A socket error affects only one packet, which counts as lost.
         opened[name] = socket.on('error', () => undefined).unref();
         if (opened.listener && opened.sender) ready();
       }),
     );
-    return opened as TestSockets;
+    return opened as SelfTestSockets;
   } catch (error) {
     closeSockets(opened);
     throw error;

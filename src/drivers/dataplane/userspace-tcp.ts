@@ -15,7 +15,7 @@ export interface TcpListener {
   close(): Promise<void>;
 }
 
-export interface TcpOptions {
+export interface ServiceTcpProxyOptions {
   log: Log;
   connectTimeoutMs: number;
   /** Returns the transport that reaches Pods on other machines, or undefined if there is none. */
@@ -31,7 +31,11 @@ interface Attempt {
 }
 
 /** Starts a TCP listener for a Service address. Rejects with the errors of listen(2). */
-export async function listenTcp(address: ServiceAddress, port: number, options: TcpOptions): Promise<TcpListener> {
+export async function listenServiceTcp(
+  address: ServiceAddress,
+  port: number,
+  options: ServiceTcpProxyOptions,
+): Promise<TcpListener> {
   const { log, connectTimeoutMs, carrier } = options;
   const sockets = new Set<Socket>();
   const server = createServer({ ...PROXY_TCP_KEEP_ALIVE, pauseOnConnect: true, allowHalfOpen: true });

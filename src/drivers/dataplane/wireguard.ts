@@ -15,7 +15,7 @@ export const WIREGUARD_PORT = 51_820;
 export const WIREGUARD_OVERHEAD_BYTES = 80;
 
 /** Another machine, at the far end of an encrypted link. */
-export interface EncryptedPeer {
+export interface WireguardPeer {
   publicKey: string;
   via: string;
   port: number;
@@ -25,7 +25,7 @@ export interface EncryptedPeer {
 export interface Wireguard {
   /** Creates this machine's end of the encrypted links. It never rejects; `trouble` says what is missing. */
   prepare: (network: NodeNetwork) => Promise<void>;
-  apply: (network: NodeNetwork, peers: readonly EncryptedPeer[], mtu: number) => Promise<void>;
+  apply: (network: NodeNetwork, peers: readonly WireguardPeer[], mtu: number) => Promise<void>;
   /** Returns true if the device was deleted, and the key with it. Absent if it cannot be deleted. */
   isLost?: () => boolean;
   publicKey: () => Promise<string | undefined>;

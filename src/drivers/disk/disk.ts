@@ -11,7 +11,7 @@ import { dirname, join, resolve } from 'node:path';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { lockDataDirectory } from './lock.ts';
-import { SyncPace } from './sync-pace.ts';
+import { DiskSyncPacer } from './sync-pace.ts';
 
 /** The log and the snapshots hold secrets: only the owner may read them. */
 const fileMode = 0o600;
@@ -90,7 +90,7 @@ function checked(path: string): string {
 async function openFile(path: string, full: string, create: boolean): Promise<DiskFile> {
   const flags = constants.O_RDWR | (create ? constants.O_CREAT : 0);
   const handle = await open(full, flags, fileMode).catch(rethrow('open', full));
-  const pace = new SyncPace();
+  const pace = new DiskSyncPacer();
   return {
     path,
     size: async () => (await handle.stat().catch(rethrow('measure', full))).size,
@@ -105,7 +105,7 @@ async function openFile(path: string, full: string, create: boolean): Promise<Di
   };
 }
 
-async function syncPaced(handle: FileHandle, pace: SyncPace): Promise<void> {
+async function syncPaced(handle: FileHandle, pace: DiskSyncPacer): Promise<void> {
   const began = performance.now();
   if (pace.inPlace) {
     fdatasyncSync(handle.fd);

@@ -20,7 +20,7 @@ import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from '../clock.ts';
-import { maintainStartReserve, releaseStartReserve } from './start-reserve.ts';
+import { maintainStartupDiskReserve, releaseStartupDiskReserve } from './start-reserve.ts';
 
 interface Holder {
   pid: number;
@@ -44,7 +44,7 @@ const lookMs = 2000;
  */
 export async function lockDataDirectory(root: string, lost?: (fault: Fault) => void): Promise<() => Promise<void>> {
   const directory = join(root, 'lock');
-  releaseStartReserve(root);
+  releaseStartupDiskReserve(root);
   // `recursive` is not used, because it reports a read-only file system as a missing directory.
   await mkdir(directory, { mode: 0o700 }).catch((error: unknown) => {
     if (codeOf(error) !== 'EEXIST') throw error;
@@ -52,7 +52,7 @@ export async function lockDataDirectory(root: string, lost?: (fault: Fault) => v
   const letGo = await lockByKernel(directory, root);
   try {
     const lock = await takeGeneration(directory, root);
-    const endKeeping = await maintainStartReserve(root);
+    const endKeeping = await maintainStartupDiskReserve(root);
     const endLooking = lost === undefined ? undefined : watchLock(lock, () => lost(removedFault(root)));
     return async () => {
       endLooking?.();

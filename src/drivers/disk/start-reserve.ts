@@ -11,7 +11,7 @@ import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from '../clock.ts';
 
 /** The size of the reserve: enough for several starts, should the disk be filled again after each. */
-export const START_RESERVE_BYTES = 1024 * 1024;
+export const STARTUP_DISK_RESERVE_BYTES = 1024 * 1024;
 /** The space that a start needs before the log is open, with a margin; the reserve file never takes it. */
 const LEFT_BYTES_MIN = 128 * 1024;
 /** The reserve file grows only if it can grow by at least this much. */
@@ -27,10 +27,10 @@ const roomOf = (root: string): string => join(root, 'lock', 'room');
  * Deletes the reserve if the disk is nearly full. Call it before writing anything to the data directory or elsewhere on
  * the same disk.
  */
-export function releaseStartReserve(root: string): void {
+export function releaseStartupDiskReserve(root: string): void {
   try {
     const { bavail, bsize } = statfsSync(root);
-    if (bavail * bsize < START_RESERVE_BYTES) rmSync(roomOf(root), { force: true });
+    if (bavail * bsize < STARTUP_DISK_RESERVE_BYTES) rmSync(roomOf(root), { force: true });
   } catch {
     // The directory does not exist yet, or is not writable. The next write reports that with a better message.
   }
@@ -41,10 +41,14 @@ export function releaseStartReserve(root: string): void {
  * The returned function stops the top-ups and waits for any that is running, so that no file is created in a directory
  * that its owner has released and may be removing.
  */
-export async function maintainStartReserve(root: string): Promise<() => Promise<void>> {
-  let filling = growStartReserve(root);
+export async function maintainStartupDiskReserve(root: string): Promise<() => Promise<void>> {
+  let filling = growStartupDiskReserve(root);
   await filling;
-  const loop = createLoop({ clock: unrefClock, look: () => (filling = growStartReserve(root)), pauseMs: LOOK_MS });
+  const loop = createLoop({
+    clock: unrefClock,
+    look: () => (filling = growStartupDiskReserve(root)),
+    pauseMs: LOOK_MS,
+  });
   loop.start();
   return () => {
     loop.stop();
@@ -56,14 +60,14 @@ export async function maintainStartReserve(root: string): Promise<() => Promise<
  * Grows the reserve file with random bytes, since some file systems compress. The node also runs without the reserve,
  * so errors are ignored.
  */
-export async function growStartReserve(root: string): Promise<void> {
+export async function growStartupDiskReserve(root: string): Promise<void> {
   const path = roomOf(root);
   try {
     // A power loss may have left the file empty.
     const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-    if (size >= START_RESERVE_BYTES) return;
+    if (size >= STARTUP_DISK_RESERVE_BYTES) return;
     const { bavail, bsize } = await statfs(root);
-    const growth = Math.min(START_RESERVE_BYTES - size, bavail * bsize - LEFT_BYTES_MIN);
+    const growth = Math.min(STARTUP_DISK_RESERVE_BYTES - size, bavail * bsize - LEFT_BYTES_MIN);
     if (growth < GROWTH_BYTES_MIN) return;
     const file = await open(path, constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {

@@ -24,7 +24,7 @@ const DEBT_MS_MAX = 100;
 /** The size limit for a synchronous sync. Syncing more than this is slow on any disk. */
 const BYTES_MAX = 64 * 1024;
 
-export class SyncPace {
+export class DiskSyncPacer {
   #earnedMs = 0;
   #unsynced = 0;
 

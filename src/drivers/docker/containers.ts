@@ -6,9 +6,9 @@ import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
 import { createTerminationMessageFile } from '../engines/message-files.ts';
-import { ENGINE_LABEL, hasSeLinux, hasSysResource, securityOptions } from '../engines/security.ts';
+import { hasCapSysResource, hasSeLinux, RUNTIME_DRIVER_LABELS, securityOptions } from '../engines/security.ts';
 import { makeMountPoints } from '../volumes/mount-points.ts';
-import { callEngine, engineErrorMessage, engineErrorStatus, engineFault } from './engine.ts';
+import { callDockerEngine, dockerEngineFault, dockerErrorMessage, dockerErrorStatus } from './engine.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
 import {
   sandboxFilesDirectory,
@@ -16,8 +16,12 @@ import {
   inspectContainerCached,
   type DockerDriverState,
 } from './host.ts';
-import { connectAndReleaseContainer, createSoloContainer, killSoloContainer } from './single-containers.ts';
-import { soloPodSandboxInfo } from './single-container-pods.ts';
+import {
+  connectAndUngateContainer,
+  createSandboxlessContainer,
+  killSandboxlessContainer,
+} from './single-containers.ts';
+import { sandboxlessPodInfo } from './single-container-pods.ts';
 import { checkRecursiveReadOnly } from './read-only-mounts.ts';
 import {
   buildDockerContainerRequest,
@@ -25,8 +29,8 @@ import {
   sandboxInfoFromLabels,
   toDockerResourceLimits,
 } from './specs.ts';
-import { mountedFiles } from '../engines/mounts.ts';
-import { findHiddenVolume, mountedVolumes, readMountinfo } from './hidden-mounts.ts';
+import { nodeProvidedFileMounts } from '../engines/mounts.ts';
+import { findUnpropagatedVolumeMount, mountedVolumes, readMountinfo } from './hidden-mounts.ts';
 import { readDockerContainerUsage } from './usage.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -48,7 +52,7 @@ export async function createContainer(
   const { engine } = host;
   const lone = await host.lonePods.find(sandboxId);
   const info = lone ? undefined : await inspectContainerCached(host, sandboxId);
-  const sandbox = lone ? soloPodSandboxInfo(lone) : sandboxInfoFromLabels(info?.Id ?? '', info?.Config.Labels ?? {});
+  const sandbox = lone ? sandboxlessPodInfo(lone) : sandboxInfoFromLabels(info?.Id ?? '', info?.Config.Labels ?? {});
   const directory = sandboxFilesDirectory(host, sandbox.podUid, sandbox.attempt);
   await checkRecursiveReadOnly(engine, spec.mounts);
   const enforced = await host.enforced();
@@ -64,7 +68,7 @@ export async function createContainer(
     makeMountPoints({
       mounts: spec.mounts,
       opened,
-      files: mountedFiles(files, spec),
+      files: nodeProvidedFileMounts(files, spec),
       folders: volumeFoldersOf(host.directory, sandbox.podUid),
     });
     const body = buildDockerContainerRequest(
@@ -82,8 +86,8 @@ export async function createContainer(
       },
     );
     const id = lone
-      ? await createSoloContainer(host, lone, { spec, body })
-      : (await callEngine(engine, 'create container', engine.calls.createContainer(body))).id;
+      ? await createSandboxlessContainer(host, lone, { spec, body })
+      : (await callDockerEngine(engine, 'create container', engine.calls.createContainer(body))).id;
     host.subPaths.keepFor(id, key);
     const volumes = mountedVolumes(
       opened.map(({ hostPath }) => hostPath),
@@ -133,7 +137,7 @@ async function groupsOf(
  * rootless engine cannot grant.
  */
 function cannotBeSpared({ oomScoreAdj = 0 }: ContainerSpec, enforced: readonly string[]): boolean {
-  return oomScoreAdj < 0 && (!hasSysResource() || enforced.includes('name=rootless'));
+  return oomScoreAdj < 0 && (!hasCapSysResource() || enforced.includes('name=rootless'));
 }
 
 /**
@@ -169,7 +173,7 @@ export async function startDockerContainer(
   try {
     await startOnEngine(host, id);
     await requireVolumes(host, id);
-    if (coming) await connectAndReleaseContainer(host, id, coming, connect);
+    if (coming) await connectAndUngateContainer(host, id, coming, connect);
   } finally {
     coming?.settled();
   }
@@ -184,9 +188,9 @@ async function requireVolumes(host: DockerDriverState, id: string): Promise<void
   host.mounted.delete(id);
   if (volumes === undefined) return;
   const { Pid: pid } = (await inspectDockerContainer(host, id)).State;
-  const hidden = findHiddenVolume(volumes, readMountinfo(pid));
+  const hidden = findUnpropagatedVolumeMount(volumes, readMountinfo(pid));
   if (hidden === undefined) return;
-  await killSoloContainer(host, id, pid);
+  await killSandboxlessContainer(host, id, pid);
   const why = `the container engine does not see the volume that this node has mounted at ${join(host.directory, hidden)}`;
   host.log.problems.failed(MOUNTS_HIDDEN, why);
   throw new Fault('RUNTIME_START_FAILED', why, 'never');
@@ -198,10 +202,11 @@ async function startOnEngine(host: DockerDriverState, id: string): Promise<void>
   try {
     await engine.calls.getContainer(id).start();
   } catch (error) {
-    const status = engineErrorStatus(error);
+    const status = dockerErrorStatus(error);
     if (status === 304) return; // The container is already running.
-    const said = engineErrorMessage(error);
-    if (status === undefined || /no such container/i.test(said)) throw engineFault(engine, error, 'start container');
+    const said = dockerErrorMessage(error);
+    if (status === undefined || /no such container/i.test(said))
+      throw dockerEngineFault(engine, error, 'start container');
     // 409 means that the sandbox has died. Any other error is caused by the command, its working directory or a mount.
     throw new Fault('RUNTIME_START_FAILED', said, status === 409 ? 'later' : 'never', error);
   } finally {
@@ -217,7 +222,7 @@ export async function resizeContainer(
 ): Promise<void> {
   const { engine } = host;
   rejectMemoryLimitBelowUsage(await readDockerContainerUsage(host, id), resources);
-  await callEngine(engine, 'resize', engine.calls.getContainer(id).update(toDockerResourceLimits(resources)));
+  await callDockerEngine(engine, 'resize', engine.calls.getContainer(id).update(toDockerResourceLimits(resources)));
 }
 
 export async function signalContainer({ engine, known }: DockerDriverState, id: string, signal: string): Promise<void> {
@@ -225,8 +230,8 @@ export async function signalContainer({ engine, known }: DockerDriverState, id: 
     await engine.calls.getContainer(id).kill({ signal });
   } catch (error) {
     // The container has already exited; Podman reports that with status 500.
-    if (engineErrorStatus(error) === 409 || /can only kill running containers/.test(engineErrorMessage(error))) return;
-    throw engineFault(engine, error, `signal ${signal}`);
+    if (dockerErrorStatus(error) === 409 || /can only kill running containers/.test(dockerErrorMessage(error))) return;
+    throw dockerEngineFault(engine, error, `signal ${signal}`);
   } finally {
     known.delete(id);
   }
@@ -234,7 +239,7 @@ export async function signalContainer({ engine, known }: DockerDriverState, id: 
 
 export async function removeDockerContainer(host: DockerDriverState, id: string): Promise<void> {
   const { engine, known, subPaths, coming, lonePods } = host;
-  const message = known.get(id)?.Config.Labels[ENGINE_LABEL.message];
+  const message = known.get(id)?.Config.Labels[RUNTIME_DRIVER_LABELS.message];
   known.delete(id);
   coming.get(id)?.settled();
   coming.delete(id);
@@ -244,8 +249,8 @@ export async function removeDockerContainer(host: DockerDriverState, id: string)
     await engine.calls.getContainer(id).remove({ force: true, v: true });
   } catch (error) {
     // 409 means that another client is removing the container right now.
-    if (engineErrorStatus(error) !== 404 && engineErrorStatus(error) !== 409)
-      throw engineFault(engine, error, 'remove container');
+    if (dockerErrorStatus(error) !== 404 && dockerErrorStatus(error) !== 409)
+      throw dockerEngineFault(engine, error, 'remove container');
   }
   if (message !== undefined) rmSync(message, { force: true });
   await lonePods.forget(id);

@@ -23,10 +23,10 @@ import { isContainerProcess } from '../engines/container-processes.ts';
 import { dialSandbox, wrapConnectionInTls } from '../engines/dial.ts';
 import { withOomKill } from '../engines/oom-kills.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
-import { hasSysResource } from '../engines/security.ts';
+import { hasCapSysResource } from '../engines/security.ts';
 import { readNetworkTraffic } from '../engines/traffic.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
-import { createSubPaths } from '../volumes/sub-path-mounts.ts';
+import { createSubPathMounts } from '../volumes/sub-path-mounts.ts';
 import { fileBytes } from '../volumes/volumes.ts';
 import {
   createContainer,
@@ -35,7 +35,7 @@ import {
   signalContainer,
   startDockerContainer,
 } from './containers.ts';
-import { callEngine, connectEngine, type DockerEngine, pingEngine, withDeadline } from './engine.ts';
+import { callDockerEngine, connectDockerEngine, type DockerEngine, pingDockerEngine, withDeadline } from './engine.ts';
 import { createDockerEventSource } from './events.ts';
 import {
   DOCKER_INSPECT_TIMEOUT_MS,
@@ -47,22 +47,27 @@ import {
   mapInspectsConcurrently,
 } from './host.ts';
 import { readImageDirectory } from './image-directory.ts';
-import { createImageGroups } from './image-groups.ts';
+import { createImageUserGroupLookup } from './image-groups.ts';
 import { createDockerImages } from './images.ts';
 import {
   installHostStartGate,
   killRestartedContainer,
-  listSoloPodContainers,
+  listSandboxlessContainers,
   withStartFailure,
 } from './single-containers.ts';
-import { createSoloPods, soloPodNetnsPath } from './single-container-pods.ts';
+import { createSandboxlessPods, sandboxlessPodNetnsPath } from './single-container-pods.ts';
 import { createDockerNetworks, dockerNetworkName } from './networks.ts';
 import { listSandboxes, removeSandbox, runSandbox, stopSandbox } from './sandboxes.ts';
-import { attachToDockerContainer, openLogs, replayExitedContainer, startDockerExec } from './sessions.ts';
+import {
+  attachToDockerContainer,
+  attachToExitedContainer,
+  openDockerContainerLogs,
+  startDockerExec,
+} from './sessions.ts';
 import { containerStateFromDocker, sandboxStateFromDocker, uninspectedContainerState } from './states.ts';
 import { createTerminationMessages } from './termination-messages.ts';
 import { readDockerContainerUsage } from './usage.ts';
-import { readRemappedRoot } from './user-namespace.ts';
+import { readRemappedRootUser } from './user-namespace.ts';
 import { createDockerVolumes } from './volumes.ts';
 
 const NOT_INSPECTED: ExpiringProblemKind = {
@@ -72,7 +77,7 @@ const NOT_INSPECTED: ExpiringProblemKind = {
   expiresMs: 60_000,
 };
 
-export { connectEngine, pingEngine } from './engine.ts';
+export { connectDockerEngine, pingDockerEngine } from './engine.ts';
 
 export interface DockerRuntimeOptions {
   docker?: DockerEngine;
@@ -99,7 +104,7 @@ export interface DockerRuntimeOptions {
 }
 
 export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEngine {
-  const engine = options.docker ?? connectEngine();
+  const engine = options.docker ?? connectDockerEngine();
   const { answerTimeoutMs = DOCKER_INSPECT_TIMEOUT_MS } = options;
   const { clusterLabel = 'default' } = options;
   const networkMode = options.network === 'netns' ? 'none' : dockerNetworkName(clusterLabel);
@@ -125,7 +130,7 @@ export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEng
       version = await readVersion(engine, answerTimeoutMs).catch(() => version);
       return infoOf(version, options.network);
     },
-    ping: (timeoutMs) => pingEngine(engine, timeoutMs),
+    ping: (timeoutMs) => pingDockerEngine(engine, timeoutMs),
 
     async runSandbox(spec) {
       if (options.network === 'bridge' && !spec.hostNetwork) await networks.ensure();
@@ -167,7 +172,7 @@ export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEng
 
     async logs(id, logOptions) {
       const info = await inspectContainerCached(host, id);
-      return openLogs(engine, id, { ...logOptions, tty: info.Config.Tty });
+      return openDockerContainerLogs(engine, id, { ...logOptions, tty: info.Config.Tty });
     },
     async exec(id, execOptions) {
       const { State } = await inspectContainerCached(host, id);
@@ -205,15 +210,15 @@ function createHost(
     engine,
     ...settings,
     images: createDockerImages(engine, log, runtimeDirectory, options.imageVerification),
-    imageGroups: createImageGroups(engine, options.directory),
+    imageGroups: createImageUserGroupLookup(engine, options.directory),
     hostPorts: createHostPorts(log, options.hostPorts),
     terminationMessages: createTerminationMessages(engine),
-    subPaths: createSubPaths(join(runtimeDirectory, 'sub-paths'), log),
+    subPaths: createSubPathMounts(join(runtimeDirectory, 'sub-paths'), log),
     enforced: keptOnce(() => readEnforced(engine)),
-    remapped: keptOnce(() => readRemappedRoot(engine)),
-    isPodman: keptOnce(async () => isPodman(await callEngine(engine, 'version', engine.calls.version()))),
+    remapped: keptOnce(() => readRemappedRootUser(engine)),
+    isPodman: keptOnce(async () => isPodman(await callDockerEngine(engine, 'version', engine.calls.version()))),
     files,
-    lonePods: createSoloPods(files, () => listSoloPodContainers(host), log),
+    lonePods: createSandboxlessPods(files, () => listSandboxlessContainers(host), log),
     coming: new Map(),
     mounted: new Map(),
     gate: keptOnce(() => installHostStartGate(host)),
@@ -234,7 +239,7 @@ async function placeOf(
     new Fault('RUNTIME_NOT_FOUND', `sandbox ${sandboxId.slice(0, 12)} does not run any more`, 'later');
   const lone = await host.lonePods.find(sandboxId);
   if (lone) {
-    const netnsPath = soloPodNetnsPath(lone);
+    const netnsPath = sandboxlessPodNetnsPath(lone);
     if (lone.spec.hostNetwork) return {};
     if (netnsPath === undefined && !lone.isStopped)
       // The container is between two restarts.
@@ -252,7 +257,7 @@ async function placeOf(
 /** The disk usage of a container's writable layer and log. The engine computes the size on request. */
 async function diskPartsOf(engine: DockerEngine, id: string): Promise<{ writtenBytes: number; logBytes: number }> {
   const container = engine.calls.getContainer(id) as unknown as Sized;
-  const { SizeRw = 0, LogPath } = await callEngine(engine, 'size', container.inspect({ size: true }));
+  const { SizeRw = 0, LogPath } = await callDockerEngine(engine, 'size', container.inspect({ size: true }));
   return { writtenBytes: SizeRw, logBytes: fileBytes(LogPath) };
 }
 
@@ -262,7 +267,9 @@ interface Sized {
 }
 
 async function readEnforced(engine: DockerEngine): Promise<readonly string[]> {
-  const { SecurityOptions } = (await callEngine(engine, 'info', engine.calls.info())) as { SecurityOptions?: string[] };
+  const { SecurityOptions } = (await callDockerEngine(engine, 'info', engine.calls.info())) as {
+    SecurityOptions?: string[];
+  };
   return SecurityOptions ?? [];
 }
 
@@ -281,7 +288,7 @@ const isPodman = ({ Components }: { Components?: { Name?: string }[] }): boolean
 
 /** Reads the engine's name and version, such as `docker://20.10.24`. */
 async function readVersion(engine: DockerEngine, timeoutMs: number): Promise<string> {
-  const asked = callEngine(engine, 'version', engine.calls.version());
+  const asked = callDockerEngine(engine, 'version', engine.calls.version());
   asked.catch(() => undefined); // The call may still fail after the deadline.
   const answer = await withDeadline(asked, timeoutMs, () => new Error('no answer'));
   return `${isPodman(answer) ? 'podman' : 'docker'}://${answer.Version}`;
@@ -289,7 +296,7 @@ async function readVersion(engine: DockerEngine, timeoutMs: number): Promise<str
 
 function infoOf(version: string, network: DockerRuntimeOptions['network']): RuntimeInfo {
   const limits: string[] = [];
-  if (!hasSysResource())
+  if (!hasCapSysResource())
     limits.push(
       'this host lacks CAP_SYS_RESOURCE: privileged containers cannot be started, and no container is spared when memory runs out',
     );
@@ -347,7 +354,7 @@ function createAttachments(host: DockerDriverState): Attachments {
       if (logs) attached.set(info.Id, true);
       const { State } = logs ? await inspectDockerContainer(host, id) : info;
       if (logs && !State.Running)
-        return await replayExitedContainer(engine, id, { tty: info.Config.Tty, exitCode: State.ExitCode });
+        return await attachToExitedContainer(engine, id, { tty: info.Config.Tty, exitCode: State.ExitCode });
       return await attachToDockerContainer(engine, id, { ...attachOptions, tty: info.Config.Tty, logs });
     },
   };

@@ -9,7 +9,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 export const DEFAULT_DOCKER_SOCKET = '/var/run/docker.sock';
 const TLS_FILES = { ca: 'ca.pem', cert: 'cert.pem', key: 'key.pem' } as const;
 
-export interface EngineAddress {
+export interface DockerEngineAddress {
   /** The address in Docker's notation, for messages. */
   where: string;
   socketPath?: string;
@@ -21,7 +21,7 @@ export interface EngineAddress {
  * Resolves the engine's address. Faults: RUNTIME_UNAVAILABLE if the current context cannot be read; like `docker`, it
  * does not fall back to another engine.
  */
-export function resolveDockerEngineAddress(environment: NodeJS.ProcessEnv = process.env): EngineAddress {
+export function resolveDockerEngineAddress(environment: NodeJS.ProcessEnv = process.env): DockerEngineAddress {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named, DOCKER_CONFIG: given, HOME: home } = environment;
   if (host) return addressOf(host);
   const folder = given || join(home || homeOfUser(), '.docker');
@@ -29,7 +29,7 @@ export function resolveDockerEngineAddress(environment: NodeJS.ProcessEnv = proc
   return context === 'default' ? addressOf(`unix://${DEFAULT_DOCKER_SOCKET}`) : addressOfContext(folder, context);
 }
 
-const addressOf = (where: string): EngineAddress =>
+const addressOf = (where: string): DockerEngineAddress =>
   where.startsWith('unix://')
     ? { where, socketPath: where.slice('unix://'.length) || DEFAULT_DOCKER_SOCKET }
     : { where };
@@ -54,7 +54,7 @@ function currentContext(folder: string): string {
 }
 
 /** Docker keeps each context in folders that are named by the SHA-256 of its name. */
-function addressOfContext(folder: string, context: string): EngineAddress {
+function addressOfContext(folder: string, context: string): DockerEngineAddress {
   const id = hash('sha256', context);
   try {
     const text = readFileSync(join(folder, 'contexts/meta', id, 'meta.json'), 'utf8');

@@ -7,22 +7,22 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { bootId, processStartTime } from '../system/process-identity.ts';
 import {
-  callEngineOrDefault,
+  callDockerOrDefault,
   type DockerEngine,
-  engineErrorMessage,
-  engineErrorStatus,
-  engineFault,
+  dockerEngineFault,
+  dockerErrorMessage,
+  dockerErrorStatus,
 } from './engine.ts';
 
 const LOOK_MS = 100;
 /** A lock holder whose process cannot be checked is considered dead after holding the lock for this long. */
 const HELD_MS_MAX = 60_000;
 /** The longest time that work under the lock may take. */
-export const ENGINE_LOCK_WORK_MS_MAX = 600_000;
+export const DOCKER_LOCK_HOLD_MS_MAX = 600_000;
 /** The label that identifies the process that holds the lock. */
 const HOLDER = 'kontiki.holder';
 
-export interface EngineLockedWork<T> {
+export interface DockerLockedWork<T> {
   /** The name of the lock container. */
   name: string;
   /** Returns an image for the lock container; it must be present locally. */
@@ -32,7 +32,7 @@ export interface EngineLockedWork<T> {
   work: () => Promise<void>;
 }
 
-export async function runOnceWithEngineLock<T>(engine: DockerEngine, log: Log, once: EngineLockedWork<T>): Promise<T> {
+export async function runOnceWithDockerLock<T>(engine: DockerEngine, log: Log, once: DockerLockedWork<T>): Promise<T> {
   const { name, done } = once;
   const begun = await done();
   if (begun !== undefined) return begun;
@@ -55,7 +55,7 @@ export async function runOnceWithEngineLock<T>(engine: DockerEngine, log: Log, o
     }
     const holder = await holderOf(engine, name);
     if (holder && holder.id !== seen.id) seen = { id: holder.id, sinceMs: Date.now() };
-    const limitMs = { lives: ENGINE_LOCK_WORK_MS_MAX, unknown: HELD_MS_MAX, gone: 0 };
+    const limitMs = { lives: DOCKER_LOCK_HOLD_MS_MAX, unknown: HELD_MS_MAX, gone: 0 };
     // The container is removed by its id, since its name may belong to the next holder by now.
     if (holder && Date.now() - seen.sinceMs >= limitMs[holder.state]) await drop(engine, holder.id, { name, log });
     else await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
@@ -83,7 +83,7 @@ async function holderOf(
   engine: DockerEngine,
   name: string,
 ): Promise<{ id: string; state: 'lives' | 'gone' | 'unknown' } | undefined> {
-  const found = await callEngineOrDefault(engine, name, engine.calls.getContainer(name).inspect(), undefined);
+  const found = await callDockerOrDefault(engine, name, engine.calls.getContainer(name).inspect(), undefined);
   if (!found) return undefined;
   const id = found.Id;
   const [, place = '', pid = '', started = ''] = /^(.*) (\d+) (\S+)$/.exec(found.Config.Labels[HOLDER] ?? '') ?? [];
@@ -98,9 +98,9 @@ async function take(engine: DockerEngine, name: string, image: string): Promise<
     return (await engine.calls.createContainer({ name, Image: image, Labels: { [HOLDER]: self() } })).id;
   } catch (error) {
     // Podman reports a name conflict with status 500.
-    if (engineErrorStatus(error) === 409 || /name .* is already in use/.test(engineErrorMessage(error)))
+    if (dockerErrorStatus(error) === 409 || /name .* is already in use/.test(dockerErrorMessage(error)))
       return undefined;
-    throw engineFault(engine, error, name);
+    throw dockerEngineFault(engine, error, name);
   }
 }
 
@@ -109,7 +109,7 @@ async function drop({ calls }: DockerEngine, id: string, { name, log }: { name: 
     .getContainer(id)
     .remove({ force: true })
     .catch((error: unknown) => {
-      if (engineErrorStatus(error) !== 404)
+      if (dockerErrorStatus(error) !== 404)
         log.warn('a container that stands for a right stays', { name, error: errorMessageOf(error) });
     });
 }

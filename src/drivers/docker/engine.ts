@@ -9,7 +9,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createRequire } from 'node:module';
 import type Docker from 'dockerode';
 import type { DockerOptions } from 'dockerode';
-import { type EngineAddress, resolveDockerEngineAddress } from './engine-address.ts';
+import { type DockerEngineAddress, resolveDockerEngineAddress } from './engine-address.ts';
 
 export { resolveDockerEngineAddress as engineAddress };
 
@@ -53,8 +53,8 @@ class BriefAgent extends Agent {
 }
 
 /** Creates the clients for a Docker engine. Faults: the same as `resolveDockerEngineAddress`. */
-export function connectEngine(
-  { where, socketPath, remote }: EngineAddress = resolveDockerEngineAddress(),
+export function connectDockerEngine(
+  { where, socketPath, remote }: DockerEngineAddress = resolveDockerEngineAddress(),
 ): DockerEngine {
   // TLS and ssh engines need dockerode's own agents. Connections are not reused, because the engine closes idle
   // connections.
@@ -69,13 +69,13 @@ export function connectEngine(
 }
 
 /** The HTTP status of an engine error; undefined if the engine did not respond. */
-export function engineErrorStatus(error: unknown): number | undefined {
+export function dockerErrorStatus(error: unknown): number | undefined {
   const status = (error as { statusCode?: unknown } | undefined)?.statusCode;
   return typeof status === 'number' ? status : undefined;
 }
 
 /** The engine's own error message, without dockerode's wrapping. */
-export function engineErrorMessage(error: unknown): string {
+export function dockerErrorMessage(error: unknown): string {
   const said = (error as { json?: { message?: unknown } } | undefined)?.json?.message;
   return typeof said === 'string'
     ? said
@@ -84,14 +84,14 @@ export function engineErrorMessage(error: unknown): string {
         .trim();
 }
 
-export function engineFault(engine: DockerEngine, error: unknown, what: string): Fault {
+export function dockerEngineFault(engine: DockerEngine, error: unknown, what: string): Fault {
   if (error instanceof Fault) return error;
-  const status = engineErrorStatus(error);
-  if (status === 404) return new Fault('RUNTIME_NOT_FOUND', `${what}: ${engineErrorMessage(error)}`, 'never', error);
+  const status = dockerErrorStatus(error);
+  if (status === 404) return new Fault('RUNTIME_NOT_FOUND', `${what}: ${dockerErrorMessage(error)}`, 'never', error);
   if (status !== undefined)
     return new Fault(
       'RUNTIME_REFUSED',
-      `${what}: ${engineErrorMessage(error)}`,
+      `${what}: ${dockerErrorMessage(error)}`,
       status < 500 ? 'never' : 'later',
       error,
     );
@@ -115,11 +115,11 @@ export function engineFault(engine: DockerEngine, error: unknown, what: string):
 }
 
 /** Awaits an engine call and converts its errors to Faults. */
-export async function callEngine<T>(engine: DockerEngine, what: string, work: Promise<T>): Promise<T> {
+export async function callDockerEngine<T>(engine: DockerEngine, what: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {
-    throw engineFault(engine, error, what);
+    throw dockerEngineFault(engine, error, what);
   }
 }
 
@@ -127,7 +127,7 @@ export async function callEngine<T>(engine: DockerEngine, what: string, work: Pr
 const OPEN_MS = 30_000;
 
 /** Awaits the opening of a stream. A stream that opens after the timeout is closed. */
-export async function awaitEngineStream<T extends object>(
+export async function awaitDockerStream<T extends object>(
   engine: DockerEngine,
   what: string,
   work: Promise<T>,
@@ -144,11 +144,11 @@ export async function awaitEngineStream<T extends object>(
     },
     () => undefined, // The error is reported below, if the caller is still waiting.
   );
-  return withDeadline(callEngine(engine, what, work), timeoutMs, late);
+  return withDeadline(callDockerEngine(engine, what, work), timeoutMs, late);
 }
 
 /** Awaits an engine call, and returns `missing` if the object does not exist. */
-export async function callEngineOrDefault<T, M>(
+export async function callDockerOrDefault<T, M>(
   engine: DockerEngine,
   what: string,
   work: Promise<T>,
@@ -157,8 +157,8 @@ export async function callEngineOrDefault<T, M>(
   try {
     return await work;
   } catch (error) {
-    if (engineErrorStatus(error) === 404) return missing;
-    throw engineFault(engine, error, what);
+    if (dockerErrorStatus(error) === 404) return missing;
+    throw dockerEngineFault(engine, error, what);
   }
 }
 
@@ -172,14 +172,14 @@ export async function withDeadline<T>(work: Promise<T>, timeoutMs: number, fail:
   }
 }
 
-export async function pingEngine(engine: DockerEngine, timeoutMs: number): Promise<void> {
+export async function pingDockerEngine(engine: DockerEngine, timeoutMs: number): Promise<void> {
   const late = (): Error =>
     new Fault(
       'RUNTIME_UNAVAILABLE',
       `the Docker engine at ${engine.where} does not answer within ${timeoutMs} ms; see its log, or use runtime: process`,
       'later',
     );
-  const answer = callEngine(engine, 'ping', (engine.health ?? engine.calls).ping());
+  const answer = callDockerEngine(engine, 'ping', (engine.health ?? engine.calls).ping());
   answer.catch(() => undefined); // The ping may fail after the deadline, when nobody awaits it any more.
   await withDeadline(answer, timeoutMs, late);
 }

@@ -2,8 +2,8 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RuntimeEvent } from '#src/base/ports/runtime.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
-import { awaitEngineStream, type DockerEngine } from './engine.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
+import { awaitDockerStream, type DockerEngine } from './engine.ts';
 import { parseJsonLines } from './streams.ts';
 
 const RECONNECT_MS = 1000;
@@ -46,19 +46,19 @@ export function createDockerEventSource(options: {
     const attributes = raw.Actor?.Attributes ?? {};
     if (id === undefined || !ACTIONS.includes(raw.Action ?? '')) return;
     options.onChange(id, raw.Action ?? '');
-    const podUid = attributes[ENGINE_LABEL.podUid] ?? '';
+    const podUid = attributes[RUNTIME_DRIVER_LABELS.podUid] ?? '';
     const event = eventOf({ id, podUid, action: raw.Action ?? '', attributes });
     if (event) for (const listener of listeners) listener(event);
   }
 
   async function read(own: NonNullable<typeof session>): Promise<void> {
     const { directory } = options;
-    const filters = { label: [`${ENGINE_LABEL.directory}=${directory}`], type: ['container'], event: ACTIONS };
+    const filters = { label: [`${RUNTIME_DRIVER_LABELS.directory}=${directory}`], type: ['container'], event: ACTIONS };
     const begun = engine.streams.getEvents({
       filters: JSON.stringify(filters),
       ...(since === undefined ? {} : { since: Number(since) }),
     });
-    const stream = await awaitEngineStream(engine, 'events', begun);
+    const stream = await awaitDockerStream(engine, 'events', begun);
     own.stream = stream;
     // The event stream alone must not keep the node process alive.
     (stream as { socket?: { unref(): void } }).socket?.unref();
@@ -108,12 +108,12 @@ function eventOf(found: {
   attributes: Record<string, string>;
 }): RuntimeEvent | undefined {
   const { id, podUid, action, attributes } = found;
-  if (attributes[ENGINE_LABEL.kind] === 'sandbox')
+  if (attributes[RUNTIME_DRIVER_LABELS.kind] === 'sandbox')
     return action !== 'start' ? { type: 'sandboxExited', podUid, sandboxId: id } : undefined;
   return {
     type: action === 'start' ? 'containerStarted' : 'containerExited',
     podUid,
-    sandboxId: attributes[ENGINE_LABEL.sandbox] ?? '',
+    sandboxId: attributes[RUNTIME_DRIVER_LABELS.sandbox] ?? '',
     containerId: id,
   };
 }

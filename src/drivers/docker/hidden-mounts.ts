@@ -45,7 +45,10 @@ export function mountedVolumes(paths: readonly string[], directory: string, ownM
  * Returns the first of the given volumes for which the container got the bare mount point instead of the mounted
  * volume. Pure.
  */
-export function findHiddenVolume(volumes: readonly string[], containerMountinfo: string): string | undefined {
+export function findUnpropagatedVolumeMount(
+  volumes: readonly string[],
+  containerMountinfo: string,
+): string | undefined {
   const roots = mountsIn(containerMountinfo).map(({ root }) => root);
   return volumes.find((volume) => roots.some((root) => root.endsWith(`/${volume}`)));
 }

@@ -7,15 +7,15 @@ import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import type { BoundedCache } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
-import type { SubPaths } from '../volumes/sub-path-mounts.ts';
-import { callEngine, type DockerEngine, withDeadline } from './engine.ts';
-import type { ImageGroups } from './image-groups.ts';
+import type { SubPathMounts } from '../volumes/sub-path-mounts.ts';
+import { callDockerEngine, type DockerEngine, withDeadline } from './engine.ts';
+import type { ImageUserGroupLookup } from './image-groups.ts';
 import type { DockerImages } from './images.ts';
-import type { SoloPod, SoloPods } from './single-container-pods.ts';
+import type { SandboxlessPod, SandboxlessPods } from './single-container-pods.ts';
 import type { TerminationMessages } from './termination-messages.ts';
-import type { RemappedRoot } from './user-namespace.ts';
+import type { RemappedRootUser } from './user-namespace.ts';
 
 /**
  * The default timeout for list and inspect calls. A container that cannot be inspected must not block a list
@@ -31,18 +31,18 @@ export interface DockerDriverState {
   log: Log;
   engine: DockerEngine;
   images: DockerImages;
-  imageGroups: ImageGroups;
+  imageGroups: ImageUserGroupLookup;
   hostPorts: HostPorts;
   terminationMessages: TerminationMessages;
-  subPaths: SubPaths;
+  subPaths: SubPathMounts;
   /** Security options that the engine enforces: `name=seccomp,profile=default` and the like. */
   enforced: () => Promise<readonly string[]>;
   /** The host user that root in containers is mapped to, if the engine uses user namespaces. */
-  remapped: () => Promise<RemappedRoot | undefined>;
+  remapped: () => Promise<RemappedRootUser | undefined>;
   /** Returns true if the engine is Podman, which also speaks Docker's API. */
   isPodman: () => Promise<boolean>;
   /** The Pods that consist of one container. */
-  lonePods: SoloPods;
+  lonePods: SandboxlessPods;
   /** The containers of single-container Pods that are created but not started yet. */
   coming: Map<string, PendingContainerStart>;
   /** The node-mounted volumes of each container, keyed by container id and kept until it starts (hidden-mounts.ts). */
@@ -69,7 +69,7 @@ export interface DockerDriverState {
 
 /** A container between its creation and its start. */
 export interface PendingContainerStart {
-  lone: SoloPod;
+  lone: SandboxlessPod;
   isFirst: boolean;
   /** The program that the start gate will exec; absent if the container has no gate. */
   program?: string | undefined;
@@ -93,11 +93,11 @@ export async function listOwnContainers(
   kind: 'sandbox' | 'container',
 ): Promise<ContainerInfo[]> {
   const label = [
-    `${ENGINE_LABEL.node}=${node}`,
-    `${ENGINE_LABEL.directory}=${directory}`,
-    `${ENGINE_LABEL.kind}=${kind}`,
+    `${RUNTIME_DRIVER_LABELS.node}=${node}`,
+    `${RUNTIME_DRIVER_LABELS.directory}=${directory}`,
+    `${RUNTIME_DRIVER_LABELS.kind}=${kind}`,
   ];
-  const asked = callEngine(engine, 'list', engine.calls.listContainers({ all: true, filters: { label } }));
+  const asked = callDockerEngine(engine, 'list', engine.calls.listContainers({ all: true, filters: { label } }));
   asked.catch(() => undefined); // The call may still fail after the deadline.
   const late = (): Error =>
     new Fault('RUNTIME_UNAVAILABLE', `the engine did not list its containers within ${answerTimeoutMs} ms`, 'later');
@@ -115,7 +115,7 @@ const nonsense = ({ where }: DockerEngine, wanted: string): Fault =>
 
 export async function inspectDockerContainer(host: DockerDriverState, id: string): Promise<ContainerInspectInfo> {
   const { engine, known } = host;
-  const info = await callEngine(engine, `container ${id.slice(0, 12)}`, engine.calls.getContainer(id).inspect());
+  const info = await callDockerEngine(engine, `container ${id.slice(0, 12)}`, engine.calls.getContainer(id).inspect());
   if (!(info as Partial<ContainerInspectInfo>).State?.Status || !info.Id) throw nonsense(engine, 'one container');
   if (info.State.Running || info.State.Status === 'exited') known.set(info.Id, info);
   return info;

@@ -1,7 +1,7 @@
 /** Finds the directory of a Docker engine's images and containers, if it is on this machine. */
 import { hostname } from 'node:os';
 import { runCtr } from '../engines/ctr.ts';
-import { callEngine, type DockerEngine } from './engine.ts';
+import { callDockerEngine, type DockerEngine } from './engine.ts';
 
 /** The parts of `docker info` that are used here. */
 interface EngineInfo {
@@ -30,16 +30,21 @@ export function findImageStorage(info: EngineInfo, machine: { where: string; nam
 }
 
 /** The directory of a containerd snapshotter; undefined if unknown. Faults: the same as for running `ctr`. */
-export async function snapshotDirectory(containerd: string, snapshotter: string): Promise<string | undefined> {
+export async function containerdSnapshotterDirectory(
+  containerd: string,
+  snapshotter: string,
+): Promise<string | undefined> {
   const filter = `type==io.containerd.snapshotter.v1,id==${snapshotter}`;
   const output = await runCtr(containerd, ['--timeout', '10s', 'plugins', 'ls', '--detailed', filter]);
   return /^\s+root\s+(\/.*?)\s*$/m.exec(output)?.[1];
 }
 
 export async function readImageDirectory(engine: DockerEngine): Promise<string | undefined> {
-  const info = (await callEngine(engine, 'info', engine.calls.info())) as EngineInfo;
+  const info = (await callDockerEngine(engine, 'info', engine.calls.info())) as EngineInfo;
   const place = findImageStorage(info, { where: engine.where, name: hostname() });
   if (!place || 'directory' in place) return place?.directory;
   // Only root may use containerd's socket.
-  return process.getuid?.() === 0 ? await snapshotDirectory(place.containerd, place.snapshotter) : undefined;
+  return process.getuid?.() === 0
+    ? await containerdSnapshotterDirectory(place.containerd, place.snapshotter)
+    : undefined;
 }

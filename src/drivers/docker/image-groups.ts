@@ -10,13 +10,13 @@ import { extract } from 'tar-stream';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
-import { engineImageReference } from '../engines/demo-image.ts';
+import { imageNameInContainerEngine } from '../engines/demo-image.ts';
 import {
-  awaitEngineStream,
-  callEngine,
-  callEngineOrDefault,
+  awaitDockerStream,
+  callDockerEngine,
+  callDockerOrDefault,
   type DockerEngine,
-  engineFault,
+  dockerEngineFault,
   withDeadline,
 } from './engine.ts';
 
@@ -35,13 +35,13 @@ interface AccountFiles {
  * Returns the supplementary groups of a user in an image. Faults: RUNTIME_UNAVAILABLE, or any other fault if the
  * image's files cannot be read.
  */
-export type ImageGroups = (image: string, user: User) => Promise<number[]>;
+export type ImageUserGroupLookup = (image: string, user: User) => Promise<number[]>;
 
 /**
  * Creates the reader of images' groups. `directory` is the node's data directory, which distinguishes this node from
  * other nodes on the same engine.
  */
-export function createImageGroups(engine: DockerEngine, directory: string): ImageGroups {
+export function createImageUserGroupLookup(engine: DockerEngine, directory: string): ImageUserGroupLookup {
   const known = new BoundedCache<string, AccountFiles>({ bytesMax: 8 * MIB });
   const reading = new Map<string, Promise<AccountFiles>>();
 
@@ -49,7 +49,7 @@ export function createImageGroups(engine: DockerEngine, directory: string): Imag
     // The name is fixed, so that the next try removes a container that a crash has left.
     const name = `kontiki_groups_${hash('sha256', `${directory} ${imageId}`).slice(0, 16)}`;
     const remove = () =>
-      callEngineOrDefault(
+      callDockerOrDefault(
         engine,
         'remove helper',
         engine.calls.getContainer(name).remove({ force: true, v: true }),
@@ -60,7 +60,7 @@ export function createImageGroups(engine: DockerEngine, directory: string): Imag
       // This container is never started. It is needed because the engine exposes the files of an image only through a
       // container.
       const body = { name, Image: imageId, Cmd: ['none'], NetworkDisabled: true };
-      await callEngine(engine, 'create helper', engine.calls.createContainer(body));
+      await callDockerEngine(engine, 'create helper', engine.calls.createContainer(body));
       const passwd = await readFile(engine, name, '/etc/passwd');
       const files = { passwd, group: await readFile(engine, name, '/etc/group') };
       known.set(imageId, files);
@@ -71,10 +71,10 @@ export function createImageGroups(engine: DockerEngine, directory: string): Imag
   }
 
   return async (image, user) => {
-    const { Id: imageId } = await callEngine(
+    const { Id: imageId } = await callDockerEngine(
       engine,
       `image ${image}`,
-      engine.calls.getImage(engineImageReference(image)).inspect(),
+      engine.calls.getImage(imageNameInContainerEngine(image)).inspect(),
     );
     const files = known.get(imageId) ?? (await reading.getOrInsertComputed(imageId, read));
     return groupsOfUser(files, user);
@@ -98,7 +98,7 @@ function groupsOfUser({ passwd, group }: AccountFiles, { uid, name = '' }: User)
 /** Returns '' for a file that the image lacks. */
 async function readFile(engine: DockerEngine, container: string, path: string, linksLeft = LINKS_MAX): Promise<string> {
   try {
-    const archive = await awaitEngineStream(engine, path, engine.streams.getContainer(container).getArchive({ path }));
+    const archive = await awaitDockerStream(engine, path, engine.streams.getContainer(container).getArchive({ path }));
     const late = (): Error => new Fault('RUNTIME_UNAVAILABLE', `${path} was not sent within ${READ_MS} ms`, 'later');
     const { link, text } = await withDeadline(firstEntryOf(archive, path), READ_MS, late);
     if (link === undefined) return text;
@@ -106,7 +106,7 @@ async function readFile(engine: DockerEngine, container: string, path: string, l
     return await readFile(engine, container, posix.resolve(posix.dirname(path), link), linksLeft - 1);
   } catch (error) {
     if (isFault(error, 'RUNTIME_NOT_FOUND')) return '';
-    throw engineFault(engine, error, path);
+    throw dockerEngineFault(engine, error, path);
   }
 }
 

@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { keepOutputTail } from '#src/base/child-process.ts';
 import { Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
-import { awaitEngineStream, callEngine, type DockerEngine } from './engine.ts';
+import { awaitDockerStream, callDockerEngine, type DockerEngine } from './engine.ts';
 
 const SAID_CHARACTERS_MAX = 1000;
 
@@ -14,21 +14,21 @@ const SAID_CHARACTERS_MAX = 1000;
  * Copies an image's files to `target`. `image` is the engine's name for an image that is present. Faults:
  * RUNTIME_VOLUME.
  */
-export async function copyImage(engine: DockerEngine, image: string, target: string): Promise<void> {
+export async function copyImageFilesToHost(engine: DockerEngine, image: string, target: string): Promise<void> {
   if (existsSync(target)) return;
   const part = `${target}.part`;
   rmSync(part, { recursive: true, force: true });
   mkdirSync(part, { recursive: true });
   // The container is never started. It is needed because the engine exports files only from containers, not from
   // images.
-  const made = await callEngine(
+  const made = await callDockerEngine(
     engine,
     `volume of ${image}`,
     engine.calls.createContainer({ Image: image, Cmd: ['none'] }),
   );
   try {
     await unpack(
-      await awaitEngineStream(engine, `volume of ${image}`, engine.streams.getContainer(made.id).export()),
+      await awaitDockerStream(engine, `volume of ${image}`, engine.streams.getContainer(made.id).export()),
       part,
     );
     mkdirSync(dirname(target), { recursive: true });

@@ -9,23 +9,23 @@ import { Fault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, ImageVerification, InstalledImageRecords, Runtime } from '#src/base/ports/runtime.ts';
-import { engineImageReference } from '../engines/demo-image.ts';
+import { imageNameInContainerEngine } from '../engines/demo-image.ts';
 import { isDemoImage } from '../engines/demo-name.ts';
-import { createImageReceipts, hasImageReceipt } from '../engines/image-receipts.ts';
+import { createInstalledImageRecords, isImageInstalledFromCluster } from '../engines/image-receipts.ts';
 import { createPulledImages, IMAGE_UNUSED_MS_MIN, type PulledImages } from '../engines/pulled-images.ts';
-import { createImageAccess } from '../image-access.ts';
+import { createImageAccessControl } from '../image-access.ts';
 import { createImagePuller } from '../image-puller.ts';
 import {
-  awaitEngineStream,
-  callEngine,
-  callEngineOrDefault,
+  awaitDockerStream,
+  callDockerEngine,
+  callDockerOrDefault,
   type DockerEngine,
-  engineErrorMessage,
-  engineErrorStatus,
-  engineFault,
+  dockerEngineFault,
+  dockerErrorMessage,
+  dockerErrorStatus,
 } from './engine.ts';
 import { type BuiltInImages, createBuiltInImages } from './own-images.ts';
-import { progressLineError, pullImage } from './pull.ts';
+import { imagePullProgressError, pullImage } from './pull.ts';
 import { dockerOutputStream, parseJsonLines } from './streams.ts';
 
 /** The command that an image runs by default. */
@@ -61,11 +61,11 @@ export function createDockerImages(
   const { calls, streams } = engine;
   const pulled = createPulledImages(directory === undefined ? undefined : join(directory, 'pulled-images.json'));
   const commands = new BoundedCache<string, ImageCommand>({ bytesMax: 4 * MIB });
-  const receipts = createImageReceipts(directory);
+  const receipts = createInstalledImageRecords(directory);
 
   async function findImage(image: string): Promise<EnsuredImage | undefined> {
-    const reference = engineImageReference(image);
-    const found = await callEngineOrDefault(
+    const reference = imageNameInContainerEngine(image);
+    const found = await callDockerOrDefault(
       engine,
       `image ${reference}`,
       calls.getImage(reference).inspect(),
@@ -79,7 +79,7 @@ export function createDockerImages(
   }
 
   async function list(): ReturnType<Runtime['listImages']> {
-    const images = await callEngine(engine, 'images', calls.listImages());
+    const images = await callDockerEngine(engine, 'images', calls.listImages());
     return images.map((image) => ({
       id: image.Id,
       names: image.RepoTags ?? [],
@@ -96,7 +96,7 @@ export function createDockerImages(
       load: (archive) => loadArchive(engine, archive),
       pull: async (image, login) => await pullImage(engine, image, login),
     },
-    { access: createImageAccess(directory, verification), pulled, receipts, log },
+    { access: createImageAccessControl(directory, verification), pulled, receipts, log },
   );
 
   return {
@@ -107,20 +107,24 @@ export function createDockerImages(
     },
     async commandOf(image) {
       // The command is normally cached, because the image was just inspected for the same container.
-      const known = commands.get(engineImageReference(image));
+      const known = commands.get(imageNameInContainerEngine(image));
       if (known) return known;
       await findImage(image);
-      return commands.get(engineImageReference(image)) ?? { entrypoint: [], cmd: [] };
+      return commands.get(imageNameInContainerEngine(image)) ?? { entrypoint: [], cmd: [] };
     },
     async save(image) {
-      const archive = awaitEngineStream(engine, `image ${image}`, streams.getImage(engineImageReference(image)).get());
+      const archive = awaitDockerStream(
+        engine,
+        `image ${image}`,
+        streams.getImage(imageNameInContainerEngine(image)).get(),
+      );
       return dockerOutputStream(await archive, { raw: true });
     },
     load,
     removeUnused: () => removeUnused(engine, pulled, receipts),
     async remove(name) {
       // The image is removed without force, so the engine refuses if a container uses it.
-      await callEngineOrDefault(engine, `remove image ${name}`, calls.getImage(name).remove(), undefined);
+      await callDockerOrDefault(engine, `remove image ${name}`, calls.getImage(name).remove(), undefined);
       pulled.forget(name);
     },
     receipts,
@@ -134,7 +138,7 @@ async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uin
   try {
     const progress = await streams.loadImage(Readable.from(archive, { objectMode: false }));
     for await (const line of parseJsonLines(progress as unknown as AsyncIterable<Buffer>)) {
-      const why = progressLineError(line);
+      const why = imagePullProgressError(line);
       if (why !== undefined) throw new Fault('RUNTIME_IMAGE_LOAD', why, 'never');
       const { stream = '' } = line as { stream?: string };
       const name = /^Loaded image(?: ID)?: (\S+)/.exec(stream)?.[1];
@@ -142,7 +146,7 @@ async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uin
     }
   } catch (error) {
     if (error instanceof Fault) throw error;
-    throw new Fault('RUNTIME_IMAGE_LOAD', `the engine does not take it: ${engineErrorMessage(error)}`, 'never', error);
+    throw new Fault('RUNTIME_IMAGE_LOAD', `the engine does not take it: ${dockerErrorMessage(error)}`, 'never', error);
   }
   if (names.length === 0)
     throw new Fault('RUNTIME_IMAGE_LOAD', 'no image was in it; `docker save` writes what is needed', 'never');
@@ -158,12 +162,12 @@ async function removeUnused(
   const unused = pulled.unusedFor(IMAGE_UNUSED_MS_MIN);
   const isId = (image: string): boolean => image.startsWith('sha256:');
   const needsList = unused.length > 0 && (receipts.all.size > 0 || unused.some(isId));
-  const images = needsList ? await callEngine(engine, 'images', engine.calls.listImages()) : [];
+  const images = needsList ? await callDockerEngine(engine, 'images', engine.calls.listImages()) : [];
   for (const image of unused) {
     if (receipts.all.has(fullImageName(image))) continue;
     const isNamed = (name: string): boolean => fullImageName(name) === fullImageName(image);
     const found = images.find(({ Id, RepoTags }) => Id === image || RepoTags?.some(isNamed));
-    if (found !== undefined && hasImageReceipt(receipts, found.Id)) continue;
+    if (found !== undefined && isImageInstalledFromCluster(receipts, found.Id)) continue;
     pulled.forget(image);
     // Skip an image that is recorded by id but also has a name; it is removed when the pull record of that name is
     // processed.
@@ -173,10 +177,10 @@ async function removeUnused(
       await engine.calls.getImage(image).remove();
       return image;
     } catch (error) {
-      if (engineErrorStatus(error) === 404) continue;
+      if (dockerErrorStatus(error) === 404) continue;
       // The image could not be removed, so it moves to the end of the removal queue.
       pulled.add(image);
-      if (engineErrorStatus(error) !== 409) throw engineFault(engine, error, `remove image ${image}`);
+      if (dockerErrorStatus(error) !== 409) throw dockerEngineFault(engine, error, `remove image ${image}`);
     }
   }
   return undefined;

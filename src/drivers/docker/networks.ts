@@ -1,7 +1,13 @@
 /** The Docker network of a cluster, for nodes that are not allowed to create network devices themselves. */
 import type { Log } from '#src/base/ports/log.ts';
-import { callEngine, callEngineOrDefault, type DockerEngine, engineErrorStatus, engineFault } from './engine.ts';
-import { runOnceWithEngineLock } from './engine-lock.ts';
+import {
+  callDockerEngine,
+  callDockerOrDefault,
+  type DockerEngine,
+  dockerEngineFault,
+  dockerErrorStatus,
+} from './engine.ts';
+import { runOnceWithDockerLock } from './engine-lock.ts';
 
 interface Networks {
   ensure(): Promise<void>;
@@ -23,7 +29,7 @@ export function createDockerNetworks(options: {
   const name = dockerNetworkName(clusterLabel);
   const wanted = { Name: name, Driver: 'bridge', CheckDuplicate: true, Labels: { 'kontiki.cluster': clusterLabel } };
   const inspectNetwork = (): Promise<object | undefined> =>
-    callEngineOrDefault(
+    callDockerOrDefault(
       engine,
       `network ${name}`,
       engine.calls.getNetwork(name).inspect() as Promise<object>,
@@ -31,22 +37,22 @@ export function createDockerNetworks(options: {
     );
   return {
     async ensure() {
-      await runOnceWithEngineLock(engine, log, {
+      await runOnceWithDockerLock(engine, log, {
         name: `${name}-network`,
         image,
         done: inspectNetwork,
-        work: async () => void (await callEngine(engine, `network ${name}`, engine.calls.createNetwork(wanted))),
+        work: async () => void (await callDockerEngine(engine, `network ${name}`, engine.calls.createNetwork(wanted))),
       });
     },
     async removeWhenEmpty() {
       const filters = { network: [name] };
-      const users = await callEngine(engine, 'list', engine.calls.listContainers({ all: true, filters }));
+      const users = await callDockerEngine(engine, 'list', engine.calls.listContainers({ all: true, filters }));
       if (users.length > 0) return;
       try {
         await engine.calls.getNetwork(name).remove();
       } catch (error) {
         // The network is already removed, or a new Pod has joined it in the meantime.
-        if (engineErrorStatus(error) === undefined) throw engineFault(engine, error, `network ${name}`);
+        if (dockerErrorStatus(error) === undefined) throw dockerEngineFault(engine, error, `network ${name}`);
       }
     },
   };

@@ -6,13 +6,13 @@ import {
   demoImageInstructions,
   demoImageTarEntries,
   demoImageVersion,
-  engineImageReference,
+  imageNameInContainerEngine,
 } from '../engines/demo-image.ts';
 import { DEMO_IMAGE } from '../engines/demo-name.ts';
 import { buildPauseImage } from '../engines/pause-image.ts';
 import { tarStream } from '../engines/tar.ts';
-import { awaitEngineStream, callEngine, type DockerEngine, engineErrorMessage } from './engine.ts';
-import { ENGINE_LOCK_WORK_MS_MAX, runOnceWithEngineLock } from './engine-lock.ts';
+import { awaitDockerStream, callDockerEngine, type DockerEngine, dockerErrorMessage } from './engine.ts';
+import { DOCKER_LOCK_HOLD_MS_MAX, runOnceWithDockerLock } from './engine-lock.ts';
 import { drainProgressStream } from './pull.ts';
 
 const BUILD_LOCK = 'kontiki-demo-build';
@@ -47,7 +47,7 @@ export function createBuiltInImages(
   let engineArchitecture: string | undefined;
 
   const architecture = async (): Promise<string> =>
-    (engineArchitecture ??= (await callEngine(engine, 'version', calls.version())).Arch);
+    (engineArchitecture ??= (await callDockerEngine(engine, 'version', calls.version())).Arch);
 
   async function loadedPause(): Promise<string> {
     const { reference, archive } = await buildPauseImage(
@@ -57,7 +57,7 @@ export function createBuiltInImages(
     if (await look(reference)) return reference;
     log.debug('loading the sandbox image', { image: reference });
     const loading = streams.loadImage(Readable.from([archive]));
-    await drainProgressStream(await awaitEngineStream(engine, 'load', loading), reference);
+    await drainProgressStream(await awaitDockerStream(engine, 'load', loading), reference);
     return reference;
   }
 
@@ -67,13 +67,13 @@ export function createBuiltInImages(
       // memory.
       await demo();
       const sleep = 'process.on("SIGTERM",()=>process.exit(0));setInterval(()=>{},1e9)';
-      return { image: engineImageReference(DEMO_IMAGE), command: ['node', '-e', sleep] };
+      return { image: imageNameInContainerEngine(DEMO_IMAGE), command: ['node', '-e', sleep] };
     }
     return { image: await loadedPause() };
   }
 
   const demo = (): Promise<EnsuredImage> =>
-    runOnceWithEngineLock(engine, log, {
+    runOnceWithDockerLock(engine, log, {
       name: BUILD_LOCK,
       image: loadedPause,
       done: () => look(DEMO_IMAGE),
@@ -85,7 +85,7 @@ export function createBuiltInImages(
         const importing = streams.importImage(content, { repo, changes: demoImageInstructions() });
         // The import takes a second on most machines; the engine does not respond until it has received everything.
         await drainProgressStream(
-          await awaitEngineStream(engine, 'import', importing, ENGINE_LOCK_WORK_MS_MAX),
+          await awaitDockerStream(engine, 'import', importing, DOCKER_LOCK_HOLD_MS_MAX),
           DEMO_IMAGE,
         );
         log.info('made the image kontiki/demo', { milliseconds: Date.now() - begun });
@@ -102,14 +102,14 @@ export function createBuiltInImages(
 /** Removes unused demo images of other versions. Recent images are kept, since they may be about to be used. */
 async function removeOldDemos(engine: DockerEngine, log: Log): Promise<void> {
   const { calls } = engine;
-  const images = await callEngine(engine, 'images', calls.listImages({ filters: { label: ['kontiki.demo'] } }));
+  const images = await callDockerEngine(engine, 'images', calls.listImages({ filters: { label: ['kontiki.demo'] } }));
   for (const { Id, Created, Labels } of images) {
     if (Labels?.['kontiki.demo'] === demoImageVersion() || Created * 1000 > Date.now() - OLD_MS) continue;
     await calls
       .getImage(Id)
       .remove()
       .catch((error: unknown) =>
-        log.debug('an old demo image stays', { image: Id, because: engineErrorMessage(error) }),
+        log.debug('an old demo image stays', { image: Id, because: dockerErrorMessage(error) }),
       );
   }
 }

@@ -2,7 +2,7 @@
 import { Fault } from '#src/base/fault.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
-import { type DockerEngine, engineErrorMessage, engineErrorStatus, engineFault, withDeadline } from './engine.ts';
+import { type DockerEngine, dockerEngineFault, dockerErrorMessage, dockerErrorStatus, withDeadline } from './engine.ts';
 import { parseJsonLines } from './streams.ts';
 
 /** A pull fails if the registry sends nothing for this long. */
@@ -14,7 +14,7 @@ const DOCKER_HUB = 'https://index.docker.io/v1/';
  * The error in a progress line, or undefined if the line reports none. The engine reports failures in its progress
  * stream, after HTTP 200.
  */
-export function progressLineError(line: unknown): string | undefined {
+export function imagePullProgressError(line: unknown): string | undefined {
   // Future engine releases send only `errorDetail`, and the oldest sent only `error`.
   const { error, errorDetail } = (line ?? {}) as { error?: unknown; errorDetail?: { message?: unknown } | null };
   const reason = errorDetail?.message ?? error;
@@ -30,7 +30,7 @@ export async function drainProgressStream(stream: NodeJS.ReadableStream, image: 
   for (;;) {
     const next = await withDeadline(lines.next(), PULL_IDLE_MS, late);
     if (next.done) return;
-    const why = progressLineError(next.value);
+    const why = imagePullProgressError(next.value);
     if (why !== undefined) throw new Fault('RUNTIME_IMAGE_PULL', why, 'later');
   }
 }
@@ -62,7 +62,7 @@ export async function pullImage(
     await drainProgressStream(await withDeadline(begun, PULL_IDLE_MS, late), image);
   } catch (error) {
     if (error instanceof Fault) throw error;
-    if (engineErrorStatus(error) === undefined) throw engineFault(engine, error, `pull ${image}`);
-    throw new Fault('RUNTIME_IMAGE_PULL', engineErrorMessage(error), 'later', error);
+    if (dockerErrorStatus(error) === undefined) throw dockerEngineFault(engine, error, `pull ${image}`);
+    throw new Fault('RUNTIME_IMAGE_PULL', dockerErrorMessage(error), 'later', error);
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import { rejectRecursiveReadOnly } from '../engines/mounts.ts';
-import { callEngine, type DockerEngine } from './engine.ts';
+import { callDockerEngine, type DockerEngine } from './engine.ts';
 
 export const DOCKER_MOUNT_PROPAGATION = { HostToContainer: 'rslave', Bidirectional: 'rshared' } as const;
 const API = [1, 44] as const;
@@ -34,6 +34,6 @@ function isFrom(version: string, [major, minor]: readonly [number, number]): boo
  */
 export async function checkRecursiveReadOnly(engine: DockerEngine, mounts: readonly ContainerMount[]): Promise<void> {
   if (!mounts.some(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled')) return;
-  const { ApiVersion, KernelVersion } = await callEngine(engine, 'version', engine.calls.version());
+  const { ApiVersion, KernelVersion } = await callDockerEngine(engine, 'version', engine.calls.version());
   rejectRecursiveReadOnly(mounts, isFrom(ApiVersion, API) && isFrom(KernelVersion, KERNEL));
 }

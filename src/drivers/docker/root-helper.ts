@@ -1,9 +1,9 @@
 /**
  * Does work on volumes that needs root, for a node that does not run as root. Containers write to the volumes as root.
  */
-import { engineImageReference } from '../engines/demo-image.ts';
+import { imageNameInContainerEngine } from '../engines/demo-image.ts';
 import { DEMO_IMAGE } from '../engines/demo-name.ts';
-import { callEngine, type DockerEngine } from './engine.ts';
+import { callDockerEngine, type DockerEngine } from './engine.ts';
 import type { DockerImages } from './images.ts';
 
 const VOLUMES = '/volumes';
@@ -13,35 +13,35 @@ const GIVE = `const fs=require('fs'),[root,group,file]=process.argv.slice(1);con
 fs.lchownSync(path,s.uid,+group);if(s.isSymbolicLink())return;fs.chmodSync(path,s.mode&4095|+file|(s.isDirectory()?1096:0));
 if(s.isDirectory())for(const name of fs.readdirSync(path))give(path+'/'+name)};give(root)`;
 
-export interface RootHelper {
+export interface PrivilegedFileHelper {
   /** Removes a path below the volumes directory. */
   remove(path: string): Promise<void>;
   giveToGroup(path: string, group: number, access: 'read' | 'write'): Promise<void>;
 }
 
-export function createRootHelper(options: {
+export function createPrivilegedFileHelper(options: {
   engine: DockerEngine;
   images: DockerImages;
   directory: string;
-}): RootHelper {
+}): PrivilegedFileHelper {
   const { engine, images, directory } = options;
   async function run(command: string[]): Promise<void> {
     await images.ensure(DEMO_IMAGE, 'IfNotPresent');
-    const helper = await callEngine(
+    const helper = await callDockerEngine(
       engine,
       'create helper',
       engine.calls.createContainer({
-        Image: engineImageReference(DEMO_IMAGE),
+        Image: imageNameInContainerEngine(DEMO_IMAGE),
         Entrypoint: command,
         User: '0',
         HostConfig: { NetworkMode: 'none', Mounts: [{ Type: 'bind', Source: directory, Target: VOLUMES }] },
       }),
     );
     try {
-      await callEngine(engine, 'start helper', helper.start());
-      await callEngine(engine, 'wait for helper', helper.wait());
+      await callDockerEngine(engine, 'start helper', helper.start());
+      await callDockerEngine(engine, 'wait for helper', helper.wait());
     } finally {
-      await callEngine(engine, 'remove helper', helper.remove({ force: true, v: true }));
+      await callDockerEngine(engine, 'remove helper', helper.remove({ force: true, v: true }));
     }
   }
   return {

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import type { ContainerInfo } from 'dockerode';
 import type { DnsSpec, HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import { isContainerProcess, remoteEngineFault } from '../engines/container-processes.ts';
+import { isContainerProcess, remoteContainerEngineFault } from '../engines/container-processes.ts';
 import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
-import { ENGINE_LABEL, seLinuxOptions } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS, seLinuxOptions } from '../engines/security.ts';
 import { randomNameSuffix, removeDockerContainer, signalContainer } from './containers.ts';
-import { callEngine, callEngineOrDefault, engineErrorMessage } from './engine.ts';
+import { callDockerEngine, callDockerOrDefault, dockerErrorMessage } from './engine.ts';
 import {
   type DockerDriverState,
   inspectDockerContainer,
@@ -20,11 +20,11 @@ import {
   mapInspectsConcurrently,
   sandboxFilesDirectory,
 } from './host.ts';
-import { supportsSoloPods } from './single-containers.ts';
-import { isSoloPodSandbox } from './single-container-pods.ts';
+import { supportsSandboxlessPods } from './single-containers.ts';
+import { isSandboxlessPodId } from './single-container-pods.ts';
 import { buildDockerSandboxRequest, sandboxInfoFromLabels } from './specs.ts';
 import { sandboxStateFromDocker, uninspectedSandboxState } from './states.ts';
-import { requireRemappedRoot } from './user-namespace.ts';
+import { requireRemappedRootUser } from './user-namespace.ts';
 
 function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : '';
@@ -65,22 +65,22 @@ async function withHostPorts(host: DockerDriverState, state: SandboxState, spec:
 export async function runSandbox(host: DockerDriverState, spec: SandboxSpec): Promise<SandboxState> {
   const { engine, log } = host;
   const hasPlace = spec.hostNetwork || host.networkMode === 'none';
-  if (spec.isAlone && hasPlace && (await supportsSoloPods(host))) return await runLone(host, spec);
+  if (spec.isAlone && hasPlace && (await supportsSandboxlessPods(host))) return await runLone(host, spec);
   const { image, command } = await host.images.pause();
   const owner = { node: host.node, directory: host.directory };
   const remapped = await host.remapped();
-  if (spec.userNamespace) requireRemappedRoot(remapped);
+  if (spec.userNamespace) requireRemappedRootUser(remapped);
   const common = { owner, image, command, networkMode: host.networkMode, remaps: remapped !== undefined };
   const securityOptions = seLinuxOptions(spec, await host.enforced());
   const body = buildDockerSandboxRequest(spec, { ...common, securityOptions, unique: randomNameSuffix() });
-  const made = await callEngine(engine, 'create sandbox', engine.calls.createContainer(body));
+  const made = await callDockerEngine(engine, 'create sandbox', engine.calls.createContainer(body));
   try {
-    await callEngine(engine, 'start sandbox', made.start());
+    await callDockerEngine(engine, 'start sandbox', made.start());
     const state = sandboxStateFromDocker(await inspectDockerContainer(host, made.id));
     if (state.state !== 'ready') throw new Fault('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
     const pid = Number(/\d+/.exec(state.netnsPath ?? '')?.[0]);
     if (state.netnsPath !== undefined && !isContainerProcess(pid, made.id)) {
-      throw remoteEngineFault(engine, `process ${pid} here is another one, or none`);
+      throw remoteContainerEngineFault(engine, `process ${pid} here is another one, or none`);
     }
     writeFiles(host, spec, state.ip);
     return await withHostPorts(host, state, spec);
@@ -88,15 +88,15 @@ export async function runSandbox(host: DockerDriverState, spec: SandboxSpec): Pr
     await made
       .remove({ force: true })
       .catch((failure: unknown) =>
-        log.warn('a sandbox that did not start stays', { sandbox: made.id, error: engineErrorMessage(failure) }),
+        log.warn('a sandbox that did not start stays', { sandbox: made.id, error: dockerErrorMessage(failure) }),
       );
     throw error;
   }
 }
 
 async function membersOf({ engine }: DockerDriverState, sandboxId: string, all: boolean): Promise<ContainerInfo[]> {
-  const filters = { label: [`${ENGINE_LABEL.sandbox}=${sandboxId}`] };
-  return callEngine(engine, 'list', engine.calls.listContainers({ all, filters }));
+  const filters = { label: [`${RUNTIME_DRIVER_LABELS.sandbox}=${sandboxId}`] };
+  return callDockerEngine(engine, 'list', engine.calls.listContainers({ all, filters }));
 }
 
 /** Opens the host ports of a sandbox, even if an earlier process of this node created the sandbox. */
@@ -112,7 +112,7 @@ export async function openHostPorts(
 export async function stopSandbox(host: DockerDriverState, id: string): Promise<void> {
   host.hostPorts.close(id);
   const members = await membersOf(host, id, false);
-  for (const target of [...members.map((member) => member.Id), ...(isSoloPodSandbox(id) ? [] : [id])]) {
+  for (const target of [...members.map((member) => member.Id), ...(isSandboxlessPodId(id) ? [] : [id])]) {
     await signalContainer(host, target, 'SIGKILL').catch((error: unknown) => {
       if (!(error instanceof Fault && error.code === 'RUNTIME_NOT_FOUND')) throw error;
     });
@@ -131,8 +131,8 @@ async function removeLone(host: DockerDriverState, id: string): Promise<void> {
 
 export async function removeSandbox(host: DockerDriverState, id: string): Promise<void> {
   host.hostPorts.close(id);
-  if (isSoloPodSandbox(id)) return await removeLone(host, id);
-  const info = await callEngineOrDefault(
+  if (isSandboxlessPodId(id)) return await removeLone(host, id);
+  const info = await callDockerOrDefault(
     host.engine,
     'sandbox',
     host.engine.calls.getContainer(id).inspect(),
@@ -168,7 +168,11 @@ export async function listSandboxes(host: DockerDriverState): Promise<SandboxSta
     }
     const state = sandboxStateFromDocker(info);
     states.push(state);
-    await openHostPorts(host, state, JSON.parse(info.Config.Labels[ENGINE_LABEL.hostPorts] ?? '[]') as HostPort[]);
+    await openHostPorts(
+      host,
+      state,
+      JSON.parse(info.Config.Labels[RUNTIME_DRIVER_LABELS.hostPorts] ?? '[]') as HostPort[],
+    );
   }
   return states;
 }

@@ -7,7 +7,7 @@ import type { ContainerLogOptions, ExecSession, OutputStream } from '#src/base/p
 import { Fault } from '#src/base/fault.ts';
 import { isContainerProcess, killContainerProcess } from '../engines/container-processes.ts';
 import { writeWithBackpressure } from '../system/pipes.ts';
-import { callEngine, engineFault, awaitEngineStream, type DockerEngine } from './engine.ts';
+import { callDockerEngine, dockerEngineFault, awaitDockerStream, type DockerEngine } from './engine.ts';
 import { dockerOutputStream } from './streams.ts';
 
 const TAIL_LINES_MAX = 1_000_000;
@@ -40,7 +40,7 @@ function openStream(
   );
 }
 
-export async function openLogs(
+export async function openDockerContainerLogs(
   engine: DockerEngine,
   id: string,
   options: ContainerLogOptions & { tty: boolean },
@@ -53,7 +53,7 @@ export async function openLogs(
     tail: options.tailLines === undefined ? 'all' : Math.min(options.tailLines, TAIL_LINES_MAX),
     ...(options.sinceMs === undefined ? {} : { since: (options.sinceMs / 1000).toFixed(3) }),
   };
-  const stream = await awaitEngineStream(
+  const stream = await awaitDockerStream(
     engine,
     `logs of ${id.slice(0, 12)}`,
     openStream(engine, `/containers/${id}/logs`, query),
@@ -131,7 +131,7 @@ export async function startDockerExec(
   const { tty, stdin } = options;
   const mark = isContainerProcess(options.containerPid, id) ? undefined : randomBytes(8).toString('hex');
   const env = [...(options.env ?? []), ...(mark === undefined ? [] : [`${MARK}=${mark}`])];
-  const exec = await callEngine(
+  const exec = await callDockerEngine(
     engine,
     what,
     engine.calls.getContainer(id).exec({
@@ -146,7 +146,7 @@ export async function startDockerExec(
   );
   // The connection is always hijacked, which gives a dedicated socket with back-pressure.
   const begun = engine.streams.getExec(exec.id).start({ hijack: true, stdin, Tty: tty });
-  const socket: Duplex = await awaitEngineStream(engine, what, begun);
+  const socket: Duplex = await awaitDockerStream(engine, what, begun);
   const ended = Promise.withResolvers<void>();
   socket.once('close', ended.resolve);
   socket.once('end', ended.resolve);
@@ -162,7 +162,7 @@ export async function startDockerExec(
   async function exitCode(): ExecSession['exited'] {
     await ended.promise;
     for (let looks = 0; looks < EXIT_LOOKS_MAX; looks += 1) {
-      const { ExitCode, Running, Pid } = await callEngine(engine, what, exec.inspect());
+      const { ExitCode, Running, Pid } = await callDockerEngine(engine, what, exec.inspect());
       // A command that ran has a PID, even if it exits with the code that Docker uses for a failure to start.
       if (!Running && ExitCode !== null)
         return { exitCode: ExitCode, ...(Pid === 0 && ExitCode === CANNOT_RUN && { isStartFailure: true }) };
@@ -237,10 +237,10 @@ export async function attachToDockerContainer(
   const container = engine.streams.getContainer(id);
   const { stdin, logs } = options;
   const wanted = { stream: true, stdin, stdout: true, stderr: true, hijack: true, logs };
-  const socket = (await awaitEngineStream(engine, `attach to ${id.slice(0, 12)}`, container.attach(wanted))) as Duplex;
+  const socket = (await awaitDockerStream(engine, `attach to ${id.slice(0, 12)}`, container.attach(wanted))) as Duplex;
   const exited = container.wait().then(
     ({ StatusCode }: { StatusCode: number }) => ({ exitCode: StatusCode }),
-    (error: unknown) => Promise.reject(engineFault(engine, error, `attach to ${id.slice(0, 12)}`)),
+    (error: unknown) => Promise.reject(dockerEngineFault(engine, error, `attach to ${id.slice(0, 12)}`)),
   );
   exited.catch(() => undefined); // The error is reported to whoever awaits `exited`.
   const output = untilSilence(dockerOutputStream(socket, { raw: options.tty }), exited);
@@ -257,12 +257,12 @@ export async function attachToDockerContainer(
 }
 
 /** Creates the session for a client that attaches after the container has exited. It replays the container's output. */
-export async function replayExitedContainer(
+export async function attachToExitedContainer(
   engine: DockerEngine,
   id: string,
   { tty, exitCode }: { tty: boolean; exitCode: number },
 ): Promise<ExecSession> {
-  const output = await openLogs(engine, id, { follow: false, timestamps: false, tty });
+  const output = await openDockerContainerLogs(engine, id, { follow: false, timestamps: false, tty });
   return {
     output,
     write: () => Promise.resolve(),

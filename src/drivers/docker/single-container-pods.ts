@@ -31,7 +31,7 @@ interface Stored {
 }
 
 /** A container of a single-container Pod. */
-export interface SoloPodContainer {
+export interface SandboxlessPodContainer {
   id: string;
   /** The container's PID; 0 if it is not running, and undefined if the engine has not reported it yet. */
   pid: number | undefined;
@@ -40,55 +40,59 @@ export interface SoloPodContainer {
 }
 
 /** A container as its labels describe it. */
-export interface ListedSoloPodContainer extends SoloPodContainer {
+export interface ListedSandboxlessContainer extends SandboxlessPodContainer {
   sandboxId: string;
   podUid: string;
   podName: string;
 }
 
-export interface SoloPod extends Stored {
+export interface SandboxlessPod extends Stored {
   id: string;
   /** The containers that were started and not yet removed; they may have exited. */
-  members: Map<string, SoloPodContainer>;
+  members: Map<string, SandboxlessPodContainer>;
   /** Set while the container that will own the network is starting; resolves when it runs or has failed. */
   coming?: Promise<void> | undefined;
   /** A file descriptor that keeps the network namespace alive. */
   netns?: number;
 }
 
-export interface SoloPods {
+export interface SandboxlessPods {
   make(spec: SandboxSpec, directory: string): Promise<SandboxState>;
   /** The Pod of this sandbox; undefined if there is none. */
-  find(sandboxId: string): Promise<SoloPod | undefined>;
+  find(sandboxId: string): Promise<SandboxlessPod | undefined>;
   /** The container with this id, if it has been started. */
-  member(containerId: string): Promise<SoloPodContainer | undefined>;
+  member(containerId: string): Promise<SandboxlessPodContainer | undefined>;
   /** Drops a container that the engine no longer has. */
   forget(containerId: string): Promise<void>;
   list(): Promise<SandboxState[]>;
   /** Called when the containers of a Pod have exited. */
-  stop(lone: SoloPod): void;
-  remove(lone: SoloPod): Promise<void>;
+  stop(lone: SandboxlessPod): void;
+  remove(lone: SandboxlessPod): Promise<void>;
 }
 
-export const isSoloPodSandbox = (sandboxId: string): boolean => sandboxId.startsWith(PREFIX);
+export const isSandboxlessPodId = (sandboxId: string): boolean => sandboxId.startsWith(PREFIX);
 
 /**
  * Creates the registry of single-container Pods. `files` is the directory with one subdirectory per sandbox.
  * `containers` lists all of this node's containers in the engine.
  */
-export function createSoloPods(files: string, containers: () => Promise<ListedSoloPodContainer[]>, log: Log): SoloPods {
-  let loading: Promise<Map<string, SoloPod>> | undefined;
+export function createSandboxlessPods(
+  files: string,
+  containers: () => Promise<ListedSandboxlessContainer[]>,
+  log: Log,
+): SandboxlessPods {
+  let loading: Promise<Map<string, SandboxlessPod>> | undefined;
   let life: string | undefined;
   const machine = (): string => (life ??= `${bootId()} ${processStartTime(1)}`);
 
-  async function load(): Promise<Map<string, SoloPod>> {
-    const found = new Map<string, SoloPod>();
+  async function load(): Promise<Map<string, SandboxlessPod>> {
+    const found = new Map<string, SandboxlessPod>();
     for (const name of existsSync(files) ? readdirSync(files) : []) {
       const stored = readJsonFile<Stored>(join(files, name, FILE));
       if (stored) found.set(`${PREFIX}${name}`, { ...stored, id: `${PREFIX}${name}`, members: new Map() });
     }
     for (const { sandboxId, podUid, podName, ...member } of await containers()) {
-      if (!isSoloPodSandbox(sandboxId)) continue;
+      if (!isSandboxlessPodId(sandboxId)) continue;
       // A power cut may have lost the state file but left the container.
       const lone = found.get(sandboxId) ?? lostPod(sandboxId, { podUid, podName });
       found.set(sandboxId, lone);
@@ -98,7 +102,7 @@ export function createSoloPods(files: string, containers: () => Promise<ListedSo
     return found;
   }
 
-  function hold(lone: SoloPod): void {
+  function hold(lone: SandboxlessPod): void {
     const member = findRunningContainer(lone);
     try {
       if (member?.pid !== undefined) keepNetnsOpen(lone, member.pid);
@@ -108,14 +112,14 @@ export function createSoloPods(files: string, containers: () => Promise<ListedSo
   }
 
   /** Loads all Pods once; a failed load is retried. */
-  const all = (): Promise<Map<string, SoloPod>> =>
+  const all = (): Promise<Map<string, SandboxlessPod>> =>
     (loading ??= load().catch((error: unknown) => {
       loading = undefined;
       throw error;
     }));
 
   /** Fills in what the engine could not report when this node started. */
-  async function learn(known: Map<string, SoloPod>): Promise<void> {
+  async function learn(known: Map<string, SandboxlessPod>): Promise<void> {
     const uncertain = [...known.values()].filter((lone) => unknownIn(lone));
     if (uncertain.length === 0) return;
     const found = new Map((await containers()).map((member) => [member.id, member]));
@@ -129,7 +133,7 @@ export function createSoloPods(files: string, containers: () => Promise<ListedSo
     }
   }
 
-  const directoryOf = ({ id }: SoloPod): string => join(files, id.slice(PREFIX.length));
+  const directoryOf = ({ id }: SandboxlessPod): string => join(files, id.slice(PREFIX.length));
 
   return {
     async make(spec, directory) {
@@ -139,11 +143,11 @@ export function createSoloPods(files: string, containers: () => Promise<ListedSo
       writeJsonFileAtomic(join(directory, FILE), stored);
       const before = known.get(id);
       if (before) letGo(before);
-      const lone = { ...stored, id, members: new Map<string, SoloPodContainer>() };
+      const lone = { ...stored, id, members: new Map<string, SandboxlessPodContainer>() };
       known.set(id, lone);
       return stateOf(lone, machine());
     },
-    find: async (sandboxId) => (isSoloPodSandbox(sandboxId) ? (await all()).get(sandboxId) : undefined),
+    find: async (sandboxId) => (isSandboxlessPodId(sandboxId) ? (await all()).get(sandboxId) : undefined),
     member: async (id) => [...(await all()).values()].flatMap(({ members }) => members.get(id) ?? [])[0],
     async forget(id) {
       const known = await loading?.catch(() => undefined); // A load error is reported to the caller that started the load.
@@ -179,7 +183,7 @@ export const startFailureFilePath = (files: string, sandboxId: string, container
   join(files, sandboxId.slice(PREFIX.length), `start-failed-${containerId.slice(0, 12)}`);
 
 /** A placeholder for a Pod whose state file is lost. Its settings are unknown, so the Pod is recreated. */
-function lostPod(id: string, { podUid, podName }: { podUid: string; podName: string }): SoloPod {
+function lostPod(id: string, { podUid, podName }: { podUid: string; podName: string }): SandboxlessPod {
   const attempt = Number(/-(\d+)$/.exec(id)?.[1] ?? 0);
   const names = { podUid, podName, podNamespace: '', hostname: '' };
   return {
@@ -192,9 +196,9 @@ function lostPod(id: string, { podUid, podName }: { podUid: string; podName: str
   };
 }
 
-function stateOf(lone: SoloPod, machine: string): SandboxState {
+function stateOf(lone: SandboxlessPod, machine: string): SandboxState {
   const { id, spec, createdAtMs, isStopped } = lone;
-  const netnsPath = soloPodNetnsPath(lone);
+  const netnsPath = sandboxlessPodNetnsPath(lone);
   return {
     id,
     podUid: spec.podUid,
@@ -208,7 +212,7 @@ function stateOf(lone: SoloPod, machine: string): SandboxState {
 }
 
 /** A running container of the Pod. All containers of the Pod share its network. */
-export function findRunningContainer({ members }: SoloPod): SoloPodContainer | undefined {
+export function findRunningContainer({ members }: SandboxlessPod): SandboxlessPodContainer | undefined {
   // A container that has just exited may still be in its cgroup, but no longer has a network.
   const running = [...members.values()].filter(
     ({ id, pid = 0 }) => isContainerProcess(pid, id) && processStartTime(pid) !== undefined,
@@ -216,22 +220,22 @@ export function findRunningContainer({ members }: SoloPod): SoloPodContainer | u
   return running.find(({ isFirst }) => isFirst) ?? running[0];
 }
 
-const unknownIn = ({ members }: SoloPod): SoloPodContainer | undefined =>
+const unknownIn = ({ members }: SandboxlessPod): SandboxlessPodContainer | undefined =>
   [...members.values()].find(({ pid }) => pid === undefined);
 
-export function soloPodNetnsPath(lone: SoloPod): string | undefined {
+export function sandboxlessPodNetnsPath(lone: SandboxlessPod): string | undefined {
   const member = lone.spec.hostNetwork ? undefined : findRunningContainer(lone);
   return member && `/proc/${member.pid}/ns/net`;
 }
 
-export function keepNetnsOpen(lone: SoloPod, pid: number): void {
+export function keepNetnsOpen(lone: SandboxlessPod, pid: number): void {
   if (lone.spec.hostNetwork) return;
   const before = lone.netns;
   lone.netns = openSync(`/proc/${pid}/ns/net`, 'r');
   if (before !== undefined) closeSync(before);
 }
 
-function letGo(lone: SoloPod): void {
+function letGo(lone: SandboxlessPod): void {
   if (lone.netns !== undefined) closeSync(lone.netns);
   delete lone.netns;
 }
@@ -240,7 +244,9 @@ function letGo(lone: SoloPod): void {
  * Returns the container whose network a new container must join (`mate`). If there is none, the new container creates
  * the network, and any further container waits until `settled` is called. Faults: RUNTIME_UNAVAILABLE.
  */
-export async function joinOrClaimPodNetwork(lone: SoloPod): Promise<{ mate?: SoloPodContainer; settled: () => void }> {
+export async function joinOrClaimPodNetwork(
+  lone: SandboxlessPod,
+): Promise<{ mate?: SandboxlessPodContainer; settled: () => void }> {
   const late = (): Error =>
     new Fault('RUNTIME_UNAVAILABLE', `another container of pod ${lone.spec.podName} is still being started`, 'later');
   while (lone.coming) await withDeadline(lone.coming, START_MS, late);
@@ -263,7 +269,7 @@ export async function joinOrClaimPodNetwork(lone: SoloPod): Promise<{ mate?: Sol
   };
 }
 
-export function soloPodSandboxInfo({ id, spec }: SoloPod): DockerSandboxInfo {
+export function sandboxlessPodInfo({ id, spec }: SandboxlessPod): DockerSandboxInfo {
   return {
     id,
     podUid: spec.podUid,

@@ -1,9 +1,9 @@
 /** Builds the engine requests for a single-container Pod. Pure. */
 import type { ContainerCreateOptions } from 'dockerode';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { ImageCommand } from './images.ts';
-import { START_GATE_PATH } from './start-gate.ts';
+import { CONTAINER_START_GATE_PATH } from './start-gate.ts';
 import { hostNetworkMode } from '../system/node-container.ts';
 
 /** The program and its arguments, combined from the spec and the image as the engine would do it. */
@@ -15,7 +15,7 @@ export function resolveContainerCommand({ command = [], args = [] }: ContainerSp
 }
 
 /** Adapts a create request for a single-container Pod. `body` is the request for the same container in a sandbox. */
-export function buildSoloContainerRequest(
+export function buildSandboxlessCreateRequest(
   body: ContainerCreateOptions,
   options: {
     pod: SandboxSpec;
@@ -37,14 +37,16 @@ export function buildSoloContainerRequest(
     // Set a hostname only for a container with its own network. A container that joins another container inherits its
     // hostname, and a host-network container has the host's.
     ...(hasNetwork ? { Hostname: pod.hostname.slice(0, 64), NetworkDisabled: true } : {}),
-    ...(gate ? { Entrypoint: [START_GATE_PATH], Cmd: gate.command } : {}),
-    Labels: { ...body.Labels, ...(mate ? {} : { [ENGINE_LABEL.isFirst]: 'true' }) },
+    ...(gate ? { Entrypoint: [CONTAINER_START_GATE_PATH], Cmd: gate.command } : {}),
+    Labels: { ...body.Labels, ...(mate ? {} : { [RUNTIME_DRIVER_LABELS.isFirst]: 'true' }) },
     HostConfig: {
       ...HostConfig,
       NetworkMode: pod.hostNetwork ? hostNetworkMode() : (joined ?? 'none'),
       IpcMode: pod.hostIpc ? 'host' : mate?.sharesMemory ? `container:${mate.id}` : 'shareable',
       Mounts: [
-        ...(gate ? [{ Type: 'bind' as const, Source: gate.path, Target: START_GATE_PATH, ReadOnly: true }] : []),
+        ...(gate
+          ? [{ Type: 'bind' as const, Source: gate.path, Target: CONTAINER_START_GATE_PATH, ReadOnly: true }]
+          : []),
         ...(HostConfig.Mounts ?? []),
       ],
     },

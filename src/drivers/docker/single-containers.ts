@@ -7,9 +7,13 @@ import { join } from 'node:path';
 import type { ContainerCreateOptions } from 'dockerode';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ContainerSpec, RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { isContainerProcess, killContainerProcess, remoteEngineFault } from '../engines/container-processes.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
-import { callEngine, engineFault, withDeadline } from './engine.ts';
+import {
+  isContainerProcess,
+  killContainerProcess,
+  remoteContainerEngineFault,
+} from '../engines/container-processes.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
+import { callDockerEngine, dockerEngineFault, withDeadline } from './engine.ts';
 import {
   type DockerDriverState,
   inspectContainerCached,
@@ -20,21 +24,21 @@ import {
   type PendingContainerStart,
 } from './host.ts';
 import {
-  isSoloPodSandbox,
+  isSandboxlessPodId,
   joinOrClaimPodNetwork,
   keepNetnsOpen,
-  type ListedSoloPodContainer,
-  type SoloPod,
+  type ListedSandboxlessContainer,
+  type SandboxlessPod,
   startFailureFilePath,
 } from './single-container-pods.ts';
-import { buildSoloContainerRequest, resolveContainerCommand } from './single-container-specs.ts';
-import { installStartGate, passStartGate, START_GATE_PATH } from './start-gate.ts';
+import { buildSandboxlessCreateRequest, resolveContainerCommand } from './single-container-specs.ts';
+import { CONTAINER_START_GATE_PATH, installContainerStartGate, openContainerStartGate } from './start-gate.ts';
 
 /** How long to wait for a killed container to exit. */
 const END_MS = 10_000;
 
 /** Returns true if single-container Pods can run without a sandbox container on this engine. */
-export async function supportsSoloPods(host: DockerDriverState): Promise<boolean> {
+export async function supportsSandboxlessPods(host: DockerDriverState): Promise<boolean> {
   if (process.platform !== 'linux' || (await host.isPodman())) return false;
   // SELinux does not let a container execute a host file such as the start gate.
   if ((await host.enforced()).some((option) => option.startsWith('name=selinux'))) return false;
@@ -42,19 +46,19 @@ export async function supportsSoloPods(host: DockerDriverState): Promise<boolean
 }
 
 export const installHostStartGate = async (host: Pick<DockerDriverState, 'files'>): Promise<string | undefined> =>
-  await installStartGate(join(host.files, '..'));
+  await installContainerStartGate(join(host.files, '..'));
 
 /** All containers that the engine has for this node, whatever their sandboxes. */
-export async function listSoloPodContainers(host: DockerDriverState): Promise<ListedSoloPodContainer[]> {
+export async function listSandboxlessContainers(host: DockerDriverState): Promise<ListedSandboxlessContainer[]> {
   const found = await mapInspectsConcurrently(
     await listOwnContainers(host, 'container'),
-    async (listed): Promise<ListedSoloPodContainer[]> => {
+    async (listed): Promise<ListedSandboxlessContainer[]> => {
       const { Id: id, Labels } = listed;
-      const isFirst = Labels[ENGINE_LABEL.isFirst] === 'true';
+      const isFirst = Labels[RUNTIME_DRIVER_LABELS.isFirst] === 'true';
       const [sandboxId = '', podUid = '', podName = ''] = [
-        ENGINE_LABEL.sandbox,
-        ENGINE_LABEL.podUid,
-        ENGINE_LABEL.podName,
+        RUNTIME_DRIVER_LABELS.sandbox,
+        RUNTIME_DRIVER_LABELS.podUid,
+        RUNTIME_DRIVER_LABELS.podName,
       ].map((label) => Labels[label]);
       const member = { id, pid: undefined, isFirst, sandboxId, podUid, podName };
       try {
@@ -68,9 +72,9 @@ export async function listSoloPodContainers(host: DockerDriverState): Promise<Li
   return found.flat();
 }
 
-export async function createSoloContainer(
+export async function createSandboxlessContainer(
   host: DockerDriverState,
-  lone: SoloPod,
+  lone: SandboxlessPod,
   { spec, body }: { spec: ContainerSpec; body: ContainerCreateOptions },
 ): Promise<string> {
   const { mate, settled } = await joinOrClaimPodNetwork(lone);
@@ -83,7 +87,7 @@ export async function createSoloContainer(
     // Without a command the start gate is not used, so that the engine reports the error.
     const gate = path === undefined || command.length === 0 ? undefined : { path, command };
     const joined = mate && { id: mate.id, sharesMemory: mate.isFirst && !(await hasOwnMemory(host, mate.id)) };
-    const wanted = buildSoloContainerRequest(body, { pod: lone.spec, mate: joined, gate });
+    const wanted = buildSandboxlessCreateRequest(body, { pod: lone.spec, mate: joined, gate });
     const { id } = await make(host, wanted, path);
     host.coming.set(id, { lone, isFirst: !mate, program: gate?.command[0], settled });
     return id;
@@ -108,10 +112,10 @@ async function make(
   gatePath: string | undefined,
 ): Promise<{ id: string }> {
   try {
-    return await callEngine(engine, 'create container', engine.calls.createContainer(wanted));
+    return await callDockerEngine(engine, 'create container', engine.calls.createContainer(wanted));
   } catch (error) {
     const isAbsent = gatePath !== undefined && errorMessageOf(error).endsWith(`does not exist: ${gatePath}`);
-    throw isAbsent ? remoteEngineFault(engine, `${gatePath} is not there`) : error;
+    throw isAbsent ? remoteContainerEngineFault(engine, `${gatePath} is not there`) : error;
   }
 }
 
@@ -119,7 +123,7 @@ async function make(
  * Connects the network of a started container and releases its start gate. Its program is running when this resolves.
  * Faults: RUNTIME_START_FAILED.
  */
-export async function connectAndReleaseContainer(
+export async function connectAndUngateContainer(
   host: DockerDriverState,
   id: string,
   { lone, isFirst, program }: PendingContainerStart,
@@ -132,12 +136,12 @@ export async function connectAndReleaseContainer(
   if (bringsNetwork && !isContainerProcess(pid, id)) {
     // The container may have exited between the two inspections.
     if (!(await inspectDockerContainer(host, id)).State.Running) return;
-    await killSoloContainer(host, id, pid);
-    throw remoteEngineFault(host.engine, `process ${pid} here is another one, or none`);
+    await killSandboxlessContainer(host, id, pid);
+    throw remoteContainerEngineFault(host.engine, `process ${pid} here is another one, or none`);
   }
   lone.members.set(id, { id, pid, isFirst });
   const giveUp = async (): Promise<void> => {
-    await killSoloContainer(host, id, pid);
+    await killSandboxlessContainer(host, id, pid);
     // An unreachable engine cannot report the exit, and the process may linger for a moment. It is marked as stopped so
     // that no container joins it.
     lone.members.set(id, { id, pid: 0, isFirst });
@@ -156,7 +160,7 @@ export async function connectAndReleaseContainer(
       error,
     );
   }
-  const wrong = program === undefined ? undefined : await passStartGate(pid, program);
+  const wrong = program === undefined ? undefined : await openContainerStartGate(pid, program);
   if (wrong === undefined) return;
   // The failure is recorded before the container's exit can be observed.
   writeFileSync(startFailureFilePath(host.files, lone.id, id), wrong);
@@ -173,9 +177,9 @@ export async function killRestartedContainer(host: DockerDriverState, id: string
     const member = await host.lonePods.member(id);
     if (!member?.isFirst || member.pid === undefined || isContainerProcess(member.pid, id)) return;
     const { Config, State } = await inspectDockerContainer(host, id);
-    if (!State.Running || State.Pid === member.pid || Config.Entrypoint?.[0] !== START_GATE_PATH) return;
+    if (!State.Running || State.Pid === member.pid || Config.Entrypoint?.[0] !== CONTAINER_START_GATE_PATH) return;
     host.log.info('a container was restarted by another program; recreating it', { container: id.slice(0, 12) });
-    await killSoloContainer(host, id, State.Pid);
+    await killSandboxlessContainer(host, id, State.Pid);
   } catch (error) {
     host.log.debug('failed to inspect a restarted container', {
       container: id,
@@ -188,7 +192,7 @@ export async function killRestartedContainer(host: DockerDriverState, id: string
  * Kills a container, directly by PID if possible. An unreachable or hanging engine must not leave it running, because
  * the next container would join a network that is never connected.
  */
-export async function killSoloContainer(host: DockerDriverState, id: string, pid: number): Promise<void> {
+export async function killSandboxlessContainer(host: DockerDriverState, id: string, pid: number): Promise<void> {
   const container = host.engine.calls.getContainer(id);
   const ended = container.wait() as Promise<unknown>;
   ended.catch(() => undefined); // The call may still fail after the deadline.
@@ -196,7 +200,7 @@ export async function killSoloContainer(host: DockerDriverState, id: string, pid
   if (!isKilled) await container.kill({ signal: 'SIGKILL' }).catch(() => undefined); // The container has already exited.
   const late = (): Error => new Fault('RUNTIME_UNAVAILABLE', `container ${id.slice(0, 12)} does not end`, 'later');
   await withDeadline(ended, END_MS, late).catch((error: unknown) => {
-    if (!isKilled) throw engineFault(host.engine, error, `end of container ${id.slice(0, 12)}`);
+    if (!isKilled) throw dockerEngineFault(host.engine, error, `end of container ${id.slice(0, 12)}`);
   });
   host.known.delete(id);
 }
@@ -214,7 +218,7 @@ function killed(pid: number, id: string): boolean {
  * report that the exec failed.
  */
 export function withStartFailure({ files }: DockerDriverState, state: RuntimeContainerState): RuntimeContainerState {
-  if (state.state !== 'exited' || !isSoloPodSandbox(state.sandboxId)) return state;
+  if (state.state !== 'exited' || !isSandboxlessPodId(state.sandboxId)) return state;
   const path = startFailureFilePath(files, state.sandboxId, state.id);
   if (!existsSync(path)) return state;
   return { ...state, exitCode: 128, reason: 'StartError', message: readFileSync(path, 'utf8') };

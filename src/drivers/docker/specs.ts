@@ -1,10 +1,10 @@
 /** Builds the engine requests for sandboxes and containers. Pure. */
 import type { ContainerCreateOptions, HostConfig } from 'dockerode';
 import type { ContainerMount, ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { engineImageReference } from '../engines/demo-image.ts';
+import { imageNameInContainerEngine } from '../engines/demo-image.ts';
 import { isDemoImage } from '../engines/demo-name.ts';
-import { type BindMount, type MountedFiles, mountedFiles } from '../engines/mounts.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
+import { type BindMount, nodeProvidedFileMounts, type NodeProvidedFiles } from '../engines/mounts.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import { bindOptionsOf, DOCKER_MOUNT_PROPAGATION } from './read-only-mounts.ts';
 import { hostNetworkMode } from '../system/node-container.ts';
 
@@ -24,18 +24,18 @@ export interface DockerSandboxInfo {
 }
 
 export function sandboxInfoFromLabels(id: string, labels: Record<string, string>): DockerSandboxInfo {
-  const ip = labels[ENGINE_LABEL.ip];
-  const handler = labels[ENGINE_LABEL.handler];
+  const ip = labels[RUNTIME_DRIVER_LABELS.ip];
+  const handler = labels[RUNTIME_DRIVER_LABELS.handler];
   return {
     id,
-    podUid: labels[ENGINE_LABEL.podUid] ?? '',
-    podName: labels[ENGINE_LABEL.podName] ?? '',
-    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
-    hostNetwork: labels[ENGINE_LABEL.hostNetwork] === 'true',
-    sharePids: labels[ENGINE_LABEL.sharePids] === 'true',
-    ...(labels[ENGINE_LABEL.hostPid] === 'true' ? { hostPid: true } : {}),
-    ...(labels[ENGINE_LABEL.hostIpc] === 'true' ? { hostIpc: true } : {}),
-    ...(labels[ENGINE_LABEL.userNamespace] === 'true' ? { userNamespace: true } : {}),
+    podUid: labels[RUNTIME_DRIVER_LABELS.podUid] ?? '',
+    podName: labels[RUNTIME_DRIVER_LABELS.podName] ?? '',
+    attempt: Number(labels[RUNTIME_DRIVER_LABELS.attempt] ?? 0),
+    hostNetwork: labels[RUNTIME_DRIVER_LABELS.hostNetwork] === 'true',
+    sharePids: labels[RUNTIME_DRIVER_LABELS.sharePids] === 'true',
+    ...(labels[RUNTIME_DRIVER_LABELS.hostPid] === 'true' ? { hostPid: true } : {}),
+    ...(labels[RUNTIME_DRIVER_LABELS.hostIpc] === 'true' ? { hostIpc: true } : {}),
+    ...(labels[RUNTIME_DRIVER_LABELS.userNamespace] === 'true' ? { userNamespace: true } : {}),
     ...(handler === undefined ? {} : { handler }),
     ...(ip === undefined ? {} : { ip }),
   };
@@ -78,21 +78,21 @@ export function buildDockerSandboxRequest(
     ...(!spec.hostNetwork && options.networkMode === 'none' ? { NetworkDisabled: true } : {}),
     Labels: {
       ...spec.labels,
-      [ENGINE_LABEL.node]: options.owner.node,
-      [ENGINE_LABEL.directory]: options.owner.directory,
-      [ENGINE_LABEL.kind]: 'sandbox',
-      [ENGINE_LABEL.podUid]: spec.podUid,
-      [ENGINE_LABEL.podName]: spec.podName,
-      [ENGINE_LABEL.attempt]: String(spec.attempt),
-      [ENGINE_LABEL.hostNetwork]: String(spec.hostNetwork),
-      [ENGINE_LABEL.sharePids]: String(spec.shareProcessNamespace ?? false),
-      ...(spec.hostPid ? { [ENGINE_LABEL.hostPid]: 'true' } : {}),
-      ...(spec.hostIpc ? { [ENGINE_LABEL.hostIpc]: 'true' } : {}),
-      ...(spec.userNamespace ? { [ENGINE_LABEL.userNamespace]: 'true' } : {}),
-      ...(spec.runtimeHandler === undefined ? {} : { [ENGINE_LABEL.handler]: spec.runtimeHandler }),
-      ...(spec.hostPorts ? { [ENGINE_LABEL.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
+      [RUNTIME_DRIVER_LABELS.node]: options.owner.node,
+      [RUNTIME_DRIVER_LABELS.directory]: options.owner.directory,
+      [RUNTIME_DRIVER_LABELS.kind]: 'sandbox',
+      [RUNTIME_DRIVER_LABELS.podUid]: spec.podUid,
+      [RUNTIME_DRIVER_LABELS.podName]: spec.podName,
+      [RUNTIME_DRIVER_LABELS.attempt]: String(spec.attempt),
+      [RUNTIME_DRIVER_LABELS.hostNetwork]: String(spec.hostNetwork),
+      [RUNTIME_DRIVER_LABELS.sharePids]: String(spec.shareProcessNamespace ?? false),
+      ...(spec.hostPid ? { [RUNTIME_DRIVER_LABELS.hostPid]: 'true' } : {}),
+      ...(spec.hostIpc ? { [RUNTIME_DRIVER_LABELS.hostIpc]: 'true' } : {}),
+      ...(spec.userNamespace ? { [RUNTIME_DRIVER_LABELS.userNamespace]: 'true' } : {}),
+      ...(spec.runtimeHandler === undefined ? {} : { [RUNTIME_DRIVER_LABELS.handler]: spec.runtimeHandler }),
+      ...(spec.hostPorts ? { [RUNTIME_DRIVER_LABELS.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
       ...(spec.podIp !== undefined && !spec.hostNetwork && options.networkMode === 'none'
-        ? { [ENGINE_LABEL.ip]: spec.podIp }
+        ? { [RUNTIME_DRIVER_LABELS.ip]: spec.podIp }
         : {}),
     },
     HostConfig: {
@@ -170,7 +170,7 @@ function relabelledBind({ hostPath, containerPath, readOnly, propagation }: Bind
 
 export function buildDockerContainerRequest(
   spec: Omit<ContainerSpec, 'mounts'> & { mounts: (ContainerMount & { isOwn?: boolean })[] },
-  options: MountedFiles & {
+  options: NodeProvidedFiles & {
     owner: DockerOwnerNode;
     sandbox: DockerSandboxInfo;
     securityOptions?: string[];
@@ -185,13 +185,13 @@ export function buildDockerContainerRequest(
   const { sandbox, owner } = options;
   const joined = `container:${sandbox.id}`;
   const mounts: BindMount[] = [
-    ...mountedFiles(options, spec).map((file) => ({ ...file, readOnly: false, isOwn: true })),
+    ...nodeProvidedFileMounts(options, spec).map((file) => ({ ...file, readOnly: false, isOwn: true })),
     ...spec.mounts,
   ];
   const relabelled = mounts.filter((mount) => options.relabels && mount.isOwn && !mount.hostPath.includes(':'));
   return {
     name: nameOf([sandbox.podName, spec.name, String(spec.attempt)], options.unique),
-    Image: engineImageReference(spec.engineImage ?? spec.image),
+    Image: imageNameInContainerEngine(spec.engineImage ?? spec.image),
     ...(options.hostname === undefined || sandbox.hostNetwork ? {} : { Hostname: options.hostname }),
     ...(spec.command && spec.command.length > 0 ? { Entrypoint: spec.command } : {}),
     ...(spec.args ? { Cmd: spec.args } : {}),
@@ -208,16 +208,16 @@ export function buildDockerContainerRequest(
     StdinOnce: spec.stdinOnce ?? false,
     Labels: {
       ...spec.labels,
-      [ENGINE_LABEL.node]: owner.node,
-      [ENGINE_LABEL.directory]: owner.directory,
-      [ENGINE_LABEL.kind]: 'container',
-      [ENGINE_LABEL.podUid]: sandbox.podUid,
-      [ENGINE_LABEL.sandbox]: sandbox.id,
-      [ENGINE_LABEL.container]: spec.name,
-      [ENGINE_LABEL.attempt]: String(spec.attempt),
-      [ENGINE_LABEL.image]: spec.image,
-      ...(options.message === undefined ? {} : { [ENGINE_LABEL.message]: options.message }),
-      ...(spec.terminationMessage?.orLogs ? { [ENGINE_LABEL.messageOrLogs]: 'true' } : {}),
+      [RUNTIME_DRIVER_LABELS.node]: owner.node,
+      [RUNTIME_DRIVER_LABELS.directory]: owner.directory,
+      [RUNTIME_DRIVER_LABELS.kind]: 'container',
+      [RUNTIME_DRIVER_LABELS.podUid]: sandbox.podUid,
+      [RUNTIME_DRIVER_LABELS.sandbox]: sandbox.id,
+      [RUNTIME_DRIVER_LABELS.container]: spec.name,
+      [RUNTIME_DRIVER_LABELS.attempt]: String(spec.attempt),
+      [RUNTIME_DRIVER_LABELS.image]: spec.image,
+      ...(options.message === undefined ? {} : { [RUNTIME_DRIVER_LABELS.message]: options.message }),
+      ...(spec.terminationMessage?.orLogs ? { [RUNTIME_DRIVER_LABELS.messageOrLogs]: 'true' } : {}),
     },
     HostConfig: {
       NetworkMode: joined,

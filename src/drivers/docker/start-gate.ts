@@ -10,7 +10,7 @@ import { buildStaticElf } from '../engines/elf.ts';
 import { runSystemCommand } from '../system/commands.ts';
 
 /** The path of the gate inside a container. /dev is created for each container, so nothing is left in its image. */
-export const START_GATE_PATH = '/dev/kontiki-start';
+export const CONTAINER_START_GATE_PATH = '/dev/kontiki-start';
 
 const CODE = Buffer.from(
   [
@@ -46,7 +46,7 @@ const LOOK_MS = 1;
 const LOOKS_MAX = 5000;
 
 /** Writes the start gate program to disk, and returns its path on this machine; undefined if it cannot run here. */
-export async function installStartGate(directory: string): Promise<string | undefined> {
+export async function installContainerStartGate(directory: string): Promise<string | undefined> {
   if (process.platform !== 'linux' || process.arch !== 'x64') return undefined;
   const path = join(directory, 'start-gate');
   const program = buildStaticElf(CODE);
@@ -77,7 +77,7 @@ const nameOf = (pid: number): string => {
  * Lets the start gate exec a container's program once the container's network is connected. Resolves when the program
  * runs or has run, with an error message if it could not be started.
  */
-export async function passStartGate(pid: number, program: string): Promise<string | undefined> {
+export async function openContainerStartGate(pid: number, program: string): Promise<string | undefined> {
   for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
     const name = nameOf(pid);
     const failed = FAILED.exec(name)?.[1];

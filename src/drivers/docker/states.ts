@@ -1,7 +1,7 @@
 /** Converts the engine's inspect and list results to the types of the Runtime port. Pure. */
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
-import { ENGINE_LABEL, withoutDriverLabels } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS, withoutDriverLabels } from '../engines/security.ts';
 
 /** The engine writes 0001-01-01T00:00:00Z for "never". */
 function timeOf(text: string): number | undefined {
@@ -17,12 +17,12 @@ export function containerStateFromDocker(info: ContainerInspectInfo): RuntimeCon
   const createdAtMs = timeOf(info.Created) ?? 0;
   const base: RuntimeContainerState = {
     id: info.Id,
-    sandboxId: labels[ENGINE_LABEL.sandbox] ?? '',
-    podUid: labels[ENGINE_LABEL.podUid] ?? '',
-    name: labels[ENGINE_LABEL.container] ?? '',
-    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
+    sandboxId: labels[RUNTIME_DRIVER_LABELS.sandbox] ?? '',
+    podUid: labels[RUNTIME_DRIVER_LABELS.podUid] ?? '',
+    name: labels[RUNTIME_DRIVER_LABELS.container] ?? '',
+    attempt: Number(labels[RUNTIME_DRIVER_LABELS.attempt] ?? 0),
     state: 'created',
-    image: labels[ENGINE_LABEL.image] ?? info.Config.Image,
+    image: labels[RUNTIME_DRIVER_LABELS.image] ?? info.Config.Image,
     imageId: info.Image,
     createdAtMs,
     labels: withoutDriverLabels(labels),
@@ -65,12 +65,12 @@ function reasonOf(state: ContainerInspectInfo['State']): string {
 export function sandboxStateFromDocker(info: ContainerInspectInfo): SandboxState {
   const labels = info.Config.Labels;
   const { State } = info;
-  const ip = labels[ENGINE_LABEL.ip] ?? engineAddressOf(info);
-  const hostNetwork = labels[ENGINE_LABEL.hostNetwork] === 'true';
+  const ip = labels[RUNTIME_DRIVER_LABELS.ip] ?? engineAddressOf(info);
+  const hostNetwork = labels[RUNTIME_DRIVER_LABELS.hostNetwork] === 'true';
   return {
     id: info.Id,
-    podUid: labels[ENGINE_LABEL.podUid] ?? '',
-    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
+    podUid: labels[RUNTIME_DRIVER_LABELS.podUid] ?? '',
+    attempt: Number(labels[RUNTIME_DRIVER_LABELS.attempt] ?? 0),
     state: State.Running ? 'ready' : 'notReady',
     ...(State.Running && info.HostConfig.NetworkMode === 'none' ? { netnsPath: `/proc/${State.Pid}/ns/net` } : {}),
     ...(ip === undefined || hostNetwork ? {} : { ip }),
@@ -89,12 +89,12 @@ export function uninspectedContainerState(info: ContainerInfo): RuntimeContainer
   const labels = info.Labels;
   return {
     id: info.Id,
-    sandboxId: labels[ENGINE_LABEL.sandbox] ?? '',
-    podUid: labels[ENGINE_LABEL.podUid] ?? '',
-    name: labels[ENGINE_LABEL.container] ?? '',
-    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
+    sandboxId: labels[RUNTIME_DRIVER_LABELS.sandbox] ?? '',
+    podUid: labels[RUNTIME_DRIVER_LABELS.podUid] ?? '',
+    name: labels[RUNTIME_DRIVER_LABELS.container] ?? '',
+    attempt: Number(labels[RUNTIME_DRIVER_LABELS.attempt] ?? 0),
     state: 'unknown',
-    image: labels[ENGINE_LABEL.image] ?? info.Image,
+    image: labels[RUNTIME_DRIVER_LABELS.image] ?? info.Image,
     imageId: info.ImageID,
     createdAtMs: info.Created * 1000,
     labels: withoutDriverLabels(labels),
@@ -108,11 +108,13 @@ export function uninspectedContainerState(info: ContainerInfo): RuntimeContainer
 export function uninspectedSandboxState(info: ContainerInfo): SandboxState {
   const labels = info.Labels;
   const ip =
-    labels[ENGINE_LABEL.hostNetwork] === 'true' ? undefined : (labels[ENGINE_LABEL.ip] ?? engineAddressOf(info));
+    labels[RUNTIME_DRIVER_LABELS.hostNetwork] === 'true'
+      ? undefined
+      : (labels[RUNTIME_DRIVER_LABELS.ip] ?? engineAddressOf(info));
   return {
     id: info.Id,
-    podUid: labels[ENGINE_LABEL.podUid] ?? '',
-    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
+    podUid: labels[RUNTIME_DRIVER_LABELS.podUid] ?? '',
+    attempt: Number(labels[RUNTIME_DRIVER_LABELS.attempt] ?? 0),
     state: info.State === 'running' ? 'ready' : 'notReady',
     ...(ip === undefined ? {} : { ip }),
     createdAtMs: info.Created * 1000,

@@ -2,7 +2,7 @@
 import type { Duplex } from 'node:stream';
 import type { OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createFrameParser, type OutputHandler } from '../engines/output-frames.ts';
+import { createOutputFrameParser, type OutputHandler } from '../engines/output-frames.ts';
 
 /**
  * Frames are `stream (1 = stdout, 2 = stderr), 0, 0, 0, length (32 bits, big-endian), payload`.
@@ -35,7 +35,7 @@ export function dockerOutputStream(
   };
   return {
     async pump(handle) {
-      const parse = createFrameParser(FRAMES);
+      const parse = createOutputFrameParser(FRAMES);
       let left = options.limitBytes ?? Infinity;
       const limited: OutputHandler = async (chunk, stream) => {
         if (left <= 0 || cancelled) return;
@@ -63,7 +63,7 @@ export function dockerOutputStream(
  * Keeps one timestamp per log line. A line of more than 16 KiB arrives in parts, of which only the last ends with a
  * newline.
  */
-function withOneTimeALine(handle: OutputHandler): Parameters<ReturnType<typeof createFrameParser>>[1] {
+function withOneTimeALine(handle: OutputHandler): Parameters<ReturnType<typeof createOutputFrameParser>>[1] {
   const unfinished = new Set<string>();
   let isInTime = false;
   return async (part, stream, isFirst) => {

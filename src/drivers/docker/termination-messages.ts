@@ -6,9 +6,9 @@ import type { ContainerInspectInfo } from 'dockerode';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { readTerminationMessageFile } from '../engines/message-files.ts';
-import { ENGINE_LABEL } from '../engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '../engines/security.ts';
 import type { DockerEngine } from './engine.ts';
-import { openLogs } from './sessions.ts';
+import { openDockerContainerLogs } from './sessions.ts';
 
 /** The limits on the log excerpt, the same as in Kubernetes' kubelet. */
 const LOG_BYTES_MAX = 2048;
@@ -25,16 +25,16 @@ export function createTerminationMessages(engine: DockerEngine): TerminationMess
 
   async function endOfLog(info: ContainerInspectInfo): Promise<string> {
     const options = { follow: false, timestamps: false, tailLines: LOG_LINES_MAX, tty: info.Config.Tty };
-    const output = await openLogs(engine, info.Id, options);
+    const output = await openDockerContainerLogs(engine, info.Id, options);
     let text = '';
     await output.pump((chunk) => void (text = (text + Buffer.from(chunk).toString('utf8')).slice(-LOG_BYTES_MAX)));
     return text;
   }
 
   async function find(info: ContainerInspectInfo, exitCode: number): Promise<string> {
-    const file = info.Config.Labels[ENGINE_LABEL.message];
+    const file = info.Config.Labels[RUNTIME_DRIVER_LABELS.message];
     const said = file === undefined ? '' : readTerminationMessageFile(file);
-    const asksLog = info.Config.Labels[ENGINE_LABEL.messageOrLogs] === 'true';
+    const asksLog = info.Config.Labels[RUNTIME_DRIVER_LABELS.messageOrLogs] === 'true';
     return said === '' && asksLog && exitCode !== 0 ? await endOfLog(info).catch(() => '') : said; // Without a log there is no message.
   }
 

@@ -3,7 +3,7 @@ import type { ContainerStats } from 'dockerode';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
 import { isInCgroupOf } from '../engines/container-processes.ts';
-import { callEngineOrDefault } from './engine.ts';
+import { callDockerOrDefault } from './engine.ts';
 import { type DockerDriverState, inspectContainerCached } from './host.ts';
 
 /** The resource usage of a container; undefined if it is not running. */
@@ -19,7 +19,7 @@ export async function readDockerContainerUsage(
   if (found !== undefined) return found;
   // Without `one-shot` the engine takes two samples, a second apart.
   const asked = engine.calls.getContainer(containerId).stats({ stream: false, 'one-shot': true });
-  const stats = await callEngineOrDefault(engine, 'stats', asked, undefined);
+  const stats = await callDockerOrDefault(engine, 'stats', asked, undefined);
   return stats && parseDockerStats(containerId, stats);
 }
 

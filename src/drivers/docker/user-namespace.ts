@@ -5,17 +5,17 @@
 import { lchownSync, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { callEngine, type DockerEngine } from './engine.ts';
+import { callDockerEngine, type DockerEngine } from './engine.ts';
 
 /** The host user that root in containers is mapped to. */
-export interface RemappedRoot {
+export interface RemappedRootUser {
   uid: number;
   gid: number;
 }
 
 /** Reads the host user that container root is mapped to; undefined if the engine uses no user namespaces. */
-export async function readRemappedRoot(engine: DockerEngine): Promise<RemappedRoot | undefined> {
-  const info = (await callEngine(engine, 'info', engine.calls.info())) as {
+export async function readRemappedRootUser(engine: DockerEngine): Promise<RemappedRootUser | undefined> {
+  const info = (await callDockerEngine(engine, 'info', engine.calls.info())) as {
     SecurityOptions?: string[];
     DockerRootDir?: string;
   };
@@ -26,7 +26,7 @@ export async function readRemappedRoot(engine: DockerEngine): Promise<RemappedRo
 }
 
 /** Returns the remapped root. Faults: RUNTIME_UNSUPPORTED if the engine has none. */
-export function requireRemappedRoot(root: RemappedRoot | undefined): RemappedRoot {
+export function requireRemappedRootUser(root: RemappedRootUser | undefined): RemappedRootUser {
   if (root) return root;
   throw new Fault(
     'RUNTIME_UNSUPPORTED',
@@ -39,10 +39,10 @@ export function requireRemappedRoot(root: RemappedRoot | undefined): RemappedRoo
  * Shifts the ownership of files that the node wrote into the container's user range: owner 0 becomes the remapped root,
  * and so on. Idempotent.
  */
-export function shiftOwners(path: string, root: RemappedRoot): void {
+export function chownIntoUserNamespace(path: string, root: RemappedRootUser): void {
   const stats = lstatSync(path);
   const { uid, gid } = stats;
   if (uid < root.uid || gid < root.gid)
     lchownSync(path, uid < root.uid ? uid + root.uid : uid, gid < root.gid ? gid + root.gid : gid);
-  if (stats.isDirectory()) for (const entry of readdirSync(path)) shiftOwners(join(path, entry), root);
+  if (stats.isDirectory()) for (const entry of readdirSync(path)) chownIntoUserNamespace(join(path, entry), root);
 }

@@ -6,16 +6,16 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
-import { engineImageReference } from '../engines/demo-image.ts';
-import { commonVolumeCalls } from '../volumes/common-calls.ts';
-import { pathOnEngine } from '../system/node-container.ts';
-import { createSecretMemory } from '../volumes/secret-memory.ts';
+import { imageNameInContainerEngine } from '../engines/demo-image.ts';
+import { commonVolumeMethods } from '../volumes/common-calls.ts';
+import { localPathOfEngineHostFile } from '../system/node-container.ts';
+import { createSecretTmpfs } from '../volumes/secret-memory.ts';
 import { createMemoryVolumes } from '../volumes/tmpfs.ts';
 import { applyFsGroupSync, createVolumeFiles } from '../volumes/volumes.ts';
 import type { DockerDriverState } from './host.ts';
-import { copyImage } from './image-volumes.ts';
-import { createRootHelper } from './root-helper.ts';
-import { shiftOwners } from './user-namespace.ts';
+import { copyImageFilesToHost } from './image-volumes.ts';
+import { createPrivilegedFileHelper } from './root-helper.ts';
+import { chownIntoUserNamespace } from './user-namespace.ts';
 
 export function createDockerVolumes(host: DockerDriverState): Volumes {
   const { engine, images, log } = host;
@@ -24,8 +24,8 @@ export function createDockerVolumes(host: DockerDriverState): Volumes {
   const pods = process.getuid?.() === 0 ? join(host.directory, 'kubelet/pods') : undefined;
   const files = createVolumeFiles(directory, pods);
   const memory = createMemoryVolumes(log);
-  const secrets = createSecretMemory({ volumes: directory, isEngineApart: true, log });
-  const rootHelper = createRootHelper({ engine, images, directory });
+  const secrets = createSecretTmpfs({ volumes: directory, isEngineApart: true, log });
+  const rootHelper = createPrivilegedFileHelper({ engine, images, directory });
 
   async function give(
     { podUid, name, fsGroup }: VolumeName & { fsGroup?: number },
@@ -43,11 +43,11 @@ export function createDockerVolumes(host: DockerDriverState): Volumes {
   async function shift(volume: VolumeName & { userNamespace?: boolean }): Promise<void> {
     // If the engine has no remapped root, creating the sandbox fails later.
     const root = volume.userNamespace ? await host.remapped() : undefined;
-    if (root) shiftOwners(files.at(volume), root);
+    if (root) chownIntoUserNamespace(files.at(volume), root);
   }
 
   return {
-    ...commonVolumeCalls(files, pathOnEngine),
+    ...commonVolumeMethods(files, localPathOfEngineHostFile),
     async write(volume) {
       const written = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
       await give(volume, 'read');
@@ -65,7 +65,7 @@ export function createDockerVolumes(host: DockerDriverState): Volumes {
     },
     async mountImage({ podUid, name, image }) {
       const hostPath = join(directory, podUid, name);
-      await copyImage(engine, engineImageReference(image), hostPath);
+      await copyImageFilesToHost(engine, imageNameInContainerEngine(image), hostPath);
       return { hostPath };
     },
     async remove(podUid) {

@@ -16,7 +16,7 @@ import {
   tlsTrustOptions,
   type TlsTrust,
 } from '../trust.ts';
-import { machineProxyFor } from './machine-proxy.ts';
+import { hostHttpProxyFor } from './machine-proxy.ts';
 import {
   awaitSocketConnected,
   connectToProxy,
@@ -55,7 +55,7 @@ export interface EgressRoute {
   guard?: { refusal: () => Error; isForbidden?: ((ip: string) => boolean) | undefined } | undefined;
 }
 
-export type OutgoingOptions = Omit<RequestOptions, 'lookup' | 'headers' | 'createConnection'> &
+export type EgressRequestOptions = Omit<RequestOptions, 'lookup' | 'headers' | 'createConnection'> &
   Pick<ConnectionOptions, 'secureContext'> & { headers?: Record<string, string | string[] | number> };
 
 /** Creates keep-alive connection pools for requests that need no proxy. */
@@ -70,7 +70,7 @@ export function createEgressAgents(options: ConstructorParameters<typeof Agent>[
  * Starts a request, like `https.request`. If the options name no certificate authority, the machine's authorities are
  * trusted. A request through a proxy gets its own connection. @throws the guard's error, and HTTP_PROXY_INVALID.
  */
-export function sendEgressRequest(url: URL, given: OutgoingOptions, route: EgressRoute = {}): ClientRequest {
+export function sendEgressRequest(url: URL, given: EgressRequestOptions, route: EgressRoute = {}): ClientRequest {
   const isSecure = url.protocol === 'https:';
   const to = { host: unbracketedUrlHost(url), port: urlPortOrDefault(url) };
   const needsTrust = isSecure && given.rejectUnauthorized !== false && !given.secureContext && !given.ca;
@@ -173,10 +173,10 @@ interface ChosenProxy {
   variable?: string;
 }
 
-function proxyFor(to: Parameters<typeof machineProxyFor>[0], route: EgressRoute): ChosenProxy | undefined {
+function proxyFor(to: Parameters<typeof hostHttpProxyFor>[0], route: EgressRoute): ChosenProxy | undefined {
   if (route.proxy !== undefined) return route.proxy === 'none' ? undefined : { via: route.proxy };
   if (route.isInCluster === true || route.address !== undefined) return undefined;
-  const found = machineProxyFor(to);
+  const found = hostHttpProxyFor(to);
   return (
     found && {
       via: { url: found.url, headers: { 'user-agent': [USER_AGENT] }, isVerified: true },

@@ -5,7 +5,7 @@ import { Fault } from '#src/base/fault.ts';
 import { isLocalAddress } from '../trust.ts';
 import type { EgressDestination } from './tunnel.ts';
 
-export interface MachineProxy {
+export interface HostHttpProxy {
   url: URL;
   /** The environment variable that names the proxy, for messages. */
   variable: string;
@@ -24,22 +24,22 @@ const SCHEMES = ['http:', 'https:', 'socks5:'];
  * The proxy for a destination; undefined if it is reached directly. Only plain HTTP uses `HTTP_PROXY`; everything else
  * is tunnelled through `HTTPS_PROXY`. Faults: HTTP_PROXY_INVALID.
  */
-export function machineProxyFor(
+export function hostHttpProxyFor(
   to: EgressDestination & { isPlainHttp: boolean },
   env: NodeJS.ProcessEnv = process.env,
-): MachineProxy | undefined {
+): HostHttpProxy | undefined {
   if (variableOf(to, env) === undefined || isOwn(to)) return undefined;
   return environmentProxyFor(to, env);
 }
 
 /**
- * Like `machineProxyFor`, but without the exception for the cluster's own addresses, as Prometheus'
+ * Like `hostHttpProxyFor`, but without the exception for the cluster's own addresses, as Prometheus'
  * `proxyFromEnvironment` requires.
  */
 export function environmentProxyFor(
   to: EgressDestination & { isPlainHttp: boolean },
   env: NodeJS.ProcessEnv = process.env,
-): MachineProxy | undefined {
+): HostHttpProxy | undefined {
   const variable = variableOf(to, env);
   if (variable === undefined || matchesNoProxyList(env['no_proxy'] || env['NO_PROXY'] || '', to)) return undefined;
   const text = (env[variable] ?? '').trim().replace(/^socks5h:/i, 'socks5:');

@@ -35,7 +35,7 @@ function groupsOf(pid: number, containerId: string, read: Read): Map<string, str
  * Limits the number of processes of a running container with cgroup v1, for which the CRI has no field. Existing
  * processes keep running.
  */
-export function limitProcesses(pid: number | undefined, containerId: string, most: number): void {
+export function setContainerPidsLimit(pid: number | undefined, containerId: string, most: number): void {
   try {
     const group = pid === undefined ? undefined : groupsOf(pid, containerId, readFile).get('pids');
     if (group?.includes(containerId)) writeFileSync(`${ROOT}/pids${group}/pids.max`, String(most));

@@ -39,7 +39,7 @@ export function isContainerProcess(pid: number, containerId: string): boolean {
  * The Fault for an engine whose processes run on another machine or in another PID namespace. `proof` describes how
  * that was detected.
  */
-export const remoteEngineFault = ({ where }: { where: string }, proof: string): Fault =>
+export const remoteContainerEngineFault = ({ where }: { where: string }, proof: string): Fault =>
   new Fault(
     'RUNTIME_UNSUPPORTED',
     `the engine at ${where} runs its processes elsewhere (${proof}); run Kontiki where the engine runs, or without root`,

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 import { DEMO_IMAGE, isDemoImage } from './demo-name.ts';
-import { WGET_SCRIPT, wgetEntries } from './demo-wget.ts';
+import { WGET_SCRIPT, wgetTarEntries } from './demo-wget.ts';
 import type { TarEntry } from './tar.ts';
 
 const SERVER = fileURLToPath(new URL('./demo-server.js', import.meta.url));
@@ -34,7 +34,7 @@ export function demoImageVersion(): string {
  * The name of an image in the container engine. The demo image gets a version tag, so that different Kontiki versions
  * on one machine each have their own demo image.
  */
-export function engineImageReference(image: string): string {
+export function imageNameInContainerEngine(image: string): string {
   return isDemoImage(image) ? `${DEMO_IMAGE}:${demoImageVersion()}` : image;
 }
 
@@ -81,7 +81,7 @@ export function shellTarEntries(): { entries: TarEntry[]; libraries: string[] } 
     const names = list.split('\n').filter((name) => name !== '');
     const own: TarEntry[] = [
       { path: 'bin/busybox', type: 'copy', source: realpathSync(busybox) },
-      ...wgetEntries(busybox, names),
+      ...wgetTarEntries(busybox, names),
     ];
     const links = names
       .map((name): TarEntry => ({ path: `bin/${name}`, type: 'link', target: 'busybox' }))

@@ -42,7 +42,7 @@ exit 1
 `;
 
 /** The files that replace the links to busybox. `names` lists the applets of busybox, in its own order. */
-export function wgetEntries(busybox: string, names: readonly string[]): TarEntry[] {
+export function wgetTarEntries(busybox: string, names: readonly string[]): TarEntry[] {
   if (!names.includes('wget') || !names.includes('timeout')) return [];
   const { stdout, stderr } = spawnSync(busybox, ['wget', '--help'], { encoding: 'utf8', timeout: TIMEOUT_MS });
   if (`${stdout}${stderr}`.includes('-T SEC')) return [];

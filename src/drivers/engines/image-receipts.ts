@@ -12,7 +12,7 @@ const isReceipt = matchesShape({ loadedAt: isText(64), digest: isText(256), imag
  * Creates the store that records which images were installed from the cluster. `directory` is the node's `runtime`
  * folder; without it the records are kept only in memory. A lost record only costs another check.
  */
-export function createImageReceipts(directory: string | undefined): InstalledImageRecords {
+export function createInstalledImageRecords(directory: string | undefined): InstalledImageRecords {
   const stored =
     directory === undefined ? undefined : readJsonFile<Record<string, InstalledImageRecord>>(join(directory, FILE));
   const all = new Map(Object.entries(stored ?? {}).filter(([, receipt]) => isReceipt(receipt)));
@@ -32,5 +32,5 @@ export function createImageReceipts(directory: string | undefined): InstalledIma
  * Returns true if the image was installed from the cluster. Such an image must never be garbage-collected, because no
  * registry could supply it again.
  */
-export const hasImageReceipt = ({ all }: InstalledImageRecords, imageId: string): boolean =>
+export const isImageInstalledFromCluster = ({ all }: InstalledImageRecords, imageId: string): boolean =>
   all.values().some((receipt) => receipt.imageId === imageId);

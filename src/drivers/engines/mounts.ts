@@ -5,7 +5,7 @@ import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 /** A bind mount. `isOwn` is true if its source is in the node's data directory. */
 export type BindMount = Omit<ContainerMount, 'volume'> & { isOwn?: boolean };
 
-export interface MountedFiles {
+export interface NodeProvidedFiles {
   hosts?: string;
   resolv?: string;
   /** The container's termination message file. */
@@ -13,8 +13,8 @@ export interface MountedFiles {
 }
 
 /** The files that the node mounts into each container. A volume that is mounted at the same path wins. */
-export function mountedFiles(
-  { hosts, resolv, message }: MountedFiles,
+export function nodeProvidedFileMounts(
+  { hosts, resolv, message }: NodeProvidedFiles,
   { mounts, terminationMessage }: ContainerSpec,
 ): { hostPath: string; containerPath: string }[] {
   return [

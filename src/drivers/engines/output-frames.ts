@@ -8,7 +8,7 @@ export type OutputHandler = (chunk: Uint8Array, stream: 'stdout' | 'stderr') => 
 /** Receives a part of a frame's payload. `isFirst` is true for the first part of a frame. */
 type FrameHandler = (...part: [...Parameters<OutputHandler>, isFirst: boolean]) => void | Promise<void>;
 
-export interface FrameFormat {
+export interface OutputFrameFormat {
   headBytes: number;
   /** The first header byte of a stderr frame; any other value means stdout. */
   stderr: number;
@@ -17,7 +17,9 @@ export interface FrameFormat {
 }
 
 /** Returns a parser that takes one chunk at a time. It accepts no more input while the handler is busy. */
-export function createFrameParser(format: FrameFormat): (chunk: Buffer, handle: FrameHandler) => Promise<void> {
+export function createOutputFrameParser(
+  format: OutputFrameFormat,
+): (chunk: Buffer, handle: FrameHandler) => Promise<void> {
   let head = Buffer.alloc(0);
   let left = 0;
   let isFirst = true;

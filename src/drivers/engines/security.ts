@@ -15,7 +15,7 @@ const CAP_SYS_RESOURCE = 24n;
 /**
  * Returns true if CAP_SYS_RESOURCE is available, which privileged containers and negative OOM score adjustments need.
  */
-export function hasSysResource(): boolean {
+export function hasCapSysResource(): boolean {
   if (process.platform !== 'linux') return true;
   const bounding = /^CapBnd:\s*([0-9a-f]+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? 'f'.repeat(16);
   return ((BigInt(`0x${bounding}`) >> CAP_SYS_RESOURCE) & 1n) === 1n;
@@ -88,7 +88,7 @@ function seccompFile(name: string): string {
 }
 
 /** The labels by which drivers find their sandboxes and containers again after a restart of the node. */
-export const ENGINE_LABEL = {
+export const RUNTIME_DRIVER_LABELS = {
   node: 'kontiki.node',
   directory: 'kontiki.directory',
   kind: 'kontiki.kind',
@@ -113,8 +113,8 @@ export const ENGINE_LABEL = {
 } as const;
 
 /** The labels that the driver sets on every object but does not hide, because callers may set them too. */
-const SHARED = new Set<string>([ENGINE_LABEL.node]);
-const OWN = new Set<string>(Object.values(ENGINE_LABEL));
+const SHARED = new Set<string>([RUNTIME_DRIVER_LABELS.node]);
+const OWN = new Set<string>(Object.values(RUNTIME_DRIVER_LABELS));
 
 /** The labels that the caller gave an object, without the driver's own. */
 export function withoutDriverLabels(labels: Record<string, string>): Record<string, string> {

@@ -13,14 +13,14 @@ const OUT = { bytes: 8, packets: 9, errors: 10, dropped: 11 };
 export function readNetworkTraffic(pid: number | 'self'): InterfaceTraffic[] | undefined {
   try {
     const isOwn = pid === 'self' || readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net');
-    return isOwn ? parseTraffic(readFileSync(`/proc/${pid}/net/dev`, 'utf8')) : undefined;
+    return isOwn ? parseProcNetDev(readFileSync(`/proc/${pid}/net/dev`, 'utf8')) : undefined;
   } catch {
     return undefined;
   }
 }
 
 /** Parses the content of /proc/net/dev. Pure. */
-export function parseTraffic(text: string): InterfaceTraffic[] {
+export function parseProcNetDev(text: string): InterfaceTraffic[] {
   return text.split('\n').flatMap((line) => {
     const [, name = '', rest = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
     // The host ends of Pod links are skipped, because their traffic is reported with the Pods.

@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import type { FaultLeases } from './leases.ts';
+import type { InjectedFaultLeases } from './leases.ts';
 
 const DISK_LOOK_MS = 20;
 
-export function withFaultyDisk(disk: Disk, leases: FaultLeases): Disk {
+export function withFaultyDisk(disk: Disk, leases: InjectedFaultLeases): Disk {
   const open: Disk['open'] = async (path, options) => faulty(await disk.open(path, options), leases);
   // A Proxy preserves the driver's members beyond the Disk port, whose methods need their original `this`.
   return new Proxy(disk, {
@@ -18,7 +18,7 @@ export function withFaultyDisk(disk: Disk, leases: FaultLeases): Disk {
   });
 }
 
-function faulty(file: DiskFile, leases: FaultLeases): DiskFile {
+function faulty(file: DiskFile, leases: InjectedFaultLeases): DiskFile {
   const refuseWhenFull = (): void => {
     if (leases.find('full-disk') !== undefined)
       throw new Fault('DISK_FULL', `${file.path}: no space is left, says the experiment`, 'later');

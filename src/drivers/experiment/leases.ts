@@ -13,7 +13,7 @@ const LOOK_MS = 20;
 /** The maximum duration of a fault lease. An experiment must renew a longer fault. */
 export const FAULT_LEASE_MS_MAX = 120_000;
 
-export interface FaultLease {
+export interface InjectedFaultLease {
   /** The id of the injected fault; undefined if the node need not report whether it was affected. */
   id?: number;
   /** The kind of fault, as named in src/lab/faults.ts. */
@@ -26,9 +26,9 @@ export interface FaultLease {
   amount?: number;
 }
 
-export class FaultLeases {
+export class InjectedFaultLeases {
   readonly #data: string;
-  #leases: FaultLease[] = [];
+  #leases: InjectedFaultLease[] = [];
   #text = '';
   readonly #felt = new Set<number>();
 
@@ -38,7 +38,7 @@ export class FaultLeases {
   }
 
   /** Finds an active fault, and records that it affected this node. */
-  find(kind: FaultLease['kind'], to?: string): FaultLease | undefined {
+  find(kind: InjectedFaultLease['kind'], to?: string): InjectedFaultLease | undefined {
     const nowMs = Date.now();
     const found = this.#leases.find(
       (one) => one.kind === kind && one.untilMs > nowMs && (one.to === undefined || to === undefined || one.to === to),
@@ -76,9 +76,9 @@ export class FaultLeases {
 }
 
 /** Parses the lease file. A half-written file is read again at the next poll. */
-function leasesIn(text: string): FaultLease[] {
+function leasesIn(text: string): InjectedFaultLease[] {
   try {
-    const found = JSON.parse(text) as FaultLease[];
+    const found = JSON.parse(text) as InjectedFaultLease[];
     const latestMs = Date.now() + FAULT_LEASE_MS_MAX;
     return Array.isArray(found) ? found.map((one) => ({ ...one, untilMs: Math.min(one.untilMs, latestMs) })) : [];
   } catch {

@@ -5,7 +5,7 @@
  */
 import type { Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { FaultLeases } from './leases.ts';
+import type { InjectedFaultLeases } from './leases.ts';
 
 /** The time after which TCP repeats a lost packet (RFC 6298: at least a second; Linux: 200 ms). */
 const RETRANSMIT_MS = 200;
@@ -14,7 +14,7 @@ const LINKS_LOOK_MS = 10;
 const CUT_MS_MAX = 5000;
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
 
-export function withFaultyLinks(transport: Transport, leases: FaultLeases): Transport {
+export function withFaultyLinks(transport: Transport, leases: InjectedFaultLeases): Transport {
   return {
     listen: (options) =>
       transport.listen({
@@ -35,7 +35,7 @@ export function withFaultyLinks(transport: Transport, leases: FaultLeases): Tran
   };
 }
 
-function faulty(link: TransportLink, leases: FaultLeases): TransportLink {
+function faulty(link: TransportLink, leases: InjectedFaultLeases): TransportLink {
   const held: { frame: Uint8Array; dueMs: number }[] = [];
   let heldBytes = 0;
   let lastDueMs = 0;

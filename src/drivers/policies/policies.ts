@@ -19,7 +19,7 @@ interface Waiting {
   reject: (error: Error) => void;
 }
 
-export function createPolicies(): UserPolicyRunner {
+export function createUserPolicyRunner(): UserPolicyRunner {
   return {
     async fingerprint(file) {
       const { mtimeMs, size, ino } = await stat(resolve(file));

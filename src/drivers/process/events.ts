@@ -10,10 +10,10 @@ import { unrefClock } from '../clock.ts';
 import { readJsonFile } from '../system/json-files.ts';
 import { processStartTime } from '../system/process-identity.ts';
 import {
-  type ContainerFile,
+  type ContainerRecordFile,
   listDirectorySorted,
-  type RuntimeFiles,
-  type SandboxFile,
+  type ProcessRuntimeFiles,
+  type SandboxRecordFile,
   type ShimStateFile,
 } from './files.ts';
 import { readProcessContainerState, readProcessSandboxState } from './state.ts';
@@ -36,7 +36,7 @@ interface Events {
   forget(id: string): void;
 }
 
-export function createProcessExitEvents(files: RuntimeFiles, log: Log): Events {
+export function createProcessExitEvents(files: ProcessRuntimeFiles, log: Log): Events {
   const listeners = new Set<(event: RuntimeEvent) => void>();
   const reported = new Set<string>();
   /**
@@ -49,14 +49,14 @@ export function createProcessExitEvents(files: RuntimeFiles, log: Log): Events {
 
   function report(id: string): void {
     if (reported.has(id)) return;
-    const file = readJsonFile<ContainerFile>(files.container(id, 'container.json'));
+    const file = readJsonFile<ContainerRecordFile>(files.container(id, 'container.json'));
     if (!file?.started) return;
     const { state } = readProcessContainerState(files, file);
     const program = state === 'running' ? readJsonFile<ShimStateFile>(files.container(id, 'state.json')) : undefined;
     if (program !== undefined) running.set(id, program);
     if (state !== 'exited') return;
     reported.add(id);
-    const sandbox = readJsonFile<SandboxFile>(files.sandbox(file.sandboxId));
+    const sandbox = readJsonFile<SandboxRecordFile>(files.sandbox(file.sandboxId));
     for (const listener of listeners)
       listener({
         type: 'containerExited',
@@ -78,7 +78,7 @@ export function createProcessExitEvents(files: RuntimeFiles, log: Log): Events {
     for (const id of listDirectorySorted(files.containers)) if (!runsStill(id)) report(id);
     for (const name of listDirectorySorted(files.sandboxes)) {
       if (runsStill(name.replace(/\.json$/, ''))) continue;
-      const file = readJsonFile<SandboxFile>(join(files.sandboxes, name));
+      const file = readJsonFile<SandboxRecordFile>(join(files.sandboxes, name));
       if (!file || file.stopped || reported.has(file.id)) continue;
       if (readProcessSandboxState(file).state === 'ready') {
         running.set(file.id, file.holder);

@@ -3,7 +3,7 @@ import { accessSync, constants, existsSync, mkdirSync, readdirSync, rmSync } fro
 import { join, resolve } from 'node:path';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
 
-export interface SandboxFile {
+export interface SandboxRecordFile {
   id: string;
   spec: SandboxSpec;
   createdAtMs: number;
@@ -12,7 +12,7 @@ export interface SandboxFile {
   stopped: boolean;
 }
 
-export interface ContainerFile {
+export interface ContainerRecordFile {
   id: string;
   sandboxId: string;
   spec: ContainerSpec;
@@ -42,7 +42,7 @@ export function listDirectorySorted(directory: string): string[] {
   return existsSync(directory) ? readdirSync(directory).toSorted() : [];
 }
 
-export interface RuntimeFiles {
+export interface ProcessRuntimeFiles {
   sandboxes: string;
   containers: string;
   volumes: string;
@@ -52,7 +52,7 @@ export interface RuntimeFiles {
   remove: (path: string) => void;
 }
 
-export function runtimeFiles(directory: string): RuntimeFiles {
+export function processRuntimeFiles(directory: string): ProcessRuntimeFiles {
   const [sandboxes, containers, volumes] = ['sandboxes', 'containers', 'volumes'].map((name) =>
     join(directory, name),
   ) as [string, string, string];

@@ -9,7 +9,7 @@ import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { DEMO_IMAGE, isDemoImage } from '../engines/demo-name.ts';
 import { findProgram } from '../system/commands.ts';
 import { bootId, processStartTime } from '../system/process-identity.ts';
-import type { SandboxFile } from './files.ts';
+import type { SandboxRecordFile } from './files.ts';
 
 const DEMO = fileURLToPath(new URL('../engines/demo-server.js', import.meta.url));
 
@@ -40,7 +40,7 @@ export function hostProcessCommand(spec: ContainerSpec): string[] {
 
 export function hostProcessEnvironment(
   spec: ContainerSpec,
-  sandbox: SandboxFile,
+  sandbox: SandboxRecordFile,
   options: { namespaces: boolean; messageFile?: string | undefined },
 ): Record<string, string> {
   const env: Record<string, string> = {
@@ -68,7 +68,7 @@ export function hostProcessEnvironment(
 }
 
 /** Starts a sleeping process that holds a new network namespace and outlives this node process. */
-export async function startNetnsHolder(options: { unshare?: string }): Promise<SandboxFile['holder']> {
+export async function startNetnsHolder(options: { unshare?: string }): Promise<SandboxRecordFile['holder']> {
   const unshare = options.unshare ?? findProgram('unshare');
   const sleep = findProgram('sleep');
   const sh = findProgram('sh');

@@ -17,7 +17,7 @@ import { isSameProcessAlive } from '../system/process-identity.ts';
 import { openSubPath } from '../volumes/sub-path.ts';
 import { fileBytes } from '../volumes/volumes.ts';
 import { createProcessExitEvents } from './events.ts';
-import { type ContainerFile, runtimeFiles } from './files.ts';
+import { type ContainerRecordFile, processRuntimeFiles } from './files.ts';
 import { hostProcessCommand, hostProcessEnvironment } from './launch.ts';
 import { setprivArguments } from './privileges.ts';
 import { createProcessRuntimeRecords, type ProcessRuntimeRecords, signalContainerProcesses } from './records.ts';
@@ -27,13 +27,13 @@ import { attachToHostProcess, startHostProcessExec } from './sessions.ts';
 import { type ProcessRuntimeOptions, RESOLV_CONF, startShim } from './start.ts';
 import { readProcessContainerState, readProcessSandboxState } from './state.ts';
 import { readProcessContainerUsage } from './usage.ts';
-import { createProcessVolumes, noImagesFault } from './volumes.ts';
+import { createProcessVolumes, imagesUnsupportedFault } from './volumes.ts';
 
 /** The exit code of a removed container, as after SIGKILL. */
 const KILLED = 137;
 
 export function createProcessRuntime(options: ProcessRuntimeOptions): ContainerEngine {
-  const files = runtimeFiles(options.directory);
+  const files = processRuntimeFiles(options.directory);
   const records = createProcessRuntimeRecords(files);
   const sandboxes = createProcessSandboxes(options, records);
   const events = createProcessExitEvents(files, options.log);
@@ -76,8 +76,8 @@ const imageCalls = {
       user: String(process.getuid?.() ?? 0),
     }),
   listImages: () => Promise.resolve([{ id: 'process://kontiki/demo', names: [DEMO_IMAGE], bytes: 0 }]),
-  saveImage: () => Promise.reject(noImagesFault()),
-  loadImages: () => Promise.reject(noImagesFault()),
+  saveImage: () => Promise.reject(imagesUnsupportedFault()),
+  loadImages: () => Promise.reject(imagesUnsupportedFault()),
   removeUnusedImage: () => Promise.resolve(undefined),
 } satisfies Partial<Runtime>;
 
@@ -108,7 +108,7 @@ function containerCalls(
       );
       const id = newProcessRuntimeId();
       mkdirSync(files.container(id), { recursive: true, mode: 0o711 });
-      const file: ContainerFile = {
+      const file: ContainerRecordFile = {
         id,
         sandboxId,
         spec: { ...spec, mounts },

@@ -5,21 +5,21 @@ import { Fault } from '#src/base/fault.ts';
 import { isSameProcessAlive } from '#src/drivers/system/process-identity.ts';
 import { readJsonFile } from '../system/json-files.ts';
 import {
-  type ContainerFile,
+  type ContainerRecordFile,
   listDirectorySorted,
-  type RuntimeFiles,
-  type SandboxFile,
+  type ProcessRuntimeFiles,
+  type SandboxRecordFile,
   type ShimStateFile,
 } from './files.ts';
 
 export interface ProcessRuntimeRecords {
-  readonly files: RuntimeFiles;
+  readonly files: ProcessRuntimeFiles;
   /** Reads a sandbox. Faults: RUNTIME_NOT_FOUND. */
-  sandbox(id: string): SandboxFile;
-  sandboxes(): SandboxFile[];
+  sandbox(id: string): SandboxRecordFile;
+  sandboxes(): SandboxRecordFile[];
   /** Reads a container. Faults: RUNTIME_NOT_FOUND. */
-  container(id: string): ContainerFile;
-  containers(): ContainerFile[];
+  container(id: string): ContainerRecordFile;
+  containers(): ContainerRecordFile[];
   /** The state that a container's shim has written; undefined if there is none yet. */
   state(containerId: string): ShimStateFile | undefined;
   /**
@@ -29,22 +29,22 @@ export interface ProcessRuntimeRecords {
   kill(containerId: string): void;
 }
 
-export function createProcessRuntimeRecords(files: RuntimeFiles): ProcessRuntimeRecords {
-  const containerFile = (id: string): ContainerFile | undefined =>
-    readJsonFile<ContainerFile>(files.container(id, 'container.json'));
+export function createProcessRuntimeRecords(files: ProcessRuntimeFiles): ProcessRuntimeRecords {
+  const containerFile = (id: string): ContainerRecordFile | undefined =>
+    readJsonFile<ContainerRecordFile>(files.container(id, 'container.json'));
   const state = (id: string): ShimStateFile | undefined =>
     readJsonFile<ShimStateFile>(files.container(id, 'state.json'));
   return {
     files,
     sandbox(id) {
-      const file = readJsonFile<SandboxFile>(files.sandbox(id));
+      const file = readJsonFile<SandboxRecordFile>(files.sandbox(id));
       if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no sandbox ${id}`, 'never');
       return file;
     },
     sandboxes: () =>
       listDirectorySorted(files.sandboxes)
         .filter((name) => name.endsWith('.json'))
-        .flatMap((name) => readJsonFile<SandboxFile>(join(files.sandboxes, name)) ?? []),
+        .flatMap((name) => readJsonFile<SandboxRecordFile>(join(files.sandboxes, name)) ?? []),
     container(id) {
       const file = containerFile(id);
       if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no container ${id}`, 'never');

@@ -5,7 +5,7 @@ import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
 import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
 import { isSameProcessAlive, signalUnlessGone } from '../system/process-identity.ts';
-import { listDirectorySorted, type SandboxFile } from './files.ts';
+import { listDirectorySorted, type SandboxRecordFile } from './files.ts';
 import { startNetnsHolder } from './launch.ts';
 import { rejectUnsupportedSandbox } from './privileges.ts';
 import type { ProcessRuntimeRecords } from './records.ts';
@@ -23,7 +23,7 @@ export function createProcessSandboxes(
   const { files } = records;
   const hostPorts = createHostPorts(options.log, options.hostPorts);
 
-  async function openPorts(file: SandboxFile): Promise<string[]> {
+  async function openPorts(file: SandboxRecordFile): Promise<string[]> {
     const { ip, state } = readProcessSandboxState(file);
     if (ip === undefined || state !== 'ready') return [];
     // Without a namespace a Pod listens on a loopback address, so a wildcard host port would conflict with the Pod's
@@ -44,14 +44,14 @@ export function createProcessSandboxes(
       rejectUnsupportedSandbox(spec);
       const holder = options.namespaces && !spec.hostNetwork ? await startNetnsHolder(options) : undefined;
       const created = { id: newProcessRuntimeId(), spec, createdAtMs: Date.now(), stopped: false };
-      const file: SandboxFile = { ...created, ...(holder ? { holder } : {}) };
+      const file: SandboxRecordFile = { ...created, ...(holder ? { holder } : {}) };
       writeJsonFileAtomic(files.sandbox(file.id), file);
       const notes = await openPorts(file);
       return { ...readProcessSandboxState(file), ...(notes.length > 0 ? { notes } : {}) };
     },
     stopSandbox(id) {
       hostPorts.close(id);
-      const file = readJsonFile<SandboxFile>(files.sandbox(id));
+      const file = readJsonFile<SandboxRecordFile>(files.sandbox(id));
       if (!file) return Promise.resolve();
       for (const container of records.containers()) if (container.sandboxId === id) records.kill(container.id);
       writeJsonFileAtomic(files.sandbox(id), { ...file, stopped: true });

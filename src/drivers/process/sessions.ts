@@ -4,7 +4,7 @@ import { closeSync, constants, openSync, readdirSync, readFileSync, readlinkSync
 import { connect, type Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createFrameParser, type OutputHandler } from '../engines/output-frames.ts';
+import { createOutputFrameParser, type OutputHandler } from '../engines/output-frames.ts';
 import { findProgram } from '../system/commands.ts';
 import { openCriLogFile } from '../engines/log-files.ts';
 import { writeWithBackpressure } from '../system/pipes.ts';
@@ -22,7 +22,7 @@ const CLOSE = 255;
  * Wraps a command so that it runs on its own pseudo-terminal, which script(1) can create and Node cannot. Without
  * script(1) from util-linux, the command gets pipes with stdout and stderr merged, which is enough for most programs.
  */
-export function terminalCommand(command: string[]): string[] {
+export function wrapCommandInPty(command: string[]): string[] {
   const script = findProgram('script');
   const quoted = command.map((part) => `'${part.replaceAll("'", `'\\''`)}'`).join(' ');
   return script === undefined
@@ -60,7 +60,7 @@ export function startHostProcessExec(options: {
   privileges: string[];
 }): ExecSession {
   const { tty, netnsPath, privileges } = options;
-  const command = tty ? terminalCommand(options.command) : options.command;
+  const command = tty ? wrapCommandInPty(options.command) : options.command;
   const nsenter = findProgram('nsenter') ?? 'nsenter';
   const isKnown = isProgramExecutable(command[0] ?? '', options);
   // A missing program is spawned without wrappers, so that the failure is reported as "not found".
@@ -180,7 +180,7 @@ function connectTo(directory: string): Promise<Socket> {
 }
 
 async function readFrames(socket: Socket, handle: OutputHandler): Promise<void> {
-  const parse = createFrameParser({ headBytes: HEAD_BYTES, stderr: STDERR, lengthAt: 1 });
+  const parse = createOutputFrameParser({ headBytes: HEAD_BYTES, stderr: STDERR, lengthAt: 1 });
   try {
     for await (const chunk of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>)
       await parse(chunk, handle);

@@ -8,18 +8,18 @@ import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { HostPortRules } from '#src/drivers/dataplane/host-port-rules.ts';
 import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
 import {
-  type ContainerFile,
+  type ContainerRecordFile,
   isProgramExecutable,
-  type RuntimeFiles,
-  type SandboxFile,
+  type ProcessRuntimeFiles,
+  type SandboxRecordFile,
   type ShimExitFile,
   type ShimStateFile,
 } from './files.ts';
 import { hostProcessCommand, hostProcessEnvironment, NODE_LIBRARY_PATH_ENV } from './launch.ts';
 import { setprivArguments } from './privileges.ts';
 import { resolvConfWrapperArgs } from './resolv-conf.ts';
-import { terminalCommand } from './sessions.ts';
-import { createProcessMessageFile, readProcessSandboxState } from './state.ts';
+import { wrapCommandInPty } from './sessions.ts';
+import { createProcessTerminationFile, readProcessSandboxState } from './state.ts';
 
 const NO_SHIM: ExpiringProblemKind = {
   part: 'container-runtime',
@@ -34,8 +34,13 @@ export const RESOLV_CONF = 'resolv.conf';
 
 /** Starts a container's shim, and resolves when the program runs or has run. Faults: RUNTIME_START_FAILED. */
 export async function startShim(
-  files: RuntimeFiles,
-  { file, sandbox, namespaces, log }: { file: ContainerFile; sandbox: SandboxFile; namespaces: boolean; log: Log },
+  files: ProcessRuntimeFiles,
+  {
+    file,
+    sandbox,
+    namespaces,
+    log,
+  }: { file: ContainerRecordFile; sandbox: SandboxRecordFile; namespaces: boolean; log: Log },
 ): Promise<void> {
   const { id } = file;
   const state = readProcessSandboxState(sandbox);
@@ -45,13 +50,13 @@ export async function startShim(
   const cwd = file.spec.workingDir ?? '/';
   const env = hostProcessEnvironment(file.spec, sandbox, {
     namespaces,
-    messageFile: createProcessMessageFile(files, id),
+    messageFile: createProcessTerminationFile(files, id),
   });
   writeJsonFileAtomic(files.container(id, 'spec.json'), {
     argv: [
       ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF)),
       ...setprivArguments(file.spec),
-      ...(file.spec.tty ? terminalCommand(command) : command),
+      ...(file.spec.tty ? wrapCommandInPty(command) : command),
     ],
     cwd,
     env,
@@ -87,7 +92,7 @@ export async function startShim(
   await untilStarted(files, id);
 }
 
-async function untilStarted(files: RuntimeFiles, id: string): Promise<void> {
+async function untilStarted(files: ProcessRuntimeFiles, id: string): Promise<void> {
   const end = Date.now() + START_TIMEOUT_MS;
   while (Date.now() < end) {
     const exit = readJsonFile<ShimExitFile>(files.container(id, 'exit.json'));

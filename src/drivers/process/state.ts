@@ -4,9 +4,15 @@ import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtim
 import { isDemoImage } from '../engines/demo-name.ts';
 import { readJsonFile, rethrowIfOutOfDescriptors, writeJsonFileAtomic } from '../system/json-files.ts';
 import { isSameProcessAlive } from '../system/process-identity.ts';
-import type { ContainerFile, RuntimeFiles, SandboxFile, ShimExitFile, ShimStateFile } from './files.ts';
+import type {
+  ContainerRecordFile,
+  ProcessRuntimeFiles,
+  SandboxRecordFile,
+  ShimExitFile,
+  ShimStateFile,
+} from './files.ts';
 
-export function readProcessSandboxState(file: SandboxFile): SandboxState {
+export function readProcessSandboxState(file: SandboxRecordFile): SandboxState {
   const { id, spec, holder } = file;
   const ready = !file.stopped && (holder ? isSameProcessAlive(holder) : true);
   return {
@@ -21,10 +27,13 @@ export function readProcessSandboxState(file: SandboxFile): SandboxState {
   };
 }
 
-export function readProcessContainerState(files: RuntimeFiles, file: ContainerFile): RuntimeContainerState {
+export function readProcessContainerState(
+  files: ProcessRuntimeFiles,
+  file: ContainerRecordFile,
+): RuntimeContainerState {
   const { id, spec } = file;
   const state = readJsonFile<ShimStateFile>(files.container(id, 'state.json'));
-  const sandbox = readJsonFile<SandboxFile>(files.sandbox(file.sandboxId));
+  const sandbox = readJsonFile<SandboxRecordFile>(files.sandbox(file.sandboxId));
   const base: RuntimeContainerState = {
     id,
     sandboxId: file.sandboxId,
@@ -86,14 +95,18 @@ const MESSAGE = 'message';
  * Creates a container's termination message file. Its path is passed in KONTIKI_TERMINATION_MESSAGE, because nothing is
  * mounted at the path in the Pod's spec.
  */
-export function createProcessMessageFile(files: RuntimeFiles, id: string): string {
+export function createProcessTerminationFile(files: ProcessRuntimeFiles, id: string): string {
   const path = files.container(id, MESSAGE);
   writeFileSync(path, '');
   chmodSync(path, 0o666);
   return path;
 }
 
-function terminationMessageOf(files: RuntimeFiles, { id, spec }: ContainerFile, exitCode: number): string | undefined {
+function terminationMessageOf(
+  files: ProcessRuntimeFiles,
+  { id, spec }: ContainerRecordFile,
+  exitCode: number,
+): string | undefined {
   if (spec.terminationMessage === undefined) return undefined;
   const said = part(files.container(id, MESSAGE), { bytes: MESSAGE_BYTES_MAX, fromEnd: false });
   if (said !== '' || !spec.terminationMessage.orLogs || exitCode === 0) return said || undefined;

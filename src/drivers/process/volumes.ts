@@ -1,19 +1,19 @@
 /** The volumes of Pods whose containers are processes of this host. */
 import { Fault } from '#src/base/fault.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { commonVolumeCalls } from '../volumes/common-calls.ts';
-import { createSecretMemory } from '../volumes/secret-memory.ts';
+import { commonVolumeMethods } from '../volumes/common-calls.ts';
+import { createSecretTmpfs } from '../volumes/secret-memory.ts';
 import { applyFsGroupSync, createVolumeFiles } from '../volumes/volumes.ts';
 
-export const noImagesFault = (): Fault =>
+export const imagesUnsupportedFault = (): Fault =>
   new Fault('RUNTIME_UNSUPPORTED', 'this node runs programs of its host, and has no images', 'never');
 
 export function createProcessVolumes(directory: string): Volumes {
   const files = createVolumeFiles(directory);
-  const secrets = createSecretMemory({ volumes: directory, isEngineApart: false });
+  const secrets = createSecretTmpfs({ volumes: directory, isEngineApart: false });
   // The methods are async, so that file system errors reject the promise instead of being thrown.
   return {
-    ...commonVolumeCalls(files),
+    ...commonVolumeMethods(files),
     async write(volume) {
       const made = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
       if (volume.fsGroup !== undefined) applyFsGroupSync(made.hostPath, volume.fsGroup, 'read');
@@ -24,7 +24,7 @@ export function createProcessVolumes(directory: string): Volumes {
       if (isNew && volume.fsGroup !== undefined) applyFsGroupSync(hostPath, volume.fsGroup, 'write');
       return { hostPath };
     },
-    mountImage: () => Promise.reject(noImagesFault()),
+    mountImage: () => Promise.reject(imagesUnsupportedFault()),
     remove: async (podUid) => files.remove(podUid),
   };
 }

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 
 /** A link to the root of the engine's file system. */
-export const ENGINE_ROOT = '/run/engine-root';
+export const CONTAINER_ENGINE_FS_ROOT = '/run/engine-root';
 /** The maximum number of symbolic links that are followed, as in Linux. */
 const LINKS_MAX = 40;
 
@@ -29,7 +29,7 @@ export const nodeContainerName = (): string | undefined => process.env[NODE_CONT
  * Whether the engine sees the node's mounts. If not, a Pod would get the empty directory under a mount instead of its
  * content.
  */
-export const engineSeesMounts = (): boolean => process.env[NODE_CONTAINER_ENV.privateMounts] === undefined;
+export const containerEngineSeesMounts = (): boolean => process.env[NODE_CONTAINER_ENV.privateMounts] === undefined;
 
 /** Docker's network mode for Pods with `hostNetwork`: the network of their node. */
 export function hostNetworkMode(): string {
@@ -45,9 +45,9 @@ export const forwardedPodPorts = (): number[] | undefined =>
   process.env[NODE_CONTAINER_ENV.podPorts]?.split(',').filter(Boolean).map(Number);
 
 /** The path by which this process reaches the file that the engine sees at `path`. Faults: RUNTIME_VOLUME. */
-export function pathOnEngine(path: string): string {
+export function localPathOfEngineHostFile(path: string): string {
   if (nodeContainerName() === undefined) return path;
-  const there = resolvePathInRoot(ENGINE_ROOT, path);
+  const there = resolvePathAsIfChrooted(CONTAINER_ENGINE_FS_ROOT, path);
   const [own, engines] = [path, there].map((one) => statSync(one, { throwIfNoEntry: false }));
   return own !== undefined && own.dev === engines?.dev && own.ino === engines.ino ? path : there;
 }
@@ -56,7 +56,7 @@ export function pathOnEngine(path: string): string {
  * Resolves symbolic links as if `root` were `/`. The kernel would resolve an absolute link from this process's own
  * root.
  */
-export function resolvePathInRoot(root: string, path: string): string {
+export function resolvePathAsIfChrooted(root: string, path: string): string {
   const parts = path.split('/');
   let resolved = '/';
   let links = 0;

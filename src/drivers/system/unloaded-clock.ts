@@ -12,7 +12,7 @@ const CPU_TICK_MS = 10;
  */
 const SAMPLES_PER_SEARCH = 10;
 
-export class UnloadedClock {
+export class CpuWaitExcludingClock {
   readonly #pids: () => Iterable<number>;
   readonly #stepMs: number;
   /** The CPU time of each process at the last sample, keyed by pid. */

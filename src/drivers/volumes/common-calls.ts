@@ -12,7 +12,7 @@ import type { VolumeFiles } from './volumes.ts';
  * Builds the Volumes methods that all engines share. `locate` maps a path on the engine's machine to the path at which
  * this process finds it.
  */
-export function commonVolumeCalls(
+export function commonVolumeMethods(
   files: VolumeFiles,
   locate = (path: string): string => path,
 ): Omit<Volumes, 'write' | 'makeEmptyDir' | 'mountImage' | 'remove'> {

@@ -18,7 +18,7 @@ const ID_LENGTH = 16;
 const OF_CONTAINERS = ['/.dockerenv', '/run/.containerenv'];
 const OPTIONS = 'mode=0711,nosuid,nodev';
 
-export interface SecretMemory {
+export interface SecretTmpfs {
   /** The tmpfs folder to write files to; undefined if they must go on disk. */
   folder(): Promise<string | undefined>;
 }
@@ -31,7 +31,7 @@ export const secretFolderOf = (volumes: string): string =>
  * `isEngineApart` is true if a separate engine creates the containers. Such an engine cannot see the mounts of a node
  * that itself runs in a container, so in that case everything goes on disk, which both can see.
  */
-export function createSecretMemory(of: { volumes: string; isEngineApart: boolean; log?: Log }): SecretMemory {
+export function createSecretTmpfs(of: { volumes: string; isEngineApart: boolean; log?: Log }): SecretTmpfs {
   const folder = secretFolderOf(of.volumes);
   let ready: Promise<string | undefined> | undefined;
   const isPossible = process.platform === 'linux' && process.getuid?.() === 0;
@@ -64,7 +64,7 @@ async function mountAt(folder: string): Promise<void> {
 }
 
 /** Unmounts the tmpfs and frees its memory, once the node and its containers have stopped. */
-export async function removeSecretMemory(volumes: string): Promise<void> {
+export async function removeSecretTmpfs(volumes: string): Promise<void> {
   const folder = secretFolderOf(volumes);
   if (listMountsBelow(folder).includes(folder))
     await runSystemCommand(findProgram('umount') ?? 'umount', ['-l', folder]);

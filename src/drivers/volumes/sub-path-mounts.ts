@@ -10,7 +10,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
-import { engineSeesMounts, pathOnEngine } from '../system/node-container.ts';
+import { containerEngineSeesMounts, localPathOfEngineHostFile } from '../system/node-container.ts';
 import { openSubPath } from './sub-path.ts';
 import { listMountsBelow } from './tmpfs.ts';
 
@@ -22,7 +22,7 @@ const MOUNT_STAYS: ExpiringProblemKind = {
   expiresMs: 3_600_000,
 };
 
-export interface SubPaths {
+export interface SubPathMounts {
   /** Returns the same mounts with their subPaths resolved. `key` identifies them until the container has an id. */
   open(mounts: ContainerMount[], at: { podUid: string; key: string }): Promise<ContainerMount[]>;
   close(key: string): Promise<void>;
@@ -32,14 +32,15 @@ export interface SubPaths {
   clear(podUid: string): Promise<void>;
 }
 
-export function createSubPaths(directory: string, log: Log): SubPaths {
+export function createSubPathMounts(directory: string, log: Log): SubPathMounts {
   const bound = new Map<string, string[]>();
   const keys = new Map<string, string>();
   const mount = findProgram('mount');
-  const canBind = process.platform === 'linux' && process.getuid?.() === 0 && mount !== undefined && engineSeesMounts();
+  const canBind =
+    process.platform === 'linux' && process.getuid?.() === 0 && mount !== undefined && containerEngineSeesMounts();
 
   async function bind(one: ContainerMount, target: string): Promise<string> {
-    const root = pathOnEngine(one.hostPath);
+    const root = localPathOfEngineHostFile(one.hostPath);
     const opened = openSubPath(root, one.subPath ?? '');
     try {
       // A file system that only the engine has mounted cannot be bind-mounted here. The kernel reports its path as the

@@ -24,7 +24,7 @@ import { Fault } from '#src/base/fault.ts';
 const O_PATH = 0o10000000;
 const LINKS_MAX = 40;
 
-export interface OpenedPath {
+export interface OpenedSubPath {
   /** The resolved path. Programs that write to the volume may later redirect it with a symbolic link. */
   path: string;
   /**
@@ -43,11 +43,11 @@ function leaves(root: string, subPath: string): Fault {
  * Opens `subPath` below `root`. Missing directories are created with the mode of `root`, unless `mustExist` is set.
  * Faults: RUNTIME_VOLUME.
  */
-export function openSubPath(root: string, subPath: string, { mustExist = false } = {}): OpenedPath {
+export function openSubPath(root: string, subPath: string, { mustExist = false } = {}): OpenedSubPath {
   return process.platform === 'linux' ? walk(root, subPath, mustExist) : resolveWithoutProc(root, subPath, mustExist);
 }
 
-function walk(root: string, subPath: string, mustExist: boolean): OpenedPath {
+function walk(root: string, subPath: string, mustExist: boolean): OpenedSubPath {
   const { mode } = statSync(root);
   const way = [openSync(root, O_PATH | constants.O_DIRECTORY)];
   const todo = partsOf(subPath);
@@ -104,7 +104,7 @@ function openOrMake(path: string, mode: number): number {
 }
 
 /** Resolves a subPath on a system without /proc, where the result can only reflect the current state. */
-function resolveWithoutProc(root: string, subPath: string, mustExist: boolean): OpenedPath {
+function resolveWithoutProc(root: string, subPath: string, mustExist: boolean): OpenedSubPath {
   const base = realpathSync(root);
   if (partsOf(subPath).includes('..')) throw leaves(root, subPath);
   if (!mustExist) mkdirSync(join(base, subPath), { recursive: true });

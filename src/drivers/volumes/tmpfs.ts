@@ -4,7 +4,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { findProgram, runSystemCommand } from '../system/commands.ts';
-import { engineSeesMounts } from '../system/node-container.ts';
+import { containerEngineSeesMounts } from '../system/node-container.ts';
 
 const NO_TMPFS: ExpiringProblemKind = {
   part: 'volumes',
@@ -35,7 +35,7 @@ export function createMemoryVolumes(log: Log): MemoryVolumes {
       const mount = findProgram('mount');
       const size = sizeBytes === undefined ? [] : [`size=${sizeBytes}`];
       try {
-        if (!engineSeesMounts()) throw new Error("the engine does not see the mounts of the nodes' container");
+        if (!containerEngineSeesMounts()) throw new Error("the engine does not see the mounts of the nodes' container");
         await runSystemCommand(mount ?? 'mount', [
           '-t',
           'tmpfs',

@@ -30,7 +30,7 @@ const found = (path: string): Stats | undefined => statSync(path, { throwIfNoEnt
  * Updates the visible names of the volume at `root` to match `..data`. `below` holds the components of a path inside
  * the volume.
  */
-export function syncVisibleFiles(root: string, below: readonly string[] = []): void {
+export function syncVolumeDataLinks(root: string, below: readonly string[] = []): void {
   const at = join(root, ...below);
   const made = join(root, DATA, ...below);
   const names = new Set(found(made)?.isDirectory() ? readdirSync(made) : []);
@@ -41,7 +41,7 @@ export function syncVisibleFiles(root: string, below: readonly string[] = []): v
     const { name } = entry;
     // Names that start with `..` are the version directories and the link to the current one.
     if (below.length === 0 && name.startsWith('..')) continue;
-    if (entry.isDirectory()) syncVisibleFiles(root, [...below, name]);
+    if (entry.isDirectory()) syncVolumeDataLinks(root, [...below, name]);
     else if (entry.isFile()) copyInto(join(at, name), join(made, name));
     else if (!names.has(name)) rmSync(join(at, name), { force: true });
   }
@@ -77,6 +77,6 @@ export function makeMountPoint(root: string, path: string, kind: 'directory' | '
     if (there) unlinkSync(place);
     if (wanted === 'directory') mkdirSync(place, { mode: 0o755 });
     else writeFileSync(place, '');
-    if (there) syncVisibleFiles(root, below);
+    if (there) syncVolumeDataLinks(root, below);
   }
 }

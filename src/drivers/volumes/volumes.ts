@@ -21,7 +21,7 @@ import type { ExistingVolume, VolumeFile } from '#src/base/ports/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createPodFolders, type PodFolders } from './pod-folders.ts';
 import { secretFolderOf } from './secret-memory.ts';
-import { syncVisibleFiles } from './visible-files.ts';
+import { syncVolumeDataLinks } from './visible-files.ts';
 
 export interface VolumeFiles {
   podFolders: PodFolders;
@@ -109,7 +109,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
       rmSync(join(root, '..data.new'), { force: true });
       symlinkSync(version, join(root, '..data.new'));
       renameSync(join(root, '..data.new'), join(root, '..data'));
-      syncVisibleFiles(root);
+      syncVolumeDataLinks(root);
       for (const entry of readdirSync(root))
         if (entry.startsWith('..') && entry !== '..data' && entry !== version)
           rmSync(join(root, entry), { recursive: true, force: true });

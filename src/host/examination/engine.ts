@@ -19,8 +19,8 @@ export async function engineFinding(runtime: Runtime): Promise<DiagnosticFinding
   if (runtime === 'process' || runtime === 'containerd') return undefined;
   try {
     // The client is imported lazily, because loading it takes a while.
-    const { connectEngine } = await import('#src/drivers/docker/engine.ts');
-    const { health, calls } = connectEngine();
+    const { connectDockerEngine } = await import('#src/drivers/docker/engine.ts');
+    const { health, calls } = connectDockerEngine();
     return evaluateEngineInfo(runtime, await (health ?? calls).info());
   } catch (error) {
     return evaluateEngineInfo(runtime, error);

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { DiagnosedPeer, DiagnosticFinding } from '#src/cluster/findings.ts';
-import { createPathFinder } from '#src/drivers/dataplane/paths.ts';
+import { createNetworkPathFinder } from '#src/drivers/dataplane/paths.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { setPauseTolerantTimeout } from '#src/drivers/system/fair-wait.ts';
 import { INSTALL_PING_COMMAND } from './link.ts';
@@ -107,7 +107,8 @@ async function connectOnce(address: string): Promise<string | undefined> {
 /** Checks the path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
 export async function mtuFinding({ name, peer }: DiagnosedPeer): Promise<DiagnosticFinding | undefined> {
   const ip = findProgram('ip');
-  const path = ip === undefined ? undefined : await createPathFinder(ip).to(peer.slice(0, peer.lastIndexOf(':')));
+  const path =
+    ip === undefined ? undefined : await createNetworkPathFinder(ip).to(peer.slice(0, peer.lastIndexOf(':')));
   if (path === undefined) return undefined;
   const own = Number(readFileSync(`/sys/class/net/${path.device}/mtu`, 'utf8'));
   return evaluatePathMtu(name, { ...path, own, isMeasured: findProgram('ping') !== undefined });

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { createPolicies } from '#src/drivers/policies/policies.ts';
+import { createUserPolicyRunner } from '#src/drivers/policies/policies.ts';
 import { schedulePodGroup } from '#actors/scheduler/decide.ts';
 import { FeasibleNodeSearchState } from '#actors/scheduler/node-result-cache.ts';
 import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
@@ -232,7 +232,7 @@ for (const [exported, want] of [
 test('a real policy thread loads a TypeScript file, and is terminated when the policy loops forever', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-policy-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const policies = createPolicies();
+  const policies = createUserPolicyRunner();
   const engine = { url: new URL('../../../actors/scheduler/policy-engine.ts', import.meta.url).href, createEngine };
   const example = fileURLToPath(new URL('../../../cluster-config/examples/cheap-and-quiet.ts', import.meta.url));
   const good = policies.open(example, engine);

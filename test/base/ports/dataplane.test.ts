@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { createFlowCleaner, findStaleUdpFlows } from '#src/drivers/dataplane/conntrack.ts';
+import { createConntrackFlowCleaner, findStaleUdpFlows } from '#src/drivers/dataplane/conntrack.ts';
 import { describeFirewallBlocks } from '#src/drivers/dataplane/firewall.ts';
 import { createDataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { createUserspaceDataplane } from '#src/drivers/dataplane/userspace.ts';
 import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
-import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
+import { clusterNetDevicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { renderServiceTable } from '#src/drivers/dataplane/service-nftables.ts';
 import type { Dataplane, DataplaneServicePort, NodeNetwork } from '#src/base/ports/dataplane.ts';
@@ -237,13 +237,13 @@ test('the flow cleaner finds a stale flow among 100,000 others, and reports why 
   writeFileSync(program, `#!/bin/sh\nif [ "$1" = -L ]; then ${listing}; else echo "$@" >> ${deleted}; fi\n`, {
     mode: 0o755,
   });
-  await createFlowCleaner(program)([{ ...web, protocol: 'UDP' }]);
+  await createConntrackFlowCleaner(program)([{ ...web, protocol: 'UDP' }]);
   t.is(
     readFileSync(deleted, 'utf8'),
     '-D -f ipv4 -p udp --orig-dst 10.2.0.9 --orig-port-dst 80 --reply-src 10.1.0.99 --reply-port-src 8080\n',
   );
   writeFileSync(program, '#!/bin/sh\necho "not permitted" >&2\nexit 1\n');
-  await t.throwsAsync(createFlowCleaner(program)([{ ...web, protocol: 'UDP' }]), { message: /not permitted/ });
+  await t.throwsAsync(createConntrackFlowCleaner(program)([{ ...web, protocol: 'UDP' }]), { message: /not permitted/ });
 });
 
 /** A chain as `nft list chains` shows it. */
@@ -268,7 +268,7 @@ for (const [name, listing, command] of firewalls) {
       limits.map((limit) => limit.includes(command ?? 'nothing')),
       command === undefined ? [] : [true],
     );
-    const opened = `${listing} ip saddr 10.1.0.0/16 accept iifname "${devicePrefix(network.clusterId)}*" accept`;
+    const opened = `${listing} ip saddr 10.1.0.0/16 accept iifname "${clusterNetDevicePrefix(network.clusterId)}*" accept`;
     t.deepEqual(
       await describeFirewallBlocks(network, (what) => Promise.resolve(what === 'chains' ? listing : opened)),
       [],

@@ -13,7 +13,7 @@ import { text } from 'node:stream/consumers';
 import test from 'ava';
 
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { START_RESERVE_BYTES } from '#src/drivers/disk/start-reserve.ts';
+import { STARTUP_DISK_RESERVE_BYTES } from '#src/drivers/disk/start-reserve.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { buildHostsFile, buildResolvConf } from '#src/drivers/engines/pod-files.ts';
 import { createVolumeFiles } from '#src/drivers/volumes/volumes.ts';
@@ -95,7 +95,7 @@ needs('root and namespaces', canMakeNetns())('a node can start repeatedly on a f
   const program = `
     import { appendFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
     import { createDisk } from '#src/drivers/disk/disk.ts';
-    import { growStartReserve, releaseStartReserve } from '#src/drivers/disk/start-reserve.ts';
+    import { growStartupDiskReserve, releaseStartupDiskReserve } from '#src/drivers/disk/start-reserve.ts';
     const root = process.env.ROOT;
     const fill = () => {
       for (let size = 2 ** 20; size >= 4096; size /= 2)
@@ -105,18 +105,18 @@ needs('root and namespaces', canMakeNetns())('a node can start repeatedly on a f
     const lives = [];
     for (const life of [1, 2, 3, 4, 5]) {
       // What 'kontiki start' writes beside the data directory comes first.
-      releaseStartReserve(root);
+      releaseStartupDiskReserve(root);
       writeFileSync(root + '/pid', 'life ' + life);
       const disk = createDisk(root);
       await disk.lock();
-      await growStartReserve(root);
+      await growStartupDiskReserve(root);
       writeFileSync(root + '/boots', 'life ' + life);
       fill();
       lives.push(life);
       await disk.unlock();
     }
     rmSync(root + '/filler');
-    await growStartReserve(root);
+    await growStartupDiskReserve(root);
     console.log(lives.length, 'lives; with space again the room has', room());
   `;
   const command = 'mount -t tmpfs -o size=32m none "$ROOT" && exec "$NODE" --input-type=module -e "$PROGRAM"';
@@ -132,7 +132,7 @@ test('the disk space reserved for the next start is fully written when lock() re
   t.teardown(() => rm(root, { recursive: true }));
   const disk = createDisk(root);
   await disk.lock();
-  t.is(statSync(join(root, 'lock', 'room'), { throwIfNoEntry: false })?.size, START_RESERVE_BYTES);
+  t.is(statSync(join(root, 'lock', 'room'), { throwIfNoEntry: false })?.size, STARTUP_DISK_RESERVE_BYTES);
   await disk.unlock();
 });
 

@@ -14,8 +14,8 @@ import type { ExecSession } from '#src/base/ports/runtime.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { connectCri, type CriEngine } from '#src/drivers/cri/client.ts';
 import { createCriRuntime } from '#src/drivers/cri/cri.ts';
-import { prepareCri } from '#src/drivers/cri/prepare.ts';
-import { connectEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
+import { prepareCriEngine } from '#src/drivers/cri/prepare.ts';
+import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { runContainerCommand } from '#src/kubelet/pod/run-command.ts';
@@ -145,7 +145,7 @@ needs('a Docker engine', hasEngine(), { serial: true })(
       cutter.proxy(() => ({ path: resolveDockerEngineAddress().socketPath ?? '' })).listen(socketPath),
       'listening',
     );
-    const docker = connectEngine({ where: socketPath, socketPath });
+    const docker = connectDockerEngine({ where: socketPath, socketPath });
     const runtime = createDockerRuntime({ docker, node: NODE, directory, network: 'netns', log: memoryLog() });
     await cutEverywhere(t, runtime, cutter);
   },
@@ -175,7 +175,7 @@ needs('root and containerd', hasContainerd(), { serial: true })(
       return { url: `http://127.0.0.1:${(streams.address() as AddressInfo).port}${pathname}` };
     };
     const engine = { ...real, call } as CriEngine;
-    const facts = await prepareCri(real, memoryLog());
+    const facts = await prepareCriEngine(real, memoryLog());
     await cutEverywhere(
       t,
       createCriRuntime({ engine, node: NODE, directory: directoryFor(t), log: memoryLog(), facts }),

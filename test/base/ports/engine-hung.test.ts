@@ -4,10 +4,10 @@ import { createServer, type ServerResponse } from 'node:http';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { connectEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { findImageStorage } from '#src/drivers/docker/image-directory.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import { ENGINE_LABEL } from '#src/drivers/engines/security.ts';
+import { RUNTIME_DRIVER_LABELS } from '#src/drivers/engines/security.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { containerSpec, sandboxSpec, shell } from './contracts/runtime.ts';
@@ -33,7 +33,7 @@ async function engineThat(
     server.close();
     rmSync(directory, { recursive: true });
   });
-  const docker = connectEngine({ where: `unix://${socketPath}`, socketPath });
+  const docker = connectDockerEngine({ where: `unix://${socketPath}`, socketPath });
   const options = {
     docker,
     node: 'n1',
@@ -49,7 +49,7 @@ async function engineThat(
 const json = (response: ServerResponse, body: unknown): void =>
   void response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(body));
 
-const labels = { [ENGINE_LABEL.container]: 'main', [ENGINE_LABEL.podUid]: 'u' };
+const labels = { [RUNTIME_DRIVER_LABELS.container]: 'main', [RUNTIME_DRIVER_LABELS.podUid]: 'u' };
 const listed = ['good', 'hung'].map((Id) => ({ Id, Labels: labels, State: 'running', Created: 1, Image: 'i' }));
 const good = {
   Id: 'good',
@@ -83,12 +83,15 @@ needs('Linux on x86-64', process.platform === 'linux' && process.arch === 'x64')
     const running: object[] = [];
     const { runtime, asked, again } = await engineThat(t, (path, response) => {
       if (path.startsWith('/containers/json'))
-        json(response, path.includes(`${ENGINE_LABEL.kind}=sandbox`) ? [] : running);
+        json(response, path.includes(`${RUNTIME_DRIVER_LABELS.kind}=sandbox`) ? [] : running);
       if (/^\/(version|info)/.test(path)) json(response, { Arch: 'amd64' });
       if (/^\/(images|containers\/create)/.test(path)) json(response, { Id: 'new', Config: {} });
     });
     const { id } = await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7', isAlone: true }));
-    running.push({ ...listed[1], Labels: { ...labels, [ENGINE_LABEL.sandbox]: id, [ENGINE_LABEL.isFirst]: 'true' } });
+    running.push({
+      ...listed[1],
+      Labels: { ...labels, [RUNTIME_DRIVER_LABELS.sandbox]: id, [RUNTIME_DRIVER_LABELS.isFirst]: 'true' },
+    });
     const later = again();
     t.like(await later.listSandboxes(), { length: 1, 0: { id, state: 'ready', netnsPath: undefined } });
     await t.throwsAsync(later.createContainer(id, containerSpec(shell('sleep 300'))), {

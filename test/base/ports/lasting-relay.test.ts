@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { createLastingRelay } from '#src/drivers/lasting-relay.ts';
+import { createRestartSafeRelay } from '#src/drivers/lasting-relay.ts';
 import { dismissProxy } from '#src/host/waiting-proxy.ts';
 
 const BLOCK_BYTES = 256 * 1024;
@@ -45,7 +45,7 @@ function machine(t: ExecutionContext) {
     directory,
     startAgent: async (targets: string[], targetsKnown = Promise.resolve()) => {
       const ports = [{ port: PORT, targets: () => targets }];
-      const listener = await createLastingRelay(directory).listen({ host, ports, targetsKnown });
+      const listener = await createRestartSafeRelay(directory).listen({ host, ports, targetsKnown });
       t.teardown(() => listener.close());
       return listener;
     },

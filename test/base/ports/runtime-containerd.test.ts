@@ -8,9 +8,9 @@ import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { connectCri } from '#src/drivers/cri/client.ts';
 import { createCriRuntime } from '#src/drivers/cri/cri.ts';
-import { prepareCri } from '#src/drivers/cri/prepare.ts';
-import { createLogRotation } from '#src/drivers/cri/log-rotation.ts';
-import { snapshotDirectory } from '#src/drivers/docker/image-directory.ts';
+import { prepareCriEngine } from '#src/drivers/cri/prepare.ts';
+import { createCriLogRotation } from '#src/drivers/cri/log-rotation.ts';
+import { containerdSnapshotterDirectory } from '#src/drivers/docker/image-directory.ts';
 import { ensureSelfTestImage } from '#src/drivers/engines/self-test-image.ts';
 import { tarBytes, type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
@@ -36,7 +36,7 @@ const isThere = hasContainerd();
 const onContainerd = needs('root and the program containerd', isThere, { serial: true });
 const containerd = isThere ? await startContainerd() : undefined;
 const engine = connectCri(containerd?.socketPath ?? '/no/such/containerd.sock');
-const facts = containerd ? await prepareCri(engine, memoryLog()) : { version: '', network: 'netns' as const };
+const facts = containerd ? await prepareCriEngine(engine, memoryLog()) : { version: '', network: 'netns' as const };
 test.after.always(async () => {
   engine.close();
   await containerd?.stop();
@@ -65,7 +65,7 @@ onContainerd('containerd: an oversized container log is rotated without losing l
   const { id } = await run(runtime, shell('for i in 1 2 3 4 5; do echo line $i; done; sleep 1; echo last; sleep 300'));
   const { status } = await engine.call<{ status: { logPath: string } }>('ContainerStatus', { containerId: id });
   await until('the first lines', () => Promise.resolve(statSync(status.logPath).size > 20));
-  await createLogRotation(engine, 20, 0)(id, status.logPath);
+  await createCriLogRotation(engine, 20, 0)(id, status.logPath);
   await until('the last line', () => Promise.resolve(readFileSync(status.logPath, 'utf8').includes('last')));
   t.regex(readFileSync(`${status.logPath}.1`, 'utf8'), /line 5/);
   t.is((await textOf(await runtime.logs(id, logOptions()))).stdout, 'last\n');
@@ -156,7 +156,11 @@ onContainerd(
     const { runtime, directory } = open(t);
     const place = await runtime.imageDirectory?.();
     t.is(place, join(dirname(engine.socketPath), 'root/io.containerd.snapshotter.v1.overlayfs'));
-    t.is(await snapshotDirectory(engine.socketPath, 'overlayfs'), place, 'as a Docker engine that uses it has to ask');
+    t.is(
+      await containerdSnapshotterDirectory(engine.socketPath, 'overlayfs'),
+      place,
+      'as a Docker engine that uses it has to ask',
+    );
     t.deepEqual(await runtime.loadImages(await tinyImage(image)), [image]);
     const spec = sandboxSpec();
     const volume = { podUid: spec.podUid, name: 'data', image: 'kontiki-test/tiny:1' };
@@ -185,7 +189,7 @@ onContainerd(
 
 test('containerd: the error for a missing containerd names the socket and the remedy', async (t) => {
   const nobody = connectCri('/no/such/containerd.sock');
-  const fault = await t.throwsAsync(prepareCri(nobody, memoryLog()), { code: 'RUNTIME_UNAVAILABLE' });
+  const fault = await t.throwsAsync(prepareCriEngine(nobody, memoryLog()), { code: 'RUNTIME_UNAVAILABLE' });
   t.regex(fault?.message ?? '', /no containerd answers at \/no\/such\/containerd.sock .* CONTAINER_RUNTIME_ENDPOINT/);
   nobody.close();
 });

@@ -11,7 +11,12 @@ import { Readable } from 'node:stream';
 import { inspect } from 'node:util';
 import test from 'ava';
 import type { ContainerInspectInfo, HostConfig } from 'dockerode';
-import { connectEngine, engineFault, pingEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
+import {
+  connectDockerEngine,
+  dockerEngineFault,
+  pingDockerEngine,
+  type DockerEngine,
+} from '#src/drivers/docker/engine.ts';
 import { bindOptionsOf, checkRecursiveReadOnly } from '#src/drivers/docker/read-only-mounts.ts';
 import {
   buildDockerContainerRequest,
@@ -22,7 +27,7 @@ import { isDemoImage } from '#src/drivers/engines/demo-name.ts';
 import { containerStateFromDocker } from '#src/drivers/docker/states.ts';
 import { dockerOutputStream, parseJsonLines } from '#src/drivers/docker/streams.ts';
 import { buildPauseImage } from '#src/drivers/engines/pause-image.ts';
-import { ENGINE_LABEL, securityOptions, withoutDriverLabels } from '#src/drivers/engines/security.ts';
+import { RUNTIME_DRIVER_LABELS, securityOptions, withoutDriverLabels } from '#src/drivers/engines/security.ts';
 import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { containerSpec, sandboxSpec, textOf } from './contracts/runtime.ts';
 
@@ -175,9 +180,9 @@ test('docker: buildDockerContainerRequest joins the sandbox and translates comma
   );
   t.deepEqual(withoutDriverLabels(body.Labels ?? {}), containerSpec().labels);
   t.like(body.Labels, {
-    [ENGINE_LABEL.sandbox]: 'sb',
-    [ENGINE_LABEL.directory]: '/data/n1',
-    [ENGINE_LABEL.attempt]: '0',
+    [RUNTIME_DRIVER_LABELS.sandbox]: 'sb',
+    [RUNTIME_DRIVER_LABELS.directory]: '/data/n1',
+    [RUNTIME_DRIVER_LABELS.attempt]: '0',
   });
   const bare = buildDockerContainerRequest(containerSpec({ image: 'other' }), { owner, sandbox: facts, unique: 'x' });
   t.false('Entrypoint' in bare || 'Cmd' in bare || 'User' in bare, "absent: the image's own");
@@ -241,7 +246,7 @@ test('docker: with userns-remap a Pod gets a user namespace only on request, and
 });
 
 test("docker: inspecting the engine's HTTP agent for a debug log does not serialize all of its sockets", (t) => {
-  const { modem } = connectEngine().calls as unknown as { modem: { agent: object } };
+  const { modem } = connectDockerEngine().calls as unknown as { modem: { agent: object } };
   t.is(inspect(modem.agent, { showHidden: true, depth: null }), 'Agent');
 });
 
@@ -286,7 +291,7 @@ test('docker: a container whose finish time precedes its start time is reported 
   t.is(finishedAtMs, startedAtMs);
 });
 
-const engine = connectEngine();
+const engine = connectDockerEngine();
 
 for (const [what, error, code, words] of [
   ['no socket', { code: 'ENOENT', message: 'connect ENOENT' }, 'RUNTIME_UNAVAILABLE', /start it, set DOCKER_HOST/],
@@ -295,7 +300,7 @@ for (const [what, error, code, words] of [
   ['refused', { statusCode: 400, json: { message: 'invalid mount' } }, 'RUNTIME_REFUSED', /^x: invalid mount$/],
 ] as [string, object, string, RegExp][]) {
   test(`faults: ${what}`, (t) => {
-    const fault = engineFault(engine, Object.assign(new Error('?'), error), 'x');
+    const fault = dockerEngineFault(engine, Object.assign(new Error('?'), error), 'x');
     t.is(fault.code, code);
     t.regex(fault.message, words);
   });
@@ -313,7 +318,7 @@ test('docker: an engine that accepts connections but never responds is reported 
   await new Promise((resolve) => server.once('listening', resolve));
   const { default: Docker } = await import('dockerode');
   const silent = new Docker({ socketPath });
-  const fault = await t.throwsAsync(pingEngine({ calls: silent, streams: silent, where: 'here' }, 50), {
+  const fault = await t.throwsAsync(pingDockerEngine({ calls: silent, streams: silent, where: 'here' }, 50), {
     code: 'RUNTIME_UNAVAILABLE',
   });
   t.regex(fault?.message ?? '', /does not answer within 50 ms/);

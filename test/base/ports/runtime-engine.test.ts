@@ -19,10 +19,10 @@ import { createServer as createTcp, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine, createDockerRuntime, pingDockerEngine } from '#src/drivers/docker/docker.ts';
 import { createDockerImages } from '#src/drivers/docker/images.ts';
-import { runOnceWithEngineLock } from '#src/drivers/docker/engine-lock.ts';
-import { createRootHelper } from '#src/drivers/docker/root-helper.ts';
+import { runOnceWithDockerLock } from '#src/drivers/docker/engine-lock.ts';
+import { createPrivilegedFileHelper } from '#src/drivers/docker/root-helper.ts';
 import { isContainerProcess, killContainerProcess } from '#src/drivers/engines/container-processes.ts';
 import { startDockerExec } from '#src/drivers/docker/sessions.ts';
 import { securityOptions } from '#src/drivers/engines/security.ts';
@@ -33,8 +33,8 @@ import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { containerSpec, ended, logOptions, NODE, run, sandboxSpec, shell, textOf, until } from './contracts/runtime.ts';
 
-const engine = connectEngine();
-const hasEngine = await pingEngine(engine, 3000).then(
+const engine = connectDockerEngine();
+const hasEngine = await pingDockerEngine(engine, 3000).then(
   () => true,
   () => false,
 );
@@ -121,7 +121,7 @@ onDocker(
     let works = 0;
     let isDone = false;
     const begin = (): Promise<boolean> =>
-      runOnceWithEngineLock(engine, memoryLog(), {
+      runOnceWithDockerLock(engine, memoryLog(), {
         name,
         image: async () => (await images.pause()).image,
         done() {
@@ -241,7 +241,7 @@ onDocker('docker: on a non-root node, a helper container changes the group of vo
   mkdirSync(join(directory, 'pod/data/below'), { recursive: true, mode: 0o755 });
   writeFileSync(join(directory, 'pod/data/below/file'), 'x', { mode: 0o600 });
   symlinkSync('/etc/passwd', join(directory, 'pod/data/link'));
-  const helper = createRootHelper({ engine, images: createDockerImages(engine, memoryLog()), directory });
+  const helper = createPrivilegedFileHelper({ engine, images: createDockerImages(engine, memoryLog()), directory });
   await helper.giveToGroup('pod/data', 4321, 'write');
   const at = (path: string): [number, string] => {
     const { gid, mode } = statSync(join(directory, 'pod/data', path));

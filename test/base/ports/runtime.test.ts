@@ -20,8 +20,8 @@ import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
-import { engineImageReference } from '#src/drivers/engines/demo-image.ts';
+import { connectDockerEngine, createDockerRuntime, pingDockerEngine } from '#src/drivers/docker/docker.ts';
+import { imageNameInContainerEngine } from '#src/drivers/engines/demo-image.ts';
 import { attachToDockerContainer } from '#src/drivers/docker/sessions.ts';
 import { openCriLogFile } from '#src/drivers/engines/log-files.ts';
 import { createProcessRuntime } from '#src/drivers/process/process.ts';
@@ -48,8 +48,8 @@ import {
 import { nestedVolumesContract } from './contracts/nested-volumes.ts';
 import { confinementContract } from './contracts/runtime-confinement.ts';
 
-const engine = connectEngine();
-const hasEngine = await pingEngine(engine, 60_000).then(
+const engine = connectDockerEngine();
+const hasEngine = await pingDockerEngine(engine, 60_000).then(
   () => true,
   () => false,
 );
@@ -382,14 +382,16 @@ onDocker(
 onDocker('docker: nodes that start at the same time build the kontiki/demo image only once', async (t) => {
   const first = openDocker(t);
   await engine.calls
-    .getImage(engineImageReference('kontiki/demo'))
+    .getImage(imageNameInContainerEngine('kontiki/demo'))
     .remove({ force: true })
     .catch(() => undefined);
   const answers = await Promise.all(
     [first, openDocker(t), openDocker(t)].map(({ runtime }) => runtime.ensureImage('kontiki/demo', 'IfNotPresent')),
   );
   t.is(new Set(answers.map((answer) => answer.imageId)).size, 1);
-  t.true((await first.runtime.listImages()).some(({ names }) => names.includes(engineImageReference('kontiki/demo'))));
+  t.true(
+    (await first.runtime.listImages()).some(({ names }) => names.includes(imageNameInContainerEngine('kontiki/demo'))),
+  );
 });
 
 onDocker('docker: nodes that share one engine each see only their own Pods', async (t) => {

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import test from 'ava';
 import type { CriEngine } from '#src/drivers/cri/client.ts';
 import { createCriRuntime } from '#src/drivers/cri/cri.ts';
-import { prepareCri } from '#src/drivers/cri/prepare.ts';
-import { createLogRotation } from '#src/drivers/cri/log-rotation.ts';
+import { prepareCriEngine } from '#src/drivers/cri/prepare.ts';
+import { createCriLogRotation } from '#src/drivers/cri/log-rotation.ts';
 import { buildCriContainerConfig, buildCriSandboxConfig } from '#src/drivers/cri/specs.ts';
 import { Fault } from '#src/base/fault.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -111,7 +111,7 @@ for (const [version, cni] of [
         method === 'Status' ? { info: { config } } : { runtimeName: 'containerd', runtimeVersion: version },
       );
     const engine = { socketPath: '', call, close: () => undefined } as unknown as CriEngine;
-    t.like(await prepareCri(engine, memoryLog()), { version: `containerd://${version}`, network: 'netns' });
+    t.like(await prepareCriEngine(engine, memoryLog()), { version: `containerd://${version}`, network: 'netns' });
     t.deepEqual(readdirSync(at('programs')).toSorted(), ['kontiki', 'loopback']);
   });
 
@@ -124,7 +124,7 @@ test('when containerd uses the systemd cgroup driver, the cgroup parent of Pods 
       cni: { binDir: join(directory, 'programs'), confDir: join(directory, 'configs') },
     });
     const call = (method: string): Promise<object> => Promise.resolve(method === 'Status' ? { info: { config } } : {});
-    const { cgroupParent } = await prepareCri({ call } as unknown as CriEngine, memoryLog());
+    const { cgroupParent } = await prepareCriEngine({ call } as unknown as CriEngine, memoryLog());
     const made = buildCriSandboxConfig(sandboxSpec(), { node: 'n1', directory, cgroupParent }, 'logs');
     return (made as { linux: { cgroupParent: string } }).linux.cgroupParent;
   };
@@ -138,7 +138,7 @@ test('a log file stays in place when containerd fails to reopen it during rotati
   const path = join(directory, 'log');
   writeFileSync(path, 'a long line');
   const engine = { call: () => Promise.reject(new Error('no answer')) } as unknown as CriEngine;
-  await t.throwsAsync(createLogRotation(engine, 5, 0)('id', path), { message: 'no answer' });
+  await t.throwsAsync(createCriLogRotation(engine, 5, 0)('id', path), { message: 'no answer' });
   t.is(readFileSync(path, 'utf8'), 'a long line');
 });
 
@@ -175,7 +175,7 @@ test('containerd: mounts are recursively read-only when the Pod requests it and 
   ];
   const call = (method: string): Promise<object> =>
     Promise.resolve(method === 'Status' ? { info: { config }, runtimeHandlers } : {});
-  t.deepEqual((await prepareCri({ call } as unknown as CriEngine, memoryLog())).recursiveHandlers, ['']);
+  t.deepEqual((await prepareCriEngine({ call } as unknown as CriEngine, memoryLog())).recursiveHandlers, ['']);
 });
 
 test('containerd: a Localhost seccomp profile is passed to the engine by its absolute path', (t) => {

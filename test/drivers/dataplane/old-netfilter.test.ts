@@ -5,8 +5,8 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { NodeNetwork, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
-import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
-import { policyRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
+import { clusterNetDevicePrefix } from '#src/drivers/dataplane/devices.ts';
+import { networkPolicyNftRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
 import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 import { canMakeNetns, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -28,7 +28,7 @@ const network: NodeNetwork = {
   clusterPodCidr: '10.1.0.0/16',
   serviceCidr: '10.2.0.0/16',
 };
-const prefix = devicePrefix(network.clusterId);
+const prefix = clusterNetDevicePrefix(network.clusterId);
 
 withOld('nft 0.9.8 loads the NetworkPolicy rules, and no name in them is a keyword of nft 1.0.2', async (t) => {
   const peers = { ips: ['10.1.0.3'], blocks: [{ cidr: '192.0.2.0/24', except: ['192.0.2.7/32'] }] };
@@ -36,27 +36,27 @@ withOld('nft 0.9.8 loads the NetworkPolicy rules, and no name in them is a keywo
   const policies: PodNetworkPolicy[] = [{ ip: '10.1.0.2', ingress: rules, egress: [] }];
   const script = `${oldNft} -f - && ${oldNft} list ruleset`;
   t.regex(
-    await runSystemCommand(UNSHARE, ['--net', 'sh', '-c', script], policyRuleset(network, policies)),
+    await runSystemCommand(UNSHARE, ['--net', 'sh', '-c', script], networkPolicyNftRuleset(network, policies)),
     /10\.1\.0\.2 : jump/,
   );
   // nft 0.9.8 rejects only `to` as a name, so `from` has to be checked here.
-  t.notRegex(policyRuleset(network, policies), /\b(map|set|chain) (to|from) /);
+  t.notRegex(networkPolicyNftRuleset(network, policies), /\b(map|set|chain) (to|from) /);
 });
 
 /** Runs the shell commands, lets the node open the firewall twice, and returns the rules as `iptables-save` writes them. */
 async function savedAfter(before: string, { isOld }: { isOld: boolean }): Promise<string[]> {
   const program = `
     import { execSync } from 'node:child_process';
-    import { closeForwarding, openForwarding } from '#src/drivers/dataplane/forwarding-rules.ts';
+    import { removePodForwardingRules, allowPodForwardingInFirewall } from '#src/drivers/dataplane/forwarding-rules.ts';
     const [nft, network] = [${JSON.stringify(NFT)}, ${JSON.stringify(network)}];
     const sh = (command) => execSync(command, { encoding: 'utf8', env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } });
     sh('iptables-nft -N DOCKER-USER && ' + ${JSON.stringify(before)});
-    await openForwarding(nft, network);
+    await allowPodForwardingInFirewall(nft, network);
     const saved = sh('iptables-nft-save');
     // As at the next boot.
     sh('iptables-nft-save | iptables-nft-restore');
-    if (await openForwarding(nft, network)) throw new Error('the rules were changed again');
-    await closeForwarding(nft, network.clusterId);
+    if (await allowPodForwardingInFirewall(nft, network)) throw new Error('the rules were changed again');
+    await removePodForwardingRules(nft, network.clusterId);
     console.log(saved, sh('iptables-nft-save').includes('-A ') ? '\\n-A rules are left' : '');`;
   const command = [
     '--net',

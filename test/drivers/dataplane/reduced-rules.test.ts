@@ -1,9 +1,9 @@
 import test from 'ava';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import {
-  findTableReduction,
-  applyTableReduction,
-  type TableAcceptanceCheck,
+  findNftTableReduction,
+  applyNftTableReduction,
+  type NftTableAcceptanceCheck,
 } from '#src/drivers/dataplane/reduced-rules.ts';
 
 const serviceOf = (id: string, more: Partial<DataplaneServicePort> = {}): DataplaneServicePort => ({
@@ -18,15 +18,15 @@ const serviceOf = (id: string, more: Partial<DataplaneServicePort> = {}): Datapl
 const many = (count: number, more?: Partial<DataplaneServicePort>): DataplaneServicePort[] =>
   Array.from({ length: count }, (_, i) => serviceOf(`s${i}`, more));
 const refusing =
-  (isRefused: (service: DataplaneServicePort) => boolean): TableAcceptanceCheck =>
+  (isRefused: (service: DataplaneServicePort) => boolean): NftTableAcceptanceCheck =>
   (services) =>
     Promise.resolve(!services.some(isRefused));
 
 test('when nft rejects one Service among thousands, only that Service is left out of the table', async (t) => {
   const services = many(10_000);
-  const left = applyTableReduction(
+  const left = applyNftTableReduction(
     services,
-    (await findTableReduction(
+    (await findNftTableReduction(
       services,
       refusing(({ id }) => id === 's7777'),
     ))!,
@@ -37,9 +37,9 @@ test('when nft rejects one Service among thousands, only that Service is left ou
 for (const count of [1, 500])
   test(`${count} Services whose session affinity rules are rejected are served without affinity`, async (t) => {
     const services = [serviceOf('plain'), ...many(count, { sessionAffinity: true })];
-    const left = applyTableReduction(
+    const left = applyNftTableReduction(
       services,
-      (await findTableReduction(
+      (await findNftTableReduction(
         services,
         refusing(({ sessionAffinity }) => sessionAffinity),
       ))!,
@@ -51,14 +51,14 @@ for (const count of [1, 500])
 test('when source range rules are rejected, the restricted address is closed rather than opened to everyone', async (t) => {
   const restricted = { ips: ['192.0.2.1'], ranges: ['198.51.100.0/24'] };
   const services = [serviceOf('a', { externalIps: ['192.0.2.1', '192.0.2.2'], restricted })];
-  const reduction = await findTableReduction(services, (_, form) => Promise.resolve(form === 'basic'));
-  t.deepEqual(applyTableReduction(services, reduction!), [serviceOf('a', { externalIps: ['192.0.2.2'] })]);
+  const reduction = await findNftTableReduction(services, (_, form) => Promise.resolve(form === 'basic'));
+  t.deepEqual(applyNftTableReduction(services, reduction!), [serviceOf('a', { externalIps: ['192.0.2.2'] })]);
 });
 
 test('the search for Services that nft rejects stops when no table is accepted, or after a bounded number of checks', async (t) => {
-  t.is(await findTableReduction(many(3), () => Promise.resolve(false)), undefined);
+  t.is(await findNftTableReduction(many(3), () => Promise.resolve(false)), undefined);
   t.is(
-    await findTableReduction(
+    await findNftTableReduction(
       many(3),
       refusing(() => true),
     ),
@@ -67,7 +67,7 @@ test('the search for Services that nft rejects stops when no table is accepted, 
   );
   let checks = 0;
   t.is(
-    await findTableReduction(many(1000), (services) => Promise.resolve(((checks += 1), services.length === 0))),
+    await findNftTableReduction(many(1000), (services) => Promise.resolve(((checks += 1), services.length === 0))),
     undefined,
   );
   t.true(checks < 400, `${checks} checks`);

@@ -1,6 +1,6 @@
 /** Checks that incremental updates of the Service table give the same result as building it from scratch. */
 import test, { type ExecutionContext } from 'ava';
-import { ServiceTable, type ServiceTableChange } from '#src/drivers/dataplane/service-table.ts';
+import { ServiceNftTable, type ServiceNftTableChange } from '#src/drivers/dataplane/service-table.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 
@@ -41,7 +41,7 @@ class Kernel {
   readonly chains = new Set<string>();
 
   /** Applies a change as strictly as nft does: nothing may be added twice, and only existing items may be deleted. */
-  apply(change: ServiceTableChange): string[] {
+  apply(change: ServiceNftTableChange): string[] {
     const wrong: string[] = [];
     const each = (all: Map<string, string[]>): string[] =>
       [...all].flatMap(([name, elements]) => elements.map((element) => `${name} ${element}`));
@@ -56,7 +56,7 @@ class Kernel {
   }
 }
 
-function elementsOf(table: ServiceTable): string[] {
+function elementsOf(table: ServiceNftTable): string[] {
   const texts = [...table.elements()].flatMap(([name, all]) =>
     all.flatMap((some) => some.split(',').map((element) => `${name} ${element}`)),
   );
@@ -68,8 +68,8 @@ const unnumbered = (elements: Iterable<string>): string[] =>
   [...elements].map((element) => element.replace(/^(n?(?:ep|pick) .*)\. \d+: /, '$1: ')).toSorted();
 
 /** Builds the table with `ServiceTable.steps`, which yields so that other work can run in between. */
-function sliced(t: ExecutionContext, services: DataplaneServicePort[]): ServiceTable {
-  const work = ServiceTable.steps(services, isPod);
+function sliced(t: ExecutionContext, services: DataplaneServicePort[]): ServiceNftTable {
+  const work = ServiceNftTable.steps(services, isPod);
   for (let steps = 0; ; steps += 1) {
     const { done, value } = work.next();
     if (!done) continue;
@@ -81,7 +81,7 @@ function sliced(t: ExecutionContext, services: DataplaneServicePort[]): ServiceT
 for (let seed = 1; seed <= SEEDS; seed += 1) {
   test(`incremental updates of the Service table equal a full rebuild, seed ${seed}`, (t) => {
     const random = createPrng(seed);
-    const table = new ServiceTable([], isPod);
+    const table = new ServiceNftTable([], isPod);
     const kernel = new Kernel();
     const services = new Map<string, DataplaneServicePort>();
     for (let step = 0; step < STEPS; step += 1) {
@@ -92,7 +92,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
     }
     t.deepEqual([...kernel.elements].toSorted(), elementsOf(table));
     const all = [...services.values()];
-    for (const whole of [new ServiceTable(all, isPod), sliced(t, all)]) {
+    for (const whole of [new ServiceNftTable(all, isPod), sliced(t, all)]) {
       const texts = elementsOf(whole);
       t.deepEqual(unnumbered(kernel.elements), unnumbered(texts));
       t.deepEqual([...kernel.chains].toSorted(), whole.chains());
@@ -114,7 +114,7 @@ for (const sessionAffinity of [false, true])
         (_, i) => !without.includes(i),
       ),
     });
-    const table = new ServiceTable([service(7)]);
+    const table = new ServiceNftTable([service(7)]);
     for (const next of [service(), service(9), service(3, 9), service(9)]) {
       const { added, removed } = table.update([next]);
       const changed = [...added.values(), ...removed.values()].flat().length;
@@ -132,7 +132,7 @@ test("another Service's external IP never overrides a ClusterIP", (t) => {
     sessionAffinity: false,
     endpoints: [{ ip: `10.1.0.${id}`, port: 1 }],
   });
-  const table = new ServiceTable([service('1', '10.2.0.1', ['10.2.0.2']), service('2', '10.2.0.2', [])]);
+  const table = new ServiceNftTable([service('1', '10.2.0.1', ['10.2.0.2']), service('2', '10.2.0.2', [])]);
   const [led] = (table.elements().get('ep') ?? [])
     .flatMap((some) => some.split(','))
     .filter((element) => element.startsWith('10.2.0.2. '));

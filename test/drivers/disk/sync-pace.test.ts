@@ -1,10 +1,10 @@
-/** Tests of `SyncPace`, which decides whether an fsync may block the event loop. */
+/** Tests of `DiskSyncPacer`, which decides whether an fsync may block the event loop. */
 import test from 'ava';
-import { SyncPace } from '#src/drivers/disk/sync-pace.ts';
+import { DiskSyncPacer } from '#src/drivers/disk/sync-pace.ts';
 
 /** Returns the share of fsyncs that ran synchronously, and the time for which the slow ones blocked the event loop. */
 function ran(times: readonly number[]): { share: number; heldMs: number } {
-  const pace = new SyncPace();
+  const pace = new DiskSyncPacer();
   let count = 0;
   let heldMs = 0;
   for (const ms of times) {
@@ -43,13 +43,13 @@ test('on a disk that is always slow, no fsync blocks the event loop', (t) => {
 });
 
 test('thread pool delays on a busy machine do not make SyncPace treat a fast disk as slow', (t) => {
-  const pace = new SyncPace();
+  const pace = new DiskSyncPacer();
   for (let i = 0; i < 40; i += 1) pace.pooled(i % 2 === 0 ? 2 : 9);
   t.true(pace.inPlace);
 });
 
 test('the fsync after a large write runs in the thread pool', (t) => {
-  const pace = new SyncPace();
+  const pace = new DiskSyncPacer();
   for (let i = 0; i < 100; i += 1) pace.pooled(0.3);
   t.true(pace.inPlace);
   pace.wrote([new Uint8Array(60_000), new Uint8Array(10_000)]);

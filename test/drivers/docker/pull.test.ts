@@ -1,6 +1,6 @@
 /** Tests of the registry credentials sent to Docker, and of the pull failures that Docker reports. */
 import test from 'ava';
-import { buildRegistryAuth, progressLineError } from '#src/drivers/docker/pull.ts';
+import { buildRegistryAuth, imagePullProgressError } from '#src/drivers/docker/pull.ts';
 
 test("the credentials sent to Docker name the image's registry, never a wildcard pattern", (t) => {
   const login = { registry: '*.example.com/team', username: 'u', password: 'p' };
@@ -20,4 +20,4 @@ for (const [line, want] of [
   [null, undefined],
 ] as const)
   test(`docker: progressLineError classifies ${JSON.stringify(line)} in a pull's progress stream`, (t) =>
-    t.is(progressLineError(line), want));
+    t.is(imagePullProgressError(line), want));

@@ -8,10 +8,10 @@ import { mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
+import { connectDockerEngine, createDockerRuntime, pingDockerEngine } from '#src/drivers/docker/docker.ts';
 import { createDockerImages } from '#src/drivers/docker/images.ts';
 import { resolveContainerCommand } from '#src/drivers/docker/single-container-specs.ts';
-import { installStartGate, passStartGate } from '#src/drivers/docker/start-gate.ts';
+import { installContainerStartGate, openContainerStartGate } from '#src/drivers/docker/start-gate.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
@@ -29,9 +29,9 @@ import {
   until,
 } from '#test/base/ports/contracts/runtime.ts';
 
-const engine = connectEngine();
+const engine = connectDockerEngine();
 const isRoot = process.getuid?.() === 0;
-const hasEngine = await pingEngine(engine, 60_000).then(
+const hasEngine = await pingDockerEngine(engine, 60_000).then(
   () => true,
   () => false,
 );
@@ -308,7 +308,7 @@ onNetns(
   "the gate program, which waits for a Pod's network, executes the container's command as the engine would, or reports why it cannot",
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'kontiki-gate-'));
-    const gate = (await installStartGate(directory)) ?? '';
+    const gate = (await installContainerStartGate(directory)) ?? '';
     const children: ChildProcess[] = [];
     t.teardown(() => {
       for (const child of children) child.kill('SIGKILL');
@@ -330,7 +330,7 @@ onNetns(
       const over = once(child, 'close').then(([code]) => `${said}${code}`);
       const hasFailed = (): boolean => readFileSync(`/proc/${child.pid}/comm`, 'utf8').startsWith('start failed');
       await Promise.race([over, until('its end', () => Promise.resolve(hasFailed()))]).catch(() => undefined);
-      const wrong = await passStartGate(child.pid ?? 0, command[0] ?? '');
+      const wrong = await openContainerStartGate(child.pid ?? 0, command[0] ?? '');
       return wrong ?? (await over);
     };
     const start = 'unable to start container process: exec:';

@@ -1,9 +1,9 @@
 /** Tests which destinations go through the machine's proxy. No connection is made. */
 import test from 'ava';
-import { machineProxyFor } from '#src/drivers/egress/machine-proxy.ts';
+import { hostHttpProxyFor } from '#src/drivers/egress/machine-proxy.ts';
 
 const proxyOf = (host: string, env: NodeJS.ProcessEnv, isPlainHttp = false): string | undefined =>
-  machineProxyFor({ host, port: 443, isPlainHttp }, env)?.url.href;
+  hostHttpProxyFor({ host, port: 443, isPlainHttp }, env)?.url.href;
 const HTTPS_PROXY = 'http://proxy.test:3128/';
 
 test('proxy variables are read in upper and lower case, and the lower-case variable takes precedence', (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { createFrameParser } from '#src/drivers/engines/output-frames.ts';
+import { createOutputFrameParser } from '#src/drivers/engines/output-frames.ts';
 
 for (const format of [
   { headBytes: 8, stderr: 2, lengthAt: 4 },
@@ -20,7 +20,7 @@ for (const format of [
             return [head, Buffer.from(text)];
           }),
         );
-        const parse = createFrameParser(format);
+        const parse = createOutputFrameParser(format);
         const seen = { stdout: [] as number[], stderr: [] as number[] };
         for (let at = 0; at < whole.length;) {
           const { value: length } = cuts.next();

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { runtimeFiles, type ContainerFile } from '#src/drivers/process/files.ts';
+import { processRuntimeFiles, type ContainerRecordFile } from '#src/drivers/process/files.ts';
 import { writeJsonFileAtomic } from '#src/drivers/system/json-files.ts';
 import { bootId, processStartTime } from '#src/drivers/system/process-identity.ts';
 import { readProcessContainerState } from '#src/drivers/process/state.ts';
@@ -12,7 +12,7 @@ import { readProcessContainerState } from '#src/drivers/process/state.ts';
 test('an exit status that is written during inspection is reported, not mistaken for a lost container', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-state-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  const files = runtimeFiles(directory);
+  const files = processRuntimeFiles(directory);
   const shim = spawn('sleep', ['600'], { stdio: 'ignore' });
   const shimPid = shim.pid ?? 0;
   const file = { id: 'c', sandboxId: 's', spec: { labels: {}, image: 'host' }, createdAtMs: 0, started: true };
@@ -30,7 +30,7 @@ test('an exit status that is written during inspection is reported, not mistaken
         return files.sandbox(id);
       },
     },
-    file as unknown as ContainerFile,
+    file as unknown as ContainerRecordFile,
   );
   t.like(state, { state: 'exited', exitCode: 0, reason: 'Completed' });
 });
@@ -38,12 +38,12 @@ test('an exit status that is written during inspection is reported, not mistaken
 test('a container lost in a machine reboot keeps the same exit state, rather than exiting again at each node start', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-state-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  const files = runtimeFiles(directory);
+  const files = processRuntimeFiles(directory);
   const file = { id: 'c', sandboxId: 's', spec: { labels: {}, image: 'host' }, createdAtMs: 0, started: true };
   mkdirSync(files.container('c'));
   const gone = { pid: 0, started: '', shimPid: 0, shimStarted: '', bootId: 'of another start' };
   writeJsonFileAtomic(files.container('c', 'state.json'), { ...gone, startedAtMs: 1 });
-  const look = () => readProcessContainerState(files, file as unknown as ContainerFile);
+  const look = () => readProcessContainerState(files, file as unknown as ContainerRecordFile);
   const first = look();
   t.like(first, { state: 'exited', exitCode: 137, reason: 'ContainerStatusUnknown' });
   const ms = Date.now();

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { resolvePathInRoot } from '#src/drivers/system/node-container.ts';
+import { resolvePathAsIfChrooted } from '#src/drivers/system/node-container.ts';
 
 test("symbolic links in a hostPath are resolved within the engine's root, and a link loop is an error", (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kt-root-'));
@@ -12,7 +12,7 @@ test("symbolic links in a hostPath are resolved within the engine's root, and a 
   symlinkSync('/run', join(root, 'var/run'));
   symlinkSync('../../../data', join(root, 'var/data'));
   symlinkSync('loop', join(root, 'loop'));
-  t.is(resolvePathInRoot(root, '/var/run/app.sock'), `${root}/run/app.sock`);
-  t.is(resolvePathInRoot(root, '/var/data/new'), `${root}/data/new`);
-  t.throws(() => resolvePathInRoot(root, '/loop'), { code: 'RUNTIME_VOLUME' });
+  t.is(resolvePathAsIfChrooted(root, '/var/run/app.sock'), `${root}/run/app.sock`);
+  t.is(resolvePathAsIfChrooted(root, '/var/data/new'), `${root}/data/new`);
+  t.throws(() => resolvePathAsIfChrooted(root, '/loop'), { code: 'RUNTIME_VOLUME' });
 });

@@ -1,10 +1,10 @@
-/** Tests `UnloadedClock`, the clock for time limits that must not depend on the machine's load. */
+/** Tests `CpuWaitExcludingClock`, the clock for time limits that must not depend on the machine's load. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
+import { CpuWaitExcludingClock } from '#src/drivers/system/unloaded-clock.ts';
 
 /**
  * Starts a shell that is pinned to one CPU with its children. Resolves with its pid and the first line that it prints.
@@ -24,14 +24,14 @@ function cpuMsOf(pid: string): number {
 test('UnloadedClock counts only the CPU time that a child process gets on a contended CPU', async (t) => {
   await shell(t, 'for i in 1 2 3; do (while :; do :; done) & done; echo; wait');
   const { pid, line: child } = await shell(t, '(while :; do :; done) & echo $!; wait');
-  const clock = new UnloadedClock(() => [pid], 100);
+  const clock = new CpuWaitExcludingClock(() => [pid], 100);
   while (clock.read() < 50) await sleep(20);
   t.true(clock.read() <= cpuMsOf(child) + cpuMsOf(String(pid)));
 });
 
 test('UnloadedClock advances while the process sleeps', async (t) => {
   const { pid } = await shell(t, 'echo; exec sleep 600');
-  const clock = new UnloadedClock(() => [pid], 100);
+  const clock = new CpuWaitExcludingClock(() => [pid], 100);
   while (clock.read() < 200) await sleep(20);
   t.true(cpuMsOf(String(pid)) < 200);
 });

@@ -4,7 +4,7 @@ import { linkSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlin
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { commonVolumeCalls } from '#src/drivers/volumes/common-calls.ts';
+import { commonVolumeMethods } from '#src/drivers/volumes/common-calls.ts';
 import { createVolumeFiles } from '#src/drivers/volumes/volumes.ts';
 import { needs } from '#test/support/needs.ts';
 
@@ -14,7 +14,7 @@ function open(t: ExecutionContext) {
   const root = mkdtempSync(join(tmpdir(), 'kt-volumes-'));
   t.teardown(() => rmSync(root, { recursive: true }));
   const files = createVolumeFiles(join(root, 'volumes'), join(root, 'pods'));
-  return { root, files, volumes: commonVolumeCalls(files) };
+  return { root, files, volumes: commonVolumeMethods(files) };
 }
 
 test('a Pod without volumes keeps its folder and the data that the kubelet saved for it until the Pod is removed', async (t) => {

@@ -3,7 +3,7 @@ import test from 'ava';
 
 import type { Pod } from '#src/api/objects/pod.ts';
 import { cgroupUsage, rejectMemoryLimitBelowUsage } from '#src/drivers/engines/cgroup.ts';
-import { parseTraffic } from '#src/drivers/engines/traffic.ts';
+import { parseProcNetDev } from '#src/drivers/engines/traffic.ts';
 import type { NodeStats } from '#src/kubelet/stats/measurements.ts';
 import { buildStatsSummary } from '#src/kubelet/stats/summary.ts';
 import { formatCadvisorMetrics, formatResourceMetrics } from '#src/kubelet/stats/text.ts';
@@ -42,7 +42,7 @@ const stats: NodeStats = {
   pods: [
     {
       pod,
-      network: parseTraffic(DEV),
+      network: parseProcNetDev(DEV),
       containers: [
         {
           state: {

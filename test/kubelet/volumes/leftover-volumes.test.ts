@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { createProcessVolumes } from '#src/drivers/process/volumes.ts';
-import { removeSecretMemory, secretFolderOf } from '#src/drivers/volumes/secret-memory.ts';
+import { removeSecretTmpfs, secretFolderOf } from '#src/drivers/volumes/secret-memory.ts';
 import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -34,7 +34,7 @@ function folder(t: ExecutionContext): string {
   t.teardown(async () => {
     // Nothing is mounted inside the data directory, so a user may delete it at any time.
     rmSync(data, { recursive: true });
-    await removeSecretMemory(volumes);
+    await removeSecretTmpfs(volumes);
   });
   return volumes;
 }
@@ -96,6 +96,6 @@ test('on Linux as root, Secret volumes are stored in memory and ConfigMap volume
   t.is(readFileSync(join(directory, 'u/s/a'), 'utf8'), 'b', 'both are found in the folder of the Pod');
   await volumes.remove('u');
   t.throws(() => readFileSync(join(secret.hostPath, 'a')), { code: 'ENOENT' });
-  await removeSecretMemory(directory);
+  await removeSecretTmpfs(directory);
   t.false(existsSync(secretFolderOf(directory)));
 });

@@ -2,7 +2,7 @@
  * The clock of an experiment on real processes. It pauses while the controller, the node or this process waits for a
  * CPU or a disk, so a busy machine makes a run take longer without changing its outcome.
  */
-import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
+import { CpuWaitExcludingClock } from '#src/drivers/system/unloaded-clock.ts';
 import type { StageClock } from '#src/lab/controllers/stage.ts';
 
 const TICK_MS = 50;
@@ -10,7 +10,7 @@ const TICK_MS = 50;
 export class LoadCompensatedClock {
   /** The processes that pause the experiment's clock while they, or their descendants, wait for a CPU or a disk. */
   readonly pids = new Set<number>();
-  readonly #clock = new UnloadedClock(() => this.pids, TICK_MS);
+  readonly #clock = new CpuWaitExcludingClock(() => this.pids, TICK_MS);
   readonly #sleepers = new Set<{ untilMs: number; wake: () => void }>();
   // Samples the processes only after pending input has been handled, because forwarding a request makes the node busy.
   readonly #ticks = setInterval(() => setImmediate(() => this.#tick()), TICK_MS);

@@ -4,7 +4,7 @@
  */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { createEgressAgents, EgressRoute, OutgoingOptions } from '#src/drivers/egress/egress.ts';
+import type { createEgressAgents, EgressRequestOptions, EgressRoute } from '#src/drivers/egress/egress.ts';
 import { tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { HttpHeaderField } from '#src/network/ingress/head.ts';
 import type { ExternalAuth } from '#src/network/ingress/route.ts';
@@ -159,7 +159,7 @@ interface Silence {
   isUnseen: boolean;
 }
 
-type AskOptions = OutgoingOptions & { route?: EgressRoute };
+type AskOptions = EgressRequestOptions & { route?: EgressRoute };
 
 type Ask = (url: URL, options: AskOptions) => Promise<Answer | Silence>;
 
